@@ -244,6 +244,11 @@ export class LogStore {
     return this.#native.partition(handle) ?? undefined;
   }
 
+  /** The offset below which every in-sync replica has deleted its records. Undefined unless this node leads the partition. */
+  lowWatermark(handle: number): number | undefined {
+    return this.#native.lowWatermark(handle) ?? undefined;
+  }
+
   /** The frequently changing fields of `partition`, for callers that poll them often. */
   extent(handle: number): Extent | undefined {
     const words = this.#readWords;

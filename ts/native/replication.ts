@@ -31,6 +31,11 @@ export class NativeReplication {
     this.#native.setNodes(nodeId, nodes);
   }
 
+  /** Stops or resumes taking batches from leaders. Paused replicas still follow their leaders' log starts. */
+  setPaused(isPaused: boolean): void {
+    this.#native.setPaused(isPaused);
+  }
+
   /** Whether a partition has been found without a link since the last call of `missingLinks`, which scans all partitions. */
   mayLackLinks(): boolean {
     return this.#native.mayLackLinks();

@@ -1,32 +1,71 @@
+import type { Clock } from '../model/ports.js';
 import type { LogStore, StoreFailure } from '../native/log.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 import { failureOfStore } from './failures.js';
 import type { Operations } from './operations.js';
 import type { Partition } from './partition.js';
 
-/** Advances log start offsets on request, to delete records. */
+/** Deletions are rare, so the followers' progress is polled. */
+const pollMs = 10;
+/** Twice the time after which a follower that does not respond leaves the ISR. */
+const timeoutMs = 10_000;
+
+interface Deletion {
+  readonly gateway: ShardEnd;
+  readonly partition: Partition;
+  readonly requestId: number;
+  readonly to: number;
+  readonly timeoutAtMs: number;
+}
+
+/**
+ * Advances log start offsets on request, to delete records. As in Kafka, the response waits until every in-sync replica has
+ * deleted them, so that they do not return with the next leader.
+ */
 export class LogStarts {
   readonly #store: LogStore;
   readonly #operations: Operations;
+  readonly #clock: Clock;
+  /** Deletions that are done here and wait for followers. The gateways' request limits bound their number. */
+  readonly #waiting: Deletion[] = [];
 
-  constructor(store: LogStore, operations: Operations) {
+  constructor(store: LogStore, operations: Operations, clock: Clock) {
     this.#store = store;
     this.#operations = operations;
+    this.#clock = clock;
   }
 
   /** Advances the log start offset to `requested`, or to the high watermark if that is negative. */
   raise(gateway: ShardEnd, partition: Partition, requestId: number, requested: number): void {
     const to = requested < 0 ? (this.#store.extent(partition.handle)?.highWatermark ?? 0) : requested;
-    const respond = () => gateway.respond(partition.handle, requestId, [partition.logStart]);
+    const deletion = { gateway, partition, requestId, to, timeoutAtMs: this.#clock.monotonicMs() + timeoutMs };
     if (this.#hasPassed(partition, to)) {
-      respond();
+      this.#respondOrWait(deletion);
       return;
     }
     this.#operations.start(partition.handle, 'log-start', to, (failure) => {
       // Retention may have advanced it further while this operation waited.
-      if (this.#hasPassed(partition, to)) respond();
+      if (this.#hasPassed(partition, to)) this.#respondOrWait(deletion);
       else gateway.failed(partition.handle, requestId, failureOfStore(failure ?? partitionDeleted));
     });
+  }
+
+  tick(): void {
+    if (this.#waiting.length === 0) return;
+    for (const deletion of this.#waiting.splice(0)) this.#respondOrWait(deletion);
+  }
+
+  deadlineMs(): number {
+    return this.#waiting.length === 0 ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + pollMs;
+  }
+
+  #respondOrWait(deletion: Deletion): void {
+    const { gateway, partition, requestId, to, timeoutAtMs } = deletion;
+    const lowWatermark = this.#store.lowWatermark(partition.handle);
+    if (lowWatermark === undefined) gateway.failed(partition.handle, requestId, { error: 'not-leader' });
+    else if (lowWatermark >= to) gateway.respond(partition.handle, requestId, [lowWatermark]);
+    else if (this.#clock.monotonicMs() < timeoutAtMs) this.#waiting.push(deletion);
+    else gateway.failed(partition.handle, requestId, { error: 'timed-out', message: timeoutMessage });
   }
 
   #hasPassed(partition: Partition, to: number): boolean {
@@ -35,4 +74,5 @@ export class LogStarts {
   }
 }
 
+const timeoutMessage = 'the leader deleted the records, but an in-sync replica did not confirm it in time; repeat the request';
 const partitionDeleted: StoreFailure = { code: 'unknown-partition', message: 'the partition was deleted during the operation' };

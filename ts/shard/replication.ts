@@ -70,14 +70,13 @@ export class Replication {
   }
 
   /**
-   * Stops or resumes following, for a shard whose disk has stalled. On an idle partition such a follower would stay at the
-   * log end, and its leader would put it back in the ISR each time the controller takes it out.
+   * Stops or resumes taking batches, for a shard whose disk is full or has stalled. Its replicas stay out of the ISR, even on
+   * an idle partition, and still follow their leaders' log starts, so that a full disk empties.
    */
   setPaused(isPaused: boolean): void {
     if (this.#isClosed || isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
-    this.#setNodes();
-    this.#dialer.dialMissing();
+    this.#native?.setPaused(isPaused);
   }
 
   /** Takes over the connection of a follower, or closes it. */
@@ -102,9 +101,8 @@ export class Replication {
     this.#native?.close();
   }
 
-  /** Without any known node, native code closes all links and asks for no new ones. */
   #setNodes(): void {
-    if (this.#update !== undefined) this.#native?.setNodes(this.#update.nodeId, this.#isPaused ? [] : this.#update.nodes);
+    if (this.#update !== undefined) this.#native?.setNodes(this.#update.nodeId, this.#update.nodes);
   }
 
   #open(): NativeReplication {
@@ -116,6 +114,7 @@ export class Replication {
     });
     this.#native = native;
     this.#setNodes();
+    native.setPaused(this.#isPaused);
     return native;
   }
 

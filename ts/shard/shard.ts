@@ -98,7 +98,7 @@ export class Shard implements LogEvents {
     this.metricsSampler = new MetricsSampler(ports.store, ports.metricsBuffer);
     this.#removals = new Removals(ports.store, requestIds, ports.clock, (count) => this.metricsSampler.setUnremovedCount(count));
     this.#operations = new Operations(ports.store, requestIds, ports.clock);
-    this.#logStarts = new LogStarts(ports.store, this.#operations);
+    this.#logStarts = new LogStarts(ports.store, this.#operations, ports.clock);
     this.roles = new Roles({
       store: ports.store,
       partitions: this.#partitions,
@@ -129,6 +129,7 @@ export class Shard implements LogEvents {
     // Start these before the log's tick, which is what advances them.
     this.#removals.tick();
     this.#operations.tick();
+    this.#logStarts.tick();
     isBusy = this.#ports.store.tick(this) || isBusy;
     this.#applyRetentionIfDue();
     isBusy = this.#reads.recall() || isBusy;
@@ -147,7 +148,13 @@ export class Shard implements LogEvents {
   /** When the next tick is due even without a wake-up. */
   deadlineMs(): number {
     const storeDeadlineMs = this.#ports.store.deadlineMs ?? Number.POSITIVE_INFINITY;
-    return Math.min(storeDeadlineMs, this.#retentionDueMs, this.#removals.deadlineMs(), this.#operations.deadlineMs());
+    return Math.min(
+      storeDeadlineMs,
+      this.#retentionDueMs,
+      this.#removals.deadlineMs(),
+      this.#operations.deadlineMs(),
+      this.#logStarts.deadlineMs(),
+    );
   }
 
   #serve(gateway: ShardEnd): boolean {

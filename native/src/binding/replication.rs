@@ -205,6 +205,12 @@ impl BindingReplication {
         });
     }
 
+    /// Stops or resumes taking batches from leaders. Paused replicas still follow their leaders' log starts.
+    #[napi]
+    pub fn set_paused(&self, is_paused: bool) {
+        guarded(|| self.change(|replicator, store, now| replicator.set_paused(store, now, is_paused)));
+    }
+
     /// The shards that lead partitions of this one and must be dialled.
     #[napi]
     pub fn missing_links(&self) -> Vec<BindingPeerShard> {

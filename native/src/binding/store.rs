@@ -444,6 +444,16 @@ impl BindingStore {
         })
     }
 
+    /// The offset below which every in-sync replica has deleted its records. Null unless this node leads the partition.
+    #[napi]
+    pub fn low_watermark(&mut self, partition: u32) -> Option<f64> {
+        guarded(|| {
+            let store = self.enter()?;
+            let state = store.partition(partition)?;
+            state.replica.low_watermark(state.log_start).map(|offset| exact(offset.0))
+        })
+    }
+
     /// Reads the newly committed batches of watched partitions in a single N-API call. `wanted` has three words per partition:
     /// handle, start offset and maximum bytes. For each, `words` receives the log start offset (-1 if not served here), the
     /// high watermark and the number of batches in ring memory, followed by the batches.

@@ -9,8 +9,6 @@ pub struct LeaderLog<'a> {
     pub log_start: Offset,
     /// Includes batches that are not durable yet, because followers are sent those too.
     pub log_end: Offset,
-    /// The leader epoch of the last election that may have lost committed records, or -1.
-    pub unclean_epoch: i32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +21,7 @@ pub enum Continuation {
     Reset(Offset),
 }
 
+#[must_use]
 pub fn continuation(leader: &LeaderLog<'_>, follower: &Open) -> Continuation {
     let divergence = follower.epochs.divergence_from(follower.log_end.signed(), leader.epochs, leader.log_end.signed());
     let matched = divergence.map(|offset| Offset(offset as u64)).filter(|end| *end >= leader.log_start.max(follower.log_start));
@@ -46,9 +45,7 @@ pub fn continuation(leader: &LeaderLog<'_>, follower: &Open) -> Continuation {
 /// replica would go back below the high watermark, and would reuse those offsets if it were elected next. After an unclean
 /// election the offsets below that start may hold new records, which the follower needs.
 fn restart_offset(leader: &LeaderLog<'_>, follower: &Open) -> Offset {
-    let latest_epoch = follower.epochs.latest().map_or(-1, |latest| latest.leader_epoch);
-    let has_missed_unclean_election = latest_epoch < leader.unclean_epoch;
-    if has_missed_unclean_election || follower.log_start > leader.log_end {
+    if follower.predates_unclean_election || follower.log_start > leader.log_end {
         leader.log_start
     } else {
         leader.log_start.max(follower.log_start)
@@ -59,7 +56,7 @@ fn restart_offset(leader: &LeaderLog<'_>, follower: &Open) -> Offset {
 mod tests {
     use super::Continuation::{Reset, Stream, Truncate};
     use super::*;
-    use crate::replication::frame::SessionId;
+    use crate::replication::frame::{FollowerTerms, SessionId};
     use crate::storage::types::PartitionId;
 
     /// A log's start, end and epoch history.
@@ -71,7 +68,7 @@ mod tests {
         epochs
     }
 
-    fn decide(leader: Log<'_>, follower: Log<'_>, unclean_epoch: i32) -> Continuation {
+    fn decide(leader: Log<'_>, follower: Log<'_>, predates_unclean_election: bool) -> Continuation {
         let open = Open {
             session: SessionId(1),
             partition: PartitionId::default(),
@@ -79,35 +76,37 @@ mod tests {
             log_start: Offset(follower.0),
             log_end: Offset(follower.1),
             epochs: history(follower.2),
+            predates_unclean_election,
+            terms: FollowerTerms { batch_size_max: 1 << 20, is_buffered: false, is_paused: false },
         };
         let (log_start, log_end) = (Offset(leader.0), Offset(leader.1));
-        continuation(&LeaderLog { epochs: &history(leader.2), log_start, log_end, unclean_epoch }, &open)
+        continuation(&LeaderLog { epochs: &history(leader.2), log_start, log_end }, &open)
     }
 
     #[test]
     fn a_prefix_of_the_leaders_log_is_streamed_to() {
-        assert_eq!(decide((0, 0, &[]), (0, 0, &[]), -1), Stream);
-        assert_eq!(decide((0, 9, &[(1, 0)]), (0, 0, &[]), -1), Stream);
-        assert_eq!(decide((4, 9, &[(1, 4), (3, 6)]), (0, 4, &[(1, 0)]), -1), Stream);
+        assert_eq!(decide((0, 0, &[]), (0, 0, &[]), false), Stream);
+        assert_eq!(decide((0, 9, &[(1, 0)]), (0, 0, &[]), false), Stream);
+        assert_eq!(decide((4, 9, &[(1, 4), (3, 6)]), (0, 4, &[(1, 0)]), false), Stream);
     }
 
     #[test]
     fn a_diverged_log_is_truncated_to_the_end_of_the_last_shared_epoch() {
-        assert_eq!(decide((0, 5, &[(1, 0)]), (0, 8, &[(1, 0)]), -1), Truncate(Offset(5)));
-        assert_eq!(decide((0, 20, &[(1, 0), (3, 7)]), (0, 9, &[(1, 0), (2, 4)]), -1), Truncate(Offset(4)));
+        assert_eq!(decide((0, 5, &[(1, 0)]), (0, 8, &[(1, 0)]), false), Truncate(Offset(5)));
+        assert_eq!(decide((0, 20, &[(1, 0), (3, 7)]), (0, 9, &[(1, 0), (2, 4)]), false), Truncate(Offset(4)));
     }
 
     #[test]
     fn a_log_that_matches_nothing_the_leader_retains_is_reset() {
-        assert_eq!(decide((0, 3, &[(2, 0)]), (0, 5, &[(1, 0)]), -1), Reset(Offset(0)));
-        assert_eq!(decide((6, 9, &[(1, 6)]), (0, 4, &[(1, 0)]), -1), Reset(Offset(6)));
-        assert_eq!(decide((6, 9, &[(1, 6)]), (0, 0, &[]), -1), Reset(Offset(6)));
+        assert_eq!(decide((0, 3, &[(2, 0)]), (0, 5, &[(1, 0)]), false), Reset(Offset(0)));
+        assert_eq!(decide((6, 9, &[(1, 6)]), (0, 4, &[(1, 0)]), false), Reset(Offset(6)));
+        assert_eq!(decide((6, 9, &[(1, 6)]), (0, 0, &[]), false), Reset(Offset(6)));
     }
 
     #[test]
     fn a_reset_keeps_the_followers_log_start_unless_an_unclean_election_reused_offsets() {
         let (leader, follower): (Log<'_>, Log<'_>) = ((0, 12, &[(1, 0), (3, 7)]), (7, 10, &[(2, 7)]));
-        assert_eq!(decide(leader, follower, -1), Reset(Offset(7)));
-        assert_eq!(decide(leader, follower, 3), Reset(Offset(0)));
+        assert_eq!(decide(leader, follower, false), Reset(Offset(7)));
+        assert_eq!(decide(leader, follower, true), Reset(Offset(0)));
     }
 }

@@ -5,15 +5,16 @@
 //!
 //!  kind          sender    body
 //!  1 Open        follower  session u64 │ topic id [16] │ partition u32 │ leader epoch i32 │ log start u64 │ log end u64 │
-//!                          up to 256 × (leader epoch i32 │ start offset u64), ascending
-//!  2 Ack         follower  session u64 │ durable end u64
+//!                          largest batch u32 │ up to 256 × (leader epoch i32 │ start offset u64), ascending
+//!  2 Ack         follower  session u64 │ durable end u64 │ log start u64
 //!  3 Credit      follower  limit u64
 //!  4 Close       either    session u64
 //!  5 Truncate    leader    session u64 │ offset u64
 //!  6 Batches     leader    session u64 │ base u64 │ high watermark u64 │ log start u64 │ record batches as stored, or none
 //!  7 Heartbeat   either    empty
 //! ```
-//! The only flag is `RESET` on `Batches`. Frames have no checksum, because every record batch has its own.
+//! The flags are `RESET` on `Batches`, and `BUFFERED`, `PAUSED` and `PREDATES_UNCLEAN` on `Open`. Frames have no checksum,
+//! because every record batch has its own.
 
 use crate::protocol::records::batch::OFFSET_MAX;
 use crate::storage::log::leader_epochs::LeaderEpochs;
@@ -39,6 +40,9 @@ const BATCHES: u8 = 6;
 const HEARTBEAT: u8 = 7;
 
 const RESET: u16 = 1;
+const BUFFERED: u16 = 2;
+const PAUSED: u16 = 4;
+const PREDATES_UNCLEAN: u16 = 8;
 
 /// Identifies one attempt to follow one partition. The follower chooses it, and the ids on a link ascend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -55,6 +59,19 @@ pub struct Open {
     /// The follower's log is durable up to its end.
     pub log_end: Offset,
     pub epochs: LeaderEpochs,
+    /// The log may not have been compared with any leader's since the last unclean election.
+    pub predates_unclean_election: bool,
+    pub terms: FollowerTerms,
+}
+
+/// What a follower can accept and promise during one session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FollowerTerms {
+    pub batch_size_max: u32,
+    /// The follower acknowledges from the page cache.
+    pub is_buffered: bool,
+    /// The follower's disk is full or stalled. It wants the leader's offsets but no batches, and must not join the ISR.
+    pub is_paused: bool,
 }
 
 /// The offsets that a leader passes on to its followers.
@@ -69,7 +86,7 @@ pub struct BatchesHeader {
     pub session: SessionId,
     /// Where the follower's log must end before these batches.
     pub base: Offset,
-    /// The follower must first discard its log and start an empty one at `base`.
+    /// The follower's log must be empty and start at `base`. If it is not, the follower resets it and opens a new session.
     pub is_reset: bool,
     pub offsets: LeaderOffsets,
 }
@@ -80,6 +97,7 @@ pub enum Frame {
     Ack {
         session: SessionId,
         durable_end: Offset,
+        log_start: Offset,
     },
     /// The leader may start a `Batches` frame while the batch bytes it has sent on this link total less than `limit`.
     Credit {
@@ -111,10 +129,7 @@ pub enum FrameError {
 impl fmt::Display for FrameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Size { size, max } => write!(
-                f,
-                "a frame has {size} bytes, and {HEADER_SIZE} to {max} are allowed; check that all nodes have the same message-size-max"
-            ),
+            Self::Size { size, max } => write!(f, "a frame has {size} bytes, and {HEADER_SIZE} to {max} are allowed"),
             Self::Version(version) => write!(f, "a frame has version {version}, and only {VERSION} is supported"),
             Self::Malformed { kind } => write!(f, "a frame of kind {kind} is malformed"),
         }
@@ -146,9 +161,8 @@ impl Frame {
         let size = frame_size(bytes, bytes.len())?.ok_or(FrameError::Malformed { kind: 0 })?;
         let (kind, flags) = (bytes[5], u16::from_le_bytes([bytes[6], bytes[7]]));
         let mut body = FieldReader::new(&bytes[HEADER_SIZE..size]);
-        let has_known_flags = flags == 0 || (kind, flags) == (BATCHES, RESET);
         match decode_body(kind, flags, &mut body) {
-            Some(frame) if has_known_flags && body.left() == 0 => Ok((frame, size)),
+            Some(frame) if frame.flags() == flags && body.left() == 0 => Ok((frame, size)),
             _ => Err(FrameError::Malformed { kind }),
         }
     }
@@ -158,14 +172,23 @@ impl Frame {
         let start = out.len();
         out.extend_from_slice(&[0; HEADER_SIZE]);
         let kind = self.encode_body(out);
-        let (flags, batches_size) = match self {
-            Self::Batches { header, size } => (if header.is_reset { RESET } else { 0 }, *size),
-            _ => (0, 0),
-        };
+        let batches_size = if let Self::Batches { size, .. } = self { *size } else { 0 };
         let size = (out.len() - start + batches_size) as u32;
         out[start..start + 4].copy_from_slice(&size.to_le_bytes());
         out[start + 4..start + 6].copy_from_slice(&[VERSION, kind]);
-        out[start + 6..start + 8].copy_from_slice(&flags.to_le_bytes());
+        out[start + 6..start + 8].copy_from_slice(&self.flags().to_le_bytes());
+    }
+
+    fn flags(&self) -> u16 {
+        match self {
+            Self::Open(Open { terms, predates_unclean_election, .. }) => {
+                u16::from(terms.is_buffered) * BUFFERED
+                    + u16::from(terms.is_paused) * PAUSED
+                    + u16::from(*predates_unclean_election) * PREDATES_UNCLEAN
+            }
+            Self::Batches { header, .. } => u16::from(header.is_reset) * RESET,
+            _ => 0,
+        }
     }
 
     /// Appends the body and returns the frame's kind.
@@ -175,7 +198,7 @@ impl Frame {
                 encode_open(open, out);
                 return OPEN;
             }
-            Self::Ack { session, durable_end } => (ACK, &[session.0, durable_end.0]),
+            Self::Ack { session, durable_end, log_start } => (ACK, &[session.0, durable_end.0, log_start.0]),
             Self::Credit { limit } => (CREDIT, &[*limit]),
             Self::Close { session } => (CLOSE, &[session.0]),
             Self::Truncate { session, to } => (TRUNCATE, &[session.0, to.0]),
@@ -199,6 +222,7 @@ fn encode_open(open: &Open, out: &mut Vec<u8>) {
     out.extend_from_slice(&open.partition.index.to_le_bytes());
     out.extend_from_slice(&open.leader_epoch.to_le_bytes());
     put(out, &[open.log_start.0, open.log_end.0]);
+    out.extend_from_slice(&open.terms.batch_size_max.to_le_bytes());
     let entries = open.epochs.entries();
     for entry in &entries[entries.len().saturating_sub(EPOCHS_MAX)..] {
         out.extend_from_slice(&entry.leader_epoch.to_le_bytes());
@@ -208,8 +232,8 @@ fn encode_open(open: &Open, out: &mut Vec<u8>) {
 
 fn decode_body(kind: u8, flags: u16, body: &mut FieldReader<'_>) -> Option<Frame> {
     Some(match kind {
-        OPEN => Frame::Open(decode_open(body)?),
-        ACK => Frame::Ack { session: SessionId(body.u64()?), durable_end: offset(body)? },
+        OPEN => Frame::Open(decode_open(flags, body)?),
+        ACK => Frame::Ack { session: SessionId(body.u64()?), durable_end: offset(body)?, log_start: offset(body)? },
         CREDIT => Frame::Credit { limit: body.u64()? },
         CLOSE => Frame::Close { session: SessionId(body.u64()?) },
         TRUNCATE => Frame::Truncate { session: SessionId(body.u64()?), to: offset(body)? },
@@ -224,10 +248,11 @@ fn decode_body(kind: u8, flags: u16, body: &mut FieldReader<'_>) -> Option<Frame
     })
 }
 
-fn decode_open(body: &mut FieldReader<'_>) -> Option<Open> {
+fn decode_open(flags: u16, body: &mut FieldReader<'_>) -> Option<Open> {
     let session = SessionId(body.u64()?);
     let partition = PartitionId { topic: TopicId(body.array()?), index: body.u32()? };
     let (leader_epoch, log_start, log_end) = (epoch(body)?, offset(body)?, offset(body)?);
+    let terms = FollowerTerms { batch_size_max: body.u32()?, is_buffered: flags & BUFFERED != 0, is_paused: flags & PAUSED != 0 };
     let mut epochs = LeaderEpochs::new();
     while body.left() > 0 {
         let (count, epoch, start) = (epochs.entries().len(), epoch(body)?, offset(body)?);
@@ -237,7 +262,17 @@ fn decode_open(body: &mut FieldReader<'_>) -> Option<Open> {
             return None;
         }
     }
-    (log_start <= log_end).then_some(Open { session, partition, leader_epoch, log_start, log_end, epochs })
+    let predates_unclean_election = flags & PREDATES_UNCLEAN != 0;
+    (log_start <= log_end).then_some(Open {
+        session,
+        partition,
+        leader_epoch,
+        log_start,
+        log_end,
+        epochs,
+        predates_unclean_election,
+        terms,
+    })
 }
 
 fn offset(body: &mut FieldReader<'_>) -> Option<Offset> {

@@ -11,7 +11,7 @@
 //!
 //! Runs on the shard's thread. The caller supplies the time and the connected sockets.
 
-mod divergence;
+pub mod divergence;
 mod follower;
 pub mod frame;
 mod inbox;
@@ -130,6 +130,13 @@ impl<S: Sockets> Replicator<S> {
         leader.close_links(&mut cx, is_stale);
         follower.close_links(&mut cx, is_stale);
         follower.set_nodes(&mut cx, nodes);
+    }
+
+    /// Stops or resumes taking batches, for a shard whose disk is full or stalled. Its replicas still follow their leaders' log
+    /// starts, and stay out of the in-sync replicas. Call `run` afterwards.
+    pub fn set_paused(&mut self, store: &mut Store, now: Now, is_paused: bool) {
+        let (_, follower, mut cx) = self.parts(store, now);
+        follower.set_paused(&mut cx, is_paused);
     }
 
     /// The nodes and shards that lead partitions of this shard and have no link yet, in ascending order. The owner dials them.

@@ -442,6 +442,8 @@ export interface BindingRejection {
 export interface BindingReplication {
   /** Sets the registered nodes, including this one, and closes the links of their earlier runs. */
   setNodes(nodeId: number, nodes: ReadonlyArray<ReplicationNode>): void
+  /** Stops or resumes taking batches from leaders. Paused replicas still follow their leaders' log starts. */
+  setPaused(isPaused: boolean): void
   /** The shards that lead partitions of this one and must be dialled. */
   missingLinks(): ReadonlyArray<PeerShard>
   /**
@@ -596,6 +598,8 @@ export interface BindingStore {
    * false if this store does not have the partition.
    */
   extent(partition: number, words: BorrowedArray): boolean
+  /** The offset below which every in-sync replica has deleted its records. Null unless this node leads the partition. */
+  lowWatermark(partition: number): number | null
   /**
    * Reads the newly committed batches of watched partitions in a single N-API call. `wanted` has three words per partition:
    * handle, start offset and maximum bytes. For each, `words` receives the log start offset (-1 if not served here), the

@@ -39,7 +39,7 @@ const fuzzTargets = [
     'leader_epochs',
     'metadata_journal',
   ],
-  ...['offset_index', 'produce_messages', 'producer_state', 'records', 'segment_recovery', 'superblock'],
+  ...['offset_index', 'produce_messages', 'producer_state', 'records', 'replication_frames', 'segment_recovery', 'superblock'],
 ].map(fuzzTarget);
 
 function fuzzTarget(name: string): Target {
@@ -73,6 +73,8 @@ const kafkaRequests = script('kafka_requests', 'dist/tools/fuzz-kafka.js');
 const simTargets: readonly Target[] = [
   // The real store on a simulated disk: power cuts at every kind of boundary, kills, and crashes during recovery.
   example('crashes', 'sim', '--target', 'crashes'),
+  // The real stores and replication of several nodes, on simulated disks and a simulated network.
+  example('replication', 'replication'),
   // Kills real processes that use the real disk.
   script('kill', 'test/fault/crash/kill/campaign.mjs'),
   // Kills a whole node under load from the SDK.

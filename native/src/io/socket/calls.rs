@@ -207,6 +207,16 @@ mod tests {
     }
 
     #[test]
+    fn a_connected_socket_is_adopted_with_no_delay_and_a_file_is_refused() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let socket = adopt(stream.try_clone().unwrap().into(), &mut 0).unwrap();
+        assert!(stream.nodelay().unwrap());
+        close(socket);
+        assert_eq!(adopt(std::fs::File::open("/dev/null").unwrap().into(), &mut 0), Err(IoError(libc::ENOTSOCK)));
+    }
+
+    #[test]
     fn accepted_sockets_inherit_the_buffer_sizes_of_their_listener() {
         let (listener, address) = listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), false).unwrap();
         set_buffers(listener, BufferSizes { receive: Some(20_000), send: None }).unwrap();

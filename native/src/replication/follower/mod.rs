@@ -2,15 +2,15 @@
 
 mod session;
 
-use super::frame::{BatchesHeader, Frame, Open, SessionId};
+use super::frame::{BatchesHeader, FollowerTerms, Frame, Open, SessionId};
 use super::link::{Link, LinkError, LinkId, Peer, RECEIVES_MAX};
 use super::receive_memory::ReceiveMemory;
-use super::{Context, NodeInfo, Notice, ReplicationSettings, REQUEST_BIT};
+use super::{request_id, Context, NodeInfo, Notice, ReplicationSettings, REQUEST_BIT};
 use crate::io::socket::{SocketId, Sockets};
 use crate::io::AlignedBuffer;
 use crate::storage::replica::{NodeId, Role};
-use crate::storage::types::RequestId;
-use crate::storage::{shard_of, PartitionOp};
+use crate::storage::types::{Durability, RequestId};
+use crate::storage::{shard_of, PartitionOp, Store};
 use rustc_hash::FxHashMap;
 use session::{Followed, Session, State};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,13 +32,16 @@ pub struct Follower {
     shards_counts: BTreeMap<NodeId, u32>,
     /// By partition handle.
     partitions: FxHashMap<u32, Followed>,
-    /// The partition of each open session.
+    /// The partition of each session that is open or has a truncation running.
     sessions: FxHashMap<SessionId, u32>,
     last_session: SessionId,
+    /// The last leader epoch in which each log led or was compared with the leader's. An empty log has no history to tell it.
+    compared_epochs: FxHashMap<u32, i32>,
     /// The partitions in the states `Unsettled` and `Delayed`, the latter by due time.
     unsettled: BTreeSet<u32>,
     delayed: BTreeSet<(u64, u32)>,
     memory: ReceiveMemory,
+    is_paused: bool,
 }
 
 impl Follower {
@@ -49,9 +52,11 @@ impl Follower {
             partitions: FxHashMap::default(),
             sessions: FxHashMap::default(),
             last_session: SessionId(0),
+            compared_epochs: FxHashMap::default(),
             unsettled: BTreeSet::new(),
             delayed: BTreeSet::new(),
             memory: ReceiveMemory::new(settings.chunk_size, settings.receive_size_max),
+            is_paused: false,
         }
     }
 
@@ -70,6 +75,11 @@ impl Follower {
     pub fn set_nodes<S>(&mut self, cx: &mut Context<'_, S>, nodes: &[NodeInfo]) {
         self.shards_counts = nodes.iter().map(|info| (info.node, info.shards_count)).collect();
         self.open_where(cx, |state| matches!(state, State::Unlinked));
+    }
+
+    pub fn set_paused<S>(&mut self, cx: &mut Context<'_, S>, is_paused: bool) {
+        self.is_paused = is_paused;
+        self.open_where(cx, |state| matches!(state, State::Open(session) if session.terms.is_paused != is_paused));
     }
 
     /// The node and shard that lead the partition. `None` if it has no leader.
@@ -118,17 +128,24 @@ impl Follower {
             Role::Follower { leader } => Some((leader, status.leader_epoch)),
             Role::Leader | Role::None => None,
         });
+        match status {
+            None => drop(self.compared_epochs.remove(&partition)),
+            Some(status) if status.role == Role::Leader => drop(self.compared_epochs.insert(partition, status.leader_epoch)),
+            Some(_) => {}
+        }
         let known = self.partitions.get_mut(&partition);
         if known.as_ref().map(|followed| (followed.leader, followed.leader_epoch)) != role {
             return self.change_role(cx, partition, role);
         }
         let (Some(status), Some(Followed { state: State::Open(session), is_failing, .. })) = (status, known) else { return };
-        let durable_end = status.offsets.durable_end;
-        let Some(size) = session.acknowledge(durable_end) else { return };
+        if session.terms != terms(cx.store, partition, self.is_paused) {
+            return self.open(cx, partition);
+        }
+        let Some((ack, size)) = session.acknowledge(status.offsets) else { return };
         *is_failing &= size == 0;
         let leader = self.links.get_mut(&session.link).expect("a link outlives its sessions");
         leader.settled_size += size as u64;
-        leader.link.outbox.push(&Frame::Ack { session: session.id, durable_end });
+        leader.link.outbox.push(&ack);
     }
 
     fn change_role<S>(&mut self, cx: &mut Context<'_, S>, partition: u32, role: Option<(NodeId, i32)>) {
@@ -148,6 +165,7 @@ impl Follower {
             State::Unlinked => {}
             State::Unsettled => drop(self.unsettled.remove(&partition)),
             State::Delayed { until_ms } => drop(self.delayed.remove(&(until_ms, partition))),
+            State::Truncating(id) => drop(self.sessions.remove(&id)),
             State::Open(session) => {
                 self.sessions.remove(&session.id);
                 if let Some(leader) = self.links.get_mut(&session.link) {
@@ -160,7 +178,7 @@ impl Follower {
             State::Unlinked => {}
             State::Unsettled => drop(self.unsettled.insert(partition)),
             State::Delayed { until_ms } => drop(self.delayed.insert((*until_ms, partition))),
-            State::Open(session) => drop(self.sessions.insert(session.id, partition)),
+            State::Open(Session { id, .. }) | State::Truncating(id) => drop(self.sessions.insert(*id, partition)),
         }
     }
 
@@ -184,9 +202,19 @@ impl Follower {
             return self.set_state(partition, State::Unsettled);
         };
         self.last_session.0 += 1;
-        let (session, log_start, log_end) = (self.last_session, state.log_start, state.end);
-        self.set_state(partition, State::Open(Session::new(session, link, partition, leader_epoch, log_end)));
-        let open = Open { session, partition: state.id, leader_epoch, log_start, log_end, epochs: state.epochs.clone() };
+        let compared_epoch = self.compared_epochs.get(&partition).copied();
+        let known_epoch = state.epochs.latest().map(|latest| latest.leader_epoch).max(compared_epoch);
+        let open = Open {
+            session: self.last_session,
+            partition: state.id,
+            leader_epoch,
+            log_start: state.log_start,
+            log_end: state.end,
+            epochs: state.epochs.clone(),
+            predates_unclean_election: known_epoch.unwrap_or(-1) < state.replica.unclean_epoch(),
+            terms: terms(cx.store, partition, self.is_paused),
+        };
+        self.set_state(partition, State::Open(Session::new(link, partition, &open)));
         self.leader(link).link.outbox.push(&Frame::Open(open));
     }
 
@@ -215,17 +243,12 @@ impl Follower {
         });
     }
 
-    /// The session, unless it has ended.
-    fn session(&mut self, id: SessionId) -> Option<&mut Session> {
-        match &mut self.partitions.get_mut(self.sessions.get(&id)?)?.state {
-            State::Open(session) => Some(session),
-            _ => unreachable!("only open sessions are listed"),
-        }
-    }
-
     /// The session that a frame belongs to. Frames of sessions that have ended are dropped.
     fn session_on(&mut self, link: LinkId, id: SessionId) -> Option<&mut Session> {
-        self.session(id).filter(|session| session.link == link)
+        match &mut self.partitions.get_mut(self.sessions.get(&id)?)?.state {
+            State::Open(session) if session.link == link => Some(session),
+            _ => None,
+        }
     }
 
     fn on_frame<S>(
@@ -238,7 +261,13 @@ impl Follower {
     ) -> Result<(), LinkError> {
         match frame {
             Frame::Batches { header, size } => self.on_batches(cx, link, &header, buffer, end - size..end)?,
-            Frame::Truncate { session, to } => self.start_op(cx, link, session, PartitionOp::Truncate { to })?,
+            Frame::Truncate { session, to } => match self.session_on(link, session) {
+                Some(Session { is_accepted: true, .. }) => {
+                    return Err(LinkError::Protocol("truncated a log that it had accepted"))
+                }
+                Some(&mut Session { partition, .. }) => self.truncate(cx, partition, PartitionOp::Truncate { to }),
+                None => {}
+            },
             Frame::Close { session } => {
                 let Some(&mut Session { partition, .. }) = self.session_on(link, session) else { return Ok(()) };
                 self.set_state(partition, State::Delayed { until_ms: cx.now_ms + cx.settings.reopen_delay_ms });
@@ -261,8 +290,15 @@ impl Follower {
     ) -> Result<(), LinkError> {
         let size = range.len() as u64;
         cx.report.counters.received_size += size;
-        if header.is_reset {
-            self.start_op(cx, link, header.session, PartitionOp::Reset { to: header.base })?;
+        if let Some(&mut Session { partition, next, .. }) = self.session_on(link, header.session) {
+            let log = cx.store.partition(partition).expect("a session ends with its partition");
+            let is_blank_at_base = log.epochs.latest().is_none() && (log.log_start, next) == (header.base, header.base);
+            if header.is_reset && !is_blank_at_base {
+                self.truncate(cx, partition, PartitionOp::Reset { to: header.base });
+            } else if log.is_paused && size > 0 {
+                // Batches that wait for an operation would keep the link's credit from every other partition.
+                self.set_state(partition, State::Unsettled);
+            }
         }
         let Some(session) = self.session_on(link, header.session) else {
             self.leader(link).settled_size += size;
@@ -270,34 +306,35 @@ impl Follower {
         };
         // Recorded even if the frame turns out to be malformed, because the store holds its earlier batches.
         let result = session.append(cx, header, buffer, range);
-        let (partition, next) = (session.partition, session.next);
+        let (partition, leader_epoch, next) = (session.partition, session.leader_epoch, session.next);
+        self.compared_epochs.insert(partition, leader_epoch);
         self.memory.record_batches(buffer, partition, next);
         result
     }
 
-    /// Starts a truncation or a reset, or ends the session if the store refuses.
-    fn start_op<S>(&mut self, cx: &mut Context<'_, S>, link: LinkId, id: SessionId, op: PartitionOp) -> Result<(), LinkError> {
-        let Some(session) = self.session_on(link, id) else { return Ok(()) };
-        session.check_is_opening()?;
-        let (handle, old_end, result) = (session.partition, session.next, session.start_op(cx, op));
-        let Followed { id: partition, leader, .. } = self.partitions[&handle];
-        match (result, op) {
-            (Err(error), _) => self.fail(cx, handle, &error),
-            (Ok(()), PartitionOp::Truncate { to }) => cx.report.notify(Notice::Truncated { partition, leader, old_end, to }),
-            (Ok(()), PartitionOp::Reset { to }) => cx.report.notify(Notice::Reset { partition, leader, old_end, to }),
-            (Ok(()), _) => unreachable!("a leader asks for no other operation"),
+    /// Ends the open session, and starts the truncation or reset that it asked for.
+    fn truncate<S>(&mut self, cx: &mut Context<'_, S>, handle: u32, op: PartitionOp) {
+        let Followed { id: partition, leader, leader_epoch, state: State::Open(Session { id, next: old_end, .. }), .. } =
+            self.partitions[&handle]
+        else {
+            unreachable!("the session is open")
+        };
+        if let Err(error) = cx.store.try_partition_op(handle, request_id(id.0), op) {
+            return self.fail(cx, handle, &error);
         }
-        Ok(())
+        cx.has_unsubmitted = true;
+        self.compared_epochs.insert(handle, leader_epoch);
+        self.set_state(handle, State::Truncating(id));
+        cx.report.notify(match op {
+            PartitionOp::Truncate { to } => Notice::Truncated { partition, leader, old_end, to },
+            PartitionOp::Reset { to } => Notice::Reset { partition, leader, old_end, to },
+            _ => unreachable!("a leader asks for no other operation"),
+        });
     }
 
     pub fn on_op_done<S>(&mut self, cx: &mut Context<'_, S>, request_id: RequestId) {
-        let Some(session) = self.session(session_of(request_id)) else { return };
-        let partition = session.partition;
-        if session.is_truncating() {
+        if let Some(partition) = self.sessions.get(&session_of(request_id)).copied() {
             self.open(cx, partition);
-        } else {
-            session.on_reset_done(cx);
-            self.on_changed(cx, partition);
         }
     }
 
@@ -343,6 +380,11 @@ impl Follower {
         let can_receive = self.links.values().any(|leader| leader.link.can_receive(&self.memory));
         can_receive.then_some(0).or(self.delayed.first().map(|(until_ms, _)| *until_ms))
     }
+}
+
+fn terms(store: &Store, partition: u32, is_paused: bool) -> FollowerTerms {
+    let is_buffered = store.partition(partition).is_some_and(|log| log.durability == Durability::Buffered);
+    FollowerTerms { batch_size_max: store.batch_size_max() as u32, is_buffered, is_paused }
 }
 
 fn session_of(request_id: RequestId) -> SessionId {

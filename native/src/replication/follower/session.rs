@@ -2,20 +2,19 @@
 //!
 //! ```text
 //!   unlinked ─► unsettled ──Open──► open ──a rejected append, or Close──► delayed
-//!                 ▲    ▲              │ Truncate                             │
-//!                 │    └─ truncated ◄─┘                                      │
+//!                 ▲    ▲              │ Truncate, or a reset                 │
+//!                 │    └─ truncating ◄┘                                      │
 //!                 └──────────────────────────────────────────────────────────┘
 //! ```
 //! A lost link or a new role ends the session and starts again from the left.
 
 use crate::io::AlignedBuffer;
 use crate::protocol::records::batch::BatchHeader;
-use crate::replication::frame::{BatchesHeader, LeaderOffsets, SessionId};
+use crate::replication::frame::{BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
 use crate::replication::link::{LinkError, LinkId};
 use crate::replication::{request_id, Context};
-use crate::storage::replica::NodeId;
+use crate::storage::replica::{LogOffsets, NodeId};
 use crate::storage::types::{BatchOffsets, Offset, PartitionId};
-use crate::storage::{PartitionOp, StoreError};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
@@ -39,36 +38,37 @@ pub enum State {
         until_ms: u64,
     },
     Open(Session),
+    /// The session has ended, and the store is running the truncation or reset that it asked for.
+    Truncating(SessionId),
 }
 
 pub struct Session {
     pub id: SessionId,
     pub link: LinkId,
     pub partition: u32,
-    leader_epoch: i32,
+    pub leader_epoch: i32,
+    pub terms: FollowerTerms,
     /// The offset after the last batch received.
     pub next: Offset,
-    /// The durable end that the leader knows. `None` after a reset.
-    acknowledged: Option<Offset>,
-    /// The offsets in the last frame, or `None` before the first.
-    offsets: Option<LeaderOffsets>,
-    /// The truncation or reset that the store has not finished.
-    op: Option<PartitionOp>,
+    /// The durable end and log start that the leader knows. `None` if it has asked for a reset, and so ignored those in the `Open`.
+    acknowledged: Option<(Offset, Offset)>,
+    /// The leader has accepted this log as a prefix of its own.
+    pub is_accepted: bool,
     /// The end offset and size of each frame's batches, until they are durable.
     in_flight: VecDeque<(Offset, usize)>,
 }
 
 impl Session {
-    pub fn new(id: SessionId, link: LinkId, partition: u32, leader_epoch: i32, log_end: Offset) -> Self {
+    pub fn new(link: LinkId, partition: u32, open: &Open) -> Self {
         Self {
-            id,
+            id: open.session,
             link,
             partition,
-            leader_epoch,
-            next: log_end,
-            acknowledged: Some(log_end),
-            offsets: None,
-            op: None,
+            leader_epoch: open.leader_epoch,
+            terms: open.terms,
+            next: open.log_end,
+            acknowledged: Some((open.log_end, open.log_start)),
+            is_accepted: false,
             in_flight: VecDeque::new(),
         }
     }
@@ -76,30 +76,6 @@ impl Session {
     /// Batch bytes that are received and not durable yet.
     pub fn in_flight_size(&self) -> usize {
         self.in_flight.iter().map(|(_, size)| size).sum()
-    }
-
-    /// Checks that a truncation or a reset is the leader's first response.
-    pub fn check_is_opening(&self) -> Result<(), LinkError> {
-        match (self.offsets, self.op) {
-            (None, None) => Ok(()),
-            _ => Err(LinkError::Protocol("asked for a truncation in the middle of a session")),
-        }
-    }
-
-    pub fn start_op<S>(&mut self, cx: &mut Context<'_, S>, op: PartitionOp) -> Result<(), StoreError> {
-        cx.store.try_partition_op(self.partition, request_id(self.id.0), op)?;
-        cx.has_unsubmitted = true;
-        self.op = Some(op);
-        Ok(())
-    }
-
-    pub fn is_truncating(&self) -> bool {
-        matches!(self.op, Some(PartitionOp::Truncate { .. }))
-    }
-
-    pub fn on_reset_done<S>(&mut self, cx: &mut Context<'_, S>) {
-        self.op = None;
-        self.apply_offsets(cx);
     }
 
     /// Hands a frame's batches to the store.
@@ -110,10 +86,7 @@ impl Session {
         buffer: &Rc<AlignedBuffer>,
         range: Range<usize>,
     ) -> Result<(), LinkError> {
-        if header.is_reset {
-            (self.next, self.acknowledged) = (header.base, None);
-        }
-        if header.base != self.next || self.is_truncating() {
+        if header.base != self.next {
             return Err(LinkError::Protocol("sent batches that do not continue the log"));
         }
         let mut at = range.start;
@@ -136,24 +109,27 @@ impl Session {
             cx.has_unsubmitted = true;
         }
         self.in_flight.extend((!range.is_empty()).then_some((self.next, range.len())));
-        self.offsets = Some(header.offsets);
-        self.apply_offsets(cx);
+        self.is_accepted = true;
+        self.acknowledged = self.acknowledged.filter(|_| !header.is_reset);
+        self.apply_offsets(cx, header.offsets);
         Ok(())
     }
 
-    /// The leader's offsets describe this log only once a reset has discarded the old one.
-    fn apply_offsets<S>(&self, cx: &mut Context<'_, S>) {
-        let Some(LeaderOffsets { high_watermark, log_start }) = self.offsets.filter(|_| self.op.is_none()) else { return };
-        cx.store.on_leader_offsets(self.partition, self.leader_epoch, high_watermark, log_start);
+    fn apply_offsets<S>(&self, cx: &mut Context<'_, S>, LeaderOffsets { high_watermark, log_start }: LeaderOffsets) {
+        // The store applies a log start once it has reached the high watermark that came with it. A paused follower never
+        // will, and must still free its disk. It cannot be elected while it is behind.
+        let limit = if self.terms.is_paused { self.next } else { Offset::MAX };
+        cx.store.on_leader_offsets(self.partition, self.leader_epoch, high_watermark.min(limit), log_start.min(limit));
         cx.has_unsubmitted = true;
     }
 
-    /// If the leader must be told this durable end, returns the batch bytes that it has made durable.
-    pub fn acknowledge(&mut self, durable_end: Offset) -> Option<usize> {
-        if self.offsets.is_none() || self.op.is_some() || self.acknowledged.replace(durable_end) == Some(durable_end) {
+    /// If the leader must be told these offsets, returns the acknowledgement and the batch bytes that have become durable.
+    pub fn acknowledge(&mut self, LogOffsets { durable_end, log_start, .. }: LogOffsets) -> Option<(Frame, usize)> {
+        if !self.is_accepted || self.acknowledged.replace((durable_end, log_start)) == Some((durable_end, log_start)) {
             return None;
         }
         let count = self.in_flight.partition_point(|(next, _)| *next <= durable_end);
-        Some(self.in_flight.drain(..count).map(|(_, size)| size).sum())
+        let size = self.in_flight.drain(..count).map(|(_, size)| size).sum();
+        Some((Frame::Ack { session: self.id, durable_end, log_start }, size))
     }
 }

@@ -110,7 +110,9 @@ impl Leader {
     fn on_frame<S>(&mut self, cx: &mut Context<'_, S>, id: LinkId, frame: Frame) -> Result<(), LinkError> {
         match frame {
             Frame::Open(open) => return self.on_open(cx, id, open),
-            Frame::Ack { session, durable_end } => return self.follower(id).on_ack(cx, session, durable_end),
+            Frame::Ack { session, durable_end, log_start } => {
+                return self.follower(id).on_ack(cx, session, durable_end, log_start)
+            }
             Frame::Credit { limit } => self.follower(id).sender.grant(limit),
             Frame::Close { session } => self.end_session(cx, id, session),
             Frame::Heartbeat => {}
@@ -220,22 +222,22 @@ impl FollowerLink {
     /// Starts a waiting session if this node now leads in its epoch. Returns an offset if the follower must truncate instead.
     fn start_if_leading<S>(&mut self, cx: &mut Context<'_, S>, session: SessionId) -> Option<Offset> {
         let open = self.waiting.get(&session)?;
-        let (handle, leader_epoch, Peer { node, broker_epoch, .. }) =
-            (cx.store.handle(&open.partition)?, open.leader_epoch, self.link.peer);
+        let handle = cx.store.handle(&open.partition)?;
         let (state, status) = (cx.store.partition(handle)?, cx.store.replica_status(handle)?);
-        let is_leading = status.role == Role::Leader && status.leader_epoch == leader_epoch;
-        if !is_leading || !state.replica.followers().any(|(follower, _)| follower == node) {
+        let is_leading = status.role == Role::Leader && status.leader_epoch == open.leader_epoch;
+        if !is_leading || !state.replica.followers().any(|(follower, _)| follower == self.link.peer.node) {
             return None;
         }
         let (log_start, log_end) = (status.offsets.log_start, status.offsets.log_end);
-        let log = LeaderLog { epochs: &state.epochs, log_start, log_end, unclean_epoch: state.replica.unclean_epoch() };
+        let log = LeaderLog { epochs: &state.epochs, log_start, log_end };
         let stream = match continuation(&log, open) {
             Continuation::Truncate(to) => return Some(to),
-            Continuation::Reset(start) => Stream::new(handle, leader_epoch, start, true),
+            Continuation::Reset(start) => Stream::new(handle, open, start, true),
             Continuation::Stream => {
-                cx.store.on_follower_progress(handle, leader_epoch, node, broker_epoch, open.log_end);
+                let stream = Stream::new(handle, open, open.log_end, false);
+                stream.report(cx.store, self.link.peer, open.log_end, open.log_start);
                 cx.has_informed_store = true;
-                Stream::new(handle, leader_epoch, open.log_end, false)
+                stream
             }
         };
         self.take_waiting(session);
@@ -247,13 +249,18 @@ impl FollowerLink {
         self.waiting_size -= self.waiting.remove(&session).map_or(0, |open| waiting_size_of(&open));
     }
 
-    fn on_ack<S>(&mut self, cx: &mut Context<'_, S>, session: SessionId, durable_end: Offset) -> Result<(), LinkError> {
+    fn on_ack<S>(
+        &mut self,
+        cx: &mut Context<'_, S>,
+        session: SessionId,
+        durable_end: Offset,
+        log_start: Offset,
+    ) -> Result<(), LinkError> {
         let Some(stream) = self.sender.stream(session) else { return Ok(()) };
         if !stream.has_started() || durable_end > stream.next {
             return Err(LinkError::Protocol("acknowledged records that it was not sent"));
         }
-        let Peer { node, broker_epoch, .. } = self.link.peer;
-        cx.store.on_follower_progress(stream.partition, stream.leader_epoch, node, broker_epoch, durable_end);
+        stream.report(cx.store, self.link.peer, durable_end, log_start);
         cx.has_informed_store = true;
         Ok(())
     }

@@ -6,7 +6,7 @@ use crate::replication::frame::SessionId;
 use crate::replication::link::{Link, LinkError, LinkId, Peer};
 use crate::replication::{request_id, Context, Notice, REQUEST_BIT};
 use crate::storage::types::RequestId;
-use crate::storage::{FollowerRead, ReadBytes, ReadError};
+use crate::storage::{FollowerRead, ReadBytes, ReadError, StoredBatch};
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 
@@ -92,7 +92,7 @@ impl Sender {
     pub fn schedule<S>(&mut self, cx: &Context<'_, S>, session: SessionId) -> bool {
         let Some(stream) = self.streams.get_mut(&session) else { return true };
         let Some(log) = stream.offsets(cx.store) else { return false };
-        if stream.next < log.log_end && !std::mem::replace(&mut stream.is_queued, true) {
+        if stream.has_batches_to_send(&log) && !std::mem::replace(&mut stream.is_queued, true) {
             self.ready.push_back(session);
         }
         if stream.needs_offsets(&log) && !std::mem::replace(&mut stream.is_offsets_queued, true) {
@@ -142,22 +142,27 @@ impl Sender {
         let can_read = self.can_read();
         let Some(stream) = self.streams.get_mut(&session) else { return };
         let Some(log) = stream.offsets(cx.store) else { return self.ended.push(session) };
-        let (count, size) = if let Some(read) = stream.read.take() {
-            let (slice, next) = (read.buffer.io_slice(0, read.size), read.next);
-            self.loaded_count -= 1;
-            self.borrowed.push(read);
-            stream.push_frame(&mut link.outbox, session, &log, [slice].into_iter(), next)
-        } else {
-            let batches = cx.store.batches_in_memory(stream.partition, stream.next, cx.settings.frame_size);
-            match batches.last() {
-                Some(last) => {
-                    stream.push_frame(&mut link.outbox, session, &log, batches.iter().map(|batch| batch.slice), last.next)
-                }
-                None if can_read => return self.start_read(cx, link.peer, session),
-                None => return self.awaiting_read.push_back(session),
-            }
+        let read = stream.read.take();
+        self.loaded_count -= usize::from(read.is_some());
+        let batches = match &read {
+            Some(read) => vec![StoredBatch { slice: read.buffer.io_slice(0, read.size), base: stream.next, next: read.next }],
+            None => cx.store.batches_in_memory(stream.partition, stream.next, cx.settings.frame_size),
         };
-        stream.is_queued = stream.next < log.log_end;
+        let (count, size) = match batches.last() {
+            None if can_read => return self.start_read(cx, link.peer, session),
+            None => return self.awaiting_read.push_back(session),
+            // The follower would close the link, which other partitions share.
+            Some(last) if last.slice.size() > cx.settings.frame_size.max(stream.terms.batch_size_max as usize) => {
+                let (size, max) = (last.slice.size(), stream.terms.batch_size_max);
+                let reason =
+                    format!("a batch has {size} bytes and the follower accepts {max}; raise its message-size-max or journal");
+                report_failure(cx, link.peer, stream, reason);
+                return self.ended.push(session);
+            }
+            Some(last) => stream.push_frame(&mut link.outbox, session, &log, batches.iter().map(|batch| batch.slice), last.next),
+        };
+        self.borrowed.extend(read);
+        stream.is_queued = stream.has_batches_to_send(&log);
         self.ready.extend(stream.is_queued.then_some(session));
         self.sent_size += size as u64;
         cx.report.counters.sent_batches += count as u64;
@@ -180,7 +185,7 @@ impl Sender {
                 cx.has_unsubmitted = true;
             }
             FollowerRead::Failed(error) => {
-                report_failure(cx, peer, stream, &error);
+                report_failure(cx, peer, stream, format!("reading offset {} failed: {error:?}", stream.next));
                 self.ended.push(session);
             }
             FollowerRead::InMemory(_) | FollowerRead::Empty => unreachable!("the next batch exists and is not in memory"),
@@ -206,7 +211,7 @@ impl Sender {
             Ok(read) if read.required_size > 0 => stream.oversize = read.required_size,
             Ok(_) => return Some(session),
             Err(error) => {
-                report_failure(cx, peer, stream, &error);
+                report_failure(cx, peer, stream, format!("reading offset {} failed: {error:?}", stream.next));
                 return Some(session);
             }
         }
@@ -229,10 +234,9 @@ impl Sender {
     }
 }
 
-fn report_failure<S>(cx: &mut Context<'_, S>, peer: Peer, stream: &Stream, error: &ReadError) {
+fn report_failure<S>(cx: &mut Context<'_, S>, peer: Peer, stream: &Stream, reason: String) {
     // A read also fails if its batches were deleted or this node resigned in the meantime, which needs no attention.
     let Some(state) = cx.store.partition(stream.partition).filter(|_| stream.offsets(cx.store).is_some()) else { return };
-    let reason = format!("reading offset {} failed: {error:?}", stream.next);
     cx.report.counters.failed_sessions += 1;
     cx.report.notify(Notice::Failed { partition: state.id, node: peer.node, reason });
 }

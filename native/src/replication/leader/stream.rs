@@ -2,15 +2,17 @@
 
 use crate::io::RawSlice;
 use crate::protocol::records::batch::{split_batches, BatchHeader};
-use crate::replication::frame::{BatchesHeader, Frame, LeaderOffsets, SessionId};
+use crate::replication::frame::{BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
+use crate::replication::link::Peer;
 use crate::replication::outbox::Outbox;
 use crate::storage::replica::{LogOffsets, Role};
-use crate::storage::types::Offset;
+use crate::storage::types::{Durability, Offset};
 use crate::storage::{ReadBytes, Store};
 
 pub struct Stream {
     pub partition: u32,
-    pub leader_epoch: i32,
+    leader_epoch: i32,
+    pub terms: FollowerTerms,
     /// The offset after the last batch sent.
     pub next: Offset,
     /// The next frame must tell the follower to discard its log.
@@ -28,10 +30,11 @@ pub struct Stream {
 }
 
 impl Stream {
-    pub fn new(partition: u32, leader_epoch: i32, next: Offset, must_reset: bool) -> Self {
+    pub fn new(partition: u32, open: &Open, next: Offset, must_reset: bool) -> Self {
         Self {
             partition,
-            leader_epoch,
+            leader_epoch: open.leader_epoch,
+            terms: open.terms,
             next,
             must_reset,
             sent_offsets: None,
@@ -50,6 +53,21 @@ impl Stream {
         (is_leading && self.next >= status.offsets.log_start).then_some(status.offsets)
     }
 
+    /// Tells the store the follower's offsets, if the follower may be in sync. It may not while it is paused, or while it still
+    /// acknowledges from the page cache for a topic that has changed to `fsync`.
+    pub fn report(&self, store: &mut Store, peer: Peer, durable_end: Offset, log_start: Offset) {
+        let needs_sync = store.partition(self.partition).is_some_and(|log| log.durability == Durability::Fsync);
+        if self.terms.is_paused || (needs_sync && self.terms.is_buffered) {
+            return;
+        }
+        store.on_follower_log_start(self.partition, peer.node, log_start);
+        store.on_follower_progress(self.partition, self.leader_epoch, peer.node, peer.broker_epoch, durable_end);
+    }
+
+    pub fn has_batches_to_send(&self, log: &LogOffsets) -> bool {
+        self.next < log.log_end && !self.terms.is_paused
+    }
+
     /// Whether the follower has had its first frame. Until then it has nothing to acknowledge.
     pub fn has_started(&self) -> bool {
         self.sent_offsets.is_some()
@@ -58,7 +76,7 @@ impl Stream {
     /// Whether the follower needs a frame without batches. A reset has to wait for the first batch if there is one, because
     /// that may start below the log start.
     pub fn needs_offsets(&self, log: &LogOffsets) -> bool {
-        self.sent_offsets != Some(leader_offsets(log)) && (self.has_started() || self.next == log.log_end)
+        self.sent_offsets != Some(leader_offsets(log)) && (self.has_started() || !self.has_batches_to_send(log))
     }
 
     /// Queues a frame with consecutive batches that end at `next`, and returns their count and size. A slice may hold

@@ -33,7 +33,7 @@ struct Window {
 
 impl Window {
     fn index_of(&self, position: u64) -> usize {
-        (HEADROOM + position - self.read_from) as usize
+        (headroom_before(self.read_from) + position - self.read_from) as usize
     }
 }
 
@@ -44,9 +44,14 @@ struct PendingRead {
     reads: Group,
 }
 
+/// A window near the start of the file needs less headroom, which keeps the recovery of a small journal cheap.
+fn headroom_before(from: u64) -> u64 {
+    HEADROOM.min(from)
+}
+
 /// The buffer slice for one part of a window read that starts at `from`.
 fn target_in(buffer: &AlignedBuffer, from: u64, (position, size): (u64, u64)) -> RawSlice {
-    buffer.io_slice((HEADROOM + position - from) as usize, size as usize)
+    buffer.io_slice((headroom_before(from) + position - from) as usize, size as usize)
 }
 
 pub(super) struct Windows {
@@ -115,7 +120,7 @@ impl Windows {
 
     fn start_read(&self, from: u64, size: u64) -> PendingRead {
         let end = (from + size.max(WINDOW_SIZE)).min(self.file_size);
-        let buffer = self.buffers.take((HEADROOM + end - from) as usize);
+        let buffer = self.buffers.take((headroom_before(from) + end - from) as usize);
         let read = |part: (u64, u64)| Op::Read { file: self.file, position: part.0, target: target_in(&buffer, from, part) };
         let reads = self.files.begin(parts_of(from, end).map(read).collect());
         PendingRead { buffer, from, end, reads }
@@ -138,7 +143,10 @@ impl Windows {
             return Ok(window);
         }
         let begin = last.index_of(position);
-        window.buffer.io_slice(HEADROOM as usize - missing, missing).write(0, &last.buffer.bytes()[begin..begin + missing]);
+        window
+            .buffer
+            .io_slice(headroom_before(from) as usize - missing, missing)
+            .write(0, &last.buffer.bytes()[begin..begin + missing]);
         let unreadable = last.unreadable.range(position..).copied().chain(window.unreadable).collect();
         Ok(Window { unreadable, ..window })
     }

@@ -25,12 +25,12 @@ pub(super) enum WriteBuffer {
 
 impl WriteMemory {
     #[must_use]
-    pub fn new(depth: usize) -> Self {
+    pub fn new(depth: usize, journal_size: u64) -> Self {
         // One slot per in-flight write, plus one for a commit marker written alongside them.
         let count = depth + 1;
         // A huge page is one contiguous range for the device. Without it, each block of a small write is a separate one
-        // (docs/decisions/0029-large-pages.md).
-        let slots = AlignedBuffer::new((count * SLOT_SIZE).max(LARGE_PAGE_SIZE));
+        // (docs/decisions/0029-large-pages.md). A tiny journal, as in the simulators, is not worth zeroing one.
+        let slots = AlignedBuffer::new((count * SLOT_SIZE).max(LARGE_PAGE_SIZE.min(journal_size as usize)));
         Self { slots, free: (0..count).map(|slot| slot * SLOT_SIZE).collect(), spare: Vec::new(), spare_count_max: count }
     }
 

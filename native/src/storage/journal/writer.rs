@@ -169,7 +169,7 @@ impl<T> Journal<T> {
             failed: None,
             extension: Extension::Idle,
             zeros: None,
-            memory: WriteMemory::new(config.depth),
+            memory: WriteMemory::new(config.depth, config.size_max),
             token_base,
             counters: JournalCounters::default(),
             times: LatencyHistogram::new(Vec::new()),

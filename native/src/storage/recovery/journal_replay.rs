@@ -77,7 +77,7 @@ pub(super) async fn write_first_step(files: &Files, file: FileId, identity: &[u8
 pub(super) async fn write_zeros(files: &Files, file: FileId, from: u64, to: u64) -> IoResult<()> {
     const ZEROS: usize = 1 << 20;
     files.call(Op::Allocate { file, position: from, size: to - from }).await?;
-    let zeros = AlignedBuffer::new(ZEROS);
+    let zeros = AlignedBuffer::new(ZEROS.min((to - from) as usize));
     let mut slices = Vec::new();
     let mut left = (to - from) as usize;
     while left > 0 {

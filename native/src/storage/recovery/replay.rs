@@ -519,7 +519,8 @@ impl Replay {
             let next = self.segments.iter().map(|segment| segment.base).find(|other| *other > base);
             let end = next.map_or(self.cursor.offset, |next| self.ends.get(&base).copied().unwrap_or(next));
             if found.is_none() && end <= self.log_start {
-                self.segments.retain(|segment| segment.base != base);
+                // A power cut can undo the deletion of an earlier segment and keep this one's. The log must not end in that one.
+                self.segments.retain(|segment| segment.base > base);
                 continue;
             }
             let what = format!("{:?}: segment {base} has {found:?} bytes where its checkpoint says {size}", self.id);

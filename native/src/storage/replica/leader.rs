@@ -25,6 +25,8 @@ struct Progress {
     /// The durable end that the follower reported in its current session, and the broker epoch of that session.
     end: Option<Offset>,
     broker_epoch: u64,
+    /// The log start that the follower last reported.
+    log_start: Offset,
     /// `None` while the follower is known to be at the log end.
     target: Option<Target>,
     is_in_isr: bool,
@@ -67,7 +69,15 @@ impl Leader {
         for &node in &assignment.replicas {
             if node != self.node && self.follower(node).is_none() {
                 let target = Some(Target { end: log_end, since_ms: now_ms });
-                self.followers.push(Progress { node, end: None, broker_epoch: 0, target, is_in_isr: false, is_joining: false });
+                self.followers.push(Progress {
+                    node,
+                    end: None,
+                    broker_epoch: 0,
+                    log_start: Offset(0),
+                    target,
+                    is_in_isr: false,
+                    is_joining: false,
+                });
             }
         }
         if is_new_partition_epoch {
@@ -128,6 +138,15 @@ impl Leader {
         if follower.target.is_none_or(|target| end >= target.end) {
             follower.target = (end < log_end).then_some(Target { end: log_end, since_ms: now_ms });
         }
+    }
+
+    pub fn on_log_start(&mut self, node: NodeId, log_start: Offset) {
+        self.follower(node).into_iter().for_each(|follower| follower.log_start = log_start);
+    }
+
+    /// The log starts of the followers that may be in the ISR.
+    pub fn log_starts(&self) -> impl Iterator<Item = Offset> + '_ {
+        self.followers.iter().filter(|follower| follower.is_joining || follower.is_in_isr).map(|follower| follower.log_start)
     }
 
     pub fn on_lost(&mut self, node: NodeId, log_end: Offset, now_ms: u64) {

@@ -357,6 +357,18 @@ impl Replica {
         }
     }
 
+    pub fn on_follower_log_start(&mut self, node: NodeId, log_start: Offset) {
+        if let State::Leader(leader) = &mut self.state {
+            leader.on_log_start(node, log_start);
+        }
+    }
+
+    /// On a leader: the offset below which every in-sync replica has deleted its records, given this replica's log start.
+    #[must_use]
+    pub fn low_watermark(&self, log_start: Offset) -> Option<Offset> {
+        self.is_leader().then(|| self.leader().into_iter().flat_map(Leader::log_starts).fold(log_start, Offset::min))
+    }
+
     /// Records that a follower's session has ended, so that nothing is known about its log.
     pub fn on_follower_lost(&mut self, node: NodeId, log: LogEnds, now_ms: u64) {
         if let State::Leader(leader) = &mut self.state {

@@ -81,6 +81,11 @@ impl Store {
         roles::advance(&mut self.env, state, partition);
     }
 
+    /// On a leader: records the follower's durable log start, for the low watermark.
+    pub fn on_follower_log_start(&mut self, partition: u32, node: NodeId, log_start: Offset) {
+        self.partitions.get_mut(partition).into_iter().for_each(|state| state.replica.on_follower_log_start(node, log_start));
+    }
+
     /// On a leader: records that the follower's session has ended. The follower is behind until it reports again.
     pub fn on_follower_lost(&mut self, partition: u32, node: NodeId) {
         let Some(state) = self.partitions.get_mut(partition) else { return };

@@ -23,6 +23,7 @@ mod offset_index;
 mod produce_messages;
 mod producer_state;
 mod records;
+mod replication_frames;
 mod segment_recovery;
 mod slice;
 mod superblock;
@@ -56,6 +57,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "produce_messages", run: produce_messages::run, seeds: produce_messages::seeds, is_canary: false },
     Target { name: "producer_state", run: producer_state::run, seeds: producer_state::seeds, is_canary: false },
     Target { name: "records", run: records::run, seeds: records::seeds, is_canary: false },
+    Target { name: "replication_frames", run: replication_frames::run, seeds: replication_frames::seeds, is_canary: false },
     Target { name: "segment_recovery", run: segment_recovery::run, seeds: segment_recovery::seeds, is_canary: false },
     Target { name: "superblock", run: superblock::run, seeds: superblock::seeds, is_canary: false },
     Target { name: "websocket", run: framing::run_websocket, seeds: framing::seeds_websocket, is_canary: false },

@@ -1,0 +1,85 @@
+//! What a healthy link does and does not send. All times are simulated.
+
+use super::*;
+use crate::replication::ReplicationCounters;
+use crate::testing::cluster::plan::BATCH_SIZE_MAX;
+
+fn counters(world: &World, node: NodeId) -> ReplicationCounters {
+    world.nodes[node as usize - 1].process.as_ref().unwrap().shards[0].replicator.counters()
+}
+
+#[test]
+fn a_batch_reaches_the_followers_before_it_is_durable_on_the_leader() {
+    let mut world = started(Plan { disk_latency_ns: (50_000_000, 50_000_000), ..Plan::simple(1, Durability::Fsync) });
+    produce(&mut world, 1, 100);
+    await_that(&mut world, 1000, "both followers have the batch", |world| {
+        [2, 3].iter().all(|node| offsets(world, *node).log_end == Offset(2))
+    });
+    assert_eq!(offsets(&world, 1).durable_end, Offset(1));
+}
+
+#[test]
+fn a_session_that_arrives_before_the_leaders_role_starts_with_that_role() {
+    let mut world = three_nodes(Durability::Fsync);
+    world.node(2).is_cut_from_controller = true;
+    world.controller.move_leader(0, 2);
+    world.run_for(1000).unwrap();
+    world.node(2).is_cut_from_controller = false;
+    world.run_for(0).unwrap();
+    let followers: Vec<_> = world.nodes[1].log(0).unwrap().replica.followers().collect();
+    assert_eq!(followers, [(1, Some(Offset(1))), (3, Some(Offset(1)))], "no time passes and no message is needed");
+}
+
+#[test]
+fn a_follower_that_does_not_read_is_sent_one_window_and_later_catches_up_from_files() {
+    let mut world = three_nodes(Durability::Fsync);
+    world.node(3).paused_until_ms = u64::MAX;
+    world.controller.fence(3);
+    let before = counters(&world, 1).sent_size;
+    // Several times the leader's ring, which therefore cannot have been kept for the paused follower.
+    produce(&mut world, 60, 3000);
+    await_acks(&mut world);
+    let to_paused = counters(&world, 1).sent_size - before - (counters(&world, 2).received_size - before / 2);
+    assert!(to_paused > 0 && to_paused < world.plan.replication.window_size + 4000, "{to_paused} bytes were sent");
+    assert!(finish(world).count("file reads for followers") > 0);
+}
+
+#[test]
+fn a_partition_that_is_catching_up_does_not_hold_up_another_on_its_link() {
+    let mut plan = Plan::simple(1, Durability::Fsync);
+    plan.partitions.push(plan.partitions[0].clone());
+    let mut world = started(plan);
+    world.kill(3);
+    world.controller.fence(3);
+    produce(&mut world, 60, 3000);
+    world.producers[2].push(1, 100, world.now_ms);
+    await_acks(&mut world);
+    world.start(3).unwrap();
+    await_that(&mut world, 5000, "the small partition is copied", |world| world.nodes[2].log(1).unwrap().end == Offset(1));
+    assert!(offsets(&world, 3).log_end < Offset(30));
+}
+
+#[test]
+fn the_largest_batches_pass_through_smaller_frames_windows_chunks_and_sockets() {
+    let mut plan = Plan { socket_buffer_size: 4 << 10, ..Plan::simple(1, Durability::Fsync) };
+    plan.replication.window_size = 512;
+    let mut world = started(plan);
+    world.kill(3);
+    world.controller.fence(3);
+    produce(&mut world, 3, BATCH_SIZE_MAX);
+    await_acks(&mut world);
+    world.run_for(1000).unwrap();
+    assert!(finish(world).count("file reads for followers") > 0);
+}
+
+#[test]
+fn an_idle_link_stays_open_and_one_that_has_gone_silent_is_replaced() {
+    let mut world = three_nodes(Durability::Fsync);
+    world.run_for(60_000).unwrap();
+    assert_eq!(world.stats.count("silent links"), 0);
+    world.network.cut(1, 2);
+    world.network.heal(1.0);
+    commit(&mut world, 1);
+    let stats = finish(world);
+    assert_eq!((stats.count("silent links"), stats.count("ISR shrinks for lag")), (1, 0));
+}

@@ -1,0 +1,71 @@
+//! Fuzzes the frames of replication links, and the comparison of the epoch history that an `Open` carries.
+
+use super::{seed, Seed};
+use crate::replication::divergence::{continuation, Continuation, LeaderLog};
+use crate::replication::frame::{BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
+use crate::storage::log::leader_epochs::LeaderEpochs;
+use crate::storage::types::{Offset, PartitionId};
+
+pub fn run(mut bytes: &[u8]) {
+    while let Ok((frame, size)) = Frame::decode(bytes) {
+        let mut encoded = Vec::new();
+        frame.encode(&mut encoded);
+        let batches_size = if let Frame::Batches { size, .. } = frame { size } else { 0 };
+        assert_eq!(encoded, bytes[..size - batches_size]);
+        if let Frame::Open(open) = &frame {
+            check_continuation(open);
+        }
+        bytes = &bytes[size..];
+    }
+}
+
+/// Whatever a follower claims, the leader continues from an offset that it has.
+fn check_continuation(open: &Open) {
+    let leader = LeaderLog { epochs: &history(&[(1, 5), (2, 10), (7, 40)]), log_start: Offset(5), log_end: Offset(50) };
+    let next = match continuation(&leader, open) {
+        Continuation::Stream => open.log_end,
+        Continuation::Reset(start) => start,
+        Continuation::Truncate(to) => {
+            assert!((open.log_start..open.log_end).contains(&to));
+            to
+        }
+    };
+    assert!((leader.log_start..=leader.log_end).contains(&next));
+}
+
+fn history(entries: &[(i32, i64)]) -> LeaderEpochs {
+    let mut epochs = LeaderEpochs::new();
+    for &(leader_epoch, start_offset) in entries {
+        epochs.assign(leader_epoch, start_offset).expect("an ascending history");
+    }
+    epochs
+}
+
+pub fn seeds() -> Vec<Seed> {
+    let encoded = |frames: &[Frame]| {
+        let mut bytes = Vec::new();
+        frames.iter().for_each(|frame| frame.encode(&mut bytes));
+        bytes
+    };
+    let (session, partition, epochs) = (SessionId(3), PartitionId::default(), history(&[(1, 0), (2, 10), (5, 30)]));
+    let open = Frame::Open(Open {
+        session,
+        partition,
+        leader_epoch: 7,
+        log_start: Offset(0),
+        log_end: Offset(45),
+        epochs,
+        predates_unclean_election: false,
+        terms: FollowerTerms { batch_size_max: 1 << 20, is_buffered: true, is_paused: false },
+    });
+    let offsets = LeaderOffsets { high_watermark: Offset(40), log_start: Offset(5) };
+    let batches = Frame::Batches { header: BatchesHeader { session, base: Offset(5), is_reset: true, offsets }, size: 70 };
+    let ack = Frame::Ack { session, durable_end: Offset(50), log_start: Offset(5) };
+    vec![
+        seed("follower", encoded(&[open, Frame::Credit { limit: 1 << 20 }, ack, Frame::Close { session }])),
+        seed(
+            "leader",
+            [encoded(&[Frame::Heartbeat, Frame::Truncate { session, to: Offset(30) }, batches]), vec![7; 70]].concat(),
+        ),
+    ]
+}
