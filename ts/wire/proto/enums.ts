@@ -16,6 +16,11 @@ export const durabilities = {
 } as const;
 export type AckedDurability = keyof typeof durabilities;
 
+export const isolations = {
+  read_committed: v1.Isolation.ISOLATION_READ_COMMITTED,
+  read_uncommitted: v1.Isolation.ISOLATION_READ_UNCOMMITTED,
+} as const;
+
 export const retries = {
   never: v1.Retry.RETRY_NEVER,
   later: v1.Retry.RETRY_LATER,
@@ -53,6 +58,7 @@ function nameLookup<Name extends string>(table: Readonly<Record<Name, number>>):
 
 export const acksNameOf = nameLookup(acks);
 export const durabilityNameOf = nameLookup(durabilities);
+export const isolationNameOf = nameLookup(isolations);
 export const retryNameOf = nameLookup(retries);
 export const configSourceNameOf = nameLookup(configSources);
 export const partitionHealthOf = nameLookup(partitionHealths);

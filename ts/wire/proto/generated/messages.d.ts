@@ -85,6 +85,7 @@ export declare const millrace: {
     readonly ErrorCode: { readonly ERROR_CODE_NONE: 0; readonly ERROR_CODE_MALFORMED: 1; readonly ERROR_CODE_UNSUPPORTED_VERSION: 2; readonly ERROR_CODE_UNEXPECTED_MESSAGE: 3; readonly ERROR_CODE_LIMIT_EXCEEDED: 4; readonly ERROR_CODE_IDLE: 5; readonly ERROR_CODE_SHUTTING_DOWN: 6; readonly ERROR_CODE_INVALID_REQUEST: 7; readonly ERROR_CODE_TIMED_OUT: 8; readonly ERROR_CODE_INTERNAL: 9; readonly ERROR_CODE_OVERLOADED: 10; readonly ERROR_CODE_NO_CONTROLLER: 11; readonly ERROR_CODE_UNKNOWN_TOPIC: 20; readonly ERROR_CODE_UNKNOWN_PARTITION: 21; readonly ERROR_CODE_TOPIC_EXISTS: 22; readonly ERROR_CODE_INVALID_TOPIC: 23; readonly ERROR_CODE_INVALID_CONFIG: 24; readonly ERROR_CODE_INVALID_PARTITIONS: 25; readonly ERROR_CODE_INVALID_REPLICATION_FACTOR: 26; readonly ERROR_CODE_STALE_TOPIC_ID: 27; readonly ERROR_CODE_NOT_LEADER: 28; readonly ERROR_CODE_DELETION_INCOMPLETE: 29; readonly ERROR_CODE_INVALID_ASSIGNMENT: 30; readonly ERROR_CODE_POLICY_VIOLATION: 31; readonly ERROR_CODE_LEADER_NOT_AVAILABLE: 32; readonly ERROR_CODE_LEADER_CHANGED: 33; readonly ERROR_CODE_OFFSET_NOT_AVAILABLE: 34; readonly ERROR_CODE_ELECTION_NOT_NEEDED: 35; readonly ERROR_CODE_PREFERRED_LEADER_NOT_AVAILABLE: 36; readonly ERROR_CODE_ELIGIBLE_LEADERS_NOT_AVAILABLE: 37; readonly ERROR_CODE_CORRUPT_BATCH: 40; readonly ERROR_CODE_BATCH_TOO_LARGE: 41; readonly ERROR_CODE_INVALID_TIMESTAMP: 42; readonly ERROR_CODE_OUT_OF_ORDER_SEQUENCE: 43; readonly ERROR_CODE_UNKNOWN_PRODUCER: 44; readonly ERROR_CODE_PRODUCER_FENCED: 45; readonly ERROR_CODE_DUPLICATE_SEQUENCE: 46; readonly ERROR_CODE_INVALID_BATCH: 47; readonly ERROR_CODE_UNSUPPORTED_COMPRESSION: 48; readonly ERROR_CODE_NO_TRANSACTION: 49; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS: 50; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS_AFTER_APPEND: 51; readonly ERROR_CODE_STORAGE_FAILED: 60; readonly ERROR_CODE_DISK_FULL: 61; readonly ERROR_CODE_OFFSET_OUT_OF_RANGE: 62; readonly ERROR_CODE_CORRUPT_LOG: 63; readonly ERROR_CODE_DURABILITY_UNAVAILABLE: 64; readonly ERROR_CODE_UNCONFIRMED: 65 };
     readonly Retry: { readonly RETRY_NEVER: 0; readonly RETRY_LATER: 1; readonly RETRY_RECONNECT: 2; readonly RETRY_REFRESH: 3 };
     readonly NodeState: { readonly NODE_STATE_ACTIVE: 0; readonly NODE_STATE_STOPPING: 1; readonly NODE_STATE_FENCED: 2 };
+    readonly Isolation: { readonly ISOLATION_READ_COMMITTED: 0; readonly ISOLATION_READ_UNCOMMITTED: 1 };
   };
 };
 
@@ -318,6 +319,8 @@ export interface PartitionUsage {
   readonly segments: number;
   /** Omits followers that have not reported to the current leader. */
   readonly followers: readonly FollowerLag[];
+  /** Where the oldest open transaction begins, or else the high watermark. */
+  readonly lastStableOffset: number;
 }
 
 export interface FollowerLag {
@@ -349,6 +352,8 @@ export interface ProduceRequest {
   /** If the topic's durability is weaker than this, the request fails with DURABILITY_UNAVAILABLE before anything is stored. */
   readonly minDurability: number;
   readonly entries: readonly ProduceEntry[];
+  /** Set if the batches belong to a transaction. They then have the transactional attribute, and `acks` is ACKS_ALL. */
+  readonly transactionalId: string;
 }
 
 /** One batch for one partition. The entries of a request succeed or fail independently. */
@@ -514,6 +519,7 @@ export interface SubscribeRequest {
   readonly credit: number;
   /** Pushes all partitions of the topic, not only those listed. Existing partitions that are not listed start at `start`. Partitions added later start at their beginning, and each is announced by PartitionAdded. A reconnecting consumer should list the partitions it knows with their positions and set `start` to `beginning`, so that it misses nothing in partitions added while it was disconnected. */
   readonly includeNewPartitions: boolean;
+  readonly isolation: number;
 }
 
 export interface PartitionStart {
@@ -534,6 +540,7 @@ export interface SubscribedPartition {
   readonly offset: number;
   readonly logStartOffset: number;
   readonly highWatermark: number;
+  readonly lastStableOffset: number;
 }
 
 export interface UnsubscribeRequest {
@@ -549,7 +556,7 @@ export interface Credit {
   readonly size: number;
 }
 
-/** Complete, consecutive batches of one partition, exactly as stored. Every subscriber receives the same bytes, so the message has no subscription id: the topic and partition identify the subscription. The first batch may start before the requested offset, in which case the consumer skips the earlier records. `batches` is the last field so that a server can write the other fields and then send the log's bytes unchanged. */
+/** Complete batches of one partition, in offset order and exactly as stored. Every subscriber receives the same bytes, so the message has no subscription id: the topic and partition identify the subscription. The first batch may start before the requested offset, in which case the consumer skips the earlier records. `batches` is the last field so that a server can write the other fields and then send the log's bytes unchanged.  Offsets have gaps where compaction removed records. An empty batch and a control batch (a transaction marker) have no records for the application, and only move the consumer's position. */
 export interface Push {
   readonly topicId: Uint8Array;
   readonly partition: number;
@@ -619,6 +626,7 @@ export interface FetchRequest {
   /** This field and `topic_id` have the same meaning as in Position. */
   readonly leaderEpoch: number | null;
   readonly topicId: Uint8Array;
+  readonly isolation: number;
 }
 
 export type FetchResponse = {
@@ -628,6 +636,7 @@ export type FetchResponse = {
   /** The offset to fetch next: the one after the last batch, or the requested offset if there are no batches. */
   readonly nextOffset: number;
   readonly leaderEpoch: number;
+  readonly lastStableOffset: number;
   readonly batches: Uint8Array;
 } & (
   | { readonly diverged: 'offsetOutOfRange'; readonly offsetOutOfRange: OffsetOutOfRange }
@@ -642,6 +651,7 @@ export interface ListOffsetsRequest {
   readonly partitions: readonly number[];
   /** The position to look up. Defaults to the end. */
   readonly at: StartAt | null;
+  readonly isolation: number;
 }
 
 export interface ListOffsetsResponse {

@@ -3054,6 +3054,7 @@ export const millrace = $root.millrace = (() => {
             PartitionUsage.prototype.size = 0;
             PartitionUsage.prototype.segments = 0;
             PartitionUsage.prototype.followers = $util.emptyArray;
+            PartitionUsage.prototype.lastStableOffset = 0;
 
             PartitionUsage.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -3075,6 +3076,8 @@ export const millrace = $root.millrace = (() => {
                 if (message.followers != null && message.followers.length)
                     for (let i = 0; i < message.followers.length; ++i)
                         $root.millrace.v1.FollowerLag.encode(message.followers[i], writer.uint32(50).fork(), _depth + 1).ldelim();
+                if (message.lastStableOffset != null && $Object.hasOwnProperty.call(message, "lastStableOffset") && (typeof message.lastStableOffset === "object" ? message.lastStableOffset.low || message.lastStableOffset.high : message.lastStableOffset !== 0))
+                    writer.uint32(56).uint64(message.lastStableOffset);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -3159,6 +3162,15 @@ export const millrace = $root.millrace = (() => {
                             if (!(message.followers && message.followers.length))
                                 message.followers = [];
                             message.followers.push($root.millrace.v1.FollowerLag.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    case 7: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.lastStableOffset = value;
+                            else
+                                delete message.lastStableOffset;
                             continue;
                         }
                     }
@@ -3562,6 +3574,7 @@ export const millrace = $root.millrace = (() => {
             ProduceRequest.prototype.timeoutMs = 0;
             ProduceRequest.prototype.minDurability = 0;
             ProduceRequest.prototype.entries = $util.emptyArray;
+            ProduceRequest.prototype.transactionalId = "";
 
             ProduceRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -3579,6 +3592,8 @@ export const millrace = $root.millrace = (() => {
                 if (message.entries != null && message.entries.length)
                     for (let i = 0; i < message.entries.length; ++i)
                         $root.millrace.v1.ProduceEntry.encode(message.entries[i], writer.uint32(34).fork(), _depth + 1).ldelim();
+                if (message.transactionalId != null && $Object.hasOwnProperty.call(message, "transactionalId") && message.transactionalId !== "")
+                    writer.uint32(42).string(message.transactionalId);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -3645,6 +3660,15 @@ export const millrace = $root.millrace = (() => {
                             if (!(message.entries && message.entries.length))
                                 message.entries = [];
                             message.entries.push($root.millrace.v1.ProduceEntry.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    case 5: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.transactionalId = value;
+                            else
+                                delete message.transactionalId;
                             continue;
                         }
                     }
@@ -5536,6 +5560,13 @@ export const millrace = $root.millrace = (() => {
             return ElectionResult;
         })();
 
+        v1.Isolation = (function() {
+            const valuesById = $Object.create(null), values = $Object.create(valuesById);
+            values[valuesById[0] = "ISOLATION_READ_COMMITTED"] = 0;
+            values[valuesById[1] = "ISOLATION_READ_UNCOMMITTED"] = 1;
+            return values;
+        })();
+
         v1.StartAt = (function() {
 
             const StartAt = function (properties) {
@@ -5927,6 +5958,7 @@ export const millrace = $root.millrace = (() => {
             SubscribeRequest.prototype.start = null;
             SubscribeRequest.prototype.credit = 0;
             SubscribeRequest.prototype.includeNewPartitions = false;
+            SubscribeRequest.prototype.isolation = 0;
 
             SubscribeRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -5948,6 +5980,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(40).uint64(message.credit);
                 if (message.includeNewPartitions != null && $Object.hasOwnProperty.call(message, "includeNewPartitions") && message.includeNewPartitions !== false)
                     writer.uint32(48).bool(message.includeNewPartitions);
+                if (message.isolation != null && $Object.hasOwnProperty.call(message, "isolation") && message.isolation !== 0)
+                    writer.uint32(56).int32(message.isolation);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -6029,6 +6063,15 @@ export const millrace = $root.millrace = (() => {
                                 message.includeNewPartitions = value;
                             else
                                 delete message.includeNewPartitions;
+                            continue;
+                        }
+                    case 7: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.int32())
+                                message.isolation = value;
+                            else
+                                delete message.isolation;
                             continue;
                         }
                     }
@@ -6262,6 +6305,7 @@ export const millrace = $root.millrace = (() => {
             SubscribedPartition.prototype.offset = 0;
             SubscribedPartition.prototype.logStartOffset = 0;
             SubscribedPartition.prototype.highWatermark = 0;
+            SubscribedPartition.prototype.lastStableOffset = 0;
 
             SubscribedPartition.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -6278,6 +6322,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(24).uint64(message.logStartOffset);
                 if (message.highWatermark != null && $Object.hasOwnProperty.call(message, "highWatermark") && (typeof message.highWatermark === "object" ? message.highWatermark.low || message.highWatermark.high : message.highWatermark !== 0))
                     writer.uint32(32).uint64(message.highWatermark);
+                if (message.lastStableOffset != null && $Object.hasOwnProperty.call(message, "lastStableOffset") && (typeof message.lastStableOffset === "object" ? message.lastStableOffset.low || message.lastStableOffset.high : message.lastStableOffset !== 0))
+                    writer.uint32(40).uint64(message.lastStableOffset);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -6345,6 +6391,15 @@ export const millrace = $root.millrace = (() => {
                                 message.highWatermark = value;
                             else
                                 delete message.highWatermark;
+                            continue;
+                        }
+                    case 5: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.lastStableOffset = value;
+                            else
+                                delete message.lastStableOffset;
                             continue;
                         }
                     }
@@ -7464,6 +7519,7 @@ export const millrace = $root.millrace = (() => {
             FetchRequest.prototype.maxWaitMs = 0;
             FetchRequest.prototype.leaderEpoch = null;
             FetchRequest.prototype.topicId = $util.newBuffer([]);
+            FetchRequest.prototype.isolation = 0;
 
             // Virtual OneOf for proto3 optional field
             $Object.defineProperty(FetchRequest.prototype, "_leaderEpoch", {
@@ -7498,6 +7554,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(56).uint32(message.leaderEpoch);
                 if (message.topicId != null && $Object.hasOwnProperty.call(message, "topicId") && message.topicId.length)
                     writer.uint32(66).bytes(message.topicId);
+                if (message.isolation != null && $Object.hasOwnProperty.call(message, "isolation") && message.isolation !== 0)
+                    writer.uint32(72).int32(message.isolation);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -7601,6 +7659,15 @@ export const millrace = $root.millrace = (() => {
                                 delete message.topicId;
                             continue;
                         }
+                    case 9: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.int32())
+                                message.isolation = value;
+                            else
+                                delete message.isolation;
+                            continue;
+                        }
                     }
                     reader.skipType(wireType, _depth, tag);
                     if (!reader.discardUnknown) {
@@ -7638,6 +7705,7 @@ export const millrace = $root.millrace = (() => {
             FetchResponse.prototype.offsetOutOfRange = null;
             FetchResponse.prototype.truncated = null;
             FetchResponse.prototype.recreated = null;
+            FetchResponse.prototype.lastStableOffset = 0;
             FetchResponse.prototype.batches = $util.newBuffer([]);
 
             $Object.defineProperty(FetchResponse.prototype, "diverged", {
@@ -7672,6 +7740,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.Truncated.encode(message.truncated, writer.uint32(58).fork(), _depth + 1).ldelim();
                 if (message.recreated != null && $Object.hasOwnProperty.call(message, "recreated"))
                     $root.millrace.v1.TopicRecreated.encode(message.recreated, writer.uint32(66).fork(), _depth + 1).ldelim();
+                if (message.lastStableOffset != null && $Object.hasOwnProperty.call(message, "lastStableOffset") && (typeof message.lastStableOffset === "object" ? message.lastStableOffset.low || message.lastStableOffset.high : message.lastStableOffset !== 0))
+                    writer.uint32(72).uint64(message.lastStableOffset);
                 if (message.batches != null && $Object.hasOwnProperty.call(message, "batches") && message.batches.length)
                     writer.uint32(122).bytes(message.batches);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
@@ -7773,6 +7843,15 @@ export const millrace = $root.millrace = (() => {
                             message.diverged = "recreated";
                             continue;
                         }
+                    case 9: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.lastStableOffset = value;
+                            else
+                                delete message.lastStableOffset;
+                            continue;
+                        }
                     case 15: {
                             if (wireType !== 2)
                                 break;
@@ -7815,6 +7894,7 @@ export const millrace = $root.millrace = (() => {
             ListOffsetsRequest.prototype.topic = "";
             ListOffsetsRequest.prototype.partitions = $util.emptyArray;
             ListOffsetsRequest.prototype.at = null;
+            ListOffsetsRequest.prototype.isolation = 0;
 
             ListOffsetsRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -7829,6 +7909,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(18).uint32s(message.partitions);
                 if (message.at != null && $Object.hasOwnProperty.call(message, "at"))
                     $root.millrace.v1.StartAt.encode(message.at, writer.uint32(26).fork(), _depth + 1).ldelim();
+                if (message.isolation != null && $Object.hasOwnProperty.call(message, "isolation") && message.isolation !== 0)
+                    writer.uint32(32).int32(message.isolation);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -7889,6 +7971,15 @@ export const millrace = $root.millrace = (() => {
                             if (wireType !== 2)
                                 break;
                             message.at = $root.millrace.v1.StartAt.decode(reader, reader.size(), $undefined, _depth + 1, message.at);
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.int32())
+                                message.isolation = value;
+                            else
+                                delete message.isolation;
                             continue;
                         }
                     }
