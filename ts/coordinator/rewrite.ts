@@ -1,6 +1,6 @@
 import type { CoordinatorLog } from '../model/group-ports.js';
 import type { Offset } from '../model/offset.js';
-import type { Appender } from './appender.js';
+import type { Appender } from './log/appender.js';
 import type { GroupRecord } from './records/record.js';
 
 const chunkRecordsMax = 256;
@@ -20,7 +20,7 @@ const chunkRecordsMax = 256;
  */
 export class Rewrite {
   readonly #log: CoordinatorLog;
-  readonly #appender: Appender;
+  readonly #appender: Appender<GroupRecord>;
   readonly #liveCount: () => number;
   readonly #snapshot: () => Iterable<GroupRecord>;
   readonly #deadMax: number;
@@ -33,7 +33,7 @@ export class Rewrite {
 
   constructor(options: {
     readonly log: CoordinatorLog;
-    readonly appender: Appender;
+    readonly appender: Appender<GroupRecord>;
     readonly snapshot: () => Iterable<GroupRecord>;
     readonly liveCount: () => number;
     readonly loadedCount: number;

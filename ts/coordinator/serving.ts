@@ -3,8 +3,8 @@ import type { CoordinatorLog } from '../model/group-ports.js';
 import type { CommittedOffset, GroupRequest, GroupResponse, ListedGroup, ListRequest } from '../model/group-requests.js';
 import type { Clock } from '../model/ports.js';
 import { failed } from '../model/result.js';
-import { Appender, type AppendNumber } from './appender.js';
-import { ClockJumpDetector } from './clock-jumps.js';
+import { Appender, type AppendNumber } from './log/appender.js';
+import { ClockJumpDetector } from './log/clock-jumps.js';
 import type { CoordinatorCounters } from './counters.js';
 import { matchesFilter, toListedGroup } from './group/describe.js';
 import { canDiscard, type Group, newGroup, nextDeadline, type RequestId, restoreGroup } from './group/group.js';
@@ -12,7 +12,7 @@ import { responseForMissingGroup } from './group/missing.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { type GroupEvent, step } from './group/step.js';
 import type { Now } from './group/step-context.js';
-import type { GroupRecord } from './records/record.js';
+import { encodeRecord, type GroupRecord } from './records/record.js';
 import type { Replay } from './replay.js';
 import { Rewrite } from './rewrite.js';
 import type { GroupTopic } from './series-selector.js';
@@ -59,7 +59,7 @@ const stallGraceMs = 200;
  */
 export class Serving {
   readonly #options: ServingOptions;
-  readonly #appender: Appender;
+  readonly #appender: Appender<GroupRecord>;
   readonly #rewrite: Rewrite;
   readonly #groups = new Map<string, Entry>();
   /** Total memory used by all groups. */
@@ -75,7 +75,7 @@ export class Serving {
     const { log, settings, clock, counters } = options;
     this.#options = options;
     this.#jumps = new ClockJumpDetector(this.#now());
-    this.#appender = new Appender(log, settings.appendSizeMax, options.onFailure);
+    this.#appender = new Appender(log, encodeRecord, settings.appendSizeMax, options.onFailure);
     this.#rewrite = new Rewrite({
       log,
       appender: this.#appender,

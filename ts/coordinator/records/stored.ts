@@ -12,7 +12,7 @@ interface Versions {
   readonly flexibleFrom?: number;
 }
 
-/** Codec for a key or value in `__consumer_offsets`: an int16 version followed by the fields of that version. */
+/** Codec for a key or value in an internal topic: an int16 version followed by the fields of that version. */
 export class VersionedCodec<F extends Fields> {
   readonly #message: Message<F>;
   readonly #last: number;

@@ -1,17 +1,17 @@
-import { assert } from '../model/assert.js';
-import type { Failure } from '../model/errors.js';
-import type { CoordinatorLog, LogRecord } from '../model/group-ports.js';
-import { type Offset, offset } from '../model/offset.js';
-import { encodeRecord, type GroupRecord } from './records/record.js';
+import { assert } from '../../model/assert.js';
+import type { Failure } from '../../model/errors.js';
+import type { CoordinatorLog, LogRecord } from '../../model/group-ports.js';
+import { type Offset, offset } from '../../model/offset.js';
 
 /** The sequence number of an append. Numbers increase, so "all earlier appends" is a simple comparison. */
 export type AppendNumber = number;
 
 /**
- * Appends group records to the log, and defers actions until the records are durable. An instance lasts for one load of the
+ * Appends a coordinator's records to the log, and defers actions until the records are durable. An instance lasts for one load of the
  * log. After a failure it is discarded together with its deferred actions.
  */
-export class Appender {
+export class Appender<R> {
+  readonly #encode: (record: R, wallMs: number) => LogRecord;
   readonly #log: CoordinatorLog;
   readonly #sizeMax: number;
   readonly #onFailure: (failure: Failure) => void;
@@ -21,7 +21,8 @@ export class Appender {
   #end = offset(0);
   #isClosed = false;
 
-  constructor(log: CoordinatorLog, sizeMax: number, onFailure: (failure: Failure) => void) {
+  constructor(log: CoordinatorLog, encode: (record: R, wallMs: number) => LogRecord, sizeMax: number, onFailure: (failure: Failure) => void) {
+ this.#encode = encode;
     this.#log = log;
     this.#sizeMax = sizeMax;
     this.#onFailure = onFailure;
@@ -38,8 +39,8 @@ export class Appender {
   }
 
   /** Appends the records after all earlier ones. Once all of them are durable, `onDurable` receives the offset of the first. */
-  append(records: readonly GroupRecord[], wallMs: number, onDurable?: (first: Offset) => void): AppendNumber {
-    const batches = this.#splitIntoBatches(records.map((record) => encodeRecord(record, wallMs)));
+  append(records: readonly R[], wallMs: number, onDurable?: (first: Offset) => void): AppendNumber {
+    const batches = this.#splitIntoBatches(records.map((record) => this.#encode(record, wallMs)));
     let first: Offset | undefined;
     for (const [index, batch] of batches.entries()) {
       const number = this.#appended + 1;

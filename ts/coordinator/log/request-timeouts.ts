@@ -1,27 +1,26 @@
-import type { Clock } from '../model/ports.js';
-import type { RequestId } from './group/group.js';
+import type { Clock } from '../../model/ports.js';
 
 /** Times out requests that all have the same timeout, using one timer. */
 export class RequestTimeouts {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  readonly #onTimeout: (requestId: RequestId) => void;
+  readonly #onTimeout: (requestId: number) => void;
   /** In order of insertion, which is also the order of the deadlines. */
-  readonly #deadlinesMs = new Map<RequestId, number>();
+  readonly #deadlinesMs = new Map<number, number>();
   #cancelTimer: (() => void) | undefined;
 
-  constructor(clock: Clock, timeoutMs: number, onTimeout: (requestId: RequestId) => void) {
+  constructor(clock: Clock, timeoutMs: number, onTimeout: (requestId: number) => void) {
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
     this.#onTimeout = onTimeout;
   }
 
-  add(requestId: RequestId): void {
+  add(requestId: number): void {
     this.#deadlinesMs.set(requestId, this.#clock.monotonicMs() + this.#timeoutMs);
     this.#cancelTimer ??= this.#clock.after(this.#timeoutMs, () => this.#expire());
   }
 
-  remove(requestId: RequestId): void {
+  remove(requestId: number): void {
     this.#deadlinesMs.delete(requestId);
   }
 

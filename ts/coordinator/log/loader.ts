@@ -1,0 +1,133 @@
+import type { Failure } from '../../model/errors.js';
+import type { CoordinatorLog, LogRecord } from '../../model/group-ports.js';
+import type { Clock } from '../../model/ports.js';
+
+/** Why a coordinator is not serving. */
+export type Unavailable = 'coordinator-load-in-progress' | 'coordinator-not-available' | 'not-coordinator';
+
+/** Rebuilds a coordinator's state from the records of its log. */
+export interface LogReplay {
+  applyAll(records: readonly LogRecord[]): void;
+  /** Describes the first unreadable record, if any. */
+  readonly problem: string | undefined;
+}
+
+export interface LoaderOptions<R, S> {
+  readonly log: CoordinatorLog;
+  readonly clock: Clock;
+  readonly settings: { readonly reloadDelayMs: number; readonly reloadDelayMsMax: number };
+  newReplay(): R;
+  /** Starts to serve the loaded state. */
+  serve(replay: R): S;
+  /** Called once `serving` is set. */
+  onServing?(): void;
+  /** Called when the state has been dropped. All pending requests must fail with `error`. */
+  onStopped(error: Unavailable): void;
+  /** Called after a failure that the operator should know about, with the end of a sentence that describes it. */
+  onFailure(description: string): void;
+}
+
+type Phase<S> =
+  | { readonly name: 'loading' }
+  | { readonly name: 'serving'; readonly serving: S }
+  | { readonly name: 'backoff'; readonly error: Unavailable; readonly cancel: () => void }
+  | { readonly name: 'closed' };
+
+/** Failures after which the view change that closes this coordinator is already on its way. */
+const leadershipErrors: ReadonlySet<Failure['error']> = new Set(['not-leader', 'leader-changed']);
+/** Failures that end as soon as other nodes return, so that a long backoff would only prolong the outage. */
+const replicationErrors: ReadonlySet<Failure['error']> = new Set([
+  'not-enough-replicas',
+  'not-enough-replicas-after-append',
+  'timed-out',
+]);
+
+/**
+ * Loads the log of a group or transaction coordinator, and loads it again after a failure.
+ *
+ * When an append fails, all pending requests fail with `coordinator-not-available`, the state is dropped, and the log is
+ * reloaded after a backoff. Nothing is rolled back in memory, because a failed append may still be in the log after the
+ * next start, and only the log can tell. If the append failed because this node no longer leads the partition, the error
+ * is `not-coordinator` instead.
+ */
+export class Loader<R extends LogReplay, S extends { close(): void }> {
+  readonly #options: LoaderOptions<R, S>;
+  #phase: Phase<S> = { name: 'loading' };
+  /** The start time of the last backoff. The next field is its duration. */
+  #backoffStartedMs = Number.NEGATIVE_INFINITY;
+  #backoffMs = 0;
+
+  constructor(options: LoaderOptions<R, S>) {
+    this.#options = options;
+    this.#load();
+  }
+
+  get serving(): S | undefined {
+    return this.#phase.name === 'serving' ? this.#phase.serving : undefined;
+  }
+
+  /** `undefined` while the coordinator is serving. */
+  get unavailable(): Unavailable | undefined {
+    switch (this.#phase.name) {
+      case 'loading':
+        return 'coordinator-load-in-progress';
+      case 'backoff':
+        return this.#phase.error;
+      case 'closed':
+        return 'not-coordinator';
+      case 'serving':
+        return undefined;
+    }
+  }
+
+  /** Drops the state after a failed append or load, and schedules the next load. */
+  backOff({ error, message = error }: Failure): void {
+    const { clock, onFailure } = this.#options;
+    this.#backoffMs = this.#nextBackoffMs(clock.monotonicMs(), error);
+    this.#backoffStartedMs = clock.monotonicMs();
+    const cancel = clock.after(this.#backoffMs, () => this.#load());
+    const isDeposed = leadershipErrors.has(error);
+    const unavailable = isDeposed ? 'not-coordinator' : 'coordinator-not-available';
+    this.#stop({ name: 'backoff', error: unavailable, cancel }, unavailable);
+    if (!isDeposed) onFailure(`failed and will reload in ${Math.ceil(this.#backoffMs / 1000)} s: ${message}`);
+  }
+
+  close(): void {
+    if (this.#phase.name === 'backoff') this.#phase.cancel();
+    this.#stop({ name: 'closed' }, 'not-coordinator');
+  }
+
+  #load(): void {
+    const { log, newReplay, serve, onServing } = this.#options;
+    const phase: Phase<S> = { name: 'loading' };
+    this.#phase = phase;
+    const replay = newReplay();
+    const isCurrent = () => this.#phase === phase;
+    log.load(
+      (records) => {
+        if (isCurrent()) replay.applyAll(records);
+      },
+      (result) => {
+        if (!isCurrent()) return;
+        if (!result.ok) return this.backOff(result.error);
+        if (replay.problem !== undefined) return this.backOff({ error: 'corrupt-log', message: replay.problem });
+        this.#phase = { name: 'serving', serving: serve(replay) };
+        onServing?.();
+      },
+    );
+  }
+
+  /** Backs off exponentially on repeated failures, because the disk may keep rejecting appends and each reload can be long. */
+  #nextBackoffMs(nowMs: number, error: Failure['error']): number {
+    const { reloadDelayMs, reloadDelayMsMax } = this.#options.settings;
+    const isSoon = nowMs - this.#backoffStartedMs < 3 * this.#backoffMs;
+    const delayMsMax = replicationErrors.has(error) ? 2 * reloadDelayMs : reloadDelayMsMax;
+    return isSoon ? Math.min(2 * this.#backoffMs, delayMsMax) : reloadDelayMs;
+  }
+
+  #stop(phase: Phase<S>, error: Unavailable): void {
+    this.serving?.close();
+    this.#phase = phase;
+    this.#options.onStopped(error);
+  }
+}
