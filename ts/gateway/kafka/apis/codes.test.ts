@@ -53,6 +53,14 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'corrupt-log': 'CORRUPT_MESSAGE',
   'durability-unavailable': 'INVALID_RECORD',
   unconfirmed: 'KAFKA_STORAGE_ERROR',
+  'coordinator-not-available': 'COORDINATOR_NOT_AVAILABLE',
+  'not-coordinator': 'NOT_COORDINATOR',
+  'coordinator-load-in-progress': 'COORDINATOR_LOAD_IN_PROGRESS',
+  'concurrent-transactions': 'CONCURRENT_TRANSACTIONS',
+  'invalid-producer-id-mapping': 'INVALID_PRODUCER_ID_MAPPING',
+  'invalid-transaction-timeout': 'INVALID_TRANSACTION_TIMEOUT',
+  'transactional-id-not-found': 'TRANSACTIONAL_ID_NOT_FOUND',
+  'transaction-abortable': 'TRANSACTION_ABORTABLE',
 };
 
 test.each(Object.entries(expected))('%s maps to %s', (error, name) => {
