@@ -1,4 +1,3 @@
-import { Loader } from './log/loader.js';
 import type { GroupError } from '../model/group-errors.js';
 import type { CoordinatorLog, GroupCoordinator } from '../model/group-ports.js';
 import type {
@@ -18,9 +17,10 @@ import type { CoordinatorCounters } from './counters.js';
 import type { RequestId } from './group/group.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { nameLengthMax } from './group/settings.js';
+import { Loader } from './log/loader.js';
+import { RequestTimeouts } from './log/request-timeouts.js';
 import { freshMemberId } from './member-id.js';
 import { Replay } from './replay.js';
-import { RequestTimeouts } from './log/request-timeouts.js';
 import { type CommittedTopic, Serving } from './serving.js';
 import type { CoordinatorSettings } from './settings.js';
 import { responseWhileLoading } from './while-loading.js';

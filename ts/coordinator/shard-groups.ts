@@ -1,4 +1,3 @@
-import { type LedPartition, type OpenLog, Terms } from './log/terms.js';
 import type { MetricsBuffer } from '../metrics/buffer.js';
 import type { GroupCoordinator } from '../model/group-ports.js';
 import type {
@@ -17,6 +16,7 @@ import { failed, type Result } from '../model/result.js';
 import { CoordinatorCounters } from './counters.js';
 import { groupSizeMaxIn } from './group/settings.js';
 import { type GroupCommits, groupCommitsMax } from './group-commits.js';
+import { type LedPartition, type OpenLog, Terms } from './log/terms.js';
 import { GroupRuntime } from './runtime.js';
 import { SeriesSelector } from './series-selector.js';
 import type { CoordinatorSettings } from './settings.js';

@@ -130,14 +130,39 @@ export const errors = {
     text: 'the log directory failed during the write; whether the batch was stored is unknown until the node restarts',
   },
 
-  'coordinator-not-available': { code: 70, kafka: 15, retry: 'later', text: 'the coordinator is not available; the request may or may not have been applied' },
-  'not-coordinator': { code: 71, kafka: 16, retry: 'refresh', text: 'this node is not the coordinator; the request may or may not have been applied' },
+  'coordinator-not-available': {
+    code: 70,
+    kafka: 15,
+    retry: 'later',
+    text: 'the coordinator is not available; the request may or may not have been applied',
+  },
+  'not-coordinator': {
+    code: 71,
+    kafka: 16,
+    retry: 'refresh',
+    text: 'this node is not the coordinator; the request may or may not have been applied',
+  },
   'coordinator-load-in-progress': { code: 72, kafka: 14, retry: 'later', text: 'the coordinator is still loading its state' },
   'concurrent-transactions': { code: 73, kafka: 51, retry: 'later', text: 'the previous transaction is still being completed' },
-  'invalid-producer-id-mapping': { code: 74, kafka: 49, retry: 'never', text: 'the producer ID does not belong to this transactional ID, which may have expired; initialize the producer again' },
-  'invalid-transaction-timeout': { code: 75, kafka: 50, retry: 'never', text: 'the transaction timeout is not between 1 ms and transaction.max.timeout.ms' },
+  'invalid-producer-id-mapping': {
+    code: 74,
+    kafka: 49,
+    retry: 'never',
+    text: 'the producer ID does not belong to this transactional ID, which may have expired; initialize the producer again',
+  },
+  'invalid-transaction-timeout': {
+    code: 75,
+    kafka: 50,
+    retry: 'never',
+    text: 'the transaction timeout is not between 1 ms and transaction.max.timeout.ms',
+  },
   'transactional-id-not-found': { code: 76, kafka: 105, retry: 'never', text: 'the transactional ID does not exist' },
-  'transaction-abortable': { code: 77, kafka: 120, retry: 'never', text: 'the transaction cannot continue; abort it and start another' },
+  'transaction-abortable': {
+    code: 77,
+    kafka: 120,
+    retry: 'never',
+    text: 'the transaction cannot continue; abort it and start another',
+  },
 } as const satisfies Readonly<Record<string, ErrorRow>>;
 
 export type ErrorName = keyof typeof errors;

@@ -21,8 +21,13 @@ export class Appender<R> {
   #end = offset(0);
   #isClosed = false;
 
-  constructor(log: CoordinatorLog, encode: (record: R, wallMs: number) => LogRecord, sizeMax: number, onFailure: (failure: Failure) => void) {
- this.#encode = encode;
+  constructor(
+    log: CoordinatorLog,
+    encode: (record: R, wallMs: number) => LogRecord,
+    sizeMax: number,
+    onFailure: (failure: Failure) => void,
+  ) {
+    this.#encode = encode;
     this.#log = log;
     this.#sizeMax = sizeMax;
     this.#onFailure = onFailure;

@@ -68,16 +68,10 @@ export class Loader<R extends LogReplay, S extends { close(): void }> {
 
   /** `undefined` while the coordinator is serving. */
   get unavailable(): Unavailable | undefined {
-    switch (this.#phase.name) {
-      case 'loading':
-        return 'coordinator-load-in-progress';
-      case 'backoff':
-        return this.#phase.error;
-      case 'closed':
-        return 'not-coordinator';
-      case 'serving':
-        return undefined;
-    }
+    const phase = this.#phase;
+    if (phase.name === 'backoff') return phase.error;
+    if (phase.name === 'loading') return 'coordinator-load-in-progress';
+    return phase.name === 'closed' ? 'not-coordinator' : undefined;
   }
 
   /** Drops the state after a failed append or load, and schedules the next load. */

@@ -176,6 +176,14 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'corrupt-log': CorruptDataError,
   'durability-unavailable': BatchRejectedError,
   unconfirmed: StorageError,
+  'coordinator-not-available': UnavailableError,
+  'not-coordinator': UnavailableError,
+  'coordinator-load-in-progress': UnavailableError,
+  'concurrent-transactions': UnavailableError,
+  'invalid-producer-id-mapping': ProducerStateError,
+  'invalid-transaction-timeout': InvalidArgumentError,
+  'transactional-id-not-found': InvalidArgumentError,
+  'transaction-abortable': ProducerStateError,
 };
 
 const hintByRetry: Readonly<Record<Retry, string>> = {

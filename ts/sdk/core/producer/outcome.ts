@@ -65,6 +65,14 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'corrupt-log': 'maybe-stored',
   'durability-unavailable': 'not-stored',
   unconfirmed: 'maybe-stored',
+  'coordinator-not-available': 'not-stored',
+  'not-coordinator': 'not-stored',
+  'coordinator-load-in-progress': 'not-stored',
+  'concurrent-transactions': 'not-stored',
+  'invalid-producer-id-mapping': 'not-stored',
+  'invalid-transaction-timeout': 'not-stored',
+  'transactional-id-not-found': 'not-stored',
+  'transaction-abortable': 'not-stored',
 };
 
 export function outcomeOf(result: ProduceResult): Outcome {

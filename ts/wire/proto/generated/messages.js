@@ -4249,6 +4249,14 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[63] = "ERROR_CODE_CORRUPT_LOG"] = 63;
             values[valuesById[64] = "ERROR_CODE_DURABILITY_UNAVAILABLE"] = 64;
             values[valuesById[65] = "ERROR_CODE_UNCONFIRMED"] = 65;
+            values[valuesById[70] = "ERROR_CODE_COORDINATOR_NOT_AVAILABLE"] = 70;
+            values[valuesById[71] = "ERROR_CODE_NOT_COORDINATOR"] = 71;
+            values[valuesById[72] = "ERROR_CODE_COORDINATOR_LOAD_IN_PROGRESS"] = 72;
+            values[valuesById[73] = "ERROR_CODE_CONCURRENT_TRANSACTIONS"] = 73;
+            values[valuesById[74] = "ERROR_CODE_INVALID_PRODUCER_ID_MAPPING"] = 74;
+            values[valuesById[75] = "ERROR_CODE_INVALID_TRANSACTION_TIMEOUT"] = 75;
+            values[valuesById[76] = "ERROR_CODE_TRANSACTIONAL_ID_NOT_FOUND"] = 76;
+            values[valuesById[77] = "ERROR_CODE_TRANSACTION_ABORTABLE"] = 77;
             return values;
         })();
 
