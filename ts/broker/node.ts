@@ -15,6 +15,7 @@ import type { Clock, ConnectionUsage, Failure } from '../model/ports.js';
 import { type Address, formatAddress } from '../model/quantities.js';
 import type { ReplicaLogEnd } from '../model/replication.js';
 import { failed, ok, type Result } from '../model/result.js';
+import { startingResponse } from '../model/starting-response.js';
 import { createConnectionLimiter } from '../native/connection-limiter.js';
 import { diskSpace } from '../native/disk-space.js';
 import type { DataDirectory } from '../native/log.js';
@@ -246,6 +247,8 @@ export class Node {
     const ready = new Promise<true>((resolve) => {
       this.#onReady = () => resolve(true);
     });
+    const [gatewayClaim] = claims;
+    gatewayClaim?.respondWith(() => startingResponse(this.#controlPlane.obstacle ?? 'the node is opening its partitions'));
     await Promise.all(this.#threads.map((thread) => thread.opened()));
     this.#controlPlane.start();
     if (peer !== undefined) {

@@ -12,12 +12,13 @@ const otherTopicDefaults = (Object.keys(topicDefaultSettings) as Name[]).filter(
 
 /** The headings of `millrace start --help`. */
 export const startSections: readonly HelpSection[] = [
-  common('Node', ['data', 'config', 'node-id', 'shards', 'memory', 'log-level']),
+  common('Node', ['data', 'config', 'node-id', 'shards', 'memory']),
   common('Network', ['kafka', 'kafka-advertised', 'gateway', 'gateway-advertised', 'origins', 'insecure']),
-  common('Cluster', ['peer', 'quorum', 'join', 'rack']),
+  common('Cluster', ['peer', 'quorum', 'join']),
   common('Topics', ['num.partitions', 'auto.create.topics.enable', ...commonTopicDefaults]),
+  advanced('Logging', ['log-level']),
   advanced('Data directory', ['data-must-exist', 'disk-full-percent', 'quarantine-corrupt']),
-  advanced('Replication', ['peer-advertised', 'default.replication.factor']),
+  advanced('Replication', ['rack', 'peer-advertised', 'default.replication.factor']),
   advanced('Limits', [
     'partitions-max',
     'connections-max',

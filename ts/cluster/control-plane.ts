@@ -57,6 +57,16 @@ export interface ControlPlaneEvents {
   onFatal(reason: ExitReason, message: string): void;
 }
 
+/**
+ * The phases of one run, in order:
+ * - `replaying`: reading this node's copy of the metadata log.
+ * - `joining`: waiting until the controller has registered this run.
+ * - `opening`: the shards are opening their partitions, and the gateways are getting their first view.
+ * - `opened`: the node serves its peers, but a new cluster is still waiting for its other founders.
+ * - `ready`: the node serves clients.
+ */
+type Phase = 'replaying' | 'joining' | 'opening' | 'opened' | 'ready' | 'stopped';
+
 const capacityDefault = 1024;
 /** Committed changes cannot be refused, so a node that has not applied this many gives up. */
 const pendingChangesMax = 65_536;
@@ -88,8 +98,7 @@ export class ControlPlane {
   readonly #publisher: MetadataPublisher;
   readonly #publications: Publications;
   readonly #log: ClusterLog;
-  /** `publishing`: this run is registered, and the shards are opening its partitions. */
-  #phase: 'replaying' | 'joining' | 'publishing' | 'published' | 'ready' | 'stopped' = 'replaying';
+  #phase: Phase = 'replaying';
   #isReviewing = false;
   #needsReview = false;
   #cancelTick: (() => void) | undefined;
@@ -134,7 +143,7 @@ export class ControlPlane {
     this.#elections = new LongestLogElections(replica, controller, (candidate, names, done) =>
       candidate === nodeId ? events.logEnds(names, done) : requestLogEnds(links.toNode(candidate), names, done),
     );
-    const isServing = () => this.#phase === 'published' || this.#phase === 'ready';
+    const isServing = () => this.#phase === 'opened' || this.#phase === 'ready';
     this.commands = new AdminCommands({
       nodeId,
       replica,
@@ -162,6 +171,12 @@ export class ControlPlane {
     return this.#replica.image;
   }
 
+  /** What this node is waiting for, if it is not ready because of other nodes. */
+  get obstacle(): string | undefined {
+    const isWaiting = this.#phase === 'joining' || this.#phase === 'opened';
+    return isWaiting && this.#options.peers !== undefined ? `waiting for the cluster: ${this.#bootstrap.obstacle}` : undefined;
+  }
+
   /** Replays the metadata log and sets out to register this node. `onReady` or `onFatal` follows, perhaps much later. */
   start(): void {
     const { raft } = this.#replica;
@@ -171,6 +186,7 @@ export class ControlPlane {
       this.#fatal('wrongUsage', 'the data directory belongs to a cluster of several nodes: start this node with --peer');
       return;
     }
+    if (raft.isBlank && peers?.quorum.length === 0 && peers.join === undefined) this.#log.onFoundingAlone();
     raft.start();
     if (this.#bootstrap.isMember && raft.members.filter(({ isVoter }) => isVoter).length === 1) raft.campaign();
     if (this.#phase === 'stopped') return;
@@ -255,14 +271,14 @@ export class ControlPlane {
     this.#publications.tick();
     this.#elections.tick();
     this.#review();
-    const obstacle = this.#phase === 'joining' || this.#phase === 'published' ? () => this.#bootstrap.obstacle : undefined;
-    this.#log.tick(this.#client.controller !== 0, obstacle, this.#links.failures);
+    this.#log.tick(this.#client.controller !== 0, this.obstacle, this.#links.failures);
   }
 
   #step(link: Link, message: Uint8Array): void {
-    const failure = this.#links.members.includes(link) ? this.#replica.raft.step(link.peer.memberId, message) : undefined;
+    const failure = this.#links.toMembers.includes(link) ? this.#replica.raft.step(link.peer.memberId, message) : undefined;
     if (failure?.code === 'log-went-back') this.#bootstrap.onReplaced(failure.message);
     else if (failure !== undefined) link.close(failure.message);
+    else this.#campaigner.onRaftMessage(link.peer.memberId);
   }
 
   #onDelta(delta: Delta): void {
@@ -274,9 +290,9 @@ export class ControlPlane {
       else if (this.#publisher.pendingCount >= pendingChangesMax) this.#fatal('failed', stalledMessage);
       else this.#publications.publish(delta);
     } else if (this.#registration.node !== undefined) {
-      this.#phase = 'publishing';
+      this.#phase = 'opening';
       this.#publisher.start(delta.after, () => {
-        if (this.#phase === 'publishing') this.#phase = 'published';
+        if (this.#phase === 'opening') this.#phase = 'opened';
         this.#review();
       });
     }
@@ -304,7 +320,7 @@ export class ControlPlane {
   #reviewOnce(): void {
     const { raft, image } = this.#replica;
     this.#bootstrap.review();
-    const deadNodes = [...image.nodes.values()].filter((node) => node.state !== 'fenced' && this.#links.hasEnded(node));
+    const deadNodes = [...image.nodes.values()].filter((node) => node.state !== 'fenced' && this.#links.isProcessDead(node));
     const isLeaderDead = raft.state.leader !== 0 && deadNodes.some(({ memberId }) => memberId === raft.state.leader);
     if (isLeaderDead && this.#client.controller === 0) this.#campaigner.onLeaderDead();
     this.#controller.review();
@@ -315,7 +331,7 @@ export class ControlPlane {
     const controllerId = nodeOf(this.#client.controller);
     this.#publisher.setQuorumStatus({ controllerId, deadNodes: deadNodes.map(({ nodeId }) => nodeId) });
     if (this.#options.peers !== undefined) this.#log.onController(controllerId, raft.state.quorumEpoch);
-    if (this.#phase === 'published' && this.#bootstrap.isComplete) {
+    if (this.#phase === 'opened' && this.#bootstrap.isComplete) {
       this.#phase = 'ready';
       this.#events.onReady();
     }

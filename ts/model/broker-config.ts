@@ -46,7 +46,7 @@ export const brokerSettings = {
     default: 1,
     min: 1,
     max: nodeIdMax,
-    help: 'ID of this node in the cluster. It is recorded in the data directory.',
+    help: 'ID of this node in the cluster, recorded in the data directory.',
   },
   data: { kind: 'text', value: 'DIR', default: './data', help: 'Data directory. It is created if it does not exist.' },
   'data-must-exist': {
@@ -66,7 +66,7 @@ export const brokerSettings = {
   },
   peer: {
     kind: 'address',
-    help: 'Address to listen on for other nodes. Without it, the node is a cluster of one that no other can join.',
+    help: 'Address to listen on for other nodes. Without it, no other node can join.',
   },
   'peer-advertised': {
     kind: 'address',
@@ -78,7 +78,7 @@ export const brokerSettings = {
   },
   join: {
     kind: 'address',
-    help: 'Peer address of any node of the cluster to join. The node stores and serves partitions like the others, but does not vote.',
+    help: 'Peer address of any node of a cluster, to join it as a node that does not vote.',
   },
   rack: {
     kind: 'text',

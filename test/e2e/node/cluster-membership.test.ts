@@ -108,6 +108,8 @@ test('when the controller is killed and its disk wiped, another takes over and t
   await cluster.node(controllerId).kill('SIGKILL');
   expect((await createTopic(4, { name: 'during-failover' })).status).toBe(201);
   expect((await statusOf(4)).nodes.find(({ nodeId }) => nodeId === controllerId)?.state).toBe('fenced');
+  const logOfLearner = () => cluster.node(4).log.join('\n');
+  await expect.poll(logOfLearner, patience).toMatch(/"partitions":\["everywhere-.*(a new leader|left the ISR)/);
   cluster.wipe(controllerId);
   await cluster.start(controllerId);
   expect((await statusOf(controllerId)).clusterId).toBe(clusterId);
@@ -138,11 +140,25 @@ test('a clean stop hands over the controller, and a node restored from an older 
 });
 
 test('a node without a quorum says so, and commands fail with a clear error until it is back', async () => {
-  await Promise.all([2, 3].map((nodeId) => cluster.node(nodeId).kill('SIGKILL')));
-  const readiness = async () => (await fetch(`${cluster.node(1).url}/readyz`)).text();
-  await expect.poll(readiness, patience).toContain("cannot reach a majority of the cluster's voters");
-  expect(await (await createTopic(1, { name: 'without-quorum' })).text()).toContain('the cluster has no controller');
-  await Promise.all([2, 3].map((nodeId) => cluster.start(nodeId)));
+  // The controller survives, so the learner's link to it stays open.
+  const { controllerId } = await statusOf(1);
+  const others = [1, 2, 3].filter((nodeId) => nodeId !== controllerId);
+  await Promise.all(others.map((nodeId) => cluster.node(nodeId).kill('SIGKILL')));
+  const readiness = async (nodeId: number) => (await fetch(`http://${cluster.addressesOf(nodeId).gateway}/readyz`)).text();
+  for (const nodeId of [controllerId, 4])
+    await expect.poll(() => readiness(nodeId), patience).toContain("cannot reach a majority of the cluster's voters");
+  const { gateway } = cluster.addressesOf(4);
+  const listTopics = () => millrace(['topic', 'list', '--bootstrap', gateway]);
+  expect(listTopics()).toMatchObject({ status: 0, stderr: expect.stringContaining('may be out of date') });
+
+  const rejected = createTopic(controllerId, { name: 'without-quorum' });
+  await cluster.node(4).kill('SIGKILL');
+  const learnerStarted = cluster.start(4);
+  const waiting = 'waiting for the cluster: a majority of the voters (nodes 1, 2, 3) must be running';
+  await expect.poll(() => readiness(4), patience).toContain(waiting);
+  expect(listTopics()).toMatchObject({ status: 1, stderr: expect.stringContaining(waiting) });
+  expect(await (await rejected).text()).toContain('the cluster has no controller');
+  await Promise.all([learnerStarted, ...others.map((nodeId) => cluster.start(nodeId))]);
   await expectHealthy();
   expect((await createTopic(1, { name: 'without-quorum' })).status).toBe(201);
 });

@@ -31,7 +31,7 @@ export async function withGateway(
   use: (address: Address, others: readonly Address[]) => Promise<ExitReason>,
 ): Promise<ExitReason> {
   const addresses = bootstrapAddresses(bootstrap);
-  const found = await findGateway(addresses);
+  const found = await findGateway(addresses, (address) => terminal.error(isolationWarning(address)));
   if (!('host' in found)) {
     for (const [address, result] of found) terminal.error(`millrace: ${await explainMissingGateway(address, result)}\n`);
     return 'failed';
@@ -79,6 +79,13 @@ export async function withClientOf(
     stopReporting();
     await client.close().catch(() => undefined);
   }
+}
+
+function isolationWarning(address: Address): string {
+  return (
+    `millrace: warning: the node at ${formatAddress(address)} is cut off from the cluster's controller; ` +
+    'what it reports may be out of date, and writes may wait until a majority of the voters is back\n'
+  );
 }
 
 /** Prints an SDK error and returns the exit reason for it. */

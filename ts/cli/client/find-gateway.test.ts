@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Address } from '../../model/quantities.js';
 import { findGateway } from './find-gateway.js';
 
@@ -23,7 +23,9 @@ test('passes over dead, frozen and isolated nodes', async () => {
 
 test('settles for an isolated node, and otherwise says why each address failed', async () => {
   const isolated = await node('isolated');
-  expect(await findGateway([isolated, dead])).toBe(isolated);
+  const onIsolated = vi.fn();
+  expect(await findGateway([isolated, dead], onIsolated)).toBe(isolated);
+  expect(onIsolated).toHaveBeenCalledWith(isolated);
   const refused = { kind: 'unreachable', code: 'ECONNREFUSED' };
   expect(await findGateway([dead, { ...dead }])).toEqual([
     [dead, refused],

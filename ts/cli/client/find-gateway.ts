@@ -8,9 +8,13 @@ const headStartMs = 500;
 
 /**
  * Returns the first address to respond as a gateway, or else why none did. A node that is cut off from its cluster is chosen
- * only if no other responds in time. Probing comes before the WebSocket handshake, which would fail without revealing why.
+ * only if no other responds in time, and is then passed to `onIsolated`.
+ * Probing comes before the WebSocket handshake, which would fail without revealing why.
  */
-export async function findGateway(addresses: readonly Address[]): Promise<Address | readonly ProbeFailure[]> {
+export async function findGateway(
+  addresses: readonly Address[],
+  onIsolated?: (address: Address) => void,
+): Promise<Address | readonly ProbeFailure[]> {
   const search = new AbortController();
   const results = new Map<Address, ProbeResult>();
   const gateway = (isIsolated: boolean) =>
@@ -39,5 +43,7 @@ export async function findGateway(addresses: readonly Address[]): Promise<Addres
     const result = results.get(address);
     return result === undefined || result.kind === 'gateway' ? [] : [[address, result]];
   });
-  return gateway(false) ?? gateway(true) ?? failures;
+  const [connected, isolated] = [gateway(false), gateway(true)];
+  if (connected === undefined && isolated !== undefined) onIsolated?.(isolated);
+  return connected ?? isolated ?? failures;
 }

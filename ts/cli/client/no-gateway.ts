@@ -10,13 +10,14 @@ import { type ProbeResult, probe } from './probe.js';
 export async function explainMissingGateway(address: Address, found: Exclude<ProbeResult, { kind: 'gateway' }>): Promise<string> {
   const at = formatAddress(address);
   if (found.kind === 'rejected') return `${at} rejected the request: ${found.text}`;
+  if (found.kind === 'starting') return `the node at ${at} is not ready; ${found.text}`;
   const alternative = await findOtherGateway(address, found.kind === 'kafka' ? await findGatewayViaKafka(address) : undefined);
   const hint =
     alternative === undefined ? defaultHint(found.kind) : `found a gateway at ${alternative}, use --bootstrap ${alternative}`;
   return `${describeProbeResult(at, found)}; ${hint}`;
 }
 
-function describeProbeResult(at: string, found: Exclude<ProbeResult, { kind: 'gateway' | 'rejected' }>): string {
+function describeProbeResult(at: string, found: Exclude<ProbeResult, { kind: 'gateway' | 'rejected' | 'starting' }>): string {
   switch (found.kind) {
     case 'unreachable':
       return found.code === 'ECONNREFUSED' ? `nothing is listening at ${at}` : `cannot reach ${at} (${found.code})`;

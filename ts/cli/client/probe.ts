@@ -1,6 +1,7 @@
-import { request } from 'node:http';
+import { type IncomingHttpHeaders, request } from 'node:http';
 import { type Address, formatAddress } from '../../model/quantities.js';
 import { rejectedHeader } from '../../model/rejected-header.js';
+import { startingHeader } from '../../model/starting-response.js';
 import { speaksKafka } from './kafka-port.js';
 
 /** The kind of service found at an address. */
@@ -9,6 +10,8 @@ export type ProbeResult =
   | { readonly kind: 'gateway'; readonly isIsolated: boolean }
   /** A gateway that rejected the request. `text` is its explanation. */
   | { readonly kind: 'rejected'; readonly text: string }
+  /** A node that does not serve clients yet. `text` says why. */
+  | { readonly kind: 'starting'; readonly text: string }
   /** No connection could be made. `code` is the system error code. */
   | { readonly kind: 'unreachable'; readonly code: string }
   | { readonly kind: 'kafka' }
@@ -32,7 +35,7 @@ const connectErrorCodes: ReadonlySet<string> = new Set([
 interface HttpResponse {
   readonly status: number;
   readonly body: string;
-  readonly isRejected: boolean;
+  readonly headers: IncomingHttpHeaders;
 }
 
 /** Identifies the service at an address, so that error messages can suggest a fix. */
@@ -44,7 +47,8 @@ export async function probe(address: Address, signal?: AbortSignal): Promise<Pro
   }
   const info = response.status === 200 ? parseNodeInfo(response.body) : undefined;
   if (info !== undefined) return { kind: 'gateway', isIsolated: 'isIsolated' in info && info.isIsolated === true };
-  if (response.isRejected) return { kind: 'rejected', text: response.body.trim() };
+  if (rejectedHeader in response.headers) return { kind: 'rejected', text: response.body.trim() };
+  if (startingHeader in response.headers) return { kind: 'starting', text: response.body.trim() };
   return { kind: 'http' };
 }
 
@@ -70,7 +74,7 @@ function fetchNodeInfo({ host, port }: Address, signal: AbortSignal | undefined)
         body += text;
         if (body.length > bodySizeMax) httpRequest.destroy();
       });
-      reply.on('end', () => resolve({ status: reply.statusCode ?? 0, body, isRejected: rejectedHeader in reply.headers }));
+      reply.on('end', () => resolve({ status: reply.statusCode ?? 0, body, headers: reply.headers }));
       reply.on('error', () => resolve('truncated'));
       reply.on('aborted', () => resolve('truncated'));
     });

@@ -37,6 +37,10 @@ function summary({ cluster, node }: StatusReport): string {
     controllerLine(cluster, node.nodeId),
     `partitions: ${underReplicated} under-replicated, ${underMinIsr} below min.insync.replicas, ${offline} offline`,
   ];
+  if (offline > 0)
+    lines.push(
+      'start the nodes that hold the offline partitions; if their data is gone for good: millrace cluster elect-leaders --unclean',
+    );
   if (notOnPreferredLeader > 0)
     lines.push(
       `${counted(notOnPreferredLeader, 'partition')} can return to the preferred leader: millrace cluster elect-leaders`,

@@ -5,6 +5,9 @@
 // min.insync.replicas. A replica that leaves an ISR which is then below the minimum therefore keeps every committed record,
 // and joins the ELR (KIP-966). Once the ISR reaches the minimum again, the high watermark moves and the ELR is cleared.
 //
+// A candidate that restarts with unsynced records moves to the *last known ELR*, because it may have lost some of them. One
+// that loses its disk is *emptied*, and is no candidate at all until it has rejoined the ISR.
+//
 // A leader is elected from the first of these that applies:
 //   1. the ISR;
 //   2. the ELR;
@@ -138,7 +141,7 @@ export class PartitionDraft {
   finish(): PartitionImage | undefined {
     const next = this.#next;
     if (next.leader !== noNode) this.#handOver();
-    if (next.leader === noNode) this.#fillVacancy();
+    if (next.leader === noNode) this.#electIfLeaderless();
     const mayCommit = next.isr.length >= this.#context.minInSyncReplicas;
     if (mayCommit && next.elr.length + next.lastKnownElr.length > 0) {
       next.elr = [];
@@ -157,7 +160,7 @@ export class PartitionDraft {
     else if (hasFailed && this.#context.allowsUncleanElection) this.electUnclean();
   }
 
-  #fillVacancy(): void {
+  #electIfLeaderless(): void {
     const next = this.#next;
     const leader = this.#choose(next.isr) ?? this.#choose(next.elr);
     if (leader !== undefined) {

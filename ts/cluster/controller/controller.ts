@@ -163,7 +163,9 @@ export class Controller {
     return [...nodes.values()].filter((node) => {
       if (node.state === 'fenced') return false;
       if (node.nodeId === own().nodeId) return node.runId !== own().runId && nodes.size > 1;
-      return links.hasEnded(node) || (mayJudgeSilence && (links.silentTicksOf(node.nodeId) ?? links.ticks) >= silentTicksMax);
+      return (
+        links.isProcessDead(node) || (mayJudgeSilence && (links.silentTicksOf(node.nodeId) ?? links.ticks) >= silentTicksMax)
+      );
     });
   }
 

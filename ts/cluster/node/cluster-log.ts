@@ -1,6 +1,7 @@
 import { noNode } from '../../model/cluster.js';
 import type { Delta } from '../metadata/reducer.js';
 import type { ControlLinks } from '../quorum/links.js';
+import { partitionChangeLines } from './partition-change-lines.js';
 
 export interface ClusterLogLine {
   readonly level: 'info' | 'warn';
@@ -38,8 +39,18 @@ export class ClusterLog {
     this.#events.onLog({ level: 'info', fields: { controllerId, quorumEpoch }, text: 'controller elected' });
   }
 
-  onDelta({ before, after }: Delta): void {
-    if (before.nodes === after.nodes) return;
+  onFoundingAlone(): void {
+    const text =
+      'founding a new cluster with this node as its only voter; to enter an existing one, empty the data directory and add --quorum or --join';
+    this.#events.onLog({ level: 'warn', fields: {}, text });
+  }
+
+  onDelta(delta: Delta): void {
+    if (delta.before.nodes !== delta.after.nodes) this.#logNodeChanges(delta);
+    for (const line of partitionChangeLines(delta)) this.#events.onLog(line);
+  }
+
+  #logNodeChanges({ before, after }: Delta): void {
     for (const { nodeId, brokerEpoch, state } of after.nodes.values()) {
       const previous = before.nodes.get(nodeId);
       const fields = { nodeId, brokerEpoch };
@@ -49,11 +60,11 @@ export class ClusterLog {
   }
 
   /** `obstacle` is given while the node is waiting for other nodes. */
-  tick(hasController: boolean, obstacle: (() => string) | undefined, failures: ControlLinks['failures']): void {
+  tick(hasController: boolean, obstacle: string | undefined, failures: ControlLinks['failures']): void {
     this.#ticks += 1;
     if (obstacle !== undefined && this.#ticks % reminderTicks === firstReminderTicks) {
       const unreachable = failures.map(({ address, message }) => `${address}: ${message}`);
-      this.#events.onLog({ level: 'warn', fields: { unreachable }, text: `waiting for the cluster: ${obstacle()}` });
+      this.#events.onLog({ level: 'warn', fields: { unreachable }, text: obstacle });
     }
     this.#logRejections(failures);
     const wasIsolated = this.#ticksWithoutController >= isolatedTicks;
@@ -75,5 +86,5 @@ function stateChange(from: string, to: string): Omit<ClusterLogLine, 'fields'> {
   if (to === 'active') return { level: 'info', text: 'node unfenced' };
   if (to === 'stopping') return { level: 'info', text: 'node is stopping and has handed over its partitions' };
   if (from === 'stopping') return { level: 'info', text: 'node stopped' };
-  return { level: 'warn', text: 'node fenced: it has died or cannot be reached, and other replicas take over its partitions' };
+  return { level: 'warn', text: 'node fenced: it has died or cannot be reached' };
 }

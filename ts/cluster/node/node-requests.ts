@@ -44,7 +44,7 @@ export function serveRequest(
   if (name === 'join' && isJoinRequest(body)) {
     // The joiner may know only this node's address, so this node asks the controller on its behalf.
     ports.client.call('admit', { nodeId, runId, memberId: (body as { memberId: number }).memberId }, respond);
-  } else if (!ports.links.members.includes(link)) {
+  } else if (!ports.links.toMembers.includes(link)) {
     link.close('it sent a request before it was a member');
   } else if (name === 'published' && isPublishedRequest(body)) {
     const done = withDeadline(ports.clock, publishWaitMs, () => respond({}));
@@ -68,7 +68,7 @@ function malformed(name: string): ControllerResponse {
  * a topic through one node can then use it through any other.
  */
 export function awaitOtherNodes(links: ControlLinks, clock: Clock, index: number, done: () => void): void {
-  const waiting = new Set(links.members);
+  const waiting = new Set(links.toMembers);
   if (waiting.size === 0) {
     done();
     return;

@@ -74,7 +74,7 @@ export class Registration {
     const { client, links, clock } = this.#ports;
     const { node } = this;
     this.#isStopping = true;
-    if (node === undefined || links.members.length === 0) {
+    if (node === undefined || links.toMembers.length === 0) {
       done();
       return;
     }

@@ -89,19 +89,21 @@ export class Bootstrap {
 
   /** What this node is still waiting for, for the operator. */
   get obstacle(): string {
-    const { replica, links } = this.#ports;
+    const { replica, links, settings } = this.#ports;
     if (this.#needsAdmission) {
       const other = links.all.find(({ peer }) => peer.memberId === noMember && !this.#hasSameQuorum(peer));
       if (other !== undefined)
         return `node ${other.peer.nodeId} has another --quorum (${other.peer.quorum.join(', ') || 'none'}); give all founding nodes the same`;
       if (this.#clusterIdsSeen().size > 1)
         return `the other nodes belong to different clusters: ${[...this.#clusterIdsSeen()].join(', ')}`;
-      return (
-        this.#lastAdmissionFailure ?? 'this node needs a running member to join, or all nodes in --quorum to found a new cluster'
-      );
+      if (this.#lastAdmissionFailure !== undefined) return this.#lastAdmissionFailure;
+      return settings.join === undefined
+        ? 'start the other nodes in --quorum, and check that it lists their --peer addresses'
+        : `no member answers at ${settings.join}; --join needs the --peer address of a running node`;
     }
     const voters = replica.raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => nodeOf(member));
-    if (!this.#ports.isRegistered()) return `a majority of the voters (nodes ${voters.join(', ')}) must be running and reachable`;
+    if (!this.#ports.isRegistered())
+      return `a majority of the voters (nodes ${voters.sort((a, b) => a - b).join(', ')}) must be running and reachable`;
     const missing = this.#missingVoters();
     return missing.length > 0
       ? `these nodes in --quorum have not joined yet: ${missing.join(', ')}`
@@ -114,7 +116,7 @@ export class Bootstrap {
     const { clusterId } = this.own;
     if (clusterId === this.#linkedClusterId) return;
     this.#linkedClusterId = clusterId;
-    this.#ports.links.reconnect();
+    this.#ports.links.reintroduce();
   }
 
   /** Stops the node if the other nodes keep rejecting it. A node that serves clients is stopped only if it was replaced. */
@@ -150,7 +152,7 @@ export class Bootstrap {
       return;
     }
     this.#needsAdmission = true;
-    this.#ports.links.reconnect();
+    this.#ports.links.reintroduce();
   }
 
   #missingVoters(): readonly number[] {
@@ -206,7 +208,7 @@ export class Bootstrap {
       this.#needsAdmission = false;
       this.#linkedClusterId = this.own.clusterId;
       this.#ports.links.setTargets(this.targets);
-      this.#ports.links.reconnect();
+      this.#ports.links.reintroduce();
     }
     const failure = result?.ok === false ? result.error : undefined;
     this.#isRejectedAsDuplicate = failure?.error === 'invalid-request';

@@ -6,6 +6,8 @@ const rankDelayMs = 30;
 /** Ticks to wait once an election has reached the real vote, which needs a sync on each voter. It doubles with each. */
 const votingTicksMin = 3;
 const votingTicksMax = 12;
+/** A learner forgets a leader that has sent it no Raft message for 2 s. Raft's own timeout applies only to voters. */
+const leaderSilenceTicksMax = 20;
 
 /**
  * Starts elections sooner than Raft's timeout would, whenever this node knows no leader. That is harmless if there is one,
@@ -17,6 +19,7 @@ export class Campaigner {
   #quorumEpoch: number | undefined;
   #ticksLeft = 0;
   #votingTicks = votingTicksMin;
+  #leaderSilenceTicks = 0;
 
   constructor(raft: RaftHost, clock: Clock) {
     this.#raft = raft;
@@ -34,7 +37,12 @@ export class Campaigner {
     });
   }
 
+  onRaftMessage(from: number): void {
+    if (from === this.#raft.state.leader) this.#leaderSilenceTicks = 0;
+  }
+
   tick(): void {
+    this.#forgetSilentLeader();
     const { leader, quorumEpoch } = this.#raft.state;
     const hasVoted = quorumEpoch !== (this.#quorumEpoch ?? quorumEpoch);
     this.#quorumEpoch = quorumEpoch;
@@ -49,5 +57,13 @@ export class Campaigner {
     } else {
       this.#raft.campaign();
     }
+  }
+
+  /** A leader that has lost its majority steps down without telling the learners, and its links stay open. */
+  #forgetSilentLeader(): void {
+    const { member, leader } = this.#raft.state;
+    const isVoter = this.#raft.members.some((each) => each.member === member && each.isVoter);
+    this.#leaderSilenceTicks = isVoter || leader === 0 ? 0 : this.#leaderSilenceTicks + 1;
+    if (this.#leaderSilenceTicks >= leaderSilenceTicksMax) this.#raft.forgetLeader();
   }
 }

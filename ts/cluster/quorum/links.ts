@@ -2,6 +2,7 @@ import { noNode } from '../../model/cluster.js';
 import type { Clock } from '../../model/ports.js';
 import type { HandshakeFailure } from '../../peer/handshake.js';
 import type { Hello, Rejection, Welcome } from '../../peer/hello.js';
+import type { NodeImage } from '../metadata/image.js';
 import { Link, type LinkEvents } from './link.js';
 import type { ControlNetwork, OpenChannel } from './network.js';
 import {
@@ -67,23 +68,23 @@ export class ControlLinks {
   }
 
   /** The links to other members of this node's cluster. */
-  get members(): readonly Link[] {
+  get toMembers(): readonly Link[] {
     const { own } = this.#events.knowledge();
     return this.all.filter(({ peer }) => areFellowMembers(own, peer));
   }
 
   toMember(memberId: number): Link | undefined {
-    return this.members.find(({ peer }) => peer.memberId === memberId);
+    return this.toMembers.find(({ peer }) => peer.memberId === memberId);
   }
 
   toNode(nodeId: number): Link | undefined {
-    return this.members.find(({ peer }) => peer.nodeId === nodeId);
+    return this.toMembers.find(({ peer }) => peer.nodeId === nodeId);
   }
 
   /** Ticks since the node's last frame, or `undefined` if it has never had a link as a member. */
   silentTicksOf(nodeId: number): number | undefined {
     const lastHeardTick = this.#lastHeardTicks.get(nodeId);
-    const open = this.members.filter(({ peer }) => peer.nodeId === nodeId).map((link) => link.silentTicks);
+    const open = this.toMembers.filter(({ peer }) => peer.nodeId === nodeId).map((link) => link.silentTicks);
     const all = lastHeardTick === undefined ? open : [...open, this.#ticks - lastHeardTick];
     return all.length === 0 ? undefined : Math.min(...all);
   }
@@ -96,18 +97,11 @@ export class ControlLinks {
    * Whether a run has certainly ended: its address refuses connections, or a later run of the node has taken its place.
    * Load cannot imitate either, because the kernel accepts connections for a stalled process.
    */
-  hasEnded({
-    nodeId,
-    runId,
-    peer,
-  }: {
-    readonly nodeId: number;
-    readonly runId: string;
-    readonly peer: string | undefined;
-  }): boolean {
-    const target = this.#targets.get(peer ?? '');
+  isProcessDead({ nodeId, runId, peer }: Pick<NodeImage, 'nodeId' | 'runId' | 'peer'>): boolean {
     if (this.all.some((link) => link.peer.runId === runId)) return false;
-    return target?.failure?.code === 'refused' || target?.link !== undefined || this.toNode(nodeId) !== undefined;
+    const target = this.#targets.get(peer ?? '');
+    const hasSuccessor = target?.link !== undefined || this.toNode(nodeId) !== undefined;
+    return hasSuccessor || target?.failure?.code === 'refused';
   }
 
   /** The targets without a link, each with the reason. */
@@ -146,7 +140,7 @@ export class ControlLinks {
   /** Whether another run with this run's node ID is alive and a member. */
   isDuplicate({ nodeId, runId }: Pick<RunIdentity, 'nodeId' | 'runId'>): boolean {
     const isOtherRun = ({ peer }: Link) => peer.nodeId === nodeId && peer.runId !== runId;
-    return this.members.some((link) => isOtherRun(link) && link.silentTicks < aliveTicksMax);
+    return this.toMembers.some((link) => isOtherRun(link) && link.silentTicks < aliveTicksMax);
   }
 
   /** Closes the links of runs that the metadata now rules out. They learn why when they dial again. */
@@ -158,7 +152,7 @@ export class ControlLinks {
   }
 
   /** Closes all links, so that new ones introduce this node under its new cluster ID or member ID. */
-  reconnect(): void {
+  reintroduce(): void {
     for (const target of this.#targets.values()) target.failure = undefined;
     for (const link of this.all) link.close('this node has joined a cluster');
   }
@@ -188,7 +182,7 @@ export class ControlLinks {
 
   #remove(link: Link): void {
     const { nodeId } = link.peer;
-    if (this.members.includes(link))
+    if (this.toMembers.includes(link))
       this.#lastHeardTicks.set(nodeId, Math.max(this.#lastHeardTicks.get(nodeId) ?? 0, this.#ticks - link.silentTicks));
     this.#links.delete(link);
     for (const target of this.#targets.values()) if (target.link === link) target.link = undefined;
