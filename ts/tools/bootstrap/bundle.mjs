@@ -1,5 +1,6 @@
-import { copyFileSync, existsSync, readFileSync } from 'node:fs';
+import { copyFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { clientSchema } from './client-schema.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
 import { dist, nodeModules, packageLock, root } from './paths.mjs';
 
@@ -34,69 +35,24 @@ const externalCodecs = {
   },
 };
 
-/** Matches the definition of a protobufjs reader or writer method for a field type that the protocol does not use. */
-const unusedFieldType =
-  /^(?:Reader|Writer)\.prototype\.(?:(?:s?fixed|sint)\d+s?|floats?|doubles?|bools|int32s|u?int64s) = (?:Writer.*;|function[\s\S]*?^\};)$/gm;
-
 /**
- * Drops unused parts of protobufjs: its RPC support with its helpers, its classes for Node's Buffer, bytes given as base64,
- * unused field types, and its 64-bit integer class, since integer fields are plain numbers or are rejected.
+ * Replaces protobufjs and the generated protocol code with ts/sdk/browser/schema-codec.ts and a table of the messages.
  * @type {import('esbuild').Plugin}
  */
-const withoutUnused = {
-  name: 'without-unused',
-  setup(build) {
-    const filter = /^(long|\.\/(rpc|aspromise|eventemitter|float|base64|reader_buffer|writer_buffer))$/;
-    build.onResolve({ filter }, ({ path, importer }) =>
-      importer.includes('/protobufjs/') ? { path, namespace: 'without-unused' } : undefined,
-    );
-    build.onLoad({ filter: /.*/, namespace: 'without-unused' }, ({ path }) => ({
-      contents: `module.exports = ${path.endsWith('_buffer') ? '{ _configure() {} }' : 'null'};`,
+const schemaCodec = {
+  name: 'schema-codec',
+  async setup(build) {
+    const { schema, enums } = await clientSchema();
+    build.onLoad({ filter: /proto\/generated\/messages\.js$/ }, () => ({
+      contents: `export const millrace = { v1: ${JSON.stringify(enums)} };`,
     }));
-    build.onLoad({ filter: /protobufjs\/src\/(reader|writer)\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replace(unusedFieldType, ''),
+    build.onLoad({ filter: /wire\/proto\/messages\.ts$/ }, () => ({
+      contents: `
+        import { decode, encode } from '../../sdk/browser/schema-codec.js';
+        const schema = ${JSON.stringify(schema)};
+        export const encodeClientMessage = (message) => encode(schema, 0, message);
+        export const decodeServerMessage = (bytes) => decode(schema, 1, bytes);`,
     }));
-  },
-};
-
-/** Code that pbjs repeats for every message, and that a client does not need. */
-const unusedPerMessage = [
-  // Keeping unknown fields and writing them back. A client never encodes a message that it has decoded.
-  /^ +if \(!reader\.discardUnknown\) \{[^}]*\}$/gm,
-  /^ +if \(message\.\$unknowns != null.*\n.*\n.*\$unknowns\[i\]\);$/gm,
-  // Constructing a message from properties. Messages to encode are plain objects.
-  /^ +if \(properties\)\n.*\n.*\n.*= properties\[keys\[i\]\];$/gm,
-  // Creating a missing reader or writer, which ts/wire/proto/messages.ts always passes, and limiting the depth of messages, none
-  // of which contains itself.
-  /^ +if \(!(writer|\(reader instanceof \$Reader\))\)\n.*;$/gm,
-  /^ +if \(_depth > .*\n.*"max depth exceeded"\);$/gm,
-  // The oneof that stands for an optional field. An absent field is null.
-  /^ +\/\/ Virtual OneOf[\s\S]*?\}\);$/gm,
-  /^ +message\._\w+ = "\w+";$/gm,
-];
-
-/** Matches the decoding of a scalar field, which deletes the field instead of assigning a default value that was sent. */
-const scalarField = /if \(.*value = (reader\.\w+\(\)).*\n +(message\.\w+) = value;\n +else\n +delete \2;/g;
-
-/**
- * Drops the generated protocol functions that only a server calls. A client encodes `ClientMessage`, decodes `ServerMessage`
- * and needs whatever those two call. esbuild cannot drop the others, because they are assigned as properties.
- * @type {import('esbuild').Plugin}
- */
-const clientSideOnly = {
-  name: 'client-side-only',
-  setup(build) {
-    build.onLoad({ filter: /proto\/generated\/messages\.js$/ }, ({ path }) => {
-      const source = readFileSync(path, 'utf8');
-      const definition = /^( +)(\w+\.(?:en|de)code) = function[\s\S]*?^\1\};$/gm;
-      const bodies = new Map([...source.matchAll(definition)].map(([body, , name]) => [name, body]));
-      const used = new Set(['ClientMessage.encode', 'ServerMessage.decode']);
-      // Iterating over a Set also visits the entries added meanwhile.
-      for (const name of used) for (const callee of bodies.get(name)?.match(/\w+\.(?:en|de)code(?=\()/g) ?? []) used.add(callee);
-      const needed = source.replace(definition, (body, _, name) => (used.has(name) ? body : ''));
-      const lean = unusedPerMessage.reduce((text, unused) => text.replace(unused, ''), needed);
-      return { contents: lean.replace(scalarField, '$2 = $1;').replaceAll('$root.millrace.v1.', 'v1.') };
-    });
   },
 };
 
@@ -118,7 +74,7 @@ export async function buildBundle() {
   await esbuild.build({
     ...options,
     entryPoints: { sdk: join(root, 'ts', 'sdk', 'browser', 'index.ts') },
-    plugins: [externalCodecs, withoutUnused, clientSideOnly],
+    plugins: [externalCodecs, schemaCodec],
   });
   await esbuild.build({
     ...options,
