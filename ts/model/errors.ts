@@ -112,6 +112,12 @@ export const errors = {
     retry: 'later',
     text: 'the batch was written, but to fewer in-sync replicas than the topic requires; it may or may not be kept',
   },
+  'transaction-coordinator-fenced': {
+    code: 52,
+    kafka: 52,
+    retry: 'never',
+    text: 'a newer transaction coordinator has already written a marker for this producer',
+  },
 
   'storage-failed': {
     code: 60,

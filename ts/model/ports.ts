@@ -117,11 +117,24 @@ export interface Batches {
 export interface PartitionOffsets {
   readonly logStart: Offset;
   readonly highWatermark: Offset;
+  /** The last stable offset: every transaction that began below it has ended. At most the high watermark. */
+  readonly lastStable: Offset;
+}
+
+/** A committed read ends at the last stable offset, and an uncommitted one at the high watermark. */
+export type Isolation = 'read_uncommitted' | 'read_committed';
+
+/** The producer's transactional batches from `firstOffset` up to its next marker are aborted. */
+export interface AbortedTransaction {
+  readonly producerId: number;
+  readonly firstOffset: Offset;
 }
 
 export interface ReadResult extends PartitionOffsets {
-  /** Absent if there is no data between the offset and the high watermark. */
+  /** Absent if there is no data between the offset and the end of what the isolation level may read. */
   readonly batches?: Batches | undefined;
+  /** For a committed read: the aborted transactions that overlap the batches, ascending by first offset. Absent if none do. */
+  readonly aborted?: readonly AbortedTransaction[] | undefined;
 }
 
 /** A position in a file that any thread may send from. The file number is never reused. */
@@ -162,11 +175,15 @@ export interface HeldRange {
   readonly sizeMax: number;
   /** Whether the result may contain zero-copy file regions. */
   readonly allowFileRegion: boolean;
+  /** Defaults to `read_uncommitted`. */
+  readonly isolation?: Isolation | undefined;
 }
 
 export interface HeldRead extends PartitionOffsets {
-  /** Absent if there is no data between the offset and the high watermark. */
+  /** Absent if there is no data between the offset and the end of what the isolation level may read. */
   readonly batches: HeldBatches | undefined;
+  /** See `ReadResult.aborted`. */
+  readonly aborted?: readonly AbortedTransaction[] | undefined;
 }
 
 /** Nothing was read, because the first batch is larger than the requested size. */
@@ -202,7 +219,7 @@ export interface ConnectionLimiter {
   returnSockets(count: number): void;
 }
 
-/** Notification that the high watermark has advanced. */
+/** Notification that the high watermark or the last stable offset has advanced. */
 export interface Tail extends PartitionOffsets {
   /**
    * The batches that became readable since the last notification, if they are still in memory. Otherwise the watcher reads
@@ -211,6 +228,11 @@ export interface Tail extends PartitionOffsets {
   readonly batches?: Batches | undefined;
   /** Returns the same batches for later use, like the result of `hold`. Must be called during the notification. */
   readonly held?: (() => HeldBatches | undefined) | undefined;
+  /**
+   * Whether a committed reader may take the batches as they are: all are below the last stable offset, and no aborted
+   * transaction overlaps them.
+   */
+  readonly isCommitted?: boolean | undefined;
 }
 
 export interface FoundOffset {
@@ -226,6 +248,60 @@ export interface KnownProducer {
   /** Negative if the producer has not written in this epoch. */
   readonly lastSequence: number;
   readonly timestampMs: number;
+  /** The epoch of the coordinator that wrote the producer's last marker, or -1. */
+  readonly coordinatorEpoch: number;
+  /** The first offset of the producer's open transaction, if it has one. */
+  readonly transactionStart: Offset | undefined;
+}
+
+export interface ProducerIdentity {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+}
+
+/** Ends a producer's transaction in one partition. */
+export interface TransactionMarker extends ProducerIdentity {
+  readonly coordinatorEpoch: number;
+  readonly isCommit: boolean;
+  /** From version 2 on, a marker ends only a transaction of an older producer epoch (KIP-1228). */
+  readonly transactionVersion: number;
+}
+
+/** A transaction that has written to a partition and has no marker there yet. */
+export interface OpenTransaction extends ProducerIdentity {
+  readonly handle: number;
+  readonly firstOffset: Offset;
+  /** Wall-clock time at which this node appended its first batch. */
+  readonly startedMs: number;
+  readonly highWatermark: Offset;
+}
+
+/**
+ * A shard's calls for transactions. A partition accepts a transactional batch only from a producer whose transaction is open
+ * there or has been verified (KIP-890): call `beginVerification`, ask the coordinator, then call `confirmVerification`.
+ */
+export interface TransactionPort {
+  /**
+   * Responds with `open` if the partition already accepts this producer's batches, and otherwise with a guard.
+   * `baseSequence` is that of the waiting batch, or -1. It keeps a later batch from becoming the producer's first.
+   */
+  beginVerification(
+    handle: number,
+    producer: ProducerIdentity,
+    baseSequence: number,
+    done: (result: Result<'open' | number, Failure>) => void,
+  ): SubmitStatus;
+  /** Responds with false if a marker or a change of leader has voided the guard. The coordinator must then be asked again. */
+  confirmVerification(
+    handle: number,
+    producer: ProducerIdentity,
+    guard: number,
+    done: (result: Result<boolean, Failure>) => void,
+  ): SubmitStatus;
+  /** Appends a marker with acks=all. Repeating the call is safe. */
+  writeMarker(handle: number, marker: TransactionMarker, done: (result: Result<Appended, Failure>) => void): SubmitStatus;
+  /** Lists the open transactions of all partitions that the shard leads. If there are very many, only the oldest. */
+  openTransactions(done: (result: Result<readonly OpenTransaction[], Failure>) => void): SubmitStatus;
 }
 
 export interface PartitionDescription extends PartitionOffsets {
@@ -268,11 +344,13 @@ export type Acks = 'leader' | 'all';
 
 /** One gateway's interface to one shard. Calls of the same kind for the same partition start in call order. */
 export interface ShardPort {
+  /** Absent on a shard of another node. */
+  readonly transactions?: TransactionPort | undefined;
   /** The batch is copied before this returns. `acks` defaults to `all`. */
   append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void, acks?: Acks): AppendSubmitStatus;
   /**
    * Reads whole batches, starting with the one that contains `offset`. Returns at most `sizeMax` bytes, but always at least
-   * one batch. Set `allowFileRegion` if the caller can send from file regions.
+   * one batch. Set `allowFileRegion` if the caller can send from file regions. `isolation` defaults to `read_uncommitted`.
    */
   read(
     handle: number,
@@ -280,6 +358,7 @@ export interface ShardPort {
     sizeMax: number,
     done: (result: Result<ReadResult, Failure>) => void,
     allowFileRegion?: boolean,
+    isolation?: Isolation,
   ): SubmitStatus;
   /**
    * Like `read`, but the bytes stay usable after the callback. Data in ring memory stays there, and data in files stays
@@ -287,8 +366,13 @@ export interface ShardPort {
    * reservation.
    */
   hold(handle: number, range: HeldRange, done: (result: Result<HeldRead | LargerBatch, Failure>) => void): SubmitStatus;
-  /** Finds the first record at or after the timestamp. The result is `undefined` if there is none. */
-  find(handle: number, timestampMs: number, done: (result: Result<FoundOffset | undefined, Failure>) => void): SubmitStatus;
+  /** Finds the first record at or after the timestamp. The result is `undefined` if the isolation level may read none. */
+  find(
+    handle: number,
+    timestampMs: number,
+    done: (result: Result<FoundOffset | undefined, Failure>) => void,
+    isolation?: Isolation,
+  ): SubmitStatus;
   /** Returns the largest leader epoch that is not above the requested one, and that epoch's end offset. */
   epochEnd(
     handle: number,
@@ -308,8 +392,8 @@ export interface ShardPort {
    */
   producers(handle: number, done: (result: Result<readonly KnownProducer[], Failure>) => void): SubmitStatus;
   /**
-   * Calls `tail` whenever the high watermark advances, until `unwatch`. Each gateway may have one watcher per partition. A
-   * shard of another node calls `ended` if it cannot continue.
+   * Calls `tail` whenever the high watermark or the last stable offset advances, until `unwatch`. Each gateway may have one
+   * watcher per partition. A shard of another node calls `ended` if it cannot continue.
    */
   watch(
     handle: number,

@@ -99,7 +99,7 @@ export class Reads {
     const { logStart, highWatermark } = offsets;
     this.#leaseHolders.set(slice.lease, gateway);
     const { base, next, leaderEpoch } = slice;
-    gateway.fileRegion(handle, requestId, { logStart, highWatermark, base, next, leaderEpoch }, slice);
+    gateway.fileRegion(handle, requestId, { logStart, highWatermark, lastStable: highWatermark, base, next, leaderEpoch }, slice);
   }
 
   /** Completes a pending read with a zero-copy file region. */
@@ -146,7 +146,7 @@ export class Reads {
     gateway.bytes(handle, requestId, { size, reservedSize, allowPooledBuffer }, (target) => {
       assert(this.#store.takeRead(handle, storeRequestId, target), 'the bytes of a completed read can be taken once');
       const { logStart, highWatermark } = this.#offsetsAfter(partition, next);
-      return { logStart, highWatermark, next, ...endsOfBatches(target) };
+      return { logStart, highWatermark, lastStable: highWatermark, next, ...endsOfBatches(target) };
     });
   }
 
@@ -209,9 +209,9 @@ export function headOf(
   rings: readonly Uint8Array[],
 ) {
   const [first, last] = [slices[0], slices.at(-1)];
-  if (first === undefined || last === undefined) return { logStart, highWatermark, base: 0, next: 0, leaderEpoch };
+  if (first === undefined || last === undefined) return { logStart, highWatermark, lastStable: highWatermark, isCommitted: true, base: 0, next: 0, leaderEpoch };
   const data = rings[last.ring];
   assert(data !== undefined, () => `a slice refers to unknown ring ${last.ring}`);
   const ends = endsOfBatches(data.subarray(last.offset, last.offset + last.size));
-  return { logStart, highWatermark, base: first.base, next: last.next, leaderEpoch: ends.leaderEpoch };
+  return { logStart, highWatermark, lastStable: highWatermark, isCommitted: true, base: first.base, next: last.next, leaderEpoch: ends.leaderEpoch };
 }

@@ -208,7 +208,7 @@ export class Shard implements LogEvents {
         this.#logStarts.raise(gateway, partition, requestId, first);
         return;
       case requestKind.producers:
-        gateway.respond(handle, requestId, this.#ports.store.producers(handle, first));
+        gateway.respond(handle, requestId, withoutTransactions(this.#ports.store.producers(handle, first)));
         return;
       case requestKind.watch:
         this.#watch(gateway, partition, requestId);
@@ -245,7 +245,7 @@ export class Shard implements LogEvents {
     partition.logStart = logStart;
     const known = extent.isHighWatermarkKnown ? descriptionFlag.highWatermarkKnown : 0;
     const flags = known | (followers === undefined ? 0 : descriptionFlag.replicated);
-    const words = [logStart, highWatermark, partition.leaderEpoch, size, segmentsCount, logEnd, flags];
+    const words = [logStart, highWatermark, highWatermark, partition.leaderEpoch, size, segmentsCount, logEnd, flags];
     if (followers !== undefined) words.push(...followers.slice(0, 2 * describedFollowersMax));
     gateway.respond(partition.handle, requestId, words);
   }
@@ -254,7 +254,7 @@ export class Shard implements LogEvents {
     const { logStart = 0, highWatermark = 0 } = this.#ports.store.extent(partition.handle) ?? {};
     partition.logStart = logStart;
     partition.watch(gateway, highWatermark);
-    gateway.respond(partition.handle, requestId, [logStart, highWatermark]);
+    gateway.respond(partition.handle, requestId, [logStart, highWatermark, highWatermark]);
   }
 
   #appendLarge(gateway: ShardEnd, { handle, requestId, batch, acks }: LargeAppend): void {
@@ -345,4 +345,8 @@ export class Shard implements LogEvents {
     this.metricsSampler.setOffline();
     this.#ports.onOffline(this.#offlineReason);
   }
+}
+
+function withoutTransactions(producers: Float64Array): number[] {
+  return Array.from(producers).flatMap((word, at) => (at % 4 === 3 ? [word, -1, -1] : [word]));
 }

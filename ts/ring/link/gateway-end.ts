@@ -44,7 +44,7 @@ import {
   sliceWords,
   wordSize,
 } from './layout.js';
-import { completeRead, decodeFileRegionReply, decodeHeldRead, decodeSlices, hotBatches, type ReplySlot } from './read-reply.js';
+import { completeRead, decodeFileRegionReply, decodeHeldRead, decodeSlices, decodeTail, offsetsAt, type ReplySlot } from './read-reply.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;
 
@@ -152,9 +152,9 @@ export class GatewayEnd implements ShardPort, Sleeper {
   }
 
   #readInPlace(slot: ReplySlot, words: Float64Array): ReadResult {
-    const { logStart, highWatermark, batches } = this.#decodeFileRegion(slot, words);
+    const { logStart, highWatermark, lastStable, batches } = this.#decodeFileRegion(slot, words);
     const { base, next, size, leaderEpoch, chunks } = batches;
-    return { logStart, highWatermark, batches: { parts: [], file: chunks[0], size, base, next, leaderEpoch } };
+    return { logStart, highWatermark, lastStable, batches: { parts: [], file: chunks[0], size, base, next, leaderEpoch } };
   }
 
   #deliverRead(slot: ReplySlot, words: Float64Array, done: Done<ReadResult>): boolean {
@@ -282,7 +282,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
 
   watch(handle: number, tail: (tail: Tail) => void, done: Done<PartitionOffsets>): SubmitStatus {
     assert(!this.#watchers.has(handle), 'a partition has one watcher per gateway');
-    const reply = (slot: ReplySlot, words: Float64Array) => done(ok(endsAt(slot, words)));
+    const reply = (slot: ReplySlot, words: Float64Array) => done(ok(offsetsAt(slot, words)));
     const watched: Done<PartitionOffsets> = (result) => {
       if (!result.ok && this.#watchers.get(handle) === tail) this.#watchers.delete(handle);
       done(result);
@@ -389,10 +389,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
   #deliverTail(slot: ReplySlot, words: Float64Array): void {
     const tail = this.#watchers.get(slot.handle);
     // The notification may have been in flight when the watch ended.
-    if (tail === undefined) return;
-    const { logStart, highWatermark } = endsAt(slot, words);
-    const held = () => decodeHeldRead(slot, words, this.#hot).batches;
-    tail({ logStart, highWatermark, batches: hotBatches(this.#hot, slot, words), held });
+    tail?.(decodeTail(slot, words, this.#hot));
   }
 
   #deliverFailure(slot: ReplySlot): void {
@@ -451,13 +448,14 @@ function decodeDescription(slot: ReplySlot, words: Float64Array): PartitionDescr
   const description = {
     logStart: offsetOf(word(0)),
     highWatermark: offsetOf(word(1)),
-    leaderEpoch: word(2),
-    size: word(3),
-    segmentsCount: word(4),
-    logEnd: offsetOf(word(5)),
-    isHighWatermarkKnown: (word(6) & descriptionFlag.highWatermarkKnown) !== 0,
+    lastStable: offsetOf(word(2)),
+    leaderEpoch: word(3),
+    size: word(4),
+    segmentsCount: word(5),
+    logEnd: offsetOf(word(6)),
+    isHighWatermarkKnown: (word(7) & descriptionFlag.highWatermarkKnown) !== 0,
   };
-  if ((word(6) & descriptionFlag.replicated) === 0) return description;
+  if ((word(7) & descriptionFlag.replicated) === 0) return description;
   const followers = [];
   for (let at = descriptionWords; at < slot.size / wordSize; at += 2)
     followers.push({ nodeId: word(at), end: offsetOf(word(at + 1)) });
@@ -468,8 +466,8 @@ function decodeDescription(slot: ReplySlot, words: Float64Array): PartitionDescr
 function decodeProducers(words: Float64Array): readonly KnownProducer[] {
   return Array.from({ length: words.length / producerWords }, (_, index) => {
     const at = index * producerWords;
-    const [producerId = 0, producerEpoch = 0, lastSequence = 0, timestampMs = 0] = words.subarray(at, at + producerWords);
-    return { producerId, producerEpoch, lastSequence, timestampMs };
+    const [producerId = 0, producerEpoch = 0, lastSequence = 0, timestampMs = 0, coordinatorEpoch = -1, start = -1] = words.subarray(at, at + producerWords);
+    return { producerId, producerEpoch, lastSequence, timestampMs, coordinatorEpoch, transactionStart: start < 0 ? undefined : offsetOf(start) };
   });
 }
 
@@ -480,8 +478,4 @@ function slicesOf(slots: readonly ReplySlot[]): readonly Slice[] {
   const all: Slice[] = [];
   for (const { slices } of slots) for (const slice of slices) all.push(slice);
   return all;
-}
-
-function endsAt(slot: ReplySlot, words: Float64Array): PartitionOffsets {
-  return { logStart: offsetOf(words[slot.word] ?? 0), highWatermark: offsetOf(words[slot.word + 1] ?? 0) };
 }

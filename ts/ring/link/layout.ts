@@ -10,7 +10,8 @@
 //
 // Words are 64-bit floats, which represent every offset exactly. A payload starts at a multiple of 32 bytes.
 //
-// A failure is encoded as JSON, because it is rare and contains text.
+// A failure is encoded as JSON, because it is rare and contains text. The reply to a read that overlaps aborted transactions
+// goes by message port, because no space is reserved for their list.
 
 import { assert } from '../../model/assert.js';
 import { layout as ringLayout } from '../layout.js';
@@ -63,10 +64,10 @@ export const wordSize = 8;
 export const acksLeaderFlag = 4;
 
 /**
- * A description: log start offset, high watermark, leader epoch, size, segment count, log end, and flags. The node ID and end of
- * each follower come after it.
+ * A description: log start offset, high watermark, last stable offset, leader epoch, size, segment count, log end, and flags. The
+ * node ID and end of each follower come after it.
  */
-export const descriptionWords = 7;
+export const descriptionWords = 8;
 export const descriptionFlag = { highWatermarkKnown: 1, replicated: 2 } as const;
 /** Maximum followers in a description, so that it fits the space reserved for any reply. */
 export const describedFollowersMax = 10;
@@ -76,8 +77,11 @@ export const appendedWords = 7;
 /** Bits of an acknowledgement's flags. */
 export const appendedFlag = { buffered: 1, duplicate: 2 } as const;
 
-/** The read header: log start offset, high watermark, base offset, next offset, leader epoch, and slice count or byte count. */
-export const readWords = 6;
+/**
+ * The read header: log start offset, high watermark, last stable offset, base offset, next offset, leader epoch, 1 if a
+ * notification's batches are committed, and slice count or byte count.
+ */
+export const readWords = 8;
 /** Ring, high half of the position, low half, byte offset in the ring's data area, size. */
 export const sliceWords = 5;
 /** Lease, file, position. */
@@ -85,8 +89,8 @@ export const fileRegionWords = 3;
 /** Maximum slices in one reply. */
 export const slicesMax = 256;
 
-/** Producer id, epoch, last sequence, timestamp. */
-export const producerWords = 4;
+/** Producer id, epoch, last sequence, timestamp, coordinator epoch, first offset of the open transaction or -1. */
+export const producerWords = 6;
 /** Maximum producers in one reply. */
 export const producersMax = 1000;
 

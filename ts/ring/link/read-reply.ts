@@ -1,5 +1,5 @@
 import { offset as offsetOf } from '../../model/offset.js';
-import type { Batches, Failure, HeldRead, ReadResult } from '../../model/ports.js';
+import type { AbortedTransaction, Batches, Failure, HeldRead, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import { ok, type Result } from '../../model/result.js';
 import { BytesChunk, SliceChunk } from './held.js';
 import type { HotMemory, Slice } from './hot-memory.js';
@@ -19,11 +19,30 @@ export interface ReplySlot {
   /** The bytes, if the reply arrived by message port. */
   readonly bytes?: Uint8Array;
   /** The index of the pooled reply buffer that holds `bytes`. */
-  readonly memory?: number;
+  readonly memory?: number | undefined;
+  readonly aborted?: readonly AbortedTransaction[] | undefined;
 }
 
-/** Index of the read header's word that holds the slice count or byte count. */
-const countWord = 5;
+/** Indexes of words in the read header. */
+const baseWord = 3;
+const isCommittedWord = 6;
+const countWord = 7;
+
+/** Decodes the three words with which a read header, a description and the reply to a watch begin. */
+export function offsetsAt({ word }: ReplySlot, words: Float64Array): PartitionOffsets {
+  return {
+    logStart: offsetOf(words[word] ?? 0),
+    highWatermark: offsetOf(words[word + 1] ?? 0),
+    lastStable: offsetOf(words[word + 2] ?? 0),
+  };
+}
+
+export function decodeTail(slot: ReplySlot, words: Float64Array, hot: HotMemory): Tail {
+  const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
+  const held = () => decodeHeldRead(slot, words, hot).batches;
+  const isCommitted = words[slot.word + isCommittedWord] === 1;
+  return { logStart, highWatermark, lastStable, batches: hotBatches(hot, slot, words), held, isCommitted };
+}
 
 function countOf(slot: ReplySlot, words: Float64Array): number {
   return words[slot.word + countWord] ?? 0;
@@ -50,7 +69,7 @@ function sliceAt(words: Float64Array, at: number): Slice {
 }
 
 /** The batches that a reply refers to, or undefined unless all of them are still in ring memory. */
-export function hotBatches(hot: HotMemory, slot: ReplySlot, words: Float64Array): Batches | undefined {
+function hotBatches(hot: HotMemory, slot: ReplySlot, words: Float64Array): Batches | undefined {
   const parts: Uint8Array[] = [];
   for (const slice of slot.slices) {
     const bytes = hot.find(slice);
@@ -61,7 +80,7 @@ export function hotBatches(hot: HotMemory, slot: ReplySlot, words: Float64Array)
 }
 
 function batchesOf(slot: ReplySlot, words: Float64Array, parts: readonly Uint8Array[]): Batches {
-  const at = slot.word + 2;
+  const at = slot.word + baseWord;
   const base = offsetOf(words[at] ?? 0);
   const next = offsetOf(words[at + 1] ?? 0);
   let size = 0;
@@ -71,16 +90,16 @@ function batchesOf(slot: ReplySlot, words: Float64Array, parts: readonly Uint8Ar
 
 /** Decodes a read result to be sent later, without copying any of its data. */
 export function decodeHeldRead(slot: ReplySlot, words: Float64Array, hot: HotMemory, onRelease?: () => void): HeldRead {
-  const logStart = offsetOf(words[slot.word] ?? 0);
-  const highWatermark = offsetOf(words[slot.word + 1] ?? 0);
-  if (countOf(slot, words) === 0) return { logStart, highWatermark, batches: undefined };
-  const base = offsetOf(words[slot.word + 2] ?? 0);
-  const next = offsetOf(words[slot.word + 3] ?? 0);
-  const { bytes, slices } = slot;
+  const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
+  if (countOf(slot, words) === 0) return { logStart, highWatermark, lastStable, batches: undefined };
+  const base = offsetOf(words[slot.word + baseWord] ?? 0);
+  const next = offsetOf(words[slot.word + baseWord + 1] ?? 0);
+  const { bytes, slices, aborted } = slot;
   const chunks = bytes === undefined ? slices.map((slice) => new SliceChunk(hot, slice)) : [new BytesChunk(bytes, onRelease)];
   let size = 0;
   for (const chunk of chunks) size += chunk.size;
-  return { logStart, highWatermark, batches: { size, base, next, leaderEpoch: words[slot.word + 4] ?? 0, chunks } };
+  const leaderEpoch = words[slot.word + baseWord + 2] ?? 0;
+  return { logStart, highWatermark, lastStable, batches: { size, base, next, leaderEpoch, chunks }, aborted };
 }
 
 /** Decodes a read reply that holds a file region. */
@@ -89,7 +108,8 @@ export function decodeFileRegionReply({ word }: ReplySlot, words: Float64Array) 
   return {
     logStart: offsetOf(at(0)),
     highWatermark: offsetOf(at(1)),
-    batches: { base: offsetOf(at(2)), next: offsetOf(at(3)), leaderEpoch: at(4) },
+    lastStable: offsetOf(at(2)),
+    batches: { base: offsetOf(at(baseWord)), next: offsetOf(at(baseWord + 1)), leaderEpoch: at(baseWord + 2) },
     size: at(countWord),
     lease: at(readWords),
     location: { file: at(readWords + 1), position: at(readWords + 2) },
@@ -104,16 +124,15 @@ export function completeRead(
   hot: HotMemory,
   done: (result: Result<ReadResult, Failure>) => void,
 ): boolean {
-  const logStart = offsetOf(words[slot.word] ?? 0);
-  const highWatermark = offsetOf(words[slot.word + 1] ?? 0);
+  const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
   if (countOf(slot, words) === 0) {
-    done(ok({ logStart, highWatermark, batches: undefined }));
+    done(ok({ logStart, highWatermark, lastStable, batches: undefined }));
     return true;
   }
   const batches =
     slot.kind === replyKind.bytes ? batchesOf(slot, words, [bytesOf(slot, words, data)]) : hotBatches(hot, slot, words);
   if (batches === undefined) return false;
-  done(ok({ logStart, highWatermark, batches }));
+  done(ok({ logStart, highWatermark, lastStable, batches, aborted: slot.aborted }));
   return true;
 }
 

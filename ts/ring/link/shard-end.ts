@@ -36,9 +36,12 @@ export interface LeasedRegion {
 export interface ReadHead {
   readonly logStart: number;
   readonly highWatermark: number;
+  readonly lastStable: number;
   readonly base: number;
   readonly next: number;
   readonly leaderEpoch: number;
+  /** See `Tail.isCommitted`. */
+  readonly isCommitted?: boolean;
 }
 
 export interface AppendedReply {
@@ -281,10 +284,12 @@ function failureBytes(failure: Failure): Uint8Array {
 function putHead(words: Float64Array, at: number, head: ReadHead, count: number): void {
   words[at] = head.logStart;
   words[at + 1] = head.highWatermark;
-  words[at + 2] = head.base;
-  words[at + 3] = head.next;
-  words[at + 4] = head.leaderEpoch;
-  words[at + 5] = count;
+  words[at + 2] = head.lastStable;
+  words[at + 3] = head.base;
+  words[at + 4] = head.next;
+  words[at + 5] = head.leaderEpoch;
+  words[at + 6] = head.isCommitted === true ? 1 : 0;
+  words[at + 7] = count;
 }
 
 /** The reply's size in words. */
