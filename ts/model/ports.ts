@@ -291,12 +291,16 @@ export interface TransactionPort {
     baseSequence: number,
     done: (result: Result<'open' | number, Failure>) => void,
   ): SubmitStatus;
-  /** Responds with false if a marker or a change of leader has voided the guard. The coordinator must then be asked again. */
+  /**
+   * Responds with false if a marker or a change of leader has voided the guard, or if a later coordinator than the one that
+   * confirmed (`coordinatorEpoch`) has written a marker for the producer. The coordinator must then be asked again.
+   */
   confirmVerification(
     handle: number,
     producer: ProducerIdentity,
     guard: number,
     done: (result: Result<boolean, Failure>) => void,
+    coordinatorEpoch?: number,
   ): SubmitStatus;
   /** Appends a marker with acks=all. Repeating the call is safe. */
   writeMarker(handle: number, marker: TransactionMarker, done: (result: Result<Appended, Failure>) => void): SubmitStatus;

@@ -1,4 +1,6 @@
 import { errors } from '../model/errors.js';
+import type { LogMarker } from '../model/group-ports.js';
+import { offset as offsetOf } from '../model/offset.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { errnoText, isNoSpace, isOutOfFiles } from './failure.js';
 import { decodeFileRegion, type FileRegion } from './slices.js';
@@ -25,7 +27,7 @@ export const rejectionCodes = [
   'control-batch-from-client',
   'delete-horizon-from-client',
   'log-append-time-from-client',
-  'transactional-from-client',
+  'no-transaction',
   'timestamp-out-of-bounds',
   'producer-fields',
   'transactional-without-producer',
@@ -50,6 +52,10 @@ export const rejectionCodes = [
   'record-trailing-bytes',
   'record-offset-delta',
   'record-timestamp',
+  'transaction-open',
+  'too-many-transactions',
+  'late-marker',
+  'stale-coordinator-epoch',
   'not-leader',
   'not-follower',
   'unexpected-end',
@@ -141,6 +147,10 @@ export interface LogEvents {
   advanced?(partition: number): void;
   /** There are ISR proposals to take. Only in a store with roles. */
   isrProposed?(): void;
+  /** This leader has given a marker its offset. The marker counts once the high watermark has passed it. */
+  markerAppended?(partition: number, marker: LogMarker): void;
+  /** Completes `findAborted`. Unless it failed, `takeAborted` has the result. */
+  abortedFound?(requestId: number, failure: StoreFailure | undefined): void;
   offline(by: 'journal' | 'segment' | 'checkpoint', reason: string): void;
 }
 
@@ -159,6 +169,8 @@ const deliveries: readonly (Deliver | undefined)[] = [
   (words, at, events) => events.fileRegion?.(word(words, at + 1), word(words, at + 2), decodeFileRegion(words, at + 3)),
   (words, at, events) => events.advanced?.(word(words, at + 1)),
   (_words, _at, events) => events.isrProposed?.(),
+  deliverMarker,
+  (words, at, events) => events.abortedFound?.(word(words, at + 2), word(words, at + 3) === 0 ? undefined : storeFailure(words, at + 3)),
 ];
 
 /** Decodes the events in `words` and calls the matching handler for each. */
@@ -186,6 +198,15 @@ function deliverAppended(words: Float64Array, at: number, events: LogEvents): vo
     isBuffered: (word(words, at + 7) & 1) !== 0,
     isDuplicate: (word(words, at + 7) & 2) !== 0,
     leaderEpoch: word(words, at + 8),
+  });
+}
+
+function deliverMarker(words: Float64Array, at: number, events: LogEvents): void {
+  events.markerAppended?.(word(words, at + 1), {
+    offset: offsetOf(word(words, at + 3)),
+    producerId: word(words, at + 4),
+    producerEpoch: word(words, at + 5),
+    isCommit: word(words, at + 6) === 1,
   });
 }
 

@@ -30,6 +30,7 @@ import { NativeReplication } from './replication.js';
 import { decodeFileRegion, decodeSlice, type FileRegion, type HotSlice, logSliceWords } from './slices.js';
 import { type TailCallback, TailReader, type TailRequest } from './tails.js';
 import type { IoTrace } from './trace.js';
+import { StoreTransactions } from './transactions.js';
 import { wakeupOrThrow } from './wakeup.js';
 
 export type { TopicSettings } from '../model/topic-settings.js';
@@ -163,6 +164,7 @@ export type ReadOutcome = 'pending' | 'empty' | readonly HotSlice[];
 export interface ReadResult<Outcome> {
   readonly logStart: number;
   readonly highWatermark: number;
+  readonly lastStable: number;
   readonly found: Outcome;
 }
 
@@ -173,6 +175,8 @@ export interface Extent {
   readonly segmentsCount: number;
   /** Readers may be served below this offset. */
   readonly highWatermark: number;
+  /** Committed readers may be served below this offset. */
+  readonly lastStable: number;
   /** False on a follower, and on a new leader until its high watermark has reached the start of its epoch. */
   readonly isHighWatermarkKnown: boolean;
   /** The highest position that a consumer can have reached. With a single replica, this is the high watermark. */
@@ -184,10 +188,10 @@ export interface Extent {
 /** What a native read (native/src/binding/read_abi.rs) returns when the result is a zero-copy file region. */
 const fileRegionResult = -100;
 
-/** Numbers per producer: id, epoch, last sequence and timestamp. */
-const producerWords = 4;
-/** Numbers that precede the result of a read: log start offset and high watermark. */
-const readHeadWords = 2;
+/** Numbers per producer: id, epoch, last sequence, timestamp, coordinator epoch, and first offset of its open transaction. */
+const producerWords = 6;
+/** Numbers that precede the result of a read: log start offset, high watermark and last stable offset. */
+const readHeadWords = 3;
 const eventsPerCall = 512;
 const slicesMax = 256;
 
@@ -198,6 +202,7 @@ const slicesMax = 256;
  * crash, and equally safe.
  */
 export class LogStore {
+  readonly transactions: StoreTransactions;
   readonly #native: BindingStore;
   readonly #clock: LogClock;
   readonly #words = new Float64Array(headerWords + eventsPerCall * eventWords);
@@ -212,6 +217,7 @@ export class LogStore {
   private constructor(native: BindingStore, clock: LogClock) {
     this.#native = native;
     this.#tails = new TailReader(native);
+    this.transactions = new StoreTransactions(native);
     this.#clock = clock;
     open.add(this);
   }
@@ -253,7 +259,7 @@ export class LogStore {
   extent(handle: number): Extent | undefined {
     const words = this.#readWords;
     if (!this.#native.extent(handle, words)) return undefined;
-    const followersCount = words[6] ?? -1;
+    const followersCount = words[7] ?? -1;
     return {
       logStart: words[0] ?? 0,
       size: words[1] ?? 0,
@@ -261,7 +267,8 @@ export class LogStore {
       highWatermark: words[3] ?? 0,
       isHighWatermarkKnown: words[4] === 1,
       logEnd: words[5] ?? 0,
-      followers: followersCount < 0 ? undefined : Array.from(words.subarray(7, 7 + 2 * followersCount)),
+      lastStable: words[6] ?? 0,
+      followers: followersCount < 0 ? undefined : Array.from(words.subarray(8, 8 + 2 * followersCount)),
     };
   }
 
@@ -330,7 +337,7 @@ export class LogStore {
     return this.#native.epochEnd(partition, leaderEpoch) ?? undefined;
   }
 
-  /** Up to `countMax` of the partition's producers, most recent first: id, epoch, last sequence and timestamp of each. */
+  /** Up to `countMax` of the partition's producers, most recent first, in `producerWords` numbers each. */
   producers(partition: number, countMax: number): Float64Array {
     const words = new Float64Array(Math.max(1, countMax) * producerWords);
     return words.subarray(0, this.#native.producers(partition, words) * producerWords);
@@ -427,7 +434,7 @@ export class LogStore {
     const words = this.#readWords;
     const result = this.#native.read(partition, exact(requestId), exact(offset), exact(limit), sizeMax, true, words);
     if (result !== fileRegionResult) return this.#decodeRead(result);
-    return ok({ logStart: words[0] ?? 0, highWatermark: words[1] ?? 0, found: decodeFileRegion(words, readHeadWords) });
+    return ok({ logStart: words[0] ?? 0, highWatermark: words[1] ?? 0, lastStable: words[2] ?? 0, found: decodeFileRegion(words, readHeadWords) });
   }
 
   /** Releases the lease on a file region that is no longer being sent. */
@@ -437,8 +444,8 @@ export class LogStore {
 
   #decodeRead(result: number): Result<ReadResult<ReadOutcome>, StoreFailure> {
     const words = this.#readWords;
-    if (result < -1) return failed(storeFailureOf(-1 - result, words[2] ?? 0, words[3] ?? 0, words[4] ?? 0));
-    return ok({ logStart: words[0] ?? 0, highWatermark: words[1] ?? 0, found: this.#found(result) });
+    if (result < -1) return failed(storeFailureOf(-1 - result, words[3] ?? 0, words[4] ?? 0, words[5] ?? 0));
+    return ok({ logStart: words[0] ?? 0, highWatermark: words[1] ?? 0, lastStable: words[2] ?? 0, found: this.#found(result) });
   }
 
   #found(result: number): ReadOutcome {

@@ -14,6 +14,9 @@ export interface TailRequest {
 export interface Tail {
   readonly logStart: number;
   readonly highWatermark: number;
+  readonly lastStable: number;
+  /** Whether everything from `from` to the high watermark is stable and overlaps no aborted transaction. */
+  readonly isCommitted: boolean;
   /**
    * Whole batches below the high watermark, starting with the one that contains `from`. If this is empty although the
    * high watermark is above `from`, the batches are not in ring memory and must be read by offset. If they end before the
@@ -26,7 +29,7 @@ export interface Tail {
 export type TailCallback = (wanted: TailRequest, tail: Tail | undefined) => void;
 
 const requestWords = 3;
-const tailWords = 3;
+const tailWords = 5;
 const requestsMax = 256;
 const wordsMax = requestsMax * tailWords + 1024 * logSliceWords;
 
@@ -76,11 +79,13 @@ export class TailReader {
     for (const one of group) {
       const logStart = words[at] ?? -1;
       const highWatermark = words[at + 1] ?? -1;
-      const count = words[at + 2] ?? 0;
+      const lastStable = words[at + 2] ?? -1;
+      const isCommitted = words[at + 3] === 1;
+      const count = words[at + 4] ?? 0;
       at += tailWords;
       const slices: HotSlice[] = [];
       for (; slices.length < count; at += logSliceWords) slices.push(decodeSlice(words, at));
-      onTail(one, logStart < 0 ? undefined : { logStart, highWatermark, slices });
+      onTail(one, logStart < 0 ? undefined : { logStart, highWatermark, lastStable, isCommitted, slices });
     }
   }
 }

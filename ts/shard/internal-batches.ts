@@ -1,9 +1,11 @@
 import type { Failure } from '../model/errors.js';
 import type { LogRecord } from '../model/group-ports.js';
 import { type Offset, offset } from '../model/offset.js';
+import type { ProducerIdentity } from '../model/ports.js';
 import { ok, type Result } from '../model/result.js';
 import { crc32c } from '../native/codec.js';
-import { BatchPlan } from '../wire/records/build.js';
+import { type BatchOptions, BatchPlan } from '../wire/records/build.js';
+import { attributeBits } from '../wire/records/header.js';
 
 type Done = (result: Result<Offset, Failure>) => void;
 
@@ -12,9 +14,17 @@ const batchSizeMax = 256 << 10;
 
 /** Records accumulated for one batch, with the callback of each append. */
 export class OpenBatch {
+  /** The producer whose transaction the batch belongs to. Such a batch holds a single append. */
+  readonly transaction: ProducerIdentity | undefined;
+  /** Set if the store has rejected only this batch. Its caller is told after those of the batches before it. */
+  rejection: { readonly ok: false; readonly error: Failure } | undefined;
   readonly #records: LogRecord[] = [];
   readonly #waiting: { readonly index: number; readonly done: Done }[] = [];
   #size = 0;
+
+  constructor(transaction?: ProducerIdentity) {
+    this.transaction = transaction;
+  }
 
   /** An empty batch accepts any append, because one record can exceed the limit. */
   hasCapacity(records: readonly LogRecord[]): boolean {
@@ -32,7 +42,7 @@ export class OpenBatch {
       this.#records.map(({ key, value = null, timestampMs }) => ({ timestamp: timestampMs, key, value })),
     );
     const bytes = new Uint8Array(plan.size);
-    plan.write(bytes, crc32c);
+    plan.write(bytes, crc32c, this.transaction === undefined ? {} : transactional(this.transaction));
     return bytes;
   }
 
@@ -43,6 +53,11 @@ export class OpenBatch {
   rejected(failure: { readonly ok: false; readonly error: Failure }): void {
     for (const { done } of this.#waiting) done(failure);
   }
+}
+
+/** As in Kafka, a coordinator does not number its batches, and the store does not check their sequence. */
+function transactional({ producerId, producerEpoch }: ProducerIdentity): BatchOptions {
+  return { producerId: BigInt(producerId), producerEpoch, baseSequence: 0, attributes: attributeBits.transactional };
 }
 
 function sizeOf(records: readonly LogRecord[]): number {

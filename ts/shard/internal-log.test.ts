@@ -41,7 +41,7 @@ class Harness {
     },
     read: (_handle, requestId, from, limit, sizeMax) => {
       this.reads.push({ requestId, from, limit, sizeMax });
-      return ok({ logStart: this.logStart, highWatermark: this.highWatermark, found: 'pending' as const });
+      return ok({ logStart: this.logStart, highWatermark: this.highWatermark, lastStable: 0, found: 'pending' as const });
     },
     takeRead: (_handle, _requestId, target) => {
       target.set(this.stored);
@@ -53,10 +53,10 @@ class Harness {
     },
     extent: () => {
       const { logStart, highWatermark, logEnd } = this;
-      return { logStart, highWatermark, logEnd, isHighWatermarkKnown: true, size: 0, segmentsCount: 1, followers: undefined };
+      return { logStart, highWatermark, lastStable: 0, logEnd, isHighWatermarkKnown: true, size: 0, segmentsCount: 1, followers: undefined };
     },
   };
-  readonly logs = new InternalLogs(this.#store, new Map([[handle, this.partition]]), new RequestIds(), () => undefined);
+  readonly logs = new InternalLogs(this.#store, new Map([[handle, this.partition]]), new RequestIds(), () => undefined, []);
   readonly log = this.logs.open(handle, 1);
 
   append(...records: readonly LogRecord[]): void {

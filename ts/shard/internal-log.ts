@@ -1,9 +1,10 @@
 import { assert } from '../model/assert.js';
-import type { Failure } from '../model/errors.js';
-import type { CoordinatorLog, LogRecord } from '../model/group-ports.js';
+import type { ErrorName, Failure } from '../model/errors.js';
+import type { CoordinatorLog, LogMarker, LogRecord } from '../model/group-ports.js';
 import { type Offset, offset } from '../model/offset.js';
+import type { ProducerIdentity } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
-import type { FileRead, LogStore, StoreFailure } from '../native/log.js';
+import type { FileRead, HotSlice, LogStore, StoreFailure } from '../native/log.js';
 import { failureOfStore } from './failures.js';
 import { OpenBatch } from './internal-batches.js';
 import { recordsFrom } from './internal-records.js';
@@ -13,6 +14,9 @@ import type { Partition } from './partition.js';
 const readSizeMax = 1 << 20;
 
 const leadershipEnded: Failure = { error: 'not-leader', message: 'the coordinator’s leader epoch has ended' };
+
+/** Rejections that concern only one producer's transaction. */
+const transactionErrors: ReadonlySet<ErrorName> = new Set<ErrorName>(['no-transaction', 'producer-fenced', 'overloaded']);
 
 interface Load {
   readonly from: Offset;
@@ -33,6 +37,10 @@ export interface InternalLogPorts {
   readonly appendRequestId: (log: InternalLog) => number;
   /** Allocates the request id for any other operation. */
   readonly requestId: (log: InternalLog) => number;
+  /** Releases such a request id if its operation has ended without an event. */
+  readonly forget: (requestId: number) => void;
+  /** The data areas of the store's rings, which hold the most recent markers. */
+  readonly rings: readonly Uint8Array[];
 }
 
 /**
@@ -54,6 +62,9 @@ export class InternalLog implements CoordinatorLog {
   readonly #abandoned = new Set<number>();
   #failure: { readonly ok: false; readonly error: Failure } | undefined;
   #load: Load | undefined;
+  #onMarker: ((marker: LogMarker) => void) | undefined;
+  /** Markers that have an offset and that the coordinator has not seen yet, in log order. */
+  #markers: LogMarker[] = [];
   #isClosed = false;
 
   constructor(partition: Partition, leaderEpoch: number, ports: InternalLogPorts) {
@@ -83,15 +94,15 @@ export class InternalLog implements CoordinatorLog {
     this.#abandoned.add(requestId);
   }
 
-  append(records: readonly LogRecord[], done: (result: Result<Offset, Failure>) => void): void {
+  append(records: readonly LogRecord[], done: (result: Result<Offset, Failure>) => void, transaction?: ProducerIdentity): void {
     const failure = this.#isClosed ? failed(leadershipEnded) : this.#failure;
     if (failure !== undefined) {
       queueMicrotask(() => done(failure));
       return;
     }
     let batch = this.#open.at(-1);
-    if (batch?.hasCapacity(records) !== true) {
-      batch = new OpenBatch();
+    if (batch === undefined || (transaction ?? batch.transaction) !== undefined || !batch.hasCapacity(records)) {
+      batch = new OpenBatch(transaction);
       this.#open.push(batch);
     }
     batch.add(records, done);
@@ -118,21 +129,62 @@ export class InternalLog implements CoordinatorLog {
   appended(requestId: number, base: number): void {
     const batch = this.#inFlight.get(requestId);
     this.#inFlight.delete(requestId);
+    if (batch !== undefined) this.#deliverMarkersBelow(base);
     batch?.stored(base);
+    this.#reportRejections();
     this.#ended(requestId);
   }
 
-  /** Fails this append and all later ones. Those may still be stored, which the next load reveals. */
+  /**
+   * Fails this append and, unless only its transaction is at fault, all later ones. Those may still be stored, which the next
+   * load reveals.
+   */
   appendFailed(requestId: number, error: Failure): void {
-    this.#fail(error);
+    const batch = this.#inFlight.get(requestId);
+    // An abandoned append has no batch. Its rejection says nothing about the log either.
+    if ((batch === undefined || batch.transaction !== undefined) && transactionErrors.has(error.error)) {
+      if (batch !== undefined) batch.rejection = failed(error);
+      this.#reportRejections();
+    } else {
+      this.#fail(error);
+    }
     this.#ended(requestId);
+  }
+
+  #reportRejections(): void {
+    for (const [requestId, batch] of this.#inFlight) {
+      if (batch.rejection === undefined) return;
+      this.#inFlight.delete(requestId);
+      batch.rejected(batch.rejection);
+    }
+  }
+
+  markerAppended(marker: LogMarker): void {
+    if (this.#isLeading && this.#onMarker !== undefined && this.#failure === undefined) this.#markers.push(marker);
+  }
+
+  /** Passes the markers below the high watermark to the coordinator. */
+  deliverMarkers(): void {
+    if (this.#markers.length === 0 || this.#load !== undefined || !this.#isLeading) return;
+    this.#deliverMarkersBelow(this.#ports.store.extent(this.#partition.handle)?.highWatermark ?? 0);
+    // Only a watched partition causes a tick when its high watermark moves.
+    if (this.#markers.length > 0) this.#partition.awaitChange(this.#ports.wake);
+  }
+
+  #deliverMarkersBelow(end: number): void {
+    for (let marker = this.#markers[0]; marker !== undefined && marker.offset < end; marker = this.#markers[0]) {
+      this.#markers.shift();
+      this.#onMarker?.(marker);
+    }
   }
 
   #fail(error: Failure): void {
     const failure = failed(error);
     this.#failure ??= failure;
     const waiting = [...this.#inFlight.values(), ...this.#open];
-    for (const requestId of this.#inFlight.keys()) this.#abandoned.add(requestId);
+    for (const [requestId, { rejection }] of this.#inFlight) if (rejection === undefined) this.#abandoned.add(requestId);
+    // The coordinator's state is void, and the next load reads these markers from the log.
+    if (this.#load === undefined) this.#markers = [];
     this.#inFlight.clear();
     this.#open = [];
     for (const batch of waiting) batch.rejected(failure);
@@ -142,11 +194,12 @@ export class InternalLog implements CoordinatorLog {
     if (this.#abandoned.delete(requestId)) this.#startReading();
   }
 
-  load(onRecords: Load['onRecords'], done: Load['done']): void {
+  load(onRecords: Load['onRecords'], done: Load['done'], onMarker?: (marker: LogMarker) => void): void {
     assert(this.#load === undefined, 'only one load may be in progress');
     this.#fail({ error: 'not-leader', message: 'the log is being reloaded' });
     // Accept appends again, until the state loaded now fails in its turn.
     this.#failure = undefined;
+    this.#onMarker = onMarker;
     this.#load = { from: offset(0), to: 0, next: -1, onRecords, done };
     queueMicrotask(() => this.#startReading());
   }
@@ -167,6 +220,7 @@ export class InternalLog implements CoordinatorLog {
       this.#partition.awaitChange(() => this.#startReading());
       return;
     }
+    this.#markers = [];
     this.#load = { ...load, from: offset(logStart), to: highWatermark, next: logStart };
     this.#read(readSizeMax);
   }
@@ -174,13 +228,14 @@ export class InternalLog implements CoordinatorLog {
   #read(sizeMax: number): void {
     const load = this.#load;
     assert(load !== undefined, 'a load is in progress');
-    const { store, requestId: newRequestId, wake } = this.#ports;
+    const { store, requestId: newRequestId, wake, forget } = this.#ports;
     if (load.next >= load.to || !this.#isLeading) {
       this.#endLoad(this.#isLeading ? ok(load.from) : failed(leadershipEnded));
       return;
     }
     const requestId = newRequestId(this);
     const read = store.read(this.#partition.handle, requestId, load.next, load.to, sizeMax);
+    if (!read.ok || read.value.found !== 'pending') forget(requestId);
     if (!read.ok) {
       this.#endLoad(failed(failureOfStore(read.error)));
       return;
@@ -190,8 +245,14 @@ export class InternalLog implements CoordinatorLog {
       this.#endLoad(failed({ error: 'offset-not-available' }));
       return;
     }
-    assert(read.value.found === 'pending', 'coordinator batches are never in ring memory');
-    wake();
+    if (read.value.found === 'pending') wake();
+    else this.#readSlices(load, read.value.found);
+  }
+
+  #readSlices(load: Load, slices: readonly HotSlice[]): void {
+    const parts = slices.map(({ ring, offset, size }) => this.#ports.rings[ring]?.subarray(offset, offset + size));
+    assert(parts.every((part) => part !== undefined), 'a slice refers to an unknown ring');
+    this.#decode(load, Buffer.concat(parts), slices.at(-1)?.next ?? load.to);
   }
 
   read(requestId: number, result: Result<FileRead, StoreFailure>): void {
@@ -211,12 +272,20 @@ export class InternalLog implements CoordinatorLog {
       this.#ports.store.takeRead(this.#partition.handle, requestId, bytes),
       'the bytes of a completed read can be taken once',
     );
-    const records = recordsFrom(bytes, load.from);
-    if (!records.ok) {
-      this.#endLoad(records);
+    this.#decode(load, bytes, next);
+  }
+
+  /** Passes on the batches that end at `next`, and reads on. */
+  #decode(load: Load, bytes: Uint8Array, next: number): void {
+    const runs = recordsFrom(bytes, load.from);
+    if (!runs.ok) {
+      this.#endLoad(runs);
       return;
     }
-    if (this.#isLeading) load.onRecords(records.value);
+    for (const { records, marker } of this.#isLeading ? runs.value : []) {
+      if (records.length > 0) load.onRecords(records);
+      if (marker !== undefined) this.#onMarker?.(marker);
+    }
     // A read that makes no progress means that compaction removed everything up to the limit.
     load.next = next > load.next ? next : load.to;
     this.#read(readSizeMax);
@@ -225,7 +294,10 @@ export class InternalLog implements CoordinatorLog {
   #endLoad(result: Result<Offset, Failure>): void {
     const load = this.#load;
     this.#load = undefined;
+    if (!result.ok) this.#onMarker = undefined;
     load?.done(result);
+    // The tick delivers the markers that were appended during the load.
+    this.#ports.wake();
   }
 
   trim(to: Offset, done: (result: Result<void, Failure>) => void): void {

@@ -1,5 +1,6 @@
 import { assert } from '../model/assert.js';
 import type { Failure } from '../model/errors.js';
+import type { LogMarker } from '../model/group-ports.js';
 import type { Result } from '../model/result.js';
 import type { FileRead, StoreFailure } from '../native/log.js';
 import { internalRequestId } from '../ring/link/layout.js';
@@ -16,11 +17,13 @@ export class InternalLogs {
   readonly #requestIds: RequestIds;
   readonly #partitions: ReadonlyMap<number, Partition>;
   readonly #wake: () => void;
+  readonly #rings: readonly Uint8Array[];
   readonly #logs = new Map<number, InternalLog>();
   readonly #appends = new Map<number, InternalLog>();
   readonly #others = new Map<number, InternalLog>();
 
-  constructor(store: InternalStore, partitions: ReadonlyMap<number, Partition>, requestIds: RequestIds, wake: () => void) {
+  constructor(store: InternalStore, partitions: ReadonlyMap<number, Partition>, requestIds: RequestIds, wake: () => void, rings: readonly Uint8Array[]) {
+    this.#rings = rings;
     this.#store = store;
     this.#partitions = partitions;
     this.#requestIds = requestIds;
@@ -36,8 +39,10 @@ export class InternalLogs {
     const log = new InternalLog(partition, leaderEpoch, {
       store: this.#store,
       wake: this.#wake,
+      rings: this.#rings,
       appendRequestId: (log) => remember(this.#appends, internalRequestId(this.#requestIds.next()), log),
       requestId: (log) => remember(this.#others, this.#requestIds.next(), log),
+      forget: (requestId) => this.#others.delete(requestId),
     });
     const earlier = this.#logs.get(handle);
     earlier?.close();
@@ -52,6 +57,15 @@ export class InternalLogs {
 
   flush(): void {
     for (const log of this.#logs.values()) log.flush();
+  }
+
+  markerAppended(handle: number, marker: LogMarker): void {
+    this.#logs.get(handle)?.markerAppended(marker);
+  }
+
+  /** Call this after the store's events of a tick, so that a marker follows the acknowledgements of the batches before it. */
+  deliverMarkers(): void {
+    for (const log of this.#logs.values()) log.deliverMarkers();
   }
 
   appended(requestId: number, base: number): void {

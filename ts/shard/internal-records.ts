@@ -1,28 +1,44 @@
 import type { Failure } from '../model/errors.js';
-import type { LogRecord } from '../model/group-ports.js';
+import type { LogMarker, LogRecord } from '../model/group-ports.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { BatchHeader, recordsOf } from '../wire/records/header.js';
 import { iterateRecords } from '../wire/records/iterate.js';
+import { decodeMarker } from '../wire/records/marker.js';
 
-/** Decodes the records at or after offset `from` in consecutive whole batches. Keys and values are views of `bytes`. */
-export function recordsFrom(bytes: Uint8Array, from: number): Result<readonly LogRecord[], Failure> {
-  const records: LogRecord[] = [];
+/** Consecutive records, and the marker that follows them, if any. */
+export interface RecordRun {
+  readonly records: LogRecord[];
+  marker?: LogMarker;
+}
+
+/** Decodes what lies at or after offset `from` in consecutive whole batches. Keys and values are views of `bytes`. */
+export function recordsFrom(bytes: Uint8Array, from: number): Result<readonly RecordRun[], Failure> {
+  let run: RecordRun = { records: [] };
+  const runs = [run];
   for (let at = 0; at < bytes.length; ) {
     const batch = bytes.subarray(at);
     const parsed = BatchHeader.parse(batch);
     if (!parsed.ok) return unreadable(parsed.error);
     const header = parsed.value;
     at += header.size;
-    // Coordinators write no control batches, and a transaction marker means nothing to groups.
+    const producerId = Number(header.producerId);
+    const marker = decodeMarker(header, batch);
+    if (marker !== undefined) {
+      run.marker = { offset: header.baseOffset, producerId, producerEpoch: header.producerEpoch, isCommit: marker.isCommit };
+      run = { records: [] };
+      runs.push(run);
+    }
     if (header.isControl) continue;
     if (header.compression !== 'none') return unreadable(`unexpected batch compression ${header.compression ?? 'unknown'}`);
     for (const read of iterateRecords(header, recordsOf(batch, header))) {
       if (!read.ok) return unreadable(read.error);
       const { offset, timestamp, key, value } = read.value;
-      if (offset >= from && key !== null) records.push({ key, value: value ?? undefined, timestampMs: timestamp });
+      if (offset < from || key === null) continue;
+      const record = { key, value: value ?? undefined, timestampMs: timestamp, offset };
+      run.records.push(header.isTransactional ? { ...record, producerId } : record);
     }
   }
-  return ok(records);
+  return ok(runs);
 }
 
 function unreadable(problem: string): Result<never, Failure> {

@@ -27,6 +27,8 @@ const gauges = [
   'partitions',
   'heldAcks',
   'followerLagMax',
+  'openTransactions',
+  'lastStableLagMax',
   'journalBusy',
   'journalUsed',
   'dataSize',
@@ -78,6 +80,8 @@ export class MetricsSampler {
     this.#gauges.partitions.set(sumOf(this.#usage, ({ partitionsCount }) => partitionsCount));
     this.#gauges.heldAcks.set(counters.heldAcks);
     this.#gauges.followerLagMax.set(this.#usage.reduce((most, { followerLagMax }) => Math.max(most, followerLagMax), 0));
+    this.#gauges.openTransactions.set(sumOf(this.#usage, ({ openTransactions }) => openTransactions));
+    this.#gauges.lastStableLagMax.set(this.#usage.reduce((most, { lastStableLagMax }) => Math.max(most, lastStableLagMax), 0));
     this.#gauges.dataSize.set(sumOf(this.#usage, ({ size }) => size));
     this.#gauges.segments.set(sumOf(this.#usage, ({ segmentsCount }) => segmentsCount));
   }

@@ -44,6 +44,16 @@ export const shardMetrics = {
     'none',
     'The most offsets by which a connected follower is behind a partition that this shard leads.',
   ),
+  openTransactions: gauge(
+    'shard_open_transactions',
+    'none',
+    'Transactions that have written to a partition led by this shard and have not ended, counted once per partition.',
+  ),
+  lastStableLagMax: gauge(
+    'shard_last_stable_offset_lag_max',
+    'none',
+    'The most offsets that open transactions hide from read_committed consumers of a partition that this shard leads.',
+  ),
   dataSize: gauge('shard_data', 'bytes', 'Total size of all segments.'),
   segments: gauge('shard_segments', 'none', 'Number of segment files.'),
   unremoved: gauge('shard_orphaned_partitions', 'none', 'Partitions of deleted topics whose files could not be removed.'),

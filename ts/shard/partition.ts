@@ -3,6 +3,12 @@ import type { TopicId } from '../model/ids.js';
 import type { LogStore } from '../native/log.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 
+/** The offsets that a watcher knows. */
+export interface Notified {
+  readonly highWatermark: number;
+  readonly lastStable: number;
+}
+
 export const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}-${partition}`;
 
 /**
@@ -20,8 +26,8 @@ export class Partition {
   /** The log start offset as the store last reported it, for acknowledgements. */
   logStart = 0;
   readonly #store: Pick<LogStore, 'watchPartition'>;
-  /** The watching gateways, each with the offset it was last notified of. */
-  readonly #watchers = new Map<ShardEnd, number>();
+  /** The watching gateways, each with the offsets it was last notified of. */
+  readonly #watchers = new Map<ShardEnd, Notified>();
   #onChange: (() => void) | undefined;
 
   constructor(store: Pick<LogStore, 'watchPartition'>, handle: number, { topicId, partition }: PartitionName) {
@@ -35,13 +41,13 @@ export class Partition {
     return { topicId: this.topicId, partition: this.index };
   }
 
-  get watchers(): ReadonlyMap<ShardEnd, number> {
+  get watchers(): ReadonlyMap<ShardEnd, Notified> {
     return this.#watchers;
   }
 
   /** Adds a watcher. It may already be one, if its unwatch request found the ring full and was then no longer wanted. */
-  watch(gateway: ShardEnd, highWatermark: number): void {
-    this.#watchers.set(gateway, highWatermark);
+  watch(gateway: ShardEnd, offsets: Notified): void {
+    this.#watchers.set(gateway, offsets);
     this.#countWatchers();
   }
 
@@ -50,8 +56,8 @@ export class Partition {
     this.#countWatchers();
   }
 
-  markNotified(gateway: ShardEnd, highWatermark: number): void {
-    this.#watchers.set(gateway, highWatermark);
+  markNotified(gateway: ShardEnd, offsets: Notified): void {
+    this.#watchers.set(gateway, offsets);
   }
 
   /** Calls back once, when the high watermark or the role changes. It replaces an earlier callback. */

@@ -1,6 +1,8 @@
 import { assert } from '../model/assert.js';
+import type { AbortedTransaction } from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import type { Extent, FileRead, FileRegion, HotSlice, LogStore, StoreFailure, TimestampMatch } from '../native/log.js';
+import type { CommittedRange } from '../native/transactions.js';
 import { slicesMax } from '../ring/link/layout.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 import { endsOfBatches } from './batch-walk.js';
@@ -8,41 +10,45 @@ import { failureOfStore } from './failures.js';
 import type { Partition } from './partition.js';
 import type { RequestIds } from './request-ids.js';
 
-/** A gateway request that is waiting for the store. */
-interface PendingRead {
+/** A gateway's read. */
+interface Read {
   readonly gateway: ShardEnd;
   readonly partition: Partition;
   readonly requestId: number;
-  /** For a read, the space reserved for its bytes in the reply ring. */
-  readonly reservedSize: number;
-  readonly allowPooledBuffer: boolean;
+  readonly range: Range;
+  /** The offsets that the isolation level allows. */
+  readonly allowed: CommittedRange;
 }
 
-type Offsets = Pick<Extent, 'logStart' | 'highWatermark'>;
+type Offsets = Pick<Extent, 'logStart' | 'highWatermark' | 'lastStable'>;
 
 interface Search {
   readonly gateway: ShardEnd;
   readonly partition: Partition;
   readonly requestId: number;
   readonly timestampMs: number;
+  readonly isCommitted: boolean;
 }
 
 /** The parameters of a read. */
 export interface Range {
   readonly from: number;
   readonly sizeMax: number;
+  /** The space reserved for the bytes in the reply ring. */
   readonly reservedSize: number;
   /** Whether the gateway accepts a pooled reply buffer, which it must release later. */
   readonly allowPooledBuffer: boolean;
   /** Whether the gateway can send from files with zero-copy. */
   readonly allowFileRegion: boolean;
+  readonly isCommitted: boolean;
 }
 
 /** Maximum concurrent timestamp searches. Each holds a batch in memory, so further ones wait. */
 const searchesMax = 4;
 
 /** The store itself ends every read at the high watermark. */
-const noLimit = Number.MAX_SAFE_INTEGER;
+const everything: CommittedRange = { until: Number.MAX_SAFE_INTEGER, aborted: [] };
+const nothing: CommittedRange = { until: 0, aborted: [] };
 
 const noSlices: readonly HotSlice[] = [];
 
@@ -50,14 +56,14 @@ const noSlices: readonly HotSlice[] = [];
 export class Reads {
   readonly #store: LogStore;
   readonly #rings: readonly Uint8Array[];
-  readonly #pending = new Map<number, PendingRead>();
+  readonly #pending = new Map<number, Read>();
+  readonly #searching = new Map<number, Search>();
   readonly #requestIds: RequestIds;
   /** The gateway that holds each lease. The store bounds the number of leases. */
   readonly #leaseHolders = new Map<number, ShardEnd>();
   #recalls: { readonly handle: number; readonly lease: number }[] = [];
   /** Queued searches. The gateways' request limits bound their number. */
   readonly #searches: Search[] = [];
-  #searching = 0;
 
   constructor(store: LogStore, rings: readonly Uint8Array[], requestIds: RequestIds) {
     this.#store = store;
@@ -65,17 +71,30 @@ export class Reads {
     this.#requestIds = requestIds;
   }
 
-  read(
-    gateway: ShardEnd,
-    partition: Partition,
-    requestId: number,
-    { from, sizeMax, reservedSize, allowPooledBuffer, allowFileRegion }: Range,
-  ): void {
-    const { handle } = partition;
+  read(gateway: ShardEnd, partition: Partition, requestId: number, range: Range): void {
     const storeRequestId = this.#requestIds.next();
+    const found = range.isCommitted ? this.#store.transactions.findAborted(partition.handle, storeRequestId, range.from) : everything;
+    if (found === 'pending') this.#pending.set(storeRequestId, { gateway, partition, requestId, range, allowed: nothing });
+    else this.#readBatches({ gateway, partition, requestId, range, allowed: found }, storeRequestId, range.allowFileRegion);
+  }
+
+  /** Continues a committed read whose aborted transactions had to be read from a file. */
+  onAbortedFound(storeRequestId: number, failure: StoreFailure | undefined): void {
+    const read = take(this.#pending, storeRequestId);
+    if (failure !== undefined) {
+      read.gateway.failed(read.partition.handle, read.requestId, failureOfStore(failure));
+      return;
+    }
+    const allowed = this.#store.transactions.takeAborted(storeRequestId);
+    this.#readBatches({ ...read, allowed }, storeRequestId, read.range.allowFileRegion);
+  }
+
+  #readBatches(request: Read, storeRequestId: number, allowFileRegion: boolean): void {
+    const { gateway, partition, requestId, range, allowed } = request;
+    const { handle } = partition;
     const read = allowFileRegion
-      ? this.#store.readInPlace(handle, storeRequestId, from, noLimit, sizeMax)
-      : this.#store.read(handle, storeRequestId, from, noLimit, sizeMax);
+      ? this.#store.readInPlace(handle, storeRequestId, range.from, allowed.until, range.sizeMax)
+      : this.#store.read(handle, storeRequestId, range.from, allowed.until, range.sizeMax);
     if (!read.ok) {
       gateway.failed(handle, requestId, failureOfStore(read.error));
       return;
@@ -83,34 +102,41 @@ export class Reads {
     const { logStart, found } = read.value;
     partition.logStart = logStart;
     if (found === 'pending') {
-      this.#pending.set(storeRequestId, { gateway, partition, requestId, reservedSize, allowPooledBuffer });
+      this.#pending.set(storeRequestId, request);
       return;
     }
     if (typeof found === 'object' && 'lease' in found) {
-      this.#replyWithFileRegion(gateway, handle, requestId, read.value, found);
+      this.#replyWithFileRegion(request, read.value, found);
       return;
     }
     const slices = found === 'empty' ? noSlices : found;
     const limited = slices.length > slicesMax ? slices.slice(0, slicesMax) : slices;
-    gateway.slices(handle, requestId, headOf(read.value, partition.leaderEpoch, limited, this.#rings), limited);
+    const head = headOf(read.value, partition.leaderEpoch, limited, this.#rings);
+    gateway.slices(handle, requestId, head, limited, abortedBelow(allowed, head.next));
   }
 
-  #replyWithFileRegion(gateway: ShardEnd, handle: number, requestId: number, offsets: Offsets, slice: FileRegion): void {
-    const { logStart, highWatermark } = offsets;
-    this.#leaseHolders.set(slice.lease, gateway);
+  #replyWithFileRegion(read: Read, { logStart, highWatermark, lastStable }: Offsets, slice: FileRegion): void {
+    const { gateway, partition, requestId } = read;
     const { base, next, leaderEpoch } = slice;
-    gateway.fileRegion(handle, requestId, { logStart, highWatermark, lastStable: highWatermark, base, next, leaderEpoch }, slice);
+    // A reply with aborted transactions goes by message port, where the recall of its lease could overtake it.
+    if (abortedBelow(read.allowed, next) !== undefined) {
+      this.#store.releaseLease(slice.lease);
+      this.#readBatches(read, this.#requestIds.next(), false);
+      return;
+    }
+    this.#leaseHolders.set(slice.lease, gateway);
+    gateway.fileRegion(partition.handle, requestId, { logStart, highWatermark, lastStable, base, next, leaderEpoch }, slice);
   }
 
   /** Completes a pending read with a zero-copy file region. */
   onFileRegion(storeRequestId: number, slice: FileRegion): void {
-    const { gateway, partition, requestId } = this.#take(storeRequestId);
-    this.#replyWithFileRegion(gateway, partition.handle, requestId, this.#offsetsAfter(partition, slice.next), slice);
+    const read = take(this.#pending, storeRequestId);
+    this.#replyWithFileRegion(read, this.#offsetsAfter(read.partition, slice.next), slice);
   }
 
   /** The partition's current offsets, once a read has returned the batches up to `next`. It may have been deleted since. */
   #offsetsAfter({ handle, logStart }: Partition, next: number): Offsets {
-    return this.#store.extent(handle) ?? { logStart, highWatermark: next };
+    return this.#store.extent(handle) ?? { logStart, highWatermark: next, lastStable: next };
   }
 
   /** Releases a lease that the gateway has finished with, even if its partition no longer exists. */
@@ -133,7 +159,7 @@ export class Reads {
   }
 
   onRead(handle: number, storeRequestId: number, result: Result<FileRead, StoreFailure>): void {
-    const { gateway, partition, requestId, reservedSize, allowPooledBuffer } = this.#take(storeRequestId);
+    const { gateway, partition, requestId, range, allowed } = take(this.#pending, storeRequestId);
     if (!result.ok) {
       gateway.failed(handle, requestId, failureOfStore(result.error));
       return;
@@ -143,20 +169,22 @@ export class Reads {
       gateway.sizeRequired(handle, requestId, requiredSize);
       return;
     }
-    gateway.bytes(handle, requestId, { size, reservedSize, allowPooledBuffer }, (target) => {
+    const { reservedSize, allowPooledBuffer } = range;
+    const aborted = size > 0 ? abortedBelow(allowed, next) : undefined;
+    gateway.bytes(handle, requestId, { size, reservedSize, allowPooledBuffer, aborted }, (target) => {
       assert(this.#store.takeRead(handle, storeRequestId, target), 'the bytes of a completed read can be taken once');
-      const { logStart, highWatermark } = this.#offsetsAfter(partition, next);
-      return { logStart, highWatermark, lastStable: highWatermark, next, ...endsOfBatches(target) };
+      const { logStart, highWatermark, lastStable } = this.#offsetsAfter(partition, next);
+      return { logStart, highWatermark, lastStable, next, ...endsOfBatches(target) };
     });
   }
 
-  find(gateway: ShardEnd, partition: Partition, requestId: number, timestampMs: number): void {
-    this.#searches.push({ gateway, partition, requestId, timestampMs });
+  find(gateway: ShardEnd, partition: Partition, requestId: number, timestampMs: number, isCommitted: boolean): void {
+    this.#searches.push({ gateway, partition, requestId, timestampMs, isCommitted });
     this.#search();
   }
 
   #search(): void {
-    while (this.#searching < searchesMax) {
+    while (this.#searching.size < searchesMax) {
       const search = this.#searches.shift();
       if (search === undefined) return;
       const { gateway, partition, requestId, timestampMs } = search;
@@ -166,21 +194,20 @@ export class Reads {
         gateway.failed(partition.handle, requestId, { error: 'internal', message: failure.message });
         continue;
       }
-      this.#searching += 1;
-      this.#pending.set(storeRequestId, { gateway, partition, requestId, reservedSize: 0, allowPooledBuffer: false });
+      this.#searching.set(storeRequestId, search);
     }
   }
 
   onFound(handle: number, storeRequestId: number, result: Result<TimestampMatch | undefined, StoreFailure>): void {
-    const { gateway, requestId } = this.#take(storeRequestId);
-    this.#searching -= 1;
+    const { gateway, requestId, isCommitted } = take(this.#searching, storeRequestId);
     this.#search();
     if (!result.ok) {
       gateway.failed(handle, requestId, failureOfStore(result.error));
       return;
     }
     const { offset = -1, timestamp = 0, leaderEpoch = 0 } = result.value ?? {};
-    gateway.respond(handle, requestId, [offset, timestamp, leaderEpoch]);
+    const isHidden = isCommitted && offset >= (this.#store.extent(handle)?.lastStable ?? 0);
+    gateway.respond(handle, requestId, [isHidden ? -1 : offset, timestamp, leaderEpoch]);
   }
 
   /**
@@ -192,26 +219,31 @@ export class Reads {
     const found = this.#store.epochEnd(handle, requestedEpoch) ?? { leaderEpoch, end: this.#store.extent(handle)?.logEnd ?? 0 };
     gateway.respond(handle, requestId, [found.leaderEpoch, found.end]);
   }
+}
 
-  #take(storeRequestId: number): PendingRead {
-    const pending = this.#pending.get(storeRequestId);
-    assert(pending !== undefined, () => `the store completed read ${storeRequestId} twice`);
-    this.#pending.delete(storeRequestId);
-    return pending;
-  }
+function take<T>(pending: Map<number, T>, storeRequestId: number): T {
+  const request = pending.get(storeRequestId);
+  assert(request !== undefined, () => `the store completed request ${storeRequestId} twice`);
+  pending.delete(storeRequestId);
+  return request;
+}
+
+/** The aborted transactions that overlap batches which end at `next`, or undefined if there are none. */
+function abortedBelow({ aborted }: CommittedRange, next: number): readonly AbortedTransaction[] | undefined {
+  return (aborted[0]?.firstOffset ?? next) < next ? aborted.filter(({ firstOffset }) => firstOffset < next) : undefined;
 }
 
 /** Builds the header of a reply with slices. The leader epoch is read from the last batch itself. */
 export function headOf(
-  { logStart, highWatermark }: Offsets,
+  { logStart, highWatermark, lastStable }: Offsets,
   leaderEpoch: number,
   slices: readonly HotSlice[],
   rings: readonly Uint8Array[],
 ) {
   const [first, last] = [slices[0], slices.at(-1)];
-  if (first === undefined || last === undefined) return { logStart, highWatermark, lastStable: highWatermark, isCommitted: true, base: 0, next: 0, leaderEpoch };
+  if (first === undefined || last === undefined) return { logStart, highWatermark, lastStable, isCommitted: false, base: 0, next: 0, leaderEpoch };
   const data = rings[last.ring];
   assert(data !== undefined, () => `a slice refers to unknown ring ${last.ring}`);
   const ends = endsOfBatches(data.subarray(last.offset, last.offset + last.size));
-  return { logStart, highWatermark, lastStable: highWatermark, isCommitted: true, base: first.base, next: last.next, leaderEpoch: ends.leaderEpoch };
+  return { logStart, highWatermark, lastStable, isCommitted: false, base: first.base, next: last.next, leaderEpoch: ends.leaderEpoch };
 }

@@ -2,6 +2,7 @@ import type { MetricsBuffer } from '../metrics/buffer.js';
 import { assert } from '../model/assert.js';
 import type { PartitionName } from '../model/assignment.js';
 import { withFailover } from '../model/errors.js';
+import type { LogMarker } from '../model/group-ports.js';
 import type { TopicId } from '../model/ids.js';
 import type { Clock, Failure } from '../model/ports.js';
 import type { IsrProposal } from '../model/replication.js';
@@ -113,7 +114,7 @@ export class Shard implements LogEvents {
       removals: this.#removals,
       roles: this.roles,
     });
-    this.internalLogs = new InternalLogs(ports.store, this.#partitions, requestIds, ports.wake);
+    this.internalLogs = new InternalLogs(ports.store, this.#partitions, requestIds, ports.wake, ports.rings);
     this.#reads = new Reads(ports.store, ports.rings, requestIds);
     this.#tails = new Tails(ports.store, ports.rings);
     for (const gateway of ports.gateways) {
@@ -131,6 +132,7 @@ export class Shard implements LogEvents {
     this.#operations.tick();
     this.#logStarts.tick();
     isBusy = this.#ports.store.tick(this) || isBusy;
+    this.internalLogs.deliverMarkers();
     this.#applyRetentionIfDue();
     isBusy = this.#reads.recall() || isBusy;
     this.#tails.notify();
@@ -179,6 +181,10 @@ export class Shard implements LogEvents {
       gateway.releaseBuffer(gateway.word(slot, 0));
       return;
     }
+    if (kind === requestKind.openTransactions) {
+      gateway.respond(handle, requestId, this.#ports.store.transactions.open(gateway.word(slot, 0)));
+      return;
+    }
     const partition = this.#partitions.get(handle);
     if (partition === undefined) {
       if (kind !== requestKind.unwatch) gateway.failed(handle, requestId, { error: 'unknown-partition' });
@@ -196,7 +202,7 @@ export class Shard implements LogEvents {
         return;
       }
       case requestKind.find:
-        this.#reads.find(gateway, partition, requestId, first);
+        this.#reads.find(gateway, partition, requestId, first, gateway.word(slot, 1) === 1);
         return;
       case requestKind.epochEnd:
         this.#reads.epochEnd(gateway, partition, requestId, first);
@@ -208,7 +214,11 @@ export class Shard implements LogEvents {
         this.#logStarts.raise(gateway, partition, requestId, first);
         return;
       case requestKind.producers:
-        gateway.respond(handle, requestId, withoutTransactions(this.#ports.store.producers(handle, first)));
+        gateway.respond(handle, requestId, this.#ports.store.producers(handle, first));
+        return;
+      case requestKind.beginVerification:
+      case requestKind.confirmVerification:
+        this.#verify(gateway, slot);
         return;
       case requestKind.watch:
         this.#watch(gateway, partition, requestId);
@@ -232,7 +242,22 @@ export class Shard implements LogEvents {
       reservedSize: isLarge ? 0 : sizeMax,
       allowPooledBuffer,
       allowFileRegion,
+      isCommitted: gateway.word(slot, 3) === 1,
     });
+  }
+
+  #verify(gateway: ShardEnd, slot: RingSlot): void {
+    const { target: handle, requestId } = slot;
+    const { transactions } = this.#ports.store;
+    const producer = { producerId: gateway.word(slot, 0), producerEpoch: gateway.word(slot, 1) };
+    if (slot.flags === requestKind.confirmVerification) {
+      const isConfirmed = transactions.confirmVerification(handle, producer, gateway.word(slot, 2), gateway.word(slot, 3));
+      gateway.respond(handle, requestId, [isConfirmed ? 1 : 0]);
+      return;
+    }
+    const guard = transactions.beginVerification(handle, producer, gateway.word(slot, 2));
+    if (guard.ok) gateway.respond(handle, requestId, [guard.value]);
+    else gateway.failed(handle, requestId, this.failureOf(guard.error));
   }
 
   #describe(gateway: ShardEnd, partition: Partition, requestId: number): void {
@@ -241,20 +266,20 @@ export class Shard implements LogEvents {
       gateway.failed(partition.handle, requestId, { error: 'unknown-partition' });
       return;
     }
-    const { logStart, highWatermark, size, segmentsCount, logEnd, followers } = extent;
+    const { logStart, highWatermark, lastStable, size, segmentsCount, logEnd, followers } = extent;
     partition.logStart = logStart;
     const known = extent.isHighWatermarkKnown ? descriptionFlag.highWatermarkKnown : 0;
     const flags = known | (followers === undefined ? 0 : descriptionFlag.replicated);
-    const words = [logStart, highWatermark, highWatermark, partition.leaderEpoch, size, segmentsCount, logEnd, flags];
+    const words = [logStart, highWatermark, lastStable, partition.leaderEpoch, size, segmentsCount, logEnd, flags];
     if (followers !== undefined) words.push(...followers.slice(0, 2 * describedFollowersMax));
     gateway.respond(partition.handle, requestId, words);
   }
 
   #watch(gateway: ShardEnd, partition: Partition, requestId: number): void {
-    const { logStart = 0, highWatermark = 0 } = this.#ports.store.extent(partition.handle) ?? {};
+    const { logStart = 0, highWatermark = 0, lastStable = 0 } = this.#ports.store.extent(partition.handle) ?? {};
     partition.logStart = logStart;
-    partition.watch(gateway, highWatermark);
-    gateway.respond(partition.handle, requestId, [logStart, highWatermark, highWatermark]);
+    partition.watch(gateway, { highWatermark, lastStable });
+    gateway.respond(partition.handle, requestId, [logStart, highWatermark, lastStable]);
   }
 
   #appendLarge(gateway: ShardEnd, { handle, requestId, batch, acks }: LargeAppend): void {
@@ -277,6 +302,14 @@ export class Shard implements LogEvents {
     if (partition === undefined) return;
     this.#tails.markAdvanced(partition);
     partition.changed();
+  }
+
+  markerAppended(handle: number, marker: LogMarker): void {
+    this.internalLogs.markerAppended(handle, marker);
+  }
+
+  abortedFound(requestId: number, failure: StoreFailure | undefined): void {
+    this.#reads.onAbortedFound(requestId, failure);
   }
 
   isrProposed(): void {
@@ -345,8 +378,4 @@ export class Shard implements LogEvents {
     this.metricsSampler.setOffline();
     this.#ports.onOffline(this.#offlineReason);
   }
-}
-
-function withoutTransactions(producers: Float64Array): number[] {
-  return Array.from(producers).flatMap((word, at) => (at % 4 === 3 ? [word, -1, -1] : [word]));
 }

@@ -14,8 +14,8 @@ interface WatcherGroup extends TailRequest {
 }
 
 /**
- * Notifies watching gateways when a partition's high watermark advances: once per tick, including the batches if they are
- * in ring memory.
+ * Notifies watching gateways when a partition's high watermark or last stable offset advances: once per tick, including the
+ * batches if they are in ring memory.
  */
 export class Tails {
   readonly #store: LogStore;
@@ -41,14 +41,16 @@ export class Tails {
 
   #notify({ partition, gateways, from }: WatcherGroup, tail: Tail | undefined): void {
     if (tail === undefined) return;
-    const { logStart, highWatermark } = tail;
-    if (highWatermark <= from) return;
+    const { logStart, highWatermark, lastStable } = tail;
+    if (highWatermark < from) return;
     partition.logStart = logStart;
     const isComplete = tail.slices.length <= slicesMax && tail.slices.at(-1)?.next === highWatermark;
     const slices = isComplete ? tail.slices : [];
     const head = headOf(tail, partition.leaderEpoch, slices, this.#rings);
+    head.isCommitted = tail.isCommitted;
     for (const gateway of gateways) {
-      if (gateway.tail(partition.handle, head, slices)) partition.markNotified(gateway, highWatermark);
+      if (highWatermark === from && lastStable <= (partition.watchers.get(gateway)?.lastStable ?? 0)) continue;
+      if (gateway.tail(partition.handle, head, slices)) partition.markNotified(gateway, { highWatermark, lastStable });
       // A gateway whose ring is full is notified in a later tick. Its ring wakes this thread when there is space.
       else this.#advanced.add(partition);
     }
@@ -58,7 +60,7 @@ export class Tails {
 /** Groups a partition's watchers by the offset they were last notified of. There is nearly always one group. */
 function addGroups(groups: WatcherGroup[], partition: Partition): void {
   const firstIndex = groups.length;
-  for (const [gateway, from] of partition.watchers) {
+  for (const [gateway, { highWatermark: from }] of partition.watchers) {
     let index = firstIndex;
     while (index < groups.length && groups[index]?.from !== from) index++;
     if (index < groups.length) groups[index]?.gateways.push(gateway);

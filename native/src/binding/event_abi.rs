@@ -20,6 +20,8 @@
 //!     9 file region    lease, file, position, size, base offset, next offset, leader epoch (completes a pending zero-copy read)
 //!    10 advanced       the high watermark of a watched partition has moved
 //!    11 ISR proposed   there are proposals to take
+//!    12 marker         offset, producer id, producer epoch, 1 for a commit
+//!    13 aborted found  code 0: `take_aborted` has the result; other codes: as for a read
 //! ```
 //! ts/native/log-events.ts is the decoder.
 
@@ -27,6 +29,7 @@ use super::guarded;
 use crate::protocol::records::batch::BatchError;
 use crate::protocol::records::compression::CompressionError;
 use crate::protocol::records::decode::RecordError;
+use crate::storage::log::transactions::OPEN_TRANSACTIONS_MAX;
 use crate::storage::types::Durability;
 use crate::storage::{AppendError, Event, FileRegion, OfflineCause, ReadBytes, ReadError, StoreError};
 use napi_derive::napi;
@@ -35,7 +38,7 @@ pub const HEADER_WORDS: usize = 4;
 pub const EVENT_WORDS: usize = 10;
 
 /// Reasons for rejecting an append. Events carry an index into this list.
-pub const REJECTION_CODES: [&str; 47] = [
+pub const REJECTION_CODES: [&str; 51] = [
     "too-short",
     "unsupported-magic",
     "invalid-length",
@@ -51,7 +54,7 @@ pub const REJECTION_CODES: [&str; 47] = [
     "control-batch-from-client",
     "delete-horizon-from-client",
     "log-append-time-from-client",
-    "transactional-from-client",
+    "no-transaction",
     "timestamp-out-of-bounds",
     "producer-fields",
     "transactional-without-producer",
@@ -76,6 +79,10 @@ pub const REJECTION_CODES: [&str; 47] = [
     "record-trailing-bytes",
     "record-offset-delta",
     "record-timestamp",
+    "transaction-open",
+    "too-many-transactions",
+    "late-marker",
+    "stale-coordinator-epoch",
     "not-leader",
     "not-follower",
     "unexpected-end",
@@ -167,6 +174,14 @@ pub(super) fn encode(event: Event, words: &mut [f64], keep: &mut impl FnMut(u32,
         Event::FileRegion { partition, request_id, slice } => put(words, 9, partition, request_id.0, &encode_file_region(&slice)),
         Event::HighWatermark { partition } => put(words, 10, partition, 0, &[]),
         Event::IsrProposed => put(words, 11, 0, 0, &[]),
+        Event::MarkerAppended { partition, offset, producer_id, producer_epoch, is_commit } => {
+            put(words, 12, partition, 0, &[exact(offset.0), producer_id as f64, f64::from(producer_epoch), f64::from(is_commit)]);
+        }
+        Event::AbortedFound { partition, request_id, result: Ok(_) } => put(words, 13, partition, request_id.0, &[]),
+        Event::AbortedFound { partition, request_id, result: Err(error) } => {
+            let (code, details) = read_failure(&error);
+            put_failure(words, 13, partition, request_id.0, index_of(&STORE_CODES, code), details);
+        }
         Event::LeadershipEnded { .. } => unreachable!("JavaScript sets the roles, so it is not told about them"),
         Event::Recalled { partition, lease } => put(words, 8, partition, lease, &[]),
         Event::Offline { error, cause } => {
@@ -210,6 +225,11 @@ pub(super) fn rejection(error: &AppendError) -> Details {
         AppendError::Records(ref error) => records_rejection(error),
         AppendError::OutOfOrderSequence { expected, got } => ("out-of-order-sequence", pair(f64::from(expected), f64::from(got))),
         AppendError::StaleProducerEpoch { current, got } => ("stale-producer-epoch", pair(f64::from(current), f64::from(got))),
+        AppendError::NoTransaction => ("no-transaction", [0.0; 3]),
+        AppendError::TransactionOpen { first } => ("transaction-open", pair(first.0 as f64, 0.0)),
+        AppendError::TooManyTransactions => ("too-many-transactions", pair(OPEN_TRANSACTIONS_MAX as f64, 0.0)),
+        AppendError::LateMarker { producer_epoch } => ("late-marker", pair(f64::from(producer_epoch), 0.0)),
+        AppendError::StaleCoordinatorEpoch { current, got } => ("stale-coordinator-epoch", pair(f64::from(current), f64::from(got))),
         AppendError::OffsetBelowEnd { end, got } => ("offset-below-end", pair(end.0 as f64, got.0 as f64)),
         AppendError::LeaderEpochRegression { latest, got } => ("leader-epoch-went-back", pair(f64::from(latest), f64::from(got))),
         AppendError::LeaderEpochUsed { needed, got } => ("leader-epoch-used", pair(f64::from(needed), f64::from(got))),
@@ -255,7 +275,6 @@ fn batch_rejection(error: &BatchError) -> Details {
         BatchError::ControlBatchFromClient => ("control-batch-from-client", [0.0; 3]),
         BatchError::DeleteHorizonFromClient => ("delete-horizon-from-client", [0.0; 3]),
         BatchError::LogAppendTimeFromClient => ("log-append-time-from-client", [0.0; 3]),
-        BatchError::TransactionalFromClient => ("transactional-from-client", [0.0; 3]),
         BatchError::TimestampOutOfBounds { timestamp, min, max } => {
             ("timestamp-out-of-bounds", [timestamp as f64, min as f64, max as f64])
         }

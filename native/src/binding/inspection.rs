@@ -24,7 +24,7 @@ use std::sync::mpsc::{channel, Receiver, Sender, TryRecvError};
 use std::thread::JoinHandle;
 
 /// Numbers per batch: index into `topics`, partition, base offset, last offset, leader epoch, CRC32C, segment, position, size.
-const BATCH_WORDS: usize = 9;
+const BATCH_WORDS: usize = 10;
 
 #[napi(object)]
 pub struct BindingInspectOptions {
@@ -267,6 +267,7 @@ impl BindingInspection {
                     exact(batch.segment.0),
                     exact(batch.position.0),
                     f64::from(batch.size),
+                    f64::from(batch.is_control),
                 ]);
                 count += 1;
             }

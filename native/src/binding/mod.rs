@@ -29,6 +29,7 @@ pub mod shared_memory;
 pub mod store;
 mod store_counters;
 pub mod trace;
+pub mod transactions;
 pub mod tuning;
 mod typed_array;
 mod usage;

@@ -3,7 +3,7 @@
 
 use super::event_abi::{encode_file_region, exact, index_of, read_failure, FILE_REGION_WORDS, STORE_CODES};
 use crate::storage::log::partition::Partition;
-use crate::storage::replica::LogOffsets;
+use crate::storage::types::Offset;
 use crate::storage::{HotSlice, ReadOutcome, Store, Tail};
 
 /// Numbers per batch that a read finds in ring memory: ring, high and low half of the slot position (which can exceed a
@@ -12,12 +12,13 @@ const SLICE_WORDS: usize = 7;
 /// Returned by `encode_read` when the result is a zero-copy file region. Lower than every failure code.
 const FILE_REGION_RESULT: i32 = -100;
 /// Numbers that precede the slices of a tail.
-const TAIL_WORDS: usize = 3;
+const TAIL_WORDS: usize = 5;
 
 /// Fills `words` and returns the result of `BindingStore::read`, which describes both.
-pub fn encode_read(store: &Store, offsets: LogOffsets, outcome: ReadOutcome, words: &mut [f64]) -> i32 {
-    let (head, rest) = words.split_at_mut(2);
-    head.copy_from_slice(&[exact(offsets.log_start.0), exact(offsets.high_watermark.0)]);
+pub fn encode_read(store: &Store, partition: u32, outcome: ReadOutcome, words: &mut [f64]) -> i32 {
+    let (head, rest) = words.split_at_mut(3);
+    let offsets = store.partition(partition).map(|state| [state.log_start, state.high_watermark(), state.last_stable()]);
+    head.copy_from_slice(&offsets.unwrap_or_default().map(|offset: Offset| exact(offset.0)));
     match outcome {
         ReadOutcome::FileRegion(slice) => {
             rest[..FILE_REGION_WORDS].copy_from_slice(&encode_file_region(&slice));
@@ -42,10 +43,11 @@ pub fn failed_read(code: &'static str) -> i32 {
     -1 - index_of(&STORE_CODES, code) as i32
 }
 
-/// Encodes the log start, size, segment count, high watermark, 1 if that is known, the highest position of a consumer, and the
-/// number of followers that have reported (-1 if there are no other replicas), followed by the node id and end of each.
+/// Encodes the log start, size, segment count, high watermark, 1 if that is known, the highest position of a consumer, the
+/// last stable offset, and the number of followers that have reported (-1 if there are no other replicas), followed by the node
+/// id and end of each.
 pub fn put_extent(state: &Partition, words: &mut [f64]) {
-    let (head, rest) = words.split_at_mut(7);
+    let (head, rest) = words.split_at_mut(8);
     let reported = state.replica.followers().filter_map(|(node, end)| Some([f64::from(node), exact(end?.0)]));
     let count = reported.zip(rest.as_chunks_mut::<2>().0).map(|(follower, target)| *target = follower).count();
     head.copy_from_slice(&[
@@ -55,6 +57,7 @@ pub fn put_extent(state: &Partition, words: &mut [f64]) {
         exact(state.high_watermark().0),
         f64::from(state.replica.is_leader() && state.replica.is_high_watermark_known()),
         exact(state.position_max().0),
+        exact(state.last_stable().0),
         if state.replica.is_replicated() { count as f64 } else { -1.0 },
     ]);
 }
@@ -69,7 +72,9 @@ pub fn put_tail(store: &Store, tail: Option<&Tail>, words: &mut [f64], is_first:
     let count = slices.len().min(capacity);
     words[0] = tail.map_or(-1.0, |tail| exact(tail.log_start.0));
     words[1] = tail.map_or(-1.0, |tail| exact(tail.high_watermark.0));
-    words[2] = count as f64;
+    words[2] = tail.map_or(-1.0, |tail| exact(tail.last_stable.0));
+    words[3] = f64::from(tail.is_some_and(|tail| tail.is_committed));
+    words[4] = count as f64;
     let targets = words[TAIL_WORDS..].chunks_exact_mut(SLICE_WORDS);
     slices.iter().zip(targets).for_each(|(slice, target)| put_slice(store, slice, target));
     Some(TAIL_WORDS + count * SLICE_WORDS)

@@ -26,7 +26,7 @@ use crate::io::{descriptors_max, AlignedBuffer, RawSlice};
 use crate::latency_histogram::LatencyHistogram;
 use crate::ring::RingReader;
 use crate::storage::log::partition::AppendOrigin;
-use crate::storage::replica::LogOffsets;
+use crate::storage::log::transactions::aborted::AbortedList;
 use crate::storage::types::{Acks, Offset, RequestId};
 use crate::storage::{shard_of, Event, Now, ReadBytes, Store, StoreConfig, StoreError};
 use napi::bindgen_prelude::{Either, Env, Function};
@@ -37,7 +37,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 /// Numbers per producer.
-const PRODUCER_WORDS: usize = 4;
+const PRODUCER_WORDS: usize = 6;
 
 /// Runs on its shard's thread. JavaScript must keep the memory of attached rings alive until `release`.
 #[napi]
@@ -53,6 +53,8 @@ pub struct BindingStore {
     events: VecDeque<Event>,
     /// Completed file reads, kept until JavaScript has copied them.
     reads: HashMap<(u32, u64), ReadBytes>,
+    /// Lists of aborted transactions by request id, kept until JavaScript has taken them.
+    pub(super) aborted: HashMap<u64, AbortedList>,
     /// Total bytes copied out of `reads`.
     read_copied_size: u64,
     native_calls: u64,
@@ -95,6 +97,7 @@ fn open(directory: u32, shard: u32, clocks: Clocks, needs_roles: bool) -> Result
         shard,
         events: VecDeque::new(),
         reads: HashMap::new(),
+        aborted: HashMap::new(),
         read_copied_size: 0,
         native_calls: 1,
     })
@@ -103,7 +106,7 @@ fn open(directory: u32, shard: u32, clocks: Clocks, needs_roles: bool) -> Result
 #[napi]
 impl BindingStore {
     /// Counts an N-API call and returns the store, unless it has been released.
-    fn enter(&mut self) -> Option<RefMut<'_, Store>> {
+    pub(super) fn enter(&mut self) -> Option<RefMut<'_, Store>> {
         self.native_calls += 1;
         RefMut::filter_map(self.store.borrow_mut(), Option::as_mut).ok()
     }
@@ -302,8 +305,8 @@ impl BindingStore {
         })
     }
 
-    /// Fills `words` with the partition's producers, most recent first, as many as fit: id, epoch, last sequence and
-    /// timestamp of each. Returns their count.
+    /// Fills `words` with the partition's producers, most recent first, as many as fit: id, epoch, last sequence,
+    /// timestamp, coordinator epoch and first offset of the open transaction (or -1) of each. Returns their count.
     #[napi]
     pub fn producers(&mut self, partition: u32, mut words: BorrowedArray) -> u32 {
         guarded(|| {
@@ -311,8 +314,9 @@ impl BindingStore {
             let Some(state) = store.partition(partition) else { return 0 };
             let targets = words.words().as_chunks_mut::<PRODUCER_WORDS>().0;
             let written = state.producers.latest().zip(targets).map(|(known, target)| {
-                *target =
-                    [known.producer_id as f64, known.producer_epoch.into(), known.last_sequence.into(), known.timestamp as f64];
+                let start = state.producers.transactions.open_of(known.producer_id).map_or(-1.0, |open| exact(open.first.0));
+                let (id, timestamp) = (known.producer_id as f64, known.timestamp as f64);
+                *target = [id, known.producer_epoch.into(), known.last_sequence.into(), timestamp, known.coordinator_epoch.into(), start];
             });
             written.count() as u32
         })
@@ -396,6 +400,9 @@ impl BindingStore {
         let reads = &mut self.reads;
         for target in body.chunks_exact_mut(EVENT_WORDS) {
             let Some(event) = self.events.pop_front() else { break };
+            if let Event::AbortedFound { request_id, result: Ok(list), .. } = &event {
+                self.aborted.insert(request_id.0, list.clone());
+            }
             encode(event, target, &mut |partition, request_id, read| drop(reads.insert((partition, request_id), read)));
             count += 1;
         }
@@ -405,8 +412,8 @@ impl BindingStore {
         header[3] = f64::from(u8::from(!self.events.is_empty()));
     }
 
-    /// Reads batches from `offset` up to `limit`. `words` receives the log start offset and the high watermark, followed by
-    /// the result. The return value is:
+    /// Reads batches from `offset` up to `limit`. `words` receives the log start offset, the high watermark and the
+    /// last stable offset, followed by the result. The return value is:
     ///
     /// - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
     /// - 0: no records yet
@@ -427,11 +434,10 @@ impl BindingStore {
     ) -> i32 {
         guarded(|| {
             let Some(mut store) = self.enter() else { return failed_read("unknown-partition") };
-            let offsets = store.partition(partition).map_or_else(LogOffsets::default, |state| state.offsets());
             let read = if allow_file_region { Store::read_zero_copy } else { Store::read };
             let (from, limit) = (Offset(offset as u64), Offset(limit as u64));
             let outcome = read(&mut store, partition, RequestId(request_id as u64), from, limit, size_max as usize);
-            encode_read(&store, offsets, outcome, words.words())
+            encode_read(&store, partition, outcome, words.words())
         })
     }
 
@@ -456,7 +462,8 @@ impl BindingStore {
 
     /// Reads the newly committed batches of watched partitions in a single N-API call. `wanted` has three words per partition:
     /// handle, start offset and maximum bytes. For each, `words` receives the log start offset (-1 if not served here), the
-    /// high watermark and the number of batches in ring memory, followed by the batches.
+    /// high watermark, the last stable offset, 1 if the batches are committed, and the number of batches in ring memory,
+    /// followed by the batches.
     ///
     /// Returns how many partitions fitted. The caller requests the rest again. At least one fits if `words` has space for
     /// one batch.

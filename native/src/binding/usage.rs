@@ -19,6 +19,10 @@ pub struct BindingTopicUsage {
     pub appended_size: f64,
     /// The most offsets by which a connected follower of a partition led here is behind the log end.
     pub follower_lag_max: f64,
+    /// Transactions without a marker in the partitions led here, counted once per partition.
+    pub open_transactions: u32,
+    /// The most offsets by which the last stable offset of a partition led here is behind its high watermark.
+    pub last_stable_lag_max: f64,
 }
 
 pub fn usage_by_topic(store: &Store) -> Vec<BindingTopicUsage> {
@@ -32,6 +36,10 @@ pub fn usage_by_topic(store: &Store) -> Vec<BindingTopicUsage> {
         usage.segments_count += partition.segments.len() as u32;
         let slowest = partition.replica.followers().filter_map(|(_, end)| end).min();
         usage.follower_lag_max = usage.follower_lag_max.max(slowest.map_or(0.0, |end| exact(partition.end - end)));
+        if partition.replica.is_leader() {
+            usage.open_transactions += partition.producers.transactions.open().len() as u32;
+            usage.last_stable_lag_max = usage.last_stable_lag_max.max(exact(partition.high_watermark() - partition.last_stable()));
+        }
         usage.appended_size += exact(partition.appended_size);
     }
     topics.into_values().collect()

@@ -7,7 +7,7 @@
 //! ```
 //! JavaScript decides which subscribers are live and grants each of them credit for everything pushed here
 //! (ts/gateway/subscriptions/live-set.ts). It recalls a feed before using it, so the side that owns the feed always knows
-//! its current position.
+//! its current position. Subscribers may be committed readers, so an open or aborted transaction also stops the pushes.
 
 use super::FastPath;
 use crate::io::socket::Sockets;
@@ -63,11 +63,11 @@ pub struct Feeds {
 
 impl Feeds {
     /// Returns false if the partition has advanced beyond the offset that JavaScript knows. JavaScript is notified of that
-    /// advance separately.
+    /// advance separately. Also returns false while a transaction is open, because JavaScript must learn when it ends.
     pub fn delegate(&mut self, store: &Store, feed: Feed) -> bool {
         if store
             .partition(feed.handle)
-            .is_none_or(|partition| !partition.replica.is_leader() || partition.high_watermark() != Offset(feed.next))
+            .is_none_or(|partition| !partition.replica.is_leader() || partition.high_watermark() != Offset(feed.next) || partition.last_stable() != Offset(feed.next))
         {
             return false;
         }
@@ -115,9 +115,10 @@ impl FastPath {
             return false;
         };
         let size_max = messages.limits.push_size_max;
-        let (slices, size) = match store.try_read(handle, Offset(delegated.feed.next), Offset::MAX, size_max, false) {
+        let from = Offset(delegated.feed.next);
+        let (slices, size) = match store.try_read(handle, from, Offset::MAX, size_max, false) {
             TryRead::Empty => return false,
-            TryRead::Hot(slices) => {
+            TryRead::Hot(slices) if store.partition(handle).is_some_and(|state| state.is_committed(from, state.high_watermark())) => {
                 let size = slices.iter().map(|slice| slice.slice.size()).sum();
                 (slices, size)
             }

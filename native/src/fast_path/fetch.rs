@@ -1,5 +1,6 @@
 //! Serves Kafka Fetch requests: responds at once if enough records are available, and otherwise delays the fetch. A fetch is
-//! evaluated only after all earlier responses on its connection have been sent.
+//! evaluated only after all earlier responses on its connection have been sent. A committed fetch that would have to list
+//! aborted transactions takes the slow path.
 //!
 //! ```text
 //!   start ─► collect ─┬─► enough bytes, or max wait elapsed ─► respond
@@ -16,6 +17,7 @@ use super::response::{RecordRange, Response, Source};
 use super::FastPath;
 use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{write_fetch_response, FetchPartition, FetchPartitionResult, FetchRequest};
+use crate::storage::log::partition::Partition;
 use crate::storage::types::Offset;
 use crate::storage::{ReadBytes, Store, TryRead};
 use std::collections::VecDeque;
@@ -24,6 +26,7 @@ use std::collections::VecDeque;
 const VERSION_MIN: i16 = 10;
 /// Clients with more partitions use a fetch session, which lists only changes. Sessions are kept in TypeScript.
 pub const PARTITIONS_MAX: usize = 32;
+const READ_COMMITTED: i8 = 1;
 const WAIT_MS_MAX: u64 = 300_000;
 /// Once at most 1/16 of the response limit remains, no further partition is read, because a batch would rarely fit.
 const MIN_REMAINDER_DIVISOR: usize = 16;
@@ -43,6 +46,7 @@ pub struct Fetch {
 pub struct Entry {
     handle: u32,
     offset: u64,
+    is_committed: bool,
     size_max: usize,
     /// Size of the next batch, once it is known to exceed the requested size or the default read size. Otherwise 0.
     pub read_size: usize,
@@ -67,6 +71,18 @@ struct FetchTotals {
     is_enough: bool,
     /// At least one partition is waiting for read memory.
     awaits_memory: bool,
+}
+
+impl Entry {
+    /// The offset at which the fetch's isolation level ends.
+    fn end(&self, store: &Store) -> u64 {
+        store.partition(self.handle).map_or(0, |state| if self.is_committed { state.last_stable().0 } else { state.high_watermark().0 })
+    }
+
+    fn needs_aborted_list(&self, store: &Store) -> bool {
+        let is_clear = |state: &Partition| state.is_committed(Offset(self.offset), state.last_stable());
+        self.is_committed && !store.partition(self.handle).is_none_or(is_clear)
+    }
 }
 
 impl Records {
@@ -104,7 +120,7 @@ impl FastPath {
 
     fn fetch_of(&self, store: &Store, frame: &[u8], request: &FetchRequest) -> Option<Fetch> {
         let has_session = request.session_id != 0 || request.session_epoch > 0 || request.has_forgotten_topics;
-        let is_eligible = request.version >= VERSION_MIN && request.replica_id < 0 && !has_session;
+        let is_eligible = request.version >= VERSION_MIN && request.replica_id < 0 && !has_session && (0..=READ_COMMITTED).contains(&request.isolation_level);
         if !is_eligible || request.partitions.is_empty() || request.partitions.len() > PARTITIONS_MAX {
             return None;
         }
@@ -121,11 +137,15 @@ impl FastPath {
                 entries.push(Entry {
                     handle: route.handle,
                     offset: requested.offset as u64,
+                    is_committed: request.isolation_level == READ_COMMITTED,
                     size_max,
                     read_size: 0,
                     records: Records::Empty,
                 });
             }
+        }
+        if entries.iter().any(|entry| entry.needs_aborted_list(store)) {
+            return None;
         }
         Some(Fetch {
             frame: frame.to_vec(),
@@ -169,9 +189,14 @@ impl FastPath {
         for (index, entry) in fetch.entries.iter_mut().enumerate() {
             if !matches!(entry.records, Records::Read(..) | Records::Failed(_)) {
                 entry.records = Records::Empty;
+                // A transaction was aborted while the fetch waited. The client fetches again, and then takes the slow path.
+                if entry.needs_aborted_list(store) {
+                    totals.is_enough = true;
+                    continue;
+                }
                 let remaining = fetch.size_max.saturating_sub(totals.size);
                 if totals.size > 0 && remaining <= fetch.size_max / MIN_REMAINDER_DIVISOR {
-                    totals.is_enough |= entry.offset < end_of(store, entry.handle);
+                    totals.is_enough |= entry.offset < entry.end(store);
                     continue;
                 }
                 let op = PendingOp { entry: index, ..op };
@@ -190,7 +215,7 @@ impl FastPath {
                     totals.size += entry.records.size();
                     // More records exist than were returned (a segment ended, or the read size was reached), so there is no
                     // reason to wait.
-                    totals.is_enough |= entry.records.next().is_some_and(|next| next < end_of(store, entry.handle));
+                    totals.is_enough |= entry.records.next().is_some_and(|next| next < entry.end(store));
                 }
             }
         }
@@ -201,11 +226,12 @@ impl FastPath {
 
     fn find_records(&mut self, store: &mut Store, op: PendingOp, entry: &Entry, size_max: usize, is_urgent: bool) -> Records {
         let codes = self.settings.read_error_codes;
+        let until = if entry.is_committed { entry.end(store) } else { u64::MAX };
         // A first batch known to exceed the limit is returned anyway, and is sent in place like any other.
         match store.try_read(
             entry.handle,
             Offset(entry.offset),
-            Offset::MAX,
+            Offset(until),
             size_max.max(entry.read_size),
             self.settings.sends_files,
         ) {
@@ -214,7 +240,7 @@ impl FastPath {
             TryRead::NeedsIo if self.await_read_ahead(store, op, entry.handle, entry.offset) => Records::Reading,
             TryRead::NeedsIo => {
                 let size = entry.read_size.max(size_max.min(READ_SIZE));
-                let params = ReadParams { handle: entry.handle, from: entry.offset, until: u64::MAX, size, is_urgent };
+                let params = ReadParams { handle: entry.handle, from: entry.offset, until, size, is_urgent };
                 match self.start_read(store, op, params) {
                     ReadStart::Started => Records::Reading,
                     ReadStart::Found(lookup) => Records::InPlace(lookup),
@@ -270,10 +296,6 @@ impl FastPath {
     }
 }
 
-fn end_of(store: &Store, handle: u32) -> u64 {
-    store.partition(handle).map_or(0, |state| state.high_watermark().0)
-}
-
 /// Whether the fetch offset is readable and the consumer's last fetched epoch does not diverge from the log.
 fn is_position_valid(store: &Store, handle: u32, requested: &FetchPartition) -> bool {
     let Some(state) = store.partition(handle).filter(|_| requested.offset >= 0) else { return false };
@@ -297,16 +319,9 @@ fn partition_response(store: &Store, entry: &Entry) -> FetchPartitionResult {
     if let Records::Failed(error_code) = entry.records {
         return FetchPartitionResult { error_code, high_watermark: -1, last_stable: -1, log_start: -1, records_size: 0 };
     }
-    let ends = store.partition(entry.handle).map_or((0, 0), |state| (state.log_start.0, state.high_watermark().0));
-    let (log_start, high_watermark) = (ends.0 as i64, ends.1 as i64);
-    // Without transactions, the last stable offset equals the high watermark.
-    FetchPartitionResult {
-        error_code: 0,
-        high_watermark,
-        last_stable: high_watermark,
-        log_start,
-        records_size: entry.records.size(),
-    }
+    let ends = store.partition(entry.handle).map(|state| [state.log_start, state.high_watermark(), state.last_stable()]);
+    let [log_start, high_watermark, last_stable] = ends.unwrap_or_default().map(Offset::signed);
+    FetchPartitionResult { error_code: 0, high_watermark, last_stable, log_start, records_size: entry.records.size() }
 }
 
 fn range_of(entry: Entry, position: usize) -> RecordRange {

@@ -6,6 +6,7 @@
 mod record_validation;
 mod reservations;
 pub mod responses;
+pub mod transaction_rules;
 
 use super::checkpointer::Checkpointer;
 use super::environment::Environment;
@@ -16,6 +17,7 @@ use super::writeback::Writeback;
 use super::{roles, AppendError, JournalTag};
 use crate::io::{prefetch, FileId, IoResult, RawSlice};
 use crate::protocol::records::batch::{stamp_assigned, stamp_log_append_time, validate, BatchHeader, BatchRules, OFFSET_MAX};
+use crate::protocol::records::marker::Marker;
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::open_files::FileKey;
@@ -37,9 +39,16 @@ const FILES_WAIT_MAX_MS: u64 = 5000;
 /// Number of ring slots whose partitions are prefetched together. Each takes about 2 KiB, and all must fit in the L1 cache.
 const GROUP_MAX: usize = 16;
 
+/// A coordinator may write batches of this size whatever the topic's limit, so that a transaction can always be ended.
+const MARKER_SIZE_MAX: u32 = 128;
+
+/// A checkpoint is requested whenever this many more aborted transactions of one partition wait to be spilled.
+const ABORTED_PER_CHECKPOINT: usize = 4096;
+
 /// The low bits of a ring slot's flags give the origin of the append.
 const FLAG_COORDINATOR: u32 = 1;
 const FLAG_VERBATIM: u32 = 2;
+const FLAG_STRICT_MARKER: u32 = 3;
 /// The slot flag for `Acks::Leader`. Without it, an append waits for all in-sync replicas.
 pub const FLAG_ACKS_LEADER: u32 = 4;
 
@@ -54,6 +63,7 @@ enum Decision {
 /// A validated batch, with the offset and epoch it will be appended at.
 struct Plan {
     header: BatchHeader,
+    marker: Option<Marker>,
     base: Offset,
     leader_epoch: i32,
 }
@@ -151,6 +161,7 @@ impl AppendPath {
             let origin = match slot.flags & 3 {
                 FLAG_COORDINATOR => AppendOrigin::Coordinator,
                 FLAG_VERBATIM => AppendOrigin::Verbatim,
+                FLAG_STRICT_MARKER => AppendOrigin::StrictMarker,
                 _ => AppendOrigin::Leader,
             };
             let acks = if slot.flags & FLAG_ACKS_LEADER == 0 { Acks::All } else { Acks::Leader };
@@ -181,7 +192,7 @@ impl AppendPath {
         }
         // Checking here is enough, because a change of role rejects the appends that wait.
         let has_role = match append.origin {
-            AppendOrigin::Leader | AppendOrigin::Coordinator => state.replica.is_leader(),
+            AppendOrigin::Leader | AppendOrigin::Coordinator | AppendOrigin::StrictMarker => state.replica.is_leader(),
             AppendOrigin::Follower { leader_epoch, .. } => state.replica.is_following_in(leader_epoch),
             AppendOrigin::Verbatim => !cx.env.config.needs_roles,
         };
@@ -305,7 +316,14 @@ impl AppendPath {
         }
         let is_assigned = state.epochs.assign(plan.leader_epoch, plan.base.signed()).is_ok();
         assert!(is_assigned, "a decreasing leader epoch must have been rejected earlier");
-        state.producers.append(&stamped, state.syncable().offset.signed(), now.wall_ms);
+        state.producers.append(&stamped, plan.marker, state.syncable().offset.signed(), now.wall_ms);
+        if stamped.attributes.is_transactional() && !append.origin.is_copy() {
+            transaction_rules::on_appended(cx.env, state, handle, &stamped, plan.marker, append.origin);
+        }
+        let is_abort = plan.marker.is_some_and(|marker| !marker.is_commit);
+        if is_abort && (state.producers.transactions.aborted.recent_count() + 1).is_multiple_of(ABORTED_PER_CHECKPOINT) {
+            cx.checkpointer.request();
+        }
         state.rejected_first_batches.remove(stamped.producer_id);
         assert!(state.end <= plan.base && plan.base < next, "a batch must extend the log");
         assert!(after.position <= state.reserved, "a batch must lie in preallocated space");
@@ -418,7 +436,9 @@ fn plan(
     // the journal's end.
     let rules = match append.origin {
         AppendOrigin::Leader => BatchRules::client(state.config.batch_size_max.min(batch_size_max)),
-        AppendOrigin::Coordinator => BatchRules::coordinator(state.config.batch_size_max.min(batch_size_max)),
+        AppendOrigin::Coordinator | AppendOrigin::StrictMarker => {
+            BatchRules::coordinator(state.config.batch_size_max.max(MARKER_SIZE_MAX).min(batch_size_max))
+        }
         AppendOrigin::Follower { .. } | AppendOrigin::Verbatim => {
             BatchRules { size_max: batch_size_max, ..BatchRules::replica() }
         }
@@ -463,10 +483,17 @@ fn plan(
     if !append.origin.is_copy() && leader_epoch < state.leader_epoch_min {
         return rejected(AppendError::LeaderEpochUsed { needed: state.leader_epoch_min, got: leader_epoch });
     }
+    let marker = Marker::of(&header, append.slice.bytes());
     if !append.origin.is_copy() && header.has_producer() {
-        match state.producers.check(&header) {
+        // Coordinators do not number their markers, nor the records that they write in a producer's transaction.
+        let has_sequence = append.origin == AppendOrigin::Leader || !header.attributes.is_transactional();
+        let sequence = if has_sequence { state.producers.check(&header) } else { SequenceCheck::Accept };
+        if matches!(sequence, SequenceCheck::Accept | SequenceCheck::OutOfOrderSequence { .. }) {
+            transaction_rules::check(state, &header, marker, append.origin).map_err(Decision::Rejected)?;
+        }
+        match sequence {
             SequenceCheck::Accept => {
-                let is_known = state.producers.contains(header.producer_id);
+                let is_known = !has_sequence || state.producers.contains(header.producer_id);
                 let missing = if is_known { None } else { state.rejected_first_batches.missing_before(&header, now_ms) };
                 if let Some(expected) = missing {
                     return rejected(AppendError::OutOfOrderSequence { expected, got: header.base_sequence });
@@ -491,7 +518,7 @@ fn plan(
             SequenceCheck::StaleEpoch { current, got } => return rejected(AppendError::StaleProducerEpoch { current, got }),
         }
     }
-    Ok(Plan { header, base, leader_epoch })
+    Ok(Plan { header, marker, base, leader_epoch })
 }
 
 /// Writes the base offset and leader epoch, which the CRC does not cover. If `append_time` is set, also writes it and a new CRC.

@@ -9,6 +9,7 @@
 //! The record must be durable before the journal is freed (durability.md rule 7). In the opposite order, a crash would lose
 //! acknowledged batches.
 
+use super::aborted_upkeep::{on_spilled, AbortedUpkeep};
 use super::environment::Environment;
 use super::handover::Handovers;
 use super::partition_files::{close_all, open_all, release_preallocated, sync_opened};
@@ -24,6 +25,7 @@ use crate::storage::journal::checkpoint::Checkpoint;
 use crate::storage::journal::header::Incarnation;
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::partition::{producers_at, LogPosition, Partition};
+use crate::storage::log::transactions::aborted_file::AbortedFile;
 use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
 use crate::storage::types::{Offset, PartitionId};
 use std::collections::VecDeque;
@@ -55,6 +57,7 @@ pub struct PartitionSynced {
     truncation_count: u32,
     was_truncated: bool,
     producers: Vec<u8>,
+    spilled: Option<AbortedFile>,
     result: IoResult<u64>,
 }
 
@@ -343,21 +346,29 @@ impl Checkpointer {
         state.is_file_dirty = false;
         state.producers.expire(now.wall_ms, state.config.producer_expiration_ms);
         state.rejected_first_batches.expire(now.monotonic_ms);
+        state.verifications.expire(now.monotonic_ms);
+        // A truncation works on a copy of the producer state, which would not know about these changes.
+        let upkeep = if is_about_to_change { None } else { AbortedUpkeep::plan(cx.env, state, log_position.offset) };
         let producers = producers_at(&mut state.producers, log_position.offset);
         let truncation_count = state.truncation_count;
         self.syncing.push(handle);
         let files = cx.env.files();
         cx.env.spawn(async move {
-            let result = match release_preallocated(&files, &sealed).await {
+            let mut result = match release_preallocated(&files, &sealed).await {
                 Ok(()) => sync_all(&files, &paths, directory.as_slice()).await,
                 Err(error) => Err(error),
             };
+            let mut spilled = None;
+            if let (Ok(count), Some(upkeep)) = (result, upkeep) {
+                result = upkeep.run(&files).await.map(|file| spilled = file).map(|()| count);
+            }
             TaskResult::PartitionSynced(PartitionSynced {
                 partition: handle,
                 log_position,
                 truncation_count,
                 was_truncated,
                 producers,
+                spilled,
                 result,
             })
         });
@@ -365,7 +376,7 @@ impl Checkpointer {
 
     /// Handles a finished sync. An error means that the disk has failed.
     pub fn on_partition_synced(&mut self, cx: &mut Context<'_>, synced: PartitionSynced) -> IoResult<()> {
-        let PartitionSynced { partition, log_position, truncation_count, was_truncated, producers, result } = synced;
+        let PartitionSynced { partition, log_position, truncation_count, was_truncated, producers, spilled, result } = synced;
         self.syncing.retain(|handle| *handle != partition);
         match result {
             Ok(count) => {
@@ -374,6 +385,7 @@ impl Checkpointer {
                     Some(state) if state.truncation_count == truncation_count => {
                         state.synced = log_position;
                         state.synced_producers = producers;
+                        spilled.into_iter().for_each(|file| on_spilled(state, file));
                         state.assert_positions();
                         let is_idle = state.is_idle() && state.durable.offset == log_position.offset;
                         if is_idle && !state.is_paused {

@@ -2,6 +2,7 @@
 
 use crate::io::LARGE_PAGE_SIZE;
 use crate::storage::journal::writer::JournalConfig;
+use crate::storage::log::transactions::aborted::SpillLimits;
 
 #[derive(Clone, Copy, Debug)]
 pub struct StoreConfig {
@@ -41,6 +42,8 @@ pub struct StoreConfig {
     pub needs_roles: bool,
     /// Maximum number of acknowledgements that wait for followers. Further ones time out at once.
     pub held_acks_max: usize,
+    /// When a checkpoint moves aborted transactions from memory to a file.
+    pub aborted_spill: SpillLimits,
     /// Check all invariants after every tick. This is too slow for production; the simulator turns it on.
     pub checks_invariants: bool,
 }
@@ -65,6 +68,7 @@ impl Default for StoreConfig {
             commit_marker_delay_ms: 50,
             needs_roles: false,
             held_acks_max: 1 << 18,
+            aborted_spill: SpillLimits::default(),
             checks_invariants: false,
         }
     }

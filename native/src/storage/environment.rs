@@ -18,6 +18,8 @@ pub struct Environment {
     pub events: Vec<Event>,
     pub replicas: SharedReplicaState,
     pub counters: StoreCounters,
+    /// The last guard that a verification of a transaction was given.
+    pub last_guard: u64,
     /// The disk failure that took the log directory offline. Only `Store::take_offline` sets it, and nothing clears it.
     pub offline: Option<(IoError, OfflineCause)>,
 }
@@ -33,6 +35,7 @@ impl Environment {
             events: Vec::new(),
             replicas: SharedReplicaState::default(),
             counters: StoreCounters::default(),
+            last_guard: 0,
             offline: None,
         }
     }

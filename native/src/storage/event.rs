@@ -3,6 +3,7 @@ use crate::io::{AlignedBuffer, IoError};
 use crate::protocol::records::batch::BatchError;
 use crate::protocol::records::decode::RecordError;
 use crate::storage::log::partition::Ack;
+use crate::storage::log::transactions::aborted::AbortedList;
 use crate::storage::types::{FilePosition, Offset, RequestId};
 use std::rc::Rc;
 
@@ -25,6 +26,20 @@ pub enum Event {
     },
     /// `Store::take_isr_proposals` has something new.
     IsrProposed,
+    /// This leader has given a marker its offset. The marker counts once the high watermark has passed it.
+    MarkerAppended {
+        partition: u32,
+        offset: Offset,
+        producer_id: i64,
+        producer_epoch: i16,
+        is_commit: bool,
+    },
+    /// The result of `Store::find_aborted`, if it had to read a file.
+    AbortedFound {
+        partition: u32,
+        request_id: RequestId,
+        result: Result<AbortedList, ReadError>,
+    },
     /// The append was rejected. Nothing was written, unless the error's description says otherwise.
     Rejected {
         partition: u32,
@@ -88,6 +103,21 @@ pub enum AppendError {
     StaleProducerEpoch {
         current: i16,
         got: i16,
+    },
+    /// The batch is transactional, but its producer has neither an open nor a verified transaction in this epoch.
+    NoTransaction,
+    /// The batch is not transactional, but its producer has a transaction open since this offset.
+    TransactionOpen {
+        first: Offset,
+    },
+    TooManyTransactions,
+    /// A marker of transaction version 2 has the epoch of the open transaction, so it belongs to the one before.
+    LateMarker {
+        producer_epoch: i16,
+    },
+    StaleCoordinatorEpoch {
+        current: i32,
+        got: i32,
     },
     /// A follower append has a base offset below the log end.
     OffsetBelowEnd {

@@ -41,6 +41,7 @@ pub struct InspectedBatch {
     pub segment: Offset,
     pub position: FilePosition,
     pub size: u32,
+    pub is_control: bool,
 }
 
 /// A problem or anomaly found by the inspection.

@@ -21,6 +21,7 @@
 //!
 //! Runs on the shard thread. `close` drains all work. Dropping the store earlier is equivalent to a crash, and is safe.
 
+mod aborted_upkeep;
 mod append;
 mod checkpointer;
 mod commit_marker;
@@ -133,6 +134,7 @@ enum TaskResult {
         result: IoResult<()>,
     },
     Read(read::ReadTaskResult),
+    AbortedSearched(read::aborted::AbortedSearched),
     IndexWritten {
         partition: u32,
         result: IoResult<()>,

@@ -96,7 +96,12 @@ pub fn assign(
     if was_leader && !state.replica.is_leader() {
         env.events.push(Event::LeadershipEnded { partition: handle });
     }
+    if !state.replica.is_replicated() {
+        state.producers.keep_history_from(i64::MAX);
+    }
     if is_new_role {
+        // Another leader may end the transactions, and its markers would not void these.
+        state.verifications.clear();
         env.events.extend(state.duplicates.drain(..).map(|ack| event_of(handle, ack, Err(AckFailure::LeaderChanged))));
         reject_waiting(env, partitions, rings, handle, &AppendError::NotLeader);
     }

@@ -1,4 +1,5 @@
-import type { CopyInto } from '../../model/ports.js';
+import type { CopyInto, TransactionMarker } from '../../model/ports.js';
+import { crc32c } from '../../native/codec.js';
 import { openDoorbell } from '../../native/wakeup.js';
 import { Lease } from '../../ring/lease.js';
 import { GatewayEnd } from '../../ring/link/gateway-end.js';
@@ -10,6 +11,7 @@ import { RingReader } from '../../ring/reader.js';
 import type { Doorbell } from '../../ring/wakeup.js';
 import { ringWords } from '../../ring/words.js';
 import { RingWriter } from '../../ring/writer.js';
+import { encodeMarker } from '../../wire/records/marker.js';
 import { gatewayPort } from './link-ports.js';
 import type { TickLoop } from './tick-loop.js';
 import type { GatewayWiring, LinkEndWiring } from './wiring.js';
@@ -55,6 +57,7 @@ function gatewayEnd(
     replyWords: ringWords(memory.replies),
     replyCapacity: memory.replies.capacity,
     copy: options.copy,
+    encodeMarker: (marker: TransactionMarker) => encodeMarker(marker, Date.now(), crc32c),
   };
   const { onRecall } = options;
   const hot = (wiring.hotRings[memory.shard] ?? []).map((ring) => {

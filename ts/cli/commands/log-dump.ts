@@ -18,7 +18,7 @@ export const command = defineCommand({
   options: {
     json: {
       kind: 'flag',
-      help: 'print one JSON object per batch: topic, partition, base, last, epoch, crc, segment, position, file',
+      help: 'print one JSON object per batch: topic, partition, base, last, epoch, crc, segment, position, file, marker',
     },
     records: { kind: 'flag', help: 'also print the decoded records; non-UTF-8 bytes appear as {"base64": …}' },
     io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'disk I/O backend' },
@@ -79,7 +79,8 @@ async function printAll(
   let isIntact = inspection.outcome !== 'corrupt';
   let text = format.json ? '' : heading;
   for (const batch of inspection.batches()) {
-    const row = dumpRow(batch);
+    const control = batch.isControl ? inspection.bytes(batch) : undefined;
+    const row = dumpRow(batch, control?.ok === true ? control.value : undefined);
     text += format.json ? JSON.stringify(row).slice(0, -1) : tableRow(row, batch);
     if (format.records) {
       const records = recordsOf(inspection, batch);
@@ -113,8 +114,11 @@ function recordsOf(inspection: Inspection, batch: InspectedBatch): Extract<Recor
 
 const heading = row('topic', 'partition', 'base', 'last', 'epoch', 'crc', 'segment', 'position', 'size');
 
-function tableRow({ topic, partition, base, last, epoch, crc, segment, position }: DumpRow, { size }: InspectedBatch): string {
-  return row(topic, partition, base, last, epoch, crc, segment, position, size);
+function tableRow({ topic, partition, base, last, epoch, crc, segment, position, marker }: DumpRow, { size }: InspectedBatch): string {
+  const line = row(topic, partition, base, last, epoch, crc, segment, position, size);
+  if (marker === undefined) return line;
+  const { type, producerId, producerEpoch, coordinatorEpoch } = marker;
+  return `${line.trimEnd()}  ${type} marker: producer ${producerId}, epoch ${producerEpoch}, coordinator epoch ${coordinatorEpoch}\n`;
 }
 
 function row(topic: string | number, ...columns: readonly (string | number)[]): string {

@@ -1,4 +1,6 @@
 import type { InspectedBatch } from '../../native/inspection.js';
+import { BatchHeader } from '../../wire/records/header.js';
+import { decodeMarker } from '../../wire/records/marker.js';
 
 /** A batch as printed by `log dump`. */
 export interface DumpRow {
@@ -13,10 +15,29 @@ export interface DumpRow {
   readonly position: number;
   /** Path of the segment file, relative to the data directory. */
   readonly file: string;
+  /** Present if the batch ends a transaction. */
+  readonly marker?: DumpedMarker | undefined;
 }
 
-export function dumpRow(batch: InspectedBatch): DumpRow {
+interface DumpedMarker {
+  readonly type: 'commit' | 'abort';
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly coordinatorEpoch: number;
+}
+
+/** `controlBytes` are the batch's bytes, if it is a control batch. */
+export function dumpRow(batch: InspectedBatch, controlBytes?: Uint8Array): DumpRow {
   const { topic, topicId, partition, base, last, leaderEpoch, crc, segment, position } = batch;
   const file = `topics/${topicId}-${partition}/${String(segment).padStart(20, '0')}.log`;
-  return { topic, partition, base, last, epoch: leaderEpoch, crc, segment, position, file };
+  return { topic, partition, base, last, epoch: leaderEpoch, crc, segment, position, file, marker: controlBytes && dumpMarker(controlBytes) };
+}
+
+function dumpMarker(batch: Uint8Array): DumpedMarker | undefined {
+  const header = BatchHeader.parse(batch);
+  const marker = header.ok ? decodeMarker(header.value, batch) : undefined;
+  if (!header.ok || marker === undefined) return undefined;
+  const { producerId, producerEpoch } = header.value;
+  const type = marker.isCommit ? 'commit' : 'abort';
+  return { type, producerId: Number(producerId), producerEpoch, coordinatorEpoch: marker.coordinatorEpoch };
 }

@@ -37,7 +37,8 @@ export class Appends {
     this.#nextRequestId = nextRequestId;
   }
 
-  append(handle: number, batch: Uint8Array, done: Done, acks: Acks): AppendSubmitStatus {
+  /** `originFlags` marks a batch that no client may write. Such a batch must fit in the ring. */
+  append(handle: number, batch: Uint8Array, done: Done, acks: Acks, originFlags = 0): AppendSubmitStatus {
     const { ring, copy, large } = this.#channels;
     if (large.isInFlight(handle)) return 'blocked';
     if (this.#waiting.size + this.#deliveredCount >= this.#countMax) return 'full';
@@ -45,7 +46,7 @@ export class Appends {
     if (claim === claimError.tooLarge) return this.#appendLarge(handle, batch, done, acks);
     if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
     copy(ring.data, claim, batch);
-    ring.publish(claim, handle, acks === 'leader' ? acksLeaderFlag : 0, this.#expect(handle, done));
+    ring.publish(claim, handle, originFlags | (acks === 'leader' ? acksLeaderFlag : 0), this.#expect(handle, done));
     return 'accepted';
   }
 

@@ -10,6 +10,7 @@ import type {
   FoundOffset,
   HeldRange,
   HeldRead,
+  Isolation,
   KnownProducer,
   LargerBatch,
   PartitionDescription,
@@ -18,6 +19,8 @@ import type {
   ShardPort,
   SubmitStatus,
   Tail,
+  TransactionMarker,
+  TransactionPort,
 } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { MemoryBudget } from '../memory-budget.js';
@@ -32,6 +35,7 @@ import {
   bytesMax,
   descriptionFlag,
   descriptionWords,
+  isolationWord,
   linkLimits,
   linkRequestId,
   producersMax,
@@ -45,6 +49,7 @@ import {
   wordSize,
 } from './layout.js';
 import { completeRead, decodeFileRegionReply, decodeHeldRead, decodeSlices, decodeTail, offsetsAt, type ReplySlot } from './read-reply.js';
+import { TransactionCalls } from './transaction-calls.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;
 
@@ -55,6 +60,7 @@ interface Read {
   readonly size: number;
   readonly done: Done<ReadResult>;
   readonly allowFileRegion: boolean;
+  readonly isolation: Isolation | undefined;
 }
 
 /** An in-flight request. `reply` handles any successful reply kind, and `done` receives a failure. */
@@ -74,6 +80,7 @@ export interface GatewayRings {
   readonly replyCapacity: number;
   /** Copies a batch into its ring. */
   readonly copy: CopyInto;
+  readonly encodeMarker: (marker: TransactionMarker) => Uint8Array;
 }
 
 /** Support for batches that are too large for a ring or are sent from files. */
@@ -96,6 +103,7 @@ const repliesPerTick = 1024;
  * Runs on the gateway's thread. Space for every reply is reserved before the request is sent, so the shard never waits.
  */
 export class GatewayEnd implements ShardPort, Sleeper {
+  readonly transactions: TransactionPort;
   readonly #gateway: number;
   readonly #rings: GatewayRings;
   readonly #hot: HotMemory;
@@ -126,6 +134,15 @@ export class GatewayEnd implements ShardPort, Sleeper {
     const channels = { ring: rings.batches, copy: rings.copy, large: large.batches };
     this.#appends = new Appends(channels, this.#limits.appendsMax, () => this.#nextRequestId());
     large.batches.onRead((read) => this.#deliverLargeRead(read));
+    this.transactions = new TransactionCalls({
+      replySizeMax: bytesMax(rings.replyCapacity),
+      request: ({ kind, handle, words, replySize, decode }, done) => {
+        const reply = ({ word, size }: ReplySlot, all: Float64Array) => done(decode(all.subarray(word, word + size / wordSize)));
+        return this.#request(kind, handle, words, { done, reply, size: replySize });
+      },
+      appendMarker: (handle, marker, flags, done) =>
+        this.#isClosed ? 'closed' : this.#appends.append(handle, rings.encodeMarker(marker), done, 'all', flags),
+    });
   }
 
   append(handle: number, batch: Uint8Array, done: Done<Appended>, acks: Acks = 'all'): AppendSubmitStatus {
@@ -138,16 +155,16 @@ export class GatewayEnd implements ShardPort, Sleeper {
     return requestId;
   }
 
-  read(handle: number, from: Offset, sizeMax: number, done: Done<ReadResult>, allowFileRegion = false): SubmitStatus {
+  read(handle: number, from: Offset, sizeMax: number, done: Done<ReadResult>, allowFileRegion = false, isolation?: Isolation): SubmitStatus {
     const size = Math.min(sizeMax, bytesMax(this.#rings.replyCapacity));
     const reply = (slot: ReplySlot, words: Float64Array) => {
       if (slot.kind === replyKind.sizeRequired)
-        this.#readLarge({ handle, from, size: words[slot.word] ?? 0, done, allowFileRegion });
+        this.#readLarge({ handle, from, size: words[slot.word] ?? 0, done, allowFileRegion, isolation });
       else if (slot.kind === replyKind.fileRegion) done(ok(this.#readInPlace(slot, words)));
       // The bytes were evicted from ring memory after the reply was written, so read them again from the file.
-      else if (!this.#deliverRead(slot, words, done)) this.#readAgain({ handle, from, size, done, allowFileRegion });
+      else if (!this.#deliverRead(slot, words, done)) this.#readAgain({ handle, from, size, done, allowFileRegion, isolation });
     };
-    const args = [from, size, allowFileRegion ? replyForms.inFiles : 0];
+    const args = [from, size, allowFileRegion ? replyForms.inFiles : 0, isolationWord(isolation)];
     return this.#request(requestKind.read, handle, args, { done, reply, size });
   }
 
@@ -162,8 +179,8 @@ export class GatewayEnd implements ShardPort, Sleeper {
   }
 
   #readAgain(read: Read): void {
-    const { handle, from, size, done, allowFileRegion } = read;
-    const status = this.read(handle, from, size, done, allowFileRegion);
+    const { handle, from, size, done, allowFileRegion, isolation } = read;
+    const status = this.read(handle, from, size, done, allowFileRegion, isolation);
     if (status === 'full') this.onSpace(() => this.#readAgain(read));
     if (status === 'closed') done(failed({ error: 'shutting-down' }));
   }
@@ -178,7 +195,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
   }
 
   #requestLarge(read: Read): void {
-    const { handle, from, size, done, allowFileRegion } = read;
+    const { handle, from, size, done, allowFileRegion, isolation } = read;
     const finish: Done<ReadResult> = (result) => {
       done(result);
       this.#largeReads.release(size);
@@ -190,7 +207,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
       this.#largeReads.release(size);
       this.#readAgain(read);
     };
-    const args = [from, size, allowFileRegion ? replyForms.inFiles : 0];
+    const args = [from, size, allowFileRegion ? replyForms.inFiles : 0, isolationWord(isolation)];
     const status = this.#request(requestKind.largeRead, handle, args, { done: finish, reply, size: 0 });
     if (status === 'closed') finish(failed({ error: 'shutting-down' }));
     if (status === 'full') this.onSpace(() => this.#requestLarge(read));
@@ -206,10 +223,10 @@ export class GatewayEnd implements ShardPort, Sleeper {
       else if (slot.kind === replyKind.fileRegion) done(ok(this.#decodeFileRegion(slot, words)));
       else done(ok(this.#heldIn(slot, words)));
     };
-    const { offset, sizeMax, allowFileRegion } = range;
+    const { offset, sizeMax, allowFileRegion, isolation } = range;
     // Reserve space for slices only, because bytes arrive by message port.
     const size = Math.min(slicesMax, 1 + Math.floor(sizeMax / batchSizeMin)) * sliceWords * wordSize;
-    const args = [offset, sizeMax, replyForms.inReplyBuffer | (allowFileRegion ? replyForms.inFiles : 0)];
+    const args = [offset, sizeMax, replyForms.inReplyBuffer | (allowFileRegion ? replyForms.inFiles : 0), isolationWord(isolation)];
     return this.#request(requestKind.largeRead, handle, args, { done, reply, size });
   }
 
@@ -241,12 +258,12 @@ export class GatewayEnd implements ShardPort, Sleeper {
     this.onSpace(() => this.#sendRelease(kind, handle, id));
   }
 
-  find(handle: number, timestampMs: number, done: Done<FoundOffset | undefined>): SubmitStatus {
+  find(handle: number, timestampMs: number, done: Done<FoundOffset | undefined>, isolation?: Isolation): SubmitStatus {
     const reply = (slot: ReplySlot, words: Float64Array) => {
       const [offset = -1, timestamp = 0, leaderEpoch = 0] = words.subarray(slot.word, slot.word + 3);
       done(ok(offset < 0 ? undefined : { offset: offsetOf(offset), timestampMs: timestamp, leaderEpoch }));
     };
-    return this.#request(requestKind.find, handle, [timestampMs], { done, reply, size: 0 });
+    return this.#request(requestKind.find, handle, [timestampMs, isolationWord(isolation)], { done, reply, size: 0 });
   }
 
   epochEnd(
@@ -403,9 +420,13 @@ export class GatewayEnd implements ShardPort, Sleeper {
     return JSON.parse(new TextDecoder().decode(this.#rings.replies.data.slice(offset, offset + size))) as Failure;
   }
 
-  #deliverLargeRead({ requestId, words, bytes, memory }: LargeRead): void {
-    const slot = { handle: 0, kind: replyKind.bytes, requestId, offset: 0, word: 0, size: bytes.length, slices: [], bytes };
-    this.#take(requestId).reply(memory === undefined ? slot : { ...slot, memory }, words);
+  #deliverLargeRead({ requestId, words, bytes, memory, aborted }: LargeRead): void {
+    const kind = bytes === undefined ? replyKind.slices : replyKind.bytes;
+    const slices = decodeSlices(kind, 0, words);
+    const slot = { handle: 0, kind, requestId, offset: 0, word: 0, size: 0, slices, bytes, memory, aborted };
+    this.#hot.lease(slices);
+    this.#take(requestId).reply(slot, words);
+    this.#hot.release();
     this.#wakeWaiting();
   }
 

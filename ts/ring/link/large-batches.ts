@@ -1,4 +1,4 @@
-import type { Acks } from '../../model/ports.js';
+import type { AbortedTransaction, Acks } from '../../model/ports.js';
 
 /** The part of a message channel that the link needs: Node's `MessagePort`, or two queues in a test. */
 export interface LinkPort<Out, In> {
@@ -17,12 +17,14 @@ export interface LargeAppend {
   readonly acks: Acks;
 }
 
-/** A read result sent by message port, because it is too large for the reply ring. */
+/** A read result sent by message port, because it is too large for the reply ring or lists aborted transactions. */
 export interface LargeRead {
   readonly requestId: number;
   /** The header words, laid out as in a ring reply. */
   readonly words: Float64Array;
-  readonly bytes: Uint8Array;
+  /** Absent if the words describe slices in ring memory. */
+  readonly bytes?: Uint8Array;
+  readonly aborted?: readonly AbortedTransaction[] | undefined;
   /** The index of the pooled reply buffer that holds the bytes. Absent for a dedicated buffer. */
   readonly memory?: number;
 }

@@ -14,6 +14,7 @@
 // goes by message port, because no space is reserved for their list.
 
 import { assert } from '../../model/assert.js';
+import type { Isolation } from '../../model/ports.js';
 import { layout as ringLayout } from '../layout.js';
 
 /** `largeRead` is a read whose bytes arrive by message port, so they take no space in the reply ring. */
@@ -31,6 +32,12 @@ export const requestKind = {
   releaseLease: 10,
   /** Returns a reply buffer to the shard's pool. Has no reply. */
   releaseBuffer: 11,
+  /** Producer id, epoch, base sequence. The reply is the guard, or 0 if the transaction is open. */
+  beginVerification: 12,
+  /** Producer id, epoch, guard, coordinator epoch. The reply is 1, or 0 if the guard is void. */
+  confirmVerification: 13,
+  /** Addressed to the shard, not to a partition. */
+  openTransactions: 14,
 } as const;
 
 export const replyKind = {
@@ -58,10 +65,17 @@ export const replyKind = {
 /** Flags in the third word of a read request: the reply forms allowed besides slices and plain bytes. */
 export const replyForms = { inReplyBuffer: 1, inFiles: 2 } as const;
 
+/** The last word of a read or find request. */
+export function isolationWord(isolation: Isolation | undefined): number {
+  return isolation === 'read_committed' ? 1 : 0;
+}
+
 export const wordSize = 8;
 
 /** The slot flag of a batch that is acknowledged once the leader has stored it. See native/src/storage/append.rs. */
 export const acksLeaderFlag = 4;
+/** The slot flags of a transaction marker. A strict one has transaction version 2 or later. */
+export const markerFlag = { classic: 1, strict: 3 } as const;
 
 /**
  * A description: log start offset, high watermark, last stable offset, leader epoch, size, segment count, log end, and flags. The
@@ -93,6 +107,11 @@ export const slicesMax = 256;
 export const producerWords = 6;
 /** Maximum producers in one reply. */
 export const producersMax = 1000;
+
+/** Handle, producer id, epoch, first offset, start time, high watermark. */
+export const openTransactionWords = 6;
+/** Maximum open transactions in one reply. */
+export const openTransactionsMax = 1000;
 
 /**
  * A request id modulo this value is the sending gateway, so a shard needs no lookup table. The last value stands for the

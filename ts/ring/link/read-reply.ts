@@ -17,7 +17,7 @@ export interface ReplySlot {
   /** The batches in ring memory that the reply refers to. */
   readonly slices: readonly Slice[];
   /** The bytes, if the reply arrived by message port. */
-  readonly bytes?: Uint8Array;
+  readonly bytes?: Uint8Array | undefined;
   /** The index of the pooled reply buffer that holds `bytes`. */
   readonly memory?: number | undefined;
   readonly aborted?: readonly AbortedTransaction[] | undefined;

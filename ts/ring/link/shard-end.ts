@@ -1,5 +1,5 @@
 import { assert } from '../../model/assert.js';
-import type { Failure } from '../../model/ports.js';
+import type { AbortedTransaction, Failure } from '../../model/ports.js';
 import type { RingReader, RingSlot } from '../reader.js';
 import type { RingWriter } from '../writer.js';
 import type { Slice } from './hot-memory.js';
@@ -60,6 +60,7 @@ export interface ReadSize {
   readonly reservedSize: number;
   /** Whether the gateway accepts a pooled reply buffer, which it must release later. */
   readonly allowPooledBuffer: boolean;
+  readonly aborted?: readonly AbortedTransaction[] | undefined;
 }
 
 /** Maximum acknowledgements sent in one slot. */
@@ -136,9 +137,15 @@ export class ShardEnd {
     this.#reply(replyKind.result, handle, requestId, words);
   }
 
-  slices(handle: number, requestId: number, head: ReadHead, batches: readonly Slice[]): void {
+  slices(handle: number, requestId: number, head: ReadHead, batches: readonly Slice[], aborted?: readonly AbortedTransaction[]): void {
+    if (aborted !== undefined) {
+      const words = new Float64Array(sliceReplySize(batches));
+      putSlices(words, 0, head, batches);
+      this.#port.send({ requestId, words, aborted }, []);
+      return;
+    }
     const claim = this.#claim(sliceReplySize(batches) * wordSize);
-    this.#putSlices(claim, head, batches);
+    putSlices(this.#rings.replyWords, claim / wordSize, head, batches);
     this.#rings.replies.publish(claim, handle, replyKind.slices, requestId);
   }
 
@@ -169,9 +176,13 @@ export class ShardEnd {
   bytes(
     handle: number,
     requestId: number,
-    { size, reservedSize, allowPooledBuffer }: ReadSize,
+    { size, reservedSize, allowPooledBuffer, aborted }: ReadSize,
     fill: (target: Uint8Array) => ReadHead,
   ): void {
+    if (aborted !== undefined) {
+      this.#sendDedicated(requestId, size, fill, aborted);
+      return;
+    }
     if (size > reservedSize) {
       const buffer = allowPooledBuffer && size > 0 ? this.#pool.take(size) : undefined;
       if (buffer === undefined) this.#sendDedicated(requestId, size, fill);
@@ -185,11 +196,11 @@ export class ShardEnd {
     this.#rings.replies.publish(claim, handle, replyKind.bytes, requestId);
   }
 
-  #sendDedicated(requestId: number, size: number, fill: (target: Uint8Array) => ReadHead): void {
+  #sendDedicated(requestId: number, size: number, fill: (target: Uint8Array) => ReadHead, aborted?: readonly AbortedTransaction[]): void {
     const bytes = new Uint8Array(size);
     const words = new Float64Array(readWords);
     putHead(words, 0, fill(bytes), size);
-    this.#port.send({ requestId, words, bytes }, [bytes.buffer]);
+    this.#port.send({ requestId, words, bytes, aborted }, [bytes.buffer]);
   }
 
   /**
@@ -223,24 +234,9 @@ export class ShardEnd {
   tail(handle: number, head: ReadHead, batches: readonly Slice[]): boolean {
     const claim = this.#rings.replies.claim(sliceReplySize(batches) * wordSize, this.#replyReserve);
     if (claim < 0) return false;
-    this.#putSlices(claim, head, batches);
+    putSlices(this.#rings.replyWords, claim / wordSize, head, batches);
     this.#rings.replies.publish(claim, handle, replyKind.tail, 0);
     return true;
-  }
-
-  #putSlices(claim: number, head: ReadHead, batches: readonly Slice[]): void {
-    const words = this.#rings.replyWords;
-    let at = claim / wordSize;
-    putHead(words, at, head, batches.length);
-    at += readWords;
-    for (const { ring, position, offset, size } of batches) {
-      words[at] = ring;
-      words[at + 1] = Number(position >> 32n);
-      words[at + 2] = Number(position & 0xffffffffn);
-      words[at + 3] = offset;
-      words[at + 4] = size;
-      at += sliceWords;
-    }
   }
 
   /** Bytes that an unsolicited notification must leave free for replies. */
@@ -280,6 +276,20 @@ function failureBytes(failure: Failure): Uint8Array {
   // Each character takes at least one byte.
   return failureBytes({ ...failure, message: message.slice(0, Math.max(0, message.length - excess)) });
 }
+
+function putSlices(words: Float64Array, start: number, head: ReadHead, batches: readonly Slice[]): void {
+    let at = start;
+    putHead(words, at, head, batches.length);
+    at += readWords;
+    for (const { ring, position, offset, size } of batches) {
+      words[at] = ring;
+      words[at + 1] = Number(position >> 32n);
+      words[at + 2] = Number(position & 0xffffffffn);
+      words[at + 3] = offset;
+      words[at + 4] = size;
+      at += sliceWords;
+    }
+  }
 
 function putHead(words: Float64Array, at: number, head: ReadHead, count: number): void {
   words[at] = head.logStart;

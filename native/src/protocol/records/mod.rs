@@ -8,6 +8,7 @@ pub mod crc32c;
 pub mod decode;
 #[cfg(test)]
 mod golden;
+pub mod marker;
 pub mod masked;
 pub mod recompress;
 pub mod scan;

@@ -79,6 +79,7 @@ impl StoredLog {
             segment,
             position,
             size: header.size,
+            is_control: header.attributes.is_control(),
         }
     }
 }

@@ -47,6 +47,12 @@ impl<T> Group<T> {
         self.gather.payload_size()
     }
 
+    /// The batches, each with the index of its entry.
+    pub fn batches(&self) -> impl Iterator<Item = (usize, &RawSlice)> {
+        let indexes = self.entries.iter().enumerate().filter(|(_, entry)| entry.kind == EntryKind::Batch).map(|(index, _)| index);
+        indexes.zip(self.gather.payloads())
+    }
+
     /// Replaces the given batches with descriptors, because they are written directly to their segments. `direct_appends` is
     /// sorted by entry index. Returns false and changes nothing if the write would grow or need too many I/O slices, which
     /// can happen because removing batches splits the remaining memory into more runs.
@@ -55,10 +61,9 @@ impl<T> Group<T> {
         let size_of =
             |(entry, direct_append): &(usize, DirectAppend)| direct_append.descriptor_size(self.entries[*entry].size as usize);
         let mut descriptors = AlignedBuffer::new(direct_appends.iter().map(size_of).sum());
-        let batches = self.entries.iter().enumerate().filter(|(_, entry)| entry.kind == EntryKind::Batch);
         let mut left = direct_appends.iter().peekable();
         let (mut gather, mut at) = (Gather::default(), 0);
-        for ((index, _), batch) in batches.zip(self.gather.payloads()) {
+        for (index, batch) in self.batches() {
             let Some((_, direct_append)) = left.next_if(|(entry, _)| *entry == index) else {
                 gather.add(*batch);
                 continue;

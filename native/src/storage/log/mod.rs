@@ -11,4 +11,5 @@ pub mod read_ahead;
 pub mod rejected_first_batches;
 pub mod retention;
 pub mod segment;
+pub mod transactions;
 pub mod verified;

@@ -11,6 +11,7 @@ use super::leader_epochs::{EpochEnd, LeaderEpochs};
 use super::producer_state::{ProducerState, PRODUCERS_MAX};
 use super::rejected_first_batches::RejectedFirstBatches;
 use super::segment::Segment;
+use super::transactions::verifications::Verifications;
 use crate::io::{prefetch, prefetch_next_slot, AlignedBuffer, IoError, RawSlice, BLOCK_SIZE};
 use crate::storage::replica::{LogEnds, LogOffsets, Replica};
 use crate::storage::types::partition_record::PartitionRecord;
@@ -110,6 +111,8 @@ pub enum AppendOrigin {
     Leader,
     /// A coordinator on this node. Same as `Leader`, but control batches are allowed.
     Coordinator,
+    /// Same as `Coordinator`, for a marker of transaction version 2, which ends only a transaction of an older producer epoch.
+    StrictMarker,
     /// The partition's leader in `leader_epoch` sent the batch, to be appended when the log ends at `expected_end`.
     Follower { leader_epoch: i32, expected_end: Offset },
     /// The batch is stored with the offsets and leader epoch that it carries, which may leave a gap. Only a store without
@@ -156,6 +159,7 @@ pub struct Partition {
     pub epochs: LeaderEpochs,
     pub producers: ProducerState,
     pub rejected_first_batches: RejectedFirstBatches,
+    pub verifications: Verifications,
     /// Position after the last appended entry.
     pub appended: LogPosition,
     /// Position after the last entry whose journal write (`fsync`) or page cache write (`buffered`) has completed.
@@ -241,6 +245,7 @@ impl Partition {
             epochs: LeaderEpochs::new(),
             producers: ProducerState::new(0, PRODUCERS_MAX),
             rejected_first_batches: RejectedFirstBatches::default(),
+            verifications: Verifications::default(),
             appended: LogPosition::default(),
             durable: LogPosition::default(),
             written: LogPosition::default(),
@@ -353,6 +358,18 @@ impl Partition {
     #[must_use]
     pub fn high_watermark(&self) -> Offset {
         self.replica.high_watermark()
+    }
+
+    /// The offset below which committed readers may be served. The log start may have passed an open transaction.
+    #[must_use]
+    pub fn last_stable(&self) -> Offset {
+        self.producers.transactions.last_stable(self.high_watermark()).max(self.log_start)
+    }
+
+    /// Whether a committed reader may take the batches in this range without a list of aborted transactions.
+    #[must_use]
+    pub fn is_committed(&self, from: Offset, until: Offset) -> bool {
+        until <= self.last_stable() && !self.producers.transactions.aborted.may_overlap(from, until)
     }
 
     #[must_use]

@@ -17,10 +17,15 @@
 //! - **Truncation**: a replicated partition also keeps each producer's batches above the high watermark, in snapshots too.
 //!   Removing them then leaves exactly the state of the shorter log, without reading it.
 //! - **Bounded**: at most `count_max` producers are kept. Adding another evicts the one that wrote least recently.
+//! - **Transactions** (`transactions.rs`) are part of this state. A producer with an open one is neither evicted nor expired.
 
+use super::transactions::aborted::AbortedIndex;
+use super::transactions::{Transaction, Transactions};
 use crate::io::prefetch;
 use crate::protocol::records::batch::{BatchHeader, OFFSET_MAX};
+use crate::protocol::records::marker::Marker;
 use crate::protocol::records::sealed::{open, seal, Fields, FormatError};
+use crate::storage::types::{BatchOffsets, Offset};
 use std::collections::BTreeMap;
 
 /// Number of recent batches per producer that can be recognized as duplicates.
@@ -32,7 +37,9 @@ pub const HISTORY_MAX: usize = 64;
 pub const PRODUCERS_MAX: usize = 16_384;
 
 const MAGIC: [u8; 4] = *b"MRPS";
-const VERSION: u16 = 1;
+/// Version 2 adds transactions and coordinator epochs. A state that has neither is still written as version 1.
+const VERSION: u16 = 2;
+const NO_COORDINATOR_EPOCH: i32 = -1;
 /// The sequence number that control batches carry.
 const NO_SEQUENCE: i32 = -1;
 
@@ -124,6 +131,8 @@ pub struct KnownProducer {
     /// Negative if the producer has written no data in this epoch.
     pub last_sequence: i32,
     pub timestamp: i64,
+    /// The highest coordinator epoch of the producer's markers, or -1.
+    pub coordinator_epoch: i32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,6 +143,8 @@ struct Producer {
     last_write_ms: i64,
     /// Whether batches older than the first one in `batches` were dropped.
     has_dropped_batches: bool,
+    /// A truncation does not lower it: that coordinator did exist, so the earlier ones remain fenced.
+    coordinator_epoch: i32,
 }
 
 impl Producer {
@@ -200,6 +211,7 @@ pub struct ProducerState {
     durable_offset: i64,
     /// Batches from this offset on may still be truncated.
     history_start: i64,
+    pub transactions: Transactions,
 }
 
 impl Default for ProducerState {
@@ -220,7 +232,31 @@ impl ProducerState {
             end_offset: log_start,
             durable_offset: log_start,
             history_start: i64::MAX,
+            transactions: Transactions::default(),
         }
+    }
+
+    /// Makes this the state of an empty log that starts at `log_start`.
+    pub fn reset(&mut self, log_start: i64) {
+        // The index remembers which of its files are still to be deleted.
+        let mut aborted = std::mem::take(&mut self.transactions.aborted);
+        aborted.truncate_to(Offset(0));
+        *self = Self::new(log_start, self.count_max);
+        self.transactions.aborted = aborted;
+    }
+
+    /// Prepares this state for a replay of the log that rebuilds an inexact state. `aborted` is the index of that state, and
+    /// is valid below `valid_below`. Pass the result to `end_rebuild`.
+    #[must_use]
+    pub fn begin_rebuild(&mut self, mut aborted: AbortedIndex, valid_below: Offset) -> AbortedIndex {
+        aborted.truncate_to(valid_below);
+        self.transactions.aborted.skip_below(valid_below);
+        aborted
+    }
+
+    pub fn end_rebuild(&mut self, mut aborted: AbortedIndex) {
+        aborted.extend(std::mem::take(&mut self.transactions.aborted));
+        self.transactions.aborted = aborted;
     }
 
     /// Keeps what a truncation to `high_watermark` or above needs. Until this is called, no truncation is expected.
@@ -230,15 +266,25 @@ impl ProducerState {
 
     /// Iterates over the producers, most recent writer first.
     pub fn latest(&self) -> impl Iterator<Item = KnownProducer> + '_ {
-        self.by_last_offset.values().rev().map(|&producer_id| {
-            let last = self.producers[&producer_id].last();
-            KnownProducer {
-                producer_id,
-                producer_epoch: last.producer_epoch,
-                last_sequence: last.last_sequence(),
-                timestamp: last.timestamp,
-            }
+        self.by_last_offset.values().rev().filter_map(|&producer_id| self.get(producer_id))
+    }
+
+    #[must_use]
+    pub fn get(&self, producer_id: i64) -> Option<KnownProducer> {
+        let producer = self.producers.get(&producer_id)?;
+        let last = producer.last();
+        Some(KnownProducer {
+            producer_id,
+            producer_epoch: last.producer_epoch,
+            last_sequence: last.last_sequence(),
+            timestamp: last.timestamp,
+            coordinator_epoch: producer.coordinator_epoch,
         })
+    }
+
+    /// Each producer's id, and the base offset of its last batch. That is a marker if the marker raised the epoch.
+    pub fn last_batches(&self) -> impl Iterator<Item = (i64, i64)> + '_ {
+        self.producers.iter().map(|(producer_id, producer)| (*producer_id, producer.last().base_offset))
     }
 
     #[must_use]
@@ -277,8 +323,8 @@ impl ProducerState {
 
     /// Records a batch of any origin once its offset is assigned. `durable_offset` is the durable offset: nothing below it
     /// can be undone, so only there are batches beyond the last five dropped. A batch that the state already covers is
-    /// skipped, so a replay may start anywhere at or below `end_offset`.
-    pub fn append(&mut self, header: &BatchHeader, durable_offset: i64, now: i64) {
+    /// skipped, so a replay may start anywhere at or below `end_offset`. `marker` is the result of `Marker::of` for the batch.
+    pub fn append(&mut self, header: &BatchHeader, marker: Option<Marker>, durable_offset: i64, now: i64) {
         if header.base_offset < self.end_offset {
             return;
         }
@@ -286,12 +332,32 @@ impl ProducerState {
         self.durable_offset = self.durable_offset.max(durable_offset.min(self.end_offset));
         if header.has_producer() {
             self.record_batch(header, now);
+            if header.attributes.is_transactional() {
+                self.record_transaction(header, marker, now);
+            }
         }
     }
 
+    fn record_transaction(&mut self, header: &BatchHeader, marker: Option<Marker>, now: i64) {
+        let BatchHeader { producer_id, producer_epoch, .. } = *header;
+        if let Some(marker) = marker {
+            let producer = self.producers.get_mut(&producer_id).expect("the marker's batch was just recorded");
+            producer.coordinator_epoch = producer.coordinator_epoch.max(marker.coordinator_epoch);
+            self.transactions.end(producer_id, header.base(), marker.is_commit);
+            self.forget_ended_transactions();
+        } else if !header.attributes.is_control() && header.records_count > 0 {
+            // A batch that compaction has emptied opens nothing, because its marker may be gone.
+            self.transactions.begin(Transaction { producer_id, producer_epoch, first: header.base(), started_ms: now });
+        }
+    }
+
+    fn forget_ended_transactions(&mut self) {
+        self.transactions.forget_ended(Offset(self.durable_offset.min(self.history_start) as u64));
+    }
+
     /// Like `append`, for a batch read back from the log, which is already durable.
-    pub fn replay(&mut self, header: &BatchHeader, now: i64) {
-        self.append(header, header.next_offset(), now);
+    pub fn replay(&mut self, header: &BatchHeader, marker: Option<Marker>, now: i64) {
+        self.append(header, marker, header.next_offset(), now);
     }
 
     fn record_batch(&mut self, header: &BatchHeader, now: i64) {
@@ -309,7 +375,7 @@ impl ProducerState {
             producer.push(batch, durable_offset, self.history_start);
         } else {
             self.evict_to(self.count_max - 1);
-            let producer = Producer { batches: vec![batch], last_write_ms: now, has_dropped_batches: false };
+            let producer = Producer { batches: vec![batch], last_write_ms: now, has_dropped_batches: false, coordinator_epoch: NO_COORDINATOR_EPOCH };
             self.producers.insert(header.producer_id, producer);
             self.by_last_offset.insert(batch.last_offset(), header.producer_id);
         }
@@ -317,7 +383,9 @@ impl ProducerState {
 
     fn evict_to(&mut self, count: usize) {
         while self.producers.len() > count {
-            let (_, producer_id) = self.by_last_offset.pop_first().expect("every producer has a last offset");
+            let unpinned = self.by_last_offset.iter().find(|(_, id)| self.transactions.open_of(**id).is_none());
+            let Some((&last_offset, &producer_id)) = unpinned else { break };
+            self.by_last_offset.remove(&last_offset);
             self.producers.remove(&producer_id);
         }
     }
@@ -325,9 +393,9 @@ impl ProducerState {
     /// Removes producers that have been idle for `expiration_ms` by the caller's clock (`producer.id.expiration.ms`). This
     /// visits every producer, so call it only periodically.
     pub fn expire(&mut self, now: i64, expiration_ms: i64) {
-        let Self { producers, by_last_offset, .. } = self;
-        producers.retain(|_, producer| {
-            let is_kept = now.saturating_sub(producer.last_write_ms) < expiration_ms;
+        let Self { producers, by_last_offset, transactions, .. } = self;
+        producers.retain(|id, producer| {
+            let is_kept = now.saturating_sub(producer.last_write_ms) < expiration_ms || transactions.open_of(*id).is_some();
             if !is_kept {
                 by_last_offset.remove(&producer.last().last_offset());
             }
@@ -337,7 +405,8 @@ impl ProducerState {
 
     /// Removes the batches at or after `offset`, the new log end.
     pub fn truncate_to(&mut self, offset: i64) -> Truncated {
-        let mut truncated = Truncated::Exact;
+        let is_exact = self.transactions.truncate_to(Offset(offset as u64));
+        let mut truncated = if is_exact { Truncated::Exact } else { Truncated::NeedsReplay };
         for (_, producer_id) in self.by_last_offset.split_off(&offset) {
             let producer = self.producers.get_mut(&producer_id).expect("both maps hold the same producers");
             let kept = producer.batches.partition_point(|batch| batch.last_offset() < offset);
@@ -367,16 +436,24 @@ impl ProducerState {
         );
         assert!(offset <= self.end_offset, "snapshot at {offset} is beyond the end offset {}", self.end_offset);
         self.durable_offset = offset;
+        self.forget_ended_transactions();
         let mut body = offset.to_le_bytes().to_vec();
+        let has_markers = || self.producers.values().any(|producer| producer.coordinator_epoch != NO_COORDINATOR_EPOCH);
+        let transactions = self.transactions.below(Offset(offset as u64)).or_else(|| has_markers().then(Transactions::default));
+        transactions.iter().for_each(|transactions| transactions.encode(&mut body));
+        let version = if transactions.is_some() { VERSION } else { 1 };
         for (&producer_id, producer) in &mut self.producers {
             producer.drop_old_batches(offset, self.history_start);
             producer.batches.shrink_to(BATCHES_RETAINED + 1);
             let durable_count = producer.batches.partition_point(|batch| batch.last_offset() < offset);
             if durable_count > 0 {
                 encode_producer(&mut body, producer_id, producer, durable_count);
+                if version > 1 {
+                    body.extend_from_slice(&producer.coordinator_epoch.to_le_bytes());
+                }
             }
         }
-        seal(MAGIC, VERSION, &body)
+        seal(MAGIC, version, &body)
     }
 
     /// Decodes a snapshot. If it has more than `count_max` producers because the limit was lowered, the oldest are evicted.
@@ -384,14 +461,23 @@ impl ProducerState {
     /// # Errors
     /// Fails on any input that `snapshot` could not have produced.
     pub fn decode(bytes: &[u8], count_max: usize) -> Result<Self, FormatError> {
-        let (_, mut fields) = open(bytes, MAGIC, VERSION)?;
+        let (version, mut fields) = open(bytes, MAGIC, VERSION)?;
         let mut state = Self::new(fields.i64()?, count_max);
         if !(0..=OFFSET_MAX + 1).contains(&state.end_offset) {
             return Err(FormatError::Invalid("end offset of producer state"));
         }
+        if version > 1 {
+            state.transactions = Transactions::decode(&mut fields, Offset(state.end_offset as u64))?;
+        }
+        if state.transactions.has_ended() {
+            state.history_start = 0;
+        }
         let mut claimed: Vec<(i64, i64)> = Vec::new();
         while fields.remaining() > 0 {
-            let (producer_id, producer) = decode_producer(&mut fields, state.end_offset)?;
+            let (producer_id, mut producer) = decode_producer(&mut fields, state.end_offset)?;
+            if version > 1 {
+                producer.coordinator_epoch = fields.i32()?;
+            }
             let ascends = state.producers.last_key_value().is_none_or(|(&last, _)| last < producer_id);
             if producer_id < 0 || !ascends {
                 return Err(FormatError::Invalid("order of producer ids"));
@@ -445,7 +531,7 @@ fn decode_producer(fields: &mut Fields<'_>, end_offset: i64) -> Result<(i64, Pro
         }
         batches.push(batch);
     }
-    Ok((producer_id, Producer { batches, last_write_ms, has_dropped_batches }))
+    Ok((producer_id, Producer { batches, last_write_ms, has_dropped_batches, coordinator_epoch: NO_COORDINATOR_EPOCH }))
 }
 
 fn decode_batch(fields: &mut Fields<'_>) -> Result<BatchMetadata, FormatError> {

@@ -25,10 +25,10 @@ impl RejectedBatch {
         now_ms >= self.at_ms + EXPIRATION_MS
     }
 
-    /// Whether this batch precedes `header` in the same epoch, allowing for sequence wraparound.
-    fn is_before(&self, header: &BatchHeader) -> bool {
-        let distance = header.base_sequence.wrapping_sub(self.base_sequence) & i32::MAX;
-        self.producer_epoch == header.producer_epoch && (1..1 << 30).contains(&distance)
+    /// Whether this batch precedes the given one in the same epoch, allowing for sequence wraparound.
+    fn is_before(&self, producer_epoch: i16, base_sequence: i32) -> bool {
+        let distance = base_sequence.wrapping_sub(self.base_sequence) & i32::MAX;
+        self.producer_epoch == producer_epoch && (1..1 << 30).contains(&distance)
     }
 }
 
@@ -37,16 +37,16 @@ impl RejectedBatch {
 pub struct RejectedFirstBatches(VecDeque<RejectedBatch>);
 
 impl RejectedFirstBatches {
-    /// Records a rejected batch. Only the earliest missing sequence of each producer is kept.
-    pub fn record(&mut self, header: &BatchHeader, now_ms: u64) {
-        if self.find(header.producer_id).is_some_and(|rejected| rejected.is_before(header)) {
+    /// Records a batch that was rejected, or whose verification may fail. Only the earliest missing sequence of each producer
+    /// is kept.
+    pub fn record(&mut self, (producer_id, producer_epoch): (i64, i16), base_sequence: i32, now_ms: u64) {
+        if self.find(producer_id).is_some_and(|rejected| rejected.is_before(producer_epoch, base_sequence)) {
             return;
         }
-        self.remove(header.producer_id);
+        self.remove(producer_id);
         while self.0.len() == COUNT_MAX || self.0.front().is_some_and(|rejected| rejected.is_expired(now_ms)) {
             self.0.pop_front();
         }
-        let BatchHeader { producer_id, producer_epoch, base_sequence, .. } = *header;
         self.0.push_back(RejectedBatch { producer_id, producer_epoch, base_sequence, at_ms: now_ms });
     }
 
@@ -54,7 +54,7 @@ impl RejectedFirstBatches {
     #[must_use]
     pub fn missing_before(&self, header: &BatchHeader, now_ms: u64) -> Option<i32> {
         let rejected = self.find(header.producer_id).filter(|rejected| !rejected.is_expired(now_ms))?;
-        rejected.is_before(header).then_some(rejected.base_sequence)
+        rejected.is_before(header.producer_epoch, header.base_sequence).then_some(rejected.base_sequence)
     }
 
     /// Removes a producer's entry once the partition knows the producer.

@@ -29,7 +29,6 @@ use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{producers_at, LogPosition, Partition};
-use crate::storage::log::producer_state::{ProducerState, PRODUCERS_MAX};
 use crate::storage::log::segment::Segment;
 use crate::storage::replica::Role;
 use crate::storage::types::{Durability, FilePosition, Offset, RequestId};
@@ -387,7 +386,12 @@ impl PartitionOps {
 
     fn raise_log_start(&mut self, cx: &mut Context<'_>, handle: u32, to: Offset, after: LogPosition) {
         let state = cx.partitions.live(handle);
+        let last_stable = state.last_stable();
         state.log_start = state.log_start.max(to);
+        state.producers.transactions.aborted.forget_below(state.log_start);
+        if state.replica.is_leader() && state.last_stable() > last_stable {
+            cx.env.replicas.advanced.insert(handle);
+        }
         state.durable.sequence = state.durable.sequence.max(after.sequence);
         let _ = state.epochs.drop_below(to.signed());
         state.assert_positions();
@@ -451,7 +455,7 @@ impl PartitionOps {
         let removed = std::mem::take(&mut state.segments);
         state.log_start = to;
         state.epochs = crate::storage::log::leader_epochs::LeaderEpochs::new();
-        state.producers = ProducerState::new(to.signed(), PRODUCERS_MAX);
+        state.producers.reset(to.signed());
         set_log_end(cx.partitions, handle, log_position);
         // No earlier data is left, so the recovery point moves here too.
         cx.partitions.live(handle).synced = log_position;

@@ -10,6 +10,7 @@ use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{producers_at, KnownBoundary, LogPosition, Partition};
 use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
+use crate::storage::log::transactions::aborted::AbortedIndex;
 use crate::storage::partitions::Partitions;
 use crate::storage::segments::index::{shorten, start_at_offset, IndexLookup};
 use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
@@ -51,7 +52,8 @@ enum Seek<F> {
 struct ProducerScan {
     /// The state at or below the truncation point from which the scan starts.
     start: Vec<u8>,
-    log_start: Offset,
+    /// Where the scan starts otherwise. The batch that contains the log start may belong to a transaction.
+    first_base: Offset,
     history_start: i64,
     segments: Vec<(PathBuf, SegmentFile)>,
     wall_ms: i64,
@@ -68,7 +70,7 @@ pub fn locate(cx: &mut Context<'_>, handle: u32, to: Offset) {
     let mut producers = state.producers.clone();
     let scan = ProducerScan {
         start: if state.synced.offset <= to { state.synced_producers.clone() } else { Vec::new() },
-        log_start: state.log_start,
+        first_base: first_base.min(state.log_start),
         history_start: if state.replica.is_replicated() { state.high_watermark().min(to).signed() } else { i64::MAX },
         segments,
         wall_ms: cx.env.now.wall_ms,
@@ -97,7 +99,7 @@ pub fn locate(cx: &mut Context<'_>, handle: u32, to: Offset) {
                 None => (TruncationPoint { offset: to, segment, position: FilePosition::START, max_timestamp: -1 }, None),
             };
             if producers.truncate_to(point.offset.signed()) == Truncated::NeedsReplay {
-                producers = scan.run(&files, point.offset).await?;
+                producers = scan.run(&files, point.offset, producers.transactions.aborted).await?;
             }
             Ok(Box::new(Located { point, producers, index }))
         };
@@ -162,20 +164,22 @@ async fn scan_to(
 
 impl ProducerScan {
     /// Replays the batch headers below `end`.
-    async fn run(self, files: &Files, end: Offset) -> Result<ProducerState, ReadError> {
+    async fn run(self, files: &Files, end: Offset, aborted: AbortedIndex) -> Result<ProducerState, ReadError> {
         let start = ProducerState::decode(&self.start, PRODUCERS_MAX).ok().filter(|start| start.end_offset() <= end.signed());
-        let mut producers = start.unwrap_or_else(|| ProducerState::new(self.log_start.signed(), PRODUCERS_MAX));
+        let mut producers = start.unwrap_or_else(|| ProducerState::new(self.first_base.signed(), PRODUCERS_MAX));
         producers.keep_history_from(self.history_start);
+        let aborted = producers.begin_rebuild(aborted, end);
         let covered = producers.end_offset();
         for (path, segment) in self.segments.iter().filter(|(_, segment)| segment.next.signed() > covered) {
-            walk::headers(files, path, *segment, |header, _| {
+            walk::headers_and_markers(files, path, *segment, |header, marker| {
                 if header.next() <= end {
-                    producers.replay(header, self.wall_ms);
+                    producers.replay(header, marker, self.wall_ms);
                 }
                 header.next() < end
             })
             .await?;
         }
+        producers.end_rebuild(aborted);
         Ok(producers)
     }
 }

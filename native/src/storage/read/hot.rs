@@ -21,6 +21,9 @@ pub struct HotSlice {
 pub struct Tail {
     pub log_start: Offset,
     pub high_watermark: Offset,
+    pub last_stable: Offset,
+    /// See `Partition::is_committed`. It covers everything up to the high watermark.
+    pub is_committed: bool,
     /// Batches below the high watermark. Empty if the first of them is no longer in ring memory.
     pub slices: Vec<HotSlice>,
 }
@@ -33,7 +36,8 @@ pub fn tail(partitions: &Partitions, rings: &Rings, partition: u32, from: Offset
     let (log_start, high_watermark) = (state.log_start, state.high_watermark());
     let is_new = from >= log_start && from < high_watermark;
     let slices = if is_new { hot(partitions, rings, partition, from, high_watermark, size_max) } else { Vec::new() };
-    Some(Tail { log_start, high_watermark, slices })
+    let (last_stable, is_committed) = (state.last_stable(), state.is_committed(from, high_watermark));
+    Some(Tail { log_start, high_watermark, last_stable, is_committed, slices })
 }
 
 /// The requested batches that are in ring memory.

@@ -1,6 +1,7 @@
 //! The read path. Batches are served from ring memory if they are still there, and otherwise from the segment file;
 //! `ReadOutcome` covers all cases. Only a leader serves reads. A consumer never gets anything at or above the high watermark.
 
+pub mod aborted;
 mod batch_verifier;
 pub mod file_read;
 pub mod follower;

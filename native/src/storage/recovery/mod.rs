@@ -7,6 +7,7 @@
 //! ```
 //! A crash before the last step leaves the old superblock in place, with its journals and checkpoints untouched.
 
+mod aborted_files;
 mod index_ends;
 mod inventory;
 mod journal_replay;

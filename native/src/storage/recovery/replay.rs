@@ -5,11 +5,13 @@
 //! truncated at the end. A `buffered` partition is extended past the cursor by the longest sequence of valid batches in its
 //! files.
 
+use super::aborted_files;
 use super::index_ends::IndexEnd;
 use super::tail_scan::{scan_batches, TailStart};
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, DirEntry, IoError, IoResult, Op, OpenMode, RawSlice};
 use crate::protocol::records::batch::BatchHeader;
+use crate::protocol::records::marker::Marker;
 use crate::storage::journal::direct_append::DirectAppend;
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::log::config::LogConfig;
@@ -85,8 +87,9 @@ pub struct Replay {
     wall_ms: i64,
     /// The lowest segment that recovery wrote, truncated or found unsynced. It and all later segments are synced at the end.
     changed_from: Offset,
-    /// A truncation went beyond the producer history, so the producer state has to be rebuilt from the whole log.
-    needs_producer_scan: bool,
+    /// A truncation went beyond the producer history, so the producer state has to be rebuilt from the whole log. Its
+    /// aborted transactions are still valid below this offset.
+    inexact_from: Option<Offset>,
     /// See `PartitionRecord::high_watermark`.
     high_watermark: Option<Offset>,
     known_boundary: Option<KnownBoundary>,
@@ -168,7 +171,7 @@ impl Replay {
             ages_ms,
             wall_ms,
             changed_from: Offset::MAX,
-            needs_producer_scan: false,
+            inexact_from: None,
             high_watermark: None,
             known_boundary: None,
             trusted: Vec::new(),
@@ -248,6 +251,8 @@ impl Replay {
                 (header, rest, window)
             }
         };
+        // A marker is never appended directly, so the journal has all of it.
+        let marker = Marker::of(&header, slice.bytes());
         if entry.begins_segment || self.segments.is_empty() {
             // A truncation may have left an empty segment with this base offset.
             self.segments.retain(|segment| segment.base != entry.offset);
@@ -268,7 +273,7 @@ impl Replay {
             self.pending.push((slice, window));
             self.pending_size += slice.size();
         }
-        self.track_batch(&header)
+        self.track_batch(&header, marker)
     }
 
     /// Applies a directly appended batch, which must lie at the log end in a checkpointed segment. Any pending bytes were
@@ -284,7 +289,7 @@ impl Replay {
         Ok(())
     }
 
-    fn track_batch(&mut self, header: &BatchHeader) -> Result<(), ReplayError> {
+    fn track_batch(&mut self, header: &BatchHeader, marker: Option<Marker>) -> Result<(), ReplayError> {
         if self.epochs.assign(header.leader_epoch, header.base_offset).is_err() {
             let latest = self.epochs.latest();
             return Err(ReplayError::Corrupt(format!(
@@ -292,7 +297,7 @@ impl Replay {
                 self.id, header.leader_epoch, header.base_offset
             )));
         }
-        self.producers.replay(header, self.wall_ms);
+        self.producers.replay(header, marker, self.wall_ms);
         Ok(())
     }
 
@@ -389,7 +394,9 @@ impl Replay {
         self.cursor = LogPosition { offset: entry.offset, segment: base, position: FilePosition(position), ..self.cursor };
         let _ = self.epochs.truncate_to(entry.offset.signed());
         self.known_boundary = self.known_boundary.filter(|known| known.at.offset <= entry.offset);
-        self.needs_producer_scan |= self.producers.truncate_to(entry.offset.signed()) == Truncated::NeedsReplay;
+        if self.producers.truncate_to(entry.offset.signed()) == Truncated::NeedsReplay || self.inexact_from.is_some() {
+            self.inexact_from = Some(self.inexact_from.unwrap_or(Offset::MAX).min(entry.offset));
+        }
     }
 
     fn set_producers(&mut self, producers: ProducerState) {
@@ -400,19 +407,23 @@ impl Replay {
     }
 
     /// Rebuilds the producer state by scanning all batch headers of the log.
-    async fn read_producers(&mut self, files: &Files, paths: &DataPaths) -> Result<(), ReplayError> {
+    async fn read_producers(&mut self, files: &Files, paths: &DataPaths, inexact_from: Offset) -> Result<(), ReplayError> {
         let first = self.segments.first().map_or(self.cursor.offset, |segment| segment.base);
+        let aborted = std::mem::take(&mut self.producers.transactions.aborted);
         self.set_producers(ProducerState::new(first.signed(), PRODUCERS_MAX));
+        let aborted = self.producers.begin_rebuild(aborted, inexact_from);
         for (index, segment) in self.segments.iter().enumerate() {
             let next = self.segments.get(index + 1).map_or(self.cursor.offset, |next| next.base);
             let file = SegmentFile { base: segment.base, size: segment.size, next };
             let wall_ms = self.wall_ms;
-            walk::headers(files, &paths.log(&self.id, segment.base), file, |header, _| {
-                self.producers.replay(header, wall_ms);
+            walk::headers_and_markers(files, &paths.log(&self.id, segment.base), file, |header, marker| {
+                self.producers.replay(header, marker, wall_ms);
                 true
             })
             .await?;
         }
+        self.producers.end_rebuild(aborted);
+        self.producers.transactions.aborted.forget_below(self.log_start);
         Ok(())
     }
 
@@ -426,6 +437,7 @@ impl Replay {
         self.epochs = LeaderEpochs::new();
         self.high_watermark = self.high_watermark.map(|_| to);
         self.known_boundary = None;
+        self.inexact_from = None;
         self.set_producers(ProducerState::new(to.signed(), PRODUCERS_MAX));
         self.cursor = LogPosition { offset: to, segment: to, position: FilePosition::START, ..self.cursor };
     }
@@ -451,9 +463,12 @@ impl Replay {
         }
         let _ = self.epochs.drop_below(self.log_start.signed());
         self.check_trusted()?;
-        if self.needs_producer_scan {
-            self.read_producers(files, paths).await?;
+        self.producers.transactions.aborted.forget_below(self.log_start);
+        let is_lost = !aborted_files::are_complete(&self.producers.transactions.aborted, names);
+        if let Some(inexact_from) = is_lost.then_some(Offset(0)).or(self.inexact_from) {
+            self.read_producers(files, paths, inexact_from).await?;
         }
+        aborted_files::remove_unused(files, &paths.partition(&self.id), &mut self.producers.transactions.aborted, names).await?;
         self.remove_excess(files, paths, names, index_end).await?;
         self.release_preallocated(files, paths).await
     }
@@ -496,12 +511,12 @@ impl Replay {
             if !found.is_empty() {
                 self.changed_from = self.changed_from.min(base);
             }
-            for header in found {
+            for (header, marker) in found {
                 let segment = self.segments.last_mut().expect("the scanned segment must exist");
                 segment.add_batch(u64::from(header.size), header.max_timestamp);
                 self.cursor =
                     LogPosition { offset: header.next(), segment: base, position: segment.end(), sequence: self.cursor.sequence };
-                self.track_batch(&header)?;
+                self.track_batch(&header, marker)?;
                 self.is_changed = true;
             }
         }

@@ -3,6 +3,7 @@
 use crate::io::disk::task::Files;
 use crate::io::{FileId, IoError, IoResult, OpenMode};
 use crate::protocol::records::batch::{validate, BatchHeader, BatchRules, HEADER_SIZE};
+use crate::protocol::records::marker::Marker;
 use crate::storage::segments::walk::Chunk;
 use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 use crate::storage::ReadError;
@@ -15,8 +16,8 @@ pub struct TailStart {
     pub leader_epoch: i32,
 }
 
-/// The headers of the batches from `start` on that are complete, have a valid CRC, are contiguous and lie below `limit`.
-pub async fn scan_batches(files: &Files, path: &std::path::Path, start: TailStart, limit: Offset) -> IoResult<Vec<BatchHeader>> {
+/// The headers and markers of the batches from `start` on that are complete, have a valid CRC, are contiguous and lie below `limit`.
+pub async fn scan_batches(files: &Files, path: &std::path::Path, start: TailStart, limit: Offset) -> IoResult<Vec<(BatchHeader, Option<Marker>)>> {
     let file = match files.open(path, OpenMode::Read).await {
         Ok(file) => file,
         Err(IoError::NOT_FOUND) => return Ok(Vec::new()),
@@ -27,13 +28,13 @@ pub async fn scan_batches(files: &Files, path: &std::path::Path, start: TailStar
     found
 }
 
-async fn scan_file(files: &Files, file: FileId, start: TailStart, limit: Offset) -> IoResult<Vec<BatchHeader>> {
+async fn scan_file(files: &Files, file: FileId, start: TailStart, limit: Offset) -> IoResult<Vec<(BatchHeader, Option<Marker>)>> {
     let io_error = |error| match error {
         ReadError::Io(error) => error,
         _ => IoError::MEDIA,
     };
     let mut chunk = Chunk::new(file, u64::MAX / 2);
-    let mut found: Vec<BatchHeader> = Vec::new();
+    let mut found: Vec<(BatchHeader, Option<Marker>)> = Vec::new();
     let TailStart { mut position, mut offset, mut leader_epoch } = start;
     loop {
         let Some(bytes) = chunk.bytes(files, position, HEADER_SIZE).await.map_err(io_error)? else { break };
@@ -50,7 +51,7 @@ async fn scan_file(files: &Files, file: FileId, start: TailStart, limit: Offset)
         position += u64::from(header.size);
         offset = header.next();
         leader_epoch = header.leader_epoch;
-        found.push(header);
+        found.push((header, Marker::of(&header, bytes)));
     }
     Ok(found)
 }

@@ -4,6 +4,7 @@ use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, OpenMode};
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::crc32c::crc32c;
+use crate::protocol::records::marker::Marker;
 use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 use crate::storage::ReadError;
 use std::path::Path;
@@ -60,14 +61,31 @@ pub async fn headers(
     walked
 }
 
+/// Like `headers`, but also reads and verifies each control batch, and passes on its marker.
+pub async fn headers_and_markers(
+    files: &Files,
+    path: &Path,
+    segment: SegmentFile,
+    mut visit: impl FnMut(&BatchHeader, Option<Marker>) -> bool,
+) -> Result<(), ReadError> {
+    if segment.size == 0 {
+        return Ok(());
+    }
+    let file = files.open(path, OpenMode::Read).await?;
+    let chunk = Chunk::new(file, segment.size);
+    let walked = walk(files, chunk, segment, WalkStart::of(segment), true, |header, _, marker| visit(header, marker)).await;
+    files.close(file).await?;
+    walked
+}
+
 pub async fn headers_of(
     files: &Files,
     file: FileId,
     segment: SegmentFile,
     start: WalkStart,
-    visit: impl FnMut(&BatchHeader, FilePosition) -> bool,
+    mut visit: impl FnMut(&BatchHeader, FilePosition) -> bool,
 ) -> Result<(), ReadError> {
-    walk(files, file, segment, start, CHUNK_SIZE, visit).await
+    walk(files, Chunk::new(file, segment.size), segment, start, false, |header, position, _| visit(header, position)).await
 }
 
 /// Like `headers_of`, with smaller reads, for a target close to the start position.
@@ -76,20 +94,20 @@ pub async fn headers_near(
     file: FileId,
     segment: SegmentFile,
     start: WalkStart,
-    visit: impl FnMut(&BatchHeader, FilePosition) -> bool,
+    mut visit: impl FnMut(&BatchHeader, FilePosition) -> bool,
 ) -> Result<(), ReadError> {
-    walk(files, file, segment, start, NEAR_SIZE, visit).await
+    let chunk = Chunk::sized(file, segment.size, NEAR_SIZE);
+    walk(files, chunk, segment, start, false, |header, position, _| visit(header, position)).await
 }
 
 async fn walk(
     files: &Files,
-    file: FileId,
+    mut chunk: Chunk,
     segment: SegmentFile,
     start: WalkStart,
-    chunk_size: usize,
-    mut visit: impl FnMut(&BatchHeader, FilePosition) -> bool,
+    reads_markers: bool,
+    mut visit: impl FnMut(&BatchHeader, FilePosition, Option<Marker>) -> bool,
 ) -> Result<(), ReadError> {
-    let mut chunk = Chunk::sized(file, segment.size, chunk_size);
     let mut position = start.position;
     let mut offset = start.offset;
     while position < segment.end() {
@@ -103,7 +121,13 @@ async fn walk(
         if has_diverged || !is_plausible || !is_inside {
             return Err(corrupt);
         }
-        if !visit(&header, position) {
+        let mut marker = None;
+        if reads_markers && header.attributes.is_control() {
+            let size = header.size as usize;
+            let batch = chunk.bytes(files, position, size).await?.map(|bytes| &bytes[..size]);
+            marker = Marker::of(&header, batch.filter(|batch| is_batch_valid(batch, &header)).ok_or(corrupt)?);
+        }
+        if !visit(&header, position, marker) {
             return Ok(());
         }
         position += u64::from(header.size);

@@ -4,6 +4,7 @@ mod replication;
 #[cfg(test)]
 mod tests;
 mod tick;
+mod transactions;
 
 use super::append::AppendPath;
 use super::checkpointer::Checkpointer;

@@ -3,6 +3,7 @@
 
 use super::Store;
 use crate::io::{Completion, FileId, IoError, IoResult, Token};
+use crate::storage::read::aborted::on_searched;
 use crate::storage::append::responses::{ack_duplicates, reject_all_waiting, reject_unconfirmed};
 use crate::storage::append::AppendPath;
 use crate::storage::checkpointer::{Checkpointer, RecordWritten};
@@ -181,6 +182,7 @@ impl Store {
                 self.with_ops(|_, cx| created(cx, request_id, &partitions, result))
             }
             TaskResult::Read(result) => self.with_reads(|reads, cx| reads.on_task_done(cx, result)),
+            TaskResult::AbortedSearched(searched) => on_searched(&mut self.env, &self.partitions, searched),
             // A missing index is rebuilt on demand, so running out of disk space or file descriptors here is harmless.
             TaskResult::IndexWritten { partition, result } => {
                 self.partitions.live(partition).index_writes_in_flight -= 1;

@@ -12,6 +12,7 @@
 use super::gather::GatheredWrite;
 use super::SegmentWrite;
 use crate::io::{FileId, IoError, IoResult, Op, RawSlice, Token, BLOCK_SIZE, IOV_MAX};
+use crate::protocol::records::batch::BatchHeader;
 use crate::storage::checkpointer::{Checkpointer, UNCHECKPOINTED_WRITES_MAX};
 use crate::storage::environment::Environment;
 use crate::storage::journal::direct_append::DirectAppend;
@@ -196,12 +197,14 @@ fn gather(state: &Partition, share: &PartitionShare) -> Option<(GatheredWrite, V
 /// The location of each batch that starts inside a direct append, with its entry index. `ends` holds the start and end
 /// position of each partition's direct append.
 fn batch_locations(group: &Group<JournalTag>, ends: &BTreeMap<u32, (FilePosition, FilePosition)>) -> Vec<(usize, DirectAppend)> {
-    let location_of = |(index, tag): (usize, &JournalTag)| {
-        let JournalTag::Batch { partition, after, .. } = tag else { return None };
+    let location_of = |(index, batch): (usize, &RawSlice)| {
+        let JournalTag::Batch { partition, after, .. } = &group.tags[index] else { return None };
         let (written_from, until) = *ends.get(partition)?;
+        // The journal keeps a control batch whole, because replay needs more than its header.
+        BatchHeader::parse(batch.bytes()).ok().filter(|header| !header.attributes.is_control())?;
         let position = after.position.back(u64::from(group.entries[index].size));
         let size = Some(position.size_until(after.position.min(until))).filter(|size| *size > 0)? as u32;
         Some((index, DirectAppend { segment: after.segment, written_from, position, size }))
     };
-    group.tags.iter().enumerate().filter_map(location_of).collect()
+    group.batches().filter_map(location_of).collect()
 }

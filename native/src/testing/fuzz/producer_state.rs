@@ -4,6 +4,7 @@ use super::leader_epochs::reseal;
 use super::{seed, Seed};
 use crate::protocol::records::batch::{Attributes, BatchHeader, OFFSET_MAX};
 use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
+use crate::storage::types::Offset;
 
 pub fn run(bytes: &[u8]) {
     check(bytes);
@@ -15,23 +16,29 @@ pub fn run(bytes: &[u8]) {
 fn check(bytes: &[u8]) {
     let Ok(mut state) = ProducerState::decode(bytes, PRODUCERS_MAX) else { return };
     let end_offset = state.end_offset();
-    assert_eq!(state.snapshot(end_offset), bytes);
+    // Version 2 can describe a state that version 1 is enough for, and one that keeps history for a truncation.
+    let has_transactions = bytes[4] > 1;
+    assert!(state.snapshot(end_offset) == bytes || has_transactions);
+    assert!(state.transactions.last_stable(Offset(end_offset as u64 / 2)).signed() <= end_offset / 2);
     for producer_id in 0..8 {
         let header = batch(producer_id, 3, 0, 0);
         assert_eq!(state.check(&header), state.check(&header));
     }
     if end_offset < OFFSET_MAX - 100 {
-        state.append(&batch(5, i16::MAX, 0, end_offset), end_offset, 0);
+        state.append(&batch(5, i16::MAX, 0, end_offset), None, end_offset, 0);
         assert_eq!(state.end_offset(), end_offset + 10);
     }
     let mut shorter = state.clone();
     if shorter.truncate_to(end_offset / 2) == Truncated::Exact {
         let snapshot = shorter.snapshot(shorter.end_offset());
-        assert_eq!(ProducerState::decode(&snapshot, PRODUCERS_MAX), Ok(shorter));
+        let mut decoded = ProducerState::decode(&snapshot, PRODUCERS_MAX).expect("a snapshot that was just encoded");
+        assert!(decoded == shorter || has_transactions);
+        assert!(decoded.transactions.open().eq(shorter.transactions.open()));
+        decoded.expire(i64::MAX, 1);
     }
     let snapshot = state.snapshot(state.end_offset());
     let limited = ProducerState::decode(&snapshot, 1).expect("a snapshot that was just encoded");
-    assert!(limited.producers_count() <= 1);
+    assert!(limited.producers_count() <= limited.transactions.open().len().max(1));
     state.expire(i64::MAX, 1);
 }
 
@@ -56,7 +63,7 @@ pub fn seeds() -> Vec<Seed> {
     let snapshot = |batches: &[(i64, i16, i32)]| {
         let mut state = ProducerState::default();
         for (index, &(producer_id, producer_epoch, base_sequence)) in batches.iter().enumerate() {
-            state.replay(&batch(producer_id, producer_epoch, base_sequence, index as i64 * 10), 1_700_000_000_000);
+            state.replay(&batch(producer_id, producer_epoch, base_sequence, index as i64 * 10), None, 1_700_000_000_000);
         }
         state.snapshot(state.end_offset())
     };

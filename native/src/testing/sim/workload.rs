@@ -503,6 +503,8 @@ impl Workload {
                 | Event::HighWatermark { .. }
                 | Event::LeadershipEnded { .. }
                 | Event::IsrProposed
+                | Event::MarkerAppended { .. }
+                | Event::AbortedFound { .. }
                 | Event::Recalled { .. }
                 | Event::TimestampFound { .. }
                 | Event::Offline { .. } => {}

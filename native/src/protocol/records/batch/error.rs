@@ -45,9 +45,6 @@ pub enum BatchError {
     ControlBatchFromClient,
     DeleteHorizonFromClient,
     LogAppendTimeFromClient,
-    /// Transactions are not supported. No client can have started one, and `read_committed` consumers would treat the batch
-    /// as committed.
-    TransactionalFromClient,
     TimestampOutOfBounds {
         timestamp: i64,
         min: i64,
@@ -89,9 +86,6 @@ impl fmt::Display for BatchError {
             Self::ControlBatchFromClient => write!(f, "clients may not write control batches"),
             Self::DeleteHorizonFromClient => write!(f, "clients may not set a delete horizon"),
             Self::LogAppendTimeFromClient => write!(f, "clients may not set the timestamp type to LogAppendTime"),
-            Self::TransactionalFromClient => {
-                write!(f, "clients may not write transactional batches: transactions are not supported")
-            }
             Self::TimestampOutOfBounds { timestamp, min, max } => {
                 write!(f, "timestamp {timestamp} is out of range; it must be within [{min}, {max}]")
             }

@@ -192,12 +192,11 @@ fn rejects_broker_only_attributes_from_clients_and_unknown_codecs() {
 }
 
 #[test]
-fn rejects_transactional_batches_from_clients_only() {
-    for producer_id in [5, -1] {
-        let batch = BatchBuilder::new().producer(producer_id, 0, 0).attributes(Attributes::TRANSACTIONAL).value(b"v").finish();
-        assert_eq!(rejection(&CLIENT, &batch), BatchError::TransactionalFromClient);
-    }
+fn a_transactional_batch_needs_a_producer_id() {
+    let batch = BatchBuilder::new().producer(-1, 0, 0).attributes(Attributes::TRANSACTIONAL).value(b"v").finish();
+    assert_eq!(rejection(&CLIENT, &batch), BatchError::TransactionalWithoutProducer);
     let stored = BatchBuilder::new().producer(5, 0, 0).attributes(Attributes::TRANSACTIONAL).value(b"v").finish();
+    validate(&stored, &CLIENT).unwrap();
     validate(&stored, &COORDINATOR).unwrap();
     validate(&stored, &REPLICA).unwrap();
 }

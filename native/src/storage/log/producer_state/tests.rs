@@ -28,7 +28,7 @@ fn marker(producer_id: i64, producer_epoch: i16, base_offset: i64) -> BatchHeade
 
 fn replayed(headers: &[BatchHeader]) -> ProducerState {
     let mut state = ProducerState::default();
-    headers.iter().for_each(|header| state.replay(header, 0));
+    headers.iter().for_each(|header| state.replay(header, None, 0));
     state
 }
 
@@ -69,7 +69,7 @@ fn a_new_epoch_starts_at_zero_and_fences_the_old_one() {
     let mut state = replayed(&[batch(PRODUCER, 1, 0, 0, 10)]);
     assert_eq!(state.check(&batch(PRODUCER, 2, 10, 0, 1)), SequenceCheck::OutOfOrderSequence { expected: 0, got: 10 });
     assert_eq!(state.check(&batch(PRODUCER, 2, 0, 0, 1)), SequenceCheck::Accept);
-    state.replay(&batch(PRODUCER, 2, 0, 10, 1), 0);
+    state.replay(&batch(PRODUCER, 2, 0, 10, 1), None, 0);
     // Even a duplicate from the old epoch is fenced: the new instance relies on the old one having no further effect.
     assert_eq!(state.check(&batch(PRODUCER, 1, 0, 0, 10)), SequenceCheck::StaleEpoch { current: 2, got: 1 });
 }
@@ -79,7 +79,7 @@ fn a_marker_can_bump_the_epoch_but_otherwise_keeps_the_sequence() {
     let mut state = replayed(&[batch(PRODUCER, 1, 0, 0, 10), marker(PRODUCER, 1, 10)]);
     assert_eq!(state.check(&batch(PRODUCER, 1, 10, 0, 1)), SequenceCheck::Accept);
     assert!(matches!(state.check(&batch(PRODUCER, 1, 0, 0, 10)), SequenceCheck::Duplicate { .. }));
-    state.replay(&marker(PRODUCER, 2, 11), 0);
+    state.replay(&marker(PRODUCER, 2, 11), None, 0);
     assert_eq!(state.check(&batch(PRODUCER, 1, 10, 0, 1)), SequenceCheck::StaleEpoch { current: 2, got: 1 });
     assert_eq!(state.check(&batch(PRODUCER, 2, 10, 0, 1)), SequenceCheck::OutOfOrderSequence { expected: 0, got: 10 });
     assert_eq!(state.check(&batch(PRODUCER, 2, 0, 0, 1)), SequenceCheck::Accept);
@@ -89,7 +89,7 @@ fn a_marker_can_bump_the_epoch_but_otherwise_keeps_the_sequence() {
 fn replay_may_start_below_the_end_offset() {
     let headers: Vec<_> = (0..8).map(|i| batch(PRODUCER, 0, i * 3, i64::from(i) * 3, 3)).collect();
     let mut state = replayed(&headers);
-    headers[2..].iter().for_each(|header| state.replay(header, 0));
+    headers[2..].iter().for_each(|header| state.replay(header, None, 0));
     assert_eq!(state, replayed(&headers));
 }
 
@@ -99,7 +99,7 @@ fn replay_may_start_below_the_end_offset() {
 fn in_flight_batches_do_not_displace_durable_ones() {
     let headers: Vec<_> = (0..9).map(|i| batch(PRODUCER, 0, i, i64::from(i), 1)).collect();
     let mut state = ProducerState::default();
-    headers.iter().for_each(|header| state.append(header, header.base_offset.min(2), 0));
+    headers.iter().for_each(|header| state.append(header, None, header.base_offset.min(2), 0));
     let recovered = ProducerState::decode(&state.snapshot(4), PRODUCERS_MAX).unwrap();
     assert_eq!(recovered, replayed(&headers[..4]));
     assert_eq!(recovered.end_offset(), 4);
@@ -109,8 +109,8 @@ fn in_flight_batches_do_not_displace_durable_ones() {
 #[test]
 fn a_snapshot_omits_producers_that_started_after_it() {
     let mut state = ProducerState::default();
-    state.append(&batch(1, 0, 0, 0, 1), 0, 0);
-    state.append(&batch(2, 0, 0, 1, 1), 0, 0);
+    state.append(&batch(1, 0, 0, 0, 1), None, 0, 0);
+    state.append(&batch(2, 0, 0, 1, 1), None, 0, 0);
     let recovered = ProducerState::decode(&state.snapshot(1), PRODUCERS_MAX).unwrap();
     assert_eq!(recovered.producers_count(), 1);
     assert_eq!(recovered.check(&batch(2, 0, 0, 0, 1)), SequenceCheck::Accept);
@@ -133,7 +133,7 @@ fn history_above_the_high_watermark_makes_truncation_exact_also_after_a_snapshot
     let headers: Vec<_> = (0..40).map(|i| batch(PRODUCER, 0, i, i64::from(i), 1)).collect();
     let mut state = ProducerState::default();
     state.keep_history_from(20);
-    headers.iter().for_each(|header| state.replay(header, 0));
+    headers.iter().for_each(|header| state.replay(header, None, 0));
     let restored = ProducerState::decode(&state.snapshot(40), PRODUCERS_MAX).unwrap();
     for end in 20..40 {
         let mut shorter = restored.clone();
@@ -148,7 +148,7 @@ fn history_above_the_high_watermark_makes_truncation_exact_also_after_a_snapshot
 fn history_is_bounded_while_the_high_watermark_is_stuck() {
     let mut state = ProducerState::default();
     state.keep_history_from(0);
-    (0..1000).for_each(|i| state.replay(&batch(PRODUCER, 0, i, i64::from(i), 1), 0));
+    (0..1000).for_each(|i| state.replay(&batch(PRODUCER, 0, i, i64::from(i), 1), None, 0));
     assert_eq!(state.producers[&PRODUCER].batches.len(), HISTORY_MAX);
     assert!(ProducerState::decode(&state.snapshot(1000), PRODUCERS_MAX).is_ok());
 }
@@ -157,7 +157,7 @@ fn history_is_bounded_while_the_high_watermark_is_stuck() {
 fn evicts_the_producer_that_wrote_least_recently() {
     let mut state = ProducerState::new(0, 2);
     for (offset, producer_id) in [5, 6, 5, 8].into_iter().enumerate() {
-        state.replay(&batch(producer_id, 0, if offset == 2 { 1 } else { 0 }, offset as i64, 1), 0);
+        state.replay(&batch(producer_id, 0, if offset == 2 { 1 } else { 0 }, offset as i64, 1), None, 0);
     }
     assert_eq!(state.producers_count(), 2);
     assert_eq!(state.check(&batch(6, 0, 99, 0, 1)), SequenceCheck::Accept);
@@ -173,9 +173,9 @@ fn evicts_the_producer_that_wrote_least_recently() {
 #[test]
 fn idle_producers_expire() {
     let mut state = ProducerState::default();
-    state.append(&batch(1, 0, 0, 0, 1), 0, 1_000);
-    state.append(&batch(2, 0, 0, 1, 1), 1, 1_500);
-    state.append(&batch(1, 0, 1, 2, 1), 2, 1_400);
+    state.append(&batch(1, 0, 0, 0, 1), None, 0, 1_000);
+    state.append(&batch(2, 0, 0, 1, 1), None, 1, 1_500);
+    state.append(&batch(1, 0, 1, 2, 1), None, 2, 1_400);
     state.expire(2_399, 1_000);
     assert_eq!(state.producers_count(), 2);
     state.expire(2_400, 1_000);
@@ -265,14 +265,14 @@ proptest! {
                         prop_assert_eq!(verdict, SequenceCheck::OutOfOrderSequence { expected: sequence, got: header.base_sequence });
                     } else {
                         prop_assert_eq!(verdict, SequenceCheck::Accept);
-                        state.append(&header, durable_offset, 0);
+                        state.append(&header, None, durable_offset, 0);
                         log.push(header);
                     }
                 }
                 Operation::BumpEpoch { producer_id, by_marker } => {
                     let epoch = expected_next(&log, producer_id).map_or(0, |(epoch, _)| epoch + 1);
                     let header = if by_marker { marker(producer_id, epoch, end) } else { batch(producer_id, epoch, 0, end, 1) };
-                    state.append(&header, durable_offset, 0);
+                    state.append(&header, None, durable_offset, 0);
                     log.push(header);
                 }
                 Operation::MakeDurable => {
@@ -287,7 +287,7 @@ proptest! {
                     durable_offset = durable_offset.min(end);
                     if state.truncate_to(end) == Truncated::NeedsReplay {
                         state = ProducerState::default();
-                        log.iter().for_each(|header| state.append(header, durable_offset, 0));
+                        log.iter().for_each(|header| state.append(header, None, durable_offset, 0));
                     }
                 }
             }
@@ -310,7 +310,7 @@ proptest! {
 fn latest_lists_each_producers_last_batch_most_recent_first() {
     let batches = [batch(1, 0, 0, 0, 5), batch(2, 3, i32::MAX, 5, 2), batch(3, 0, 0, 7, 1), batch(1, 0, 5, 8, 2)];
     let mut state = replayed(&batches);
-    state.replay(&marker(3, 1, 10), 0);
+    state.replay(&marker(3, 1, 10), None, 0);
     let known: Vec<_> = state.latest().map(|known| (known.producer_id, known.producer_epoch, known.last_sequence)).collect();
     assert_eq!(known, [(3, 1, NO_SEQUENCE), (1, 0, 6), (2, 3, 0)]);
     assert_eq!(state.latest().nth(1).map(|known| known.timestamp), Some(batches[3].max_timestamp));

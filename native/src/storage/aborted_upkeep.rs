@@ -1,0 +1,55 @@
+//! The part of a partition's checkpoint that maintains its files of aborted transactions: it deletes those that are no longer
+//! needed and spills entries from memory. A partition has one such task at a time, so a name is free before it is used again.
+
+use super::environment::Environment;
+use super::log::partition::Partition;
+use super::log::producer_state::{ProducerState, PRODUCERS_MAX};
+use super::log::transactions::aborted_file::{file_name, AbortedFile, Spill};
+use super::types::Offset;
+use crate::io::disk::task::Files;
+use crate::io::IoResult;
+use std::path::PathBuf;
+
+pub struct AbortedUpkeep {
+    directory: PathBuf,
+    obsolete: Vec<Offset>,
+    spill: Option<Spill>,
+}
+
+impl AbortedUpkeep {
+    /// Plans the work for a checkpoint at `recovery_point`, if there is any. Call it before the producer state is encoded.
+    pub fn plan(env: &Environment, state: &mut Partition, recovery_point: Offset) -> Option<Self> {
+        let settled = recovery_point.min(state.high_watermark());
+        let aborted = &mut state.producers.transactions.aborted;
+        let obsolete = aborted.take_obsolete();
+        let spill = aborted.plan_spill(settled, env.config.aborted_spill);
+        (!obsolete.is_empty() || spill.is_some()).then(|| Self { directory: env.paths.partition(&state.id), obsolete, spill })
+    }
+
+    /// Returns the summary of the file that was spilled to. Without space or file descriptors, the entries stay in memory.
+    pub async fn run(self, files: &Files) -> IoResult<Option<AbortedFile>> {
+        match self.change_files(files).await {
+            Ok(()) => Ok(self.spill.map(|spill| spill.file)),
+            Err(error) if error.is_transient() => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn change_files(&self, files: &Files) -> IoResult<()> {
+        for base in &self.obsolete {
+            files.remove_file(&self.directory.join(file_name(*base))).await?;
+        }
+        match &self.spill {
+            Some(spill) => spill.write(files, &self.directory).await,
+            None => Ok(()),
+        }
+    }
+}
+
+/// Drops the spilled entries from memory, and from the snapshot that the checkpoint is about to record.
+pub fn on_spilled(state: &mut Partition, file: AbortedFile) {
+    state.producers.transactions.aborted.on_spilled(file);
+    let mut synced = ProducerState::decode(&state.synced_producers, PRODUCERS_MAX).expect("the snapshot was encoded in this run");
+    synced.transactions.aborted.on_spilled(file);
+    state.synced_producers = synced.snapshot(synced.end_offset());
+}

@@ -1,0 +1,91 @@
+//! Decides which transactional batches and markers a leader accepts (durability.md rules 33 and 34). Followers check nothing.
+
+use crate::protocol::records::batch::BatchHeader;
+use crate::protocol::records::marker::Marker;
+use crate::storage::environment::Environment;
+use crate::storage::log::partition::{AppendOrigin, Partition};
+use crate::storage::log::transactions::OPEN_TRANSACTIONS_MAX;
+use crate::storage::types::BatchOffsets;
+use crate::storage::{AppendError, Event};
+
+/// Checks a batch that has a producer id and is not a duplicate.
+pub fn check(state: &Partition, header: &BatchHeader, marker: Option<Marker>, origin: AppendOrigin) -> Result<(), AppendError> {
+    let producer = (header.producer_id, header.producer_epoch);
+    let open = state.producers.transactions.open_of(header.producer_id);
+    if !header.attributes.is_transactional() {
+        return open.map_or(Ok(()), |open| Err(AppendError::TransactionOpen { first: open.first }));
+    }
+    check_epoch(state, producer)?;
+    let Some(marker) = marker else {
+        return if may_write(state, producer)? { Ok(()) } else { Err(AppendError::NoTransaction) };
+    };
+    // Such a marker has the epoch of the producer's next transaction. If that one is open, the marker is a late repetition.
+    if let Some(open) = open.filter(|open| origin == AppendOrigin::StrictMarker && open.producer_epoch == header.producer_epoch) {
+        // The coordinator aborts a producer's last epoch without raising it.
+        if header.producer_epoch < i16::MAX {
+            return Err(AppendError::LateMarker { producer_epoch: open.producer_epoch });
+        }
+    }
+    match state.producers.get(header.producer_id).map(|known| known.coordinator_epoch) {
+        Some(current) if marker.coordinator_epoch < current => {
+            Err(AppendError::StaleCoordinatorEpoch { current, got: marker.coordinator_epoch })
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_epoch(state: &Partition, (producer_id, got): (i64, i16)) -> Result<(), AppendError> {
+    let known = state.producers.get(producer_id).map(|known| known.producer_epoch);
+    let open = state.producers.transactions.open_of(producer_id).map(|open| open.producer_epoch);
+    known.max(open).filter(|current| got < *current).map_or(Ok(()), |current| Err(AppendError::StaleProducerEpoch { current, got }))
+}
+
+/// Whether the producer's transaction is open or verified here. A new epoch never joins the transaction of an older one, whose
+/// records its commit would otherwise include.
+fn may_write(state: &Partition, producer: (i64, i16)) -> Result<bool, AppendError> {
+    let transactions = &state.producers.transactions;
+    match transactions.open_of(producer.0) {
+        Some(open) => Ok(open.producer_epoch == producer.1),
+        None if transactions.open().len() >= OPEN_TRANSACTIONS_MAX => Err(AppendError::TooManyTransactions),
+        None => Ok(state.verifications.is_confirmed(producer)),
+    }
+}
+
+/// Call this after a leader has appended a transactional batch.
+pub fn on_appended(
+    env: &mut Environment,
+    state: &mut Partition,
+    partition: u32,
+    header: &BatchHeader,
+    marker: Option<Marker>,
+    origin: AppendOrigin,
+) {
+    let BatchHeader { producer_id, producer_epoch, .. } = *header;
+    let Some(Marker { is_commit, .. }) = marker else {
+        return state.verifications.void(producer_id, producer_epoch);
+    };
+    // The next transaction may be verified before a strict marker arrives. It has the marker's epoch.
+    let is_next_spared = origin == AppendOrigin::StrictMarker && producer_epoch < i16::MAX;
+    state.verifications.void(producer_id, if is_next_spared { producer_epoch - 1 } else { i16::MAX });
+    env.events.push(Event::MarkerAppended { partition, offset: header.base(), producer_id, producer_epoch, is_commit });
+}
+
+/// See `Store::begin_verification`.
+pub fn begin_verification(
+    env: &mut Environment,
+    state: &mut Partition,
+    producer: (i64, i16),
+    base_sequence: i32,
+) -> Result<Option<u64>, AppendError> {
+    let now_ms = env.now.monotonic_ms;
+    // If this batch fails its verification and the next one passes, that must not become the producer's first.
+    if base_sequence >= 0 && !state.producers.contains(producer.0) {
+        state.rejected_first_batches.record(producer, base_sequence, now_ms);
+    }
+    check_epoch(state, producer)?;
+    if may_write(state, producer)? {
+        return Ok(None);
+    }
+    env.last_guard += 1;
+    Ok(Some(state.verifications.begin(producer, env.last_guard, now_ms)))
+}
