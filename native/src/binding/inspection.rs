@@ -23,7 +23,8 @@ use std::path::Path;
 use std::sync::mpsc::{channel, Receiver, Sender, TryRecvError};
 use std::thread::JoinHandle;
 
-/// Numbers per batch: index into `topics`, partition, base offset, last offset, leader epoch, CRC32C, segment, position, size.
+/// Numbers per batch: index into `topics`, partition, base offset, last offset, leader epoch, CRC32C, segment, position, size,
+/// 1 for a control batch.
 const BATCH_WORDS: usize = 10;
 
 #[napi(object)]

@@ -5,3 +5,4 @@ pub mod cluster;
 pub mod crash_images;
 pub mod fuzz;
 pub mod sim;
+pub mod transactions;

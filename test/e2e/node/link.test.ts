@@ -33,110 +33,13 @@ import { ShardEnd } from '../../../ts/ring/link/shard-end.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { layout } from '../../../ts/wire/records/layout.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { append, largeReadSizeMax, request, settings, startLink } from '../../support/shard-link.js';
 import { batchOf, openDirectory, opened } from '../../support/store.js';
 
 // Tests the contract of the gateway's `ShardPort` (ts/model/ports.ts), with one gateway and one shard on a single thread
 // over the real log.
 
 removeDirectoriesAfterwards();
-
-const closing: (() => void)[] = [];
-afterEach(() => {
-  for (const close of closing.splice(0).reverse()) close();
-});
-
-const settings = {
-  durability: 'fsync',
-  batchSizeMax: 8 << 20,
-  segmentSizeMax: 64 << 20,
-  segmentAgeMaxMs: 1e9,
-  indexInterval: 4096,
-  isLogAppendTime: false,
-  validatesRecords: true,
-  retentionMs: -1,
-  retentionSize: -1,
-} as const;
-
-/** Enough for two of the 7 MiB batches used here, but not for three. */
-const largeReadSizeMax = 15 << 20;
-
-async function startLink(memory = 64 << 20) {
-  const clock = systemClock();
-  const data = await newDirectory();
-  const directory = openDirectory(data, { batchSizeMax: 8 << 20 });
-  const topic = opened(directory.ensureTopic('t', 2, settings));
-  const plan = planMemory(memory, 1, 1);
-  const { threads, doorbells } = wire([{ gateways: [0], shards: [0] }], plan);
-  const [thread, doorbell] = [threads[0], doorbells[0]];
-  if (thread?.shards[0] === undefined || thread.gateways[0] === undefined || doorbell === undefined) throw new Error('no thread');
-  const duty = new TickLoop(clock, () => undefined);
-  const copy = copierOf(() => undefined);
-  const bell = watchDoorbell(doorbell, () => duty.wake());
-  const options = {
-    directory: directory.id,
-    clock,
-    loop: duty,
-    doorbell: doorbell.id,
-    onOffline: () => undefined,
-    onNoSpace: () => undefined,
-    coordinators: coordinatorDefaults,
-    onGroupsProblem: () => undefined,
-    log: { debug: () => undefined, info: () => undefined },
-  };
-  const subsystem = startShard(thread.shards[0], options);
-  const port = openGatewayLinks(thread.gateways[0], {
-    loop: duty,
-    doorbell: doorbell.id,
-    copy,
-    largeSizeMax: 16 << 20,
-    largeReadSizeMax,
-    hold: () => undefined,
-    onRecall: () => undefined,
-  })[0];
-  if (port === undefined) throw new Error('no link');
-  closing.push(() => {
-    duty.stop();
-    bell.close();
-    subsystem.close();
-    directory.close();
-    for (const port of portsOf(thread)) port.close();
-  });
-  const assignment: ShardAssignment = {
-    shard: 0,
-    host: [0, 1].map((partition) => ({ topicId: topic.id as TopicId, partition, settings })),
-    remove: [],
-  };
-  /** Gives partition 0 and 1 this role. By default this node is their only replica. */
-  const setRole = (change: Partial<PartitionRole> = {}) => {
-    const alone = { leader: 1, leaderShard: 0, leaderEpoch: 1, partitionEpoch: 0, replicas: [1], isr: [1], minInSyncReplicas: 1 };
-    const roles = assignment.host.map(({ topicId, partition }) => ({
-      topicId,
-      partition,
-      ...alone,
-      uncleanEpoch: -1,
-      ...change,
-    }));
-    subsystem.applyRoles({ shard: 0, clusterId: 'c', nodeId: 1, nodes: [], roles });
-  };
-  setRole();
-  const handles = await new Promise<readonly number[]>((resolve) => {
-    subsystem.shard.assignments.assign(assignment, (results) => {
-      resolve(results.map((entry) => ('handle' in entry ? entry.handle : -1)));
-    });
-    duty.wakeSoon();
-  });
-  return { port, setRole, subsystem, duty, data, handles: handles as [number, number], topicId: topic.id as TopicId };
-}
-
-function request<T>(begin: (done: (result: Result<T, Failure>) => void) => AppendSubmitStatus): Promise<Result<T, Failure>> {
-  return new Promise((resolve, reject) => {
-    const status = begin(resolve);
-    if (status !== 'accepted' && status !== 'unordered') reject(new Error(status));
-  });
-}
-
-const append = (port: ShardPort, handle: number, batch: Uint8Array) =>
-  request<Appended>((done) => port.append(handle, batch, done));
 
 /** Reads and copies the bytes, which are valid only during the callback. */
 async function read(port: ShardPort, handle: number, from: number, sizeMax = 1 << 20) {

@@ -146,6 +146,13 @@ impl Fixture {
         &mut self.instance.store
     }
 
+    /// Puts a batch into the ring that JavaScript would write to.
+    pub fn publish(&mut self, handle: u32, flags: u32, batch: &[u8]) {
+        let claim = self.instance.ring.claim(batch.len()).expect("free space in the ring");
+        claim.payload().write(0, batch);
+        self.instance.ring.publish(claim, handle, flags, 0);
+    }
+
     pub fn connect(&mut self) -> Client {
         Client { peer: self.sim.connect(self.address, Ipv4Addr::LOCALHOST), bytes: Vec::new() }
     }

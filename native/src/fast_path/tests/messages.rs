@@ -296,6 +296,24 @@ fn delegated_feed_is_pushed_until_recalled() {
 }
 
 #[test]
+fn a_feed_pushes_neither_open_nor_aborted_transactions() {
+    use crate::testing::sim::tests::transactions::{data, marker};
+    for (ending, pushes_count) in [(None, 0), (Some(false), 0), (Some(true), 1)] {
+        let mut server = WebSocketFixture::seeded(9);
+        let reader = server.connect();
+        server.delegate(&reader, 0, 1 << 16);
+        let batches: Vec<_> = [data((1, 0), 0)].into_iter().chain(ending.map(|is_commit| marker((1, 0), is_commit, 0))).collect();
+        server.fixture.append_in_transactions(&batches);
+        server.settle();
+        let is_returned = server.events.iter().any(|event| matches!(event, NetEvent::FeedWanted { channel: CHANNEL }));
+        assert_eq!((reader.messages().len(), is_returned), (pushes_count, pushes_count == 0), "{ending:?}");
+        let (next, handle) = (server.fixture.recall(CHANNEL).unwrap().high_watermark, server.fixture.handles[0]);
+        let feed = Feed { channel: CHANNEL, topic: TOPIC, partition: 0, handle, next, credit: 1 << 16, credit_min: 0 };
+        assert_eq!(server.fixture.delegate(feed), ending.is_some());
+    }
+}
+
+#[test]
 fn low_credit_is_reported_once_and_never_exceeded() {
     let mut server = WebSocketFixture::seeded(7);
     let (writer, reader) = (server.connect(), server.connect());

@@ -9,3 +9,4 @@ mod produce;
 mod replicated;
 mod scenarios;
 mod threads;
+mod transactions;

@@ -9,6 +9,7 @@ use crate::protocol::records::batch::{split_batches, validate, BatchHeader, Batc
 use crate::storage::log::segment::DataPaths;
 use crate::storage::replica::NO_NODE;
 use crate::storage::types::{BatchOffsets, Offset};
+use crate::testing::transactions;
 use std::collections::BTreeMap;
 
 /// How long a healed cluster may take. It covers a silent link, a delayed proposal and a producer's timeout.
@@ -79,6 +80,7 @@ pub fn is_in_sync(world: &World, partition: usize) -> bool {
 
 fn settle(world: &mut World, when: &str) -> Result<(), String> {
     let is_settled = |world: &World| {
+        world.transactors.iter().all(|transactor| transactor.due_ms() == u64::MAX) &&
         world.producers.iter().all(|producer| producer.is_idle()) && (0..world.models.len()).all(|index| is_in_sync(world, index))
     };
     if world.run_until(RECOVERY_MS, is_settled)? {
@@ -114,6 +116,7 @@ fn audit(world: &World, partition: usize) -> Result<(), String> {
         if stored_batches(node, partition, other.log_start)? != batches[skipped..] {
             return Err(format!("the logs of nodes {} and {} differ", longest.id, node.id));
         }
+        check_transactions(world, node, partition, &batches[skipped..]).map_err(|error| format!("node {}: {error}", node.id))?;
     }
     let mut next = batches.first().map_or(log.log_start, |(first, _)| first.base().min(log.log_start));
     let mut stored = BTreeMap::new();
@@ -131,10 +134,32 @@ fn audit(world: &World, partition: usize) -> Result<(), String> {
     }
 }
 
+/// Checks that a committed reader of this replica gets exactly the transactions that their coordinators committed.
+fn check_transactions(world: &World, node: &Node, partition: usize, batches: &[(BatchHeader, Vec<u8>)]) -> Result<(), String> {
+    let log = node.log(partition).expect("the node has a replica");
+    let logged: Vec<_> = batches.iter().map(|(_, batch)| transactions::logged(batch)).collect();
+    let delivered = transactions::check(&node.harness, log, &logged)?;
+    if world.models[partition].has_lost_records() {
+        return Ok(());
+    }
+    if let Some(open) = log.producers.transactions.open().next() {
+        return Err(format!("{open:?} hangs"));
+    }
+    for (header, _) in logged.iter().filter(|(_, marker)| marker.is_none()) {
+        let Some(transactor) = world.transactors.iter().find(|other| other.producer_id == header.producer_id) else { continue };
+        let is_committed = transactor.outcomes[header.producer_epoch as usize];
+        if delivered.contains(&header.base()) != is_committed {
+            return Err(format!("the batch at {} has the wrong outcome: its commit is {is_committed}", header.base()));
+        }
+    }
+    Ok(())
+}
+
 /// Checks that each producer's batches are stored once and in order.
 fn check_sequences(batches: &[(BatchHeader, Vec<u8>)], is_complete: bool) -> Result<(), String> {
     let mut sequences = BTreeMap::new();
-    for (BatchHeader { producer_id, base_sequence, records_count, base_offset, .. }, _) in batches {
+    let plain = batches.iter().filter(|(header, _)| !header.attributes.is_transactional());
+    for (BatchHeader { producer_id, base_sequence, records_count, base_offset, .. }, _) in plain {
         // Producers with even ids use acks=all, so none of their batches is lost.
         let first = (is_complete && producer_id % 2 == 0).then_some(0);
         let expected = sequences.insert(*producer_id, base_sequence + records_count).or(first);

@@ -152,6 +152,9 @@ pub(super) fn full_disk() -> FaultPlan {
 }
 
 fn produce(world: &mut World, partition: usize) {
+    for transactor in world.transactors.iter_mut().filter(|transactor| transactor.partition == partition) {
+        transactor.transactions_left = 3;
+    }
     let producer = &mut world.producers[2 * partition + usize::from(world.random.below(4) == 0)];
     for _ in 0..world.random.between(1, 3) {
         let size_max =

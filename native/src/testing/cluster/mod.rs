@@ -19,4 +19,5 @@ mod producer;
 pub mod stats;
 #[cfg(test)]
 mod tests;
+mod transactor;
 mod world;

@@ -20,6 +20,8 @@ pub struct Model {
     last_epoch: Option<i32>,
     /// The highest offset that a client asked to delete records below.
     pub deleted_below: Offset,
+    /// By producer id: the first acknowledged offset of each transaction whose outcome is not decided yet.
+    pub undecided: BTreeMap<i64, Offset>,
     has_retention: bool,
     /// The broker epoch of the process that led in each leader epoch.
     leaders: BTreeMap<i32, u64>,
@@ -29,8 +31,8 @@ pub struct Model {
 
 impl Model {
     pub fn new(has_retention: bool) -> Self {
-        let (committed, high_watermark, deleted_below, leaders) = Default::default();
-        Self { committed, high_watermark, last_epoch: None, deleted_below, has_retention, leaders, lossy_epoch: -1 }
+        let (committed, high_watermark, deleted_below, leaders, undecided) = Default::default();
+        Self { committed, high_watermark, last_epoch: None, deleted_below, undecided, has_retention, leaders, lossy_epoch: -1 }
     }
 
     pub fn has_lost_records(&self) -> bool {
@@ -95,6 +97,10 @@ impl Model {
     fn check_replica(&self, log: &Partition) -> Result<(), String> {
         if !self.has_lost_records() && log.high_watermark() > self.high_watermark {
             return Err(format!("has high watermark {}, but only {} is committed", log.high_watermark(), self.high_watermark));
+        }
+        let is_exposed = |first: &&Offset| !self.has_lost_records() && (log.log_start..log.last_stable()).contains(first);
+        if let Some(first) = self.undecided.values().find(is_exposed) {
+            return Err(format!("has last stable offset {}, but a transaction is open at {first}", log.last_stable()));
         }
         if !self.has_retention && log.log_start > self.deleted_below {
             return Err(format!("starts at {}, but only records below {} were deleted", log.log_start, self.deleted_below));

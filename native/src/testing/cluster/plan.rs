@@ -1,9 +1,11 @@
 //! The fixed parameters of one simulated cluster. Sizes are small, so that a short run fills buffers and rolls segments.
 
+use super::transactor::TRANSACTIONS_FROM;
 use crate::io::disk::sim::Random;
 use crate::replication::ReplicationSettings;
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
+use crate::storage::log::transactions::aborted::SpillLimits;
 use crate::storage::replica::NodeId;
 use crate::storage::types::{Durability, PartitionId, TopicId};
 use crate::storage::StoreConfig;
@@ -39,6 +41,7 @@ pub struct Plan {
     pub network_delay_max_ms: u64,
     /// Some messages to and from the controller take this long. The others take a few milliseconds.
     pub controller_delay_max_ms: u64,
+    pub has_transactions: bool,
 }
 
 pub fn partition_id(index: usize) -> PartitionId {
@@ -78,6 +81,7 @@ impl Plan {
             socket_buffer_size: 64 << 10,
             network_delay_max_ms: 1,
             controller_delay_max_ms: 0,
+            has_transactions: false,
         }
     }
 
@@ -97,6 +101,8 @@ impl Plan {
         plan.socket_buffer_size = pick(random, &[1 << 10, 8 << 10, 64 << 10]);
         plan.network_delay_max_ms = pick(random, &[0, 1, 5]);
         plan.controller_delay_max_ms = pick(random, &[20, 300, 2000]);
+        plan.has_transactions = seed >= TRANSACTIONS_FROM && seed.is_multiple_of(2);
+        plan.store.aborted_spill = SpillLimits { count_min: 2, pages_max: 3 };
         plan
     }
 }

@@ -30,6 +30,17 @@ fn a_slice_of_the_campaign_violates_nothing_and_reaches_the_hard_cases() {
 }
 
 #[test]
+fn committed_reads_equal_the_coordinators_decisions_after_failovers() {
+    let mut total = Stats::default();
+    for seed in (super::transactor::TRANSACTIONS_FROM..).step_by(2).take(12) {
+        total.merge(&run_seed(seed, false).unwrap_or_else(|violation| panic!("seed {seed}: {violation}")));
+    }
+    for name in ["committed transactions", "aborted transactions", "truncations", "resets"] {
+        assert!(total.count(name) > 0, "no {name} in\n{total}");
+    }
+}
+
+#[test]
 fn a_seed_replays_exactly() {
     let runs = [101, 101, 102].map(|seed| run_seed(seed, false).unwrap());
     assert_eq!(runs[0], runs[1]);

@@ -8,6 +8,7 @@ use super::node::{Node, Output};
 use super::plan::{pick, Plan};
 use super::producer::Producer;
 use super::stats::Stats;
+use super::transactor::Transactor;
 use crate::io::disk::sim::Random;
 use crate::protocol::records::batch::{split_batches, validate, BatchRules};
 use crate::replication::{Peer, Side};
@@ -38,6 +39,7 @@ pub struct World {
     messages: BTreeMap<(u64, u64), Message>,
     /// One with acks=all and one with acks=1 for each partition, in that order.
     pub producers: Vec<Producer>,
+    pub transactors: Vec<Transactor>,
     pub models: Vec<Model>,
     /// The probability that a response does not reach its producer.
     pub response_loss: f64,
@@ -61,6 +63,7 @@ impl World {
             controller: Controller::new(&plan),
             messages: BTreeMap::new(),
             producers: producers.collect(),
+            transactors: (0..2 * plan.partitions.len()).filter(|_| plan.has_transactions).map(Transactor::new).collect(),
             models: plan.partitions.iter().map(|partition| Model::new(partition.config.retention_size.is_some())).collect(),
             response_loss: 0.0,
             last_number: 0,
@@ -83,7 +86,7 @@ impl World {
         &mut self.nodes[id as usize - 1]
     }
 
-    fn next_number(&mut self) -> u64 {
+    pub fn next_number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
     }
@@ -165,6 +168,10 @@ impl World {
         }
         self.publish();
         (0..self.producers.len()).for_each(|index| self.run_producer(index));
+        self.with_transactors(|transactor, world| {
+            transactor.run(world);
+            Ok(())
+        })?;
         let (due_ms, first) = (self.nodes_due_ms(), self.random.below(self.nodes.len() as u64) as usize);
         for index in (first..self.nodes.len()).chain(0..first).filter(|index| due_ms[*index] <= self.now_ms).collect::<Vec<_>>() {
             self.tick(index).map_err(|violation| format!("node {}: {violation}", index + 1))?;
@@ -173,7 +180,15 @@ impl World {
         self.publish();
         self.check_candidates()?;
         let others = self.producers.iter().map(|producer| producer.due_ms).chain(self.messages.keys().next().map(|key| key.0));
-        Ok(others.chain(self.nodes_due_ms()).min().unwrap_or(u64::MAX))
+        let transactors = self.transactors.iter().map(Transactor::due_ms);
+        Ok(others.chain(transactors).chain(self.nodes_due_ms()).min().unwrap_or(u64::MAX))
+    }
+
+    fn with_transactors(&mut self, mut call: impl FnMut(&mut Transactor, &mut Self) -> Result<(), String>) -> Result<(), String> {
+        let mut transactors = std::mem::take(&mut self.transactors);
+        let result = transactors.iter_mut().try_for_each(|transactor| call(transactor, self));
+        self.transactors = transactors;
+        result
     }
 
     fn nodes_due_ms(&self) -> Vec<u64> {
@@ -357,7 +372,7 @@ impl World {
                 if ack.acks == Acks::All && is_comparable {
                     self.models[partition].commit(ack.leader_epoch, ack.base, KnownBatch { next: ack.next, crc: ack.crc })?;
                 }
-                self.on_response(node, ack.request_id, Ok(()))
+                self.on_response(node, ack.request_id, Ok(ack.base))
             }
             Event::Rejected { request_id, error, .. } => self.on_response(node, request_id, Err(error)),
             Event::Read { request_id, result, .. } => {
@@ -368,8 +383,9 @@ impl World {
         }
     }
 
-    fn on_response(&mut self, node: usize, request_id: RequestId, result: Result<(), AppendError>) -> Result<(), String> {
+    fn on_response(&mut self, node: usize, request_id: RequestId, result: Result<Offset, AppendError>) -> Result<(), String> {
         use AppendError::*;
+        self.with_transactors(|transactor, world| transactor.on_response(world, request_id, &result))?;
         let Some(index) = self.producers.iter().position(|producer| producer.awaits(request_id)) else { return Ok(()) };
         let producer = &mut self.producers[index];
         let partition = producer.partition;
@@ -379,8 +395,8 @@ impl World {
         let leader_epoch = self.controller.metadata.partitions[partition].role.leader_epoch;
         let is_deposed = self.nodes[node].log(partition).is_some_and(|log| log.leader_epoch() < leader_epoch);
         match result {
-            Ok(()) if self.random.chance(self.response_loss) => producer.disconnect(self.now_ms),
-            Ok(()) => producer.on_acknowledged(request_id),
+            Ok(_) if self.random.chance(self.response_loss) => producer.disconnect(self.now_ms),
+            Ok(_) => producer.on_acknowledged(request_id),
             // A deposed leader does not know the batches that its successors have acknowledged.
             Err(OutOfOrderSequence { .. }) if is_deposed => producer.disconnect(self.now_ms),
             Err(OutOfOrderSequence { .. }) if may_be_forgotten => producer.start_over(),

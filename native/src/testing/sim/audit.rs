@@ -6,6 +6,7 @@ use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::protocol::records::decode::Records;
 use crate::storage::types::{BatchOffsets, Durability, Offset, RequestId};
 use crate::storage::{Event, ReadOutcome};
+use crate::testing::transactions;
 use std::collections::BTreeMap;
 
 /// How the previous run ended, which determines what data may be missing.
@@ -107,6 +108,7 @@ pub fn audit(
     let batches = read_all(harness, shard, handle)?;
     check_batches(model, log_start.0, log_end.0, &batches)?;
     check_guarantees(model, shutdown, log_start.0, log_end.0, &batches)?;
+    check_transactions(harness, shard, handle, &batches)?;
     let known = batches.iter().map(|batch| KnownBatch {
         base: batch.header.base_offset as u64,
         next: batch.header.next_offset() as u64,
@@ -115,6 +117,16 @@ pub fn audit(
     });
     model.adopt(log_start.0, log_end.0, durability, known.collect());
     Ok(())
+}
+
+/// Checks the last stable offset and committed reads against all of the partition's batches.
+///
+/// # Errors
+/// A description of the violated guarantee.
+pub fn check_transactions(harness: &Harness, shard: &RunningShard, handle: u32, batches: &[ReadBatch]) -> Result<(), String> {
+    let state = shard.store.partition(handle).ok_or("no such partition")?;
+    let logged: Vec<_> = batches.iter().map(|batch| transactions::logged(&batch.bytes)).collect();
+    transactions::check(harness, state, &logged).map(drop)
 }
 
 /// Checks that every batch found was submitted, is intact and in order, and is consistent with earlier observations.

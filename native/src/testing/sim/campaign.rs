@@ -1,10 +1,11 @@
 //! Runs the scenario for one seed: several runs of a node, most of which end in a crash.
 
-use super::audit::{read_all, Shutdown};
+use super::audit::{check_transactions, read_all, Shutdown};
 use super::harness::{handles, Harness, Node};
 use super::scale::Scale;
 use super::workload::{open_until_up, Workload, WorkloadOptions};
 use crate::io::disk::sim::{Random, SimDisk};
+use crate::storage::log::transactions::aborted::SpillLimits;
 use crate::storage::OpenError;
 
 /// Statistics of one scenario.
@@ -20,10 +21,15 @@ pub struct Stats {
     pub direct_appends: u64,
     /// Read-ahead jobs.
     pub read_ahead_jobs: u64,
+    /// Files of aborted transactions that recoveries found in use.
+    pub aborted_files: u64,
 }
 
 /// One seed in this many uses `Scale::Large`, which costs as much as several small ones.
 const LARGE_EVERY: u64 = 8;
+
+/// From this seed on, two seeds in three write transactions. The lower seeds keep the runs that regression tests rely on.
+pub const TRANSACTIONS_FROM: u64 = 100;
 
 #[must_use]
 pub fn scale_of(seed: u64) -> Scale {
@@ -45,7 +51,9 @@ pub fn run_seed(seed: u64) -> Result<Stats, String> {
     let scale = scale_of(seed);
     let mut harness = Harness::on_sim_disk(&disk, scale.config());
     harness.ring_capacity = scale.ring_capacity();
-    let mut workload = Workload::new(seed, WorkloadOptions { scale, ..WorkloadOptions::default() });
+    harness.config.aborted_spill = SpillLimits { count_min: 2, pages_max: 3 };
+    let has_transactions = seed >= TRANSACTIONS_FROM && !seed.is_multiple_of(3);
+    let mut workload = Workload::new(seed, WorkloadOptions { scale, has_transactions, ..WorkloadOptions::default() });
     let count = random.between(2, scale.partitions_max()) as u32;
     workload.add_partitions(&mut harness, count);
     let mut stats = Stats::default();
@@ -55,6 +63,8 @@ pub fn run_seed(seed: u64) -> Result<Stats, String> {
         harness.shards = random.between(1, 3) as u32;
         let mut node = reopen(&mut harness, &disk, &mut random, &mut stats, &mut shutdown)?;
         stats.runs += 1;
+        let states = node.shards.iter().flat_map(|shard| shard.store.handles().filter_map(|handle| shard.store.partition(handle)));
+        stats.aborted_files += states.map(|state| state.producers.transactions.aborted.files().count() as u64).sum::<u64>();
         workload
             .audit_after_open(shutdown, &harness, &mut node)
             .map_err(|violation| format!("run {run_number} after {shutdown:?}: {violation} {:?}", node.shards[0].report))?;
@@ -90,6 +100,12 @@ fn finish_run(
     if disk.has_power() && random.below(3) == 0 {
         disk.crash_never();
         workload.drain(harness, &mut node)?;
+        for shard in node.shards.iter_mut().filter(|_| workload.options.has_transactions) {
+            for handle in shard.store.handles().collect::<Vec<u32>>() {
+                let batches = read_all(harness, shard, handle)?;
+                check_transactions(harness, shard, handle, &batches)?;
+            }
+        }
         node.close(|| harness.now()).map_err(|error| format!("close: {error:?}"))?;
         workload.take_events(&mut node)?;
         drop(node);

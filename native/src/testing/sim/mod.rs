@@ -14,6 +14,7 @@ pub mod harness;
 pub mod model;
 mod moves;
 pub mod scale;
+pub mod transactions;
 pub mod workload;
 
 #[cfg(test)]

@@ -5,12 +5,13 @@ use super::harness::{Harness, Node, RunningShard};
 use super::model::{ContentId, PartitionModel, PendingOp};
 use super::moves::{Move, Moves};
 use super::scale::Scale;
+use super::transactions;
 use crate::io::disk::sim::Random;
 use crate::io::AlignedBuffer;
 use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::protocol::records::build::BatchBuilder;
 use crate::ring::ClaimError;
-use crate::storage::log::partition::{Ack, AppendOrigin};
+use crate::storage::log::partition::Ack;
 use crate::storage::types::{Durability, Offset, PartitionId, RequestId, TopicId};
 use crate::storage::{AppendError, Event, HandoverStep, OpenError, PartitionOp};
 use std::collections::{BTreeMap, HashMap};
@@ -23,12 +24,13 @@ pub struct WorkloadOptions {
     pub has_deletes: bool,
     /// The disk may fill up, so `NoSpace` rejections are expected.
     pub may_be_full: bool,
+    pub has_transactions: bool,
     pub scale: Scale,
 }
 
 impl Default for WorkloadOptions {
     fn default() -> Self {
-        Self { has_partition_ops: true, has_deletes: true, may_be_full: false, scale: Scale::Small }
+        Self { has_partition_ops: true, has_deletes: true, may_be_full: false, has_transactions: false, scale: Scale::Small }
     }
 }
 
@@ -291,6 +293,9 @@ impl Workload {
         for _ in 1..count {
             builder = builder.value(b"x");
         }
+        if self.options.has_transactions && !is_idempotent(id) {
+            builder = transactions::transactional(&mut self.random, content, &builder).unwrap_or(builder);
+        }
         let bytes = builder.finish();
         self.models.get_mut(&id).expect("picked").submitted.insert(content, bytes[21..].to_vec());
         if is_idempotent(id) {
@@ -303,17 +308,18 @@ impl Workload {
 
     fn submit(&mut self, shard: &mut RunningShard, id: PartitionId, handle: u32, content: ContentId, bytes: &[u8]) {
         let request_id = self.register_request(Request::Append { id, content });
+        let (origin, flags) = transactions::prepare(&mut shard.store, handle, bytes);
         match shard.ring.claim(bytes.len()) {
             Ok(claim) => {
                 claim.payload().write(0, bytes);
-                shard.ring.publish(claim, handle, 0, request_id);
+                shard.ring.publish(claim, handle, flags, request_id);
             }
             Err(ClaimError::TooLarge) => {
                 let mut buffer = AlignedBuffer::new(bytes.len());
                 buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
                 // Batches already in the ring must be appended first.
                 shard.store.read_all_rings();
-                shard.store.append(handle, RequestId(request_id), Rc::new(buffer), bytes.len(), AppendOrigin::Leader);
+                shard.store.append(handle, RequestId(request_id), Rc::new(buffer), bytes.len(), origin);
             }
             // The ring is full. A real client would wait, so treat the batch as never sent.
             Err(_) => {
@@ -541,6 +547,8 @@ impl Workload {
             AppendError::Offline | AppendError::Unconfirmed => shard.store.offline().is_some(),
             // The partition was deleted in the meantime, or was truncated and has no new leader epoch yet.
             AppendError::UnknownPartition | AppendError::LeaderEpochUsed { .. } => true,
+            // A marker that was still in the ring has voided the verification.
+            AppendError::NoTransaction => self.options.has_transactions,
             AppendError::NoSpace => self.options.may_be_full,
             // Expected after an earlier batch was rejected, for example for lack of space.
             AppendError::OutOfOrderSequence { .. } => self.options.may_be_full || self.is_stale_after_rewind(id, content),

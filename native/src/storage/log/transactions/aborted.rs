@@ -1,4 +1,4 @@
-//! The aborted transactions of one partition, in the order of their markers (durability.md rule 35).
+//! The aborted transactions of one partition, in the order of their markers (durability.md rule 36).
 //!
 //! Recent entries are in memory and in the checkpoint record. Once enough of them can no longer be truncated, a checkpoint
 //! spills them to a file (`aborted_file.rs`), of which only a summary stays in memory. This module does no I/O.

@@ -8,6 +8,7 @@ use crate::ring::ClaimError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{Ack, AppendOrigin, Partition};
 use crate::storage::log::segment::DataPaths;
+use crate::storage::log::transactions::aborted::AbortedList;
 use crate::storage::types::{BatchOffsets, Durability, Offset, PartitionId, RequestId, TopicId};
 use crate::storage::{
     AppendError, Event, OfflineCause, OpenError, PartitionOp, ReadError, ReadOutcome, Store, StoreConfig, StoreError,
@@ -30,6 +31,7 @@ pub enum Response {
     Failed(StoreError),
     Read(Result<Vec<u8>, ReadError>),
     BufferTooSmall(usize),
+    Aborted(Result<AbortedList, ReadError>),
     Found(Result<Option<TimestampMatch>, ReadError>),
 }
 
@@ -143,7 +145,7 @@ impl Fixture {
 
     // Requests.
 
-    fn allocate_request_id(&mut self) -> u64 {
+    pub fn allocate_request_id(&mut self) -> u64 {
         self.next_request_id += 1;
         self.next_request_id - 1
     }
@@ -426,7 +428,8 @@ impl Fixture {
                 }
                 Event::TimestampFound { request_id, result, .. } => self.record_response(request_id.0, Response::Found(result)),
                 Event::FileRegion { .. } | Event::Recalled { .. } => unreachable!("the simulator never returns file regions"),
-                Event::HighWatermark { .. } | Event::LeadershipEnded { .. } | Event::IsrProposed | Event::MarkerAppended { .. } | Event::AbortedFound { .. } => {}
+                Event::HighWatermark { .. } | Event::LeadershipEnded { .. } | Event::IsrProposed | Event::MarkerAppended { .. } => {}
+                Event::AbortedFound { request_id, result, .. } => self.record_response(request_id.0, Response::Aborted(result)),
                 Event::Offline { cause, .. } => self.offline = Some(cause),
             }
         }
@@ -515,6 +518,7 @@ fn flags_of(origin: AppendOrigin) -> u32 {
         AppendOrigin::Leader => 0,
         AppendOrigin::Coordinator => 1,
         AppendOrigin::Verbatim => 2,
+        AppendOrigin::StrictMarker => 3,
         AppendOrigin::Follower { .. } => unreachable!("a follower's batches do not come through a ring"),
     }
 }

@@ -29,6 +29,7 @@ mod replica_fixture;
 mod sealed;
 mod searches;
 mod tails;
+pub(crate) mod transactions;
 mod whole_blocks;
 mod write_priority;
 mod zero_copy;

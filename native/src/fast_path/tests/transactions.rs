@@ -1,0 +1,59 @@
+use super::fixture::Fixture;
+use super::frames::{fetch, FetchOptions, DEFAULT_FETCH};
+use crate::protocol::records::batch::split_batches;
+use crate::testing::sim::tests::fixture::batch_of;
+use crate::testing::sim::tests::transactions::{data, marker};
+use crate::testing::sim::transactions::prepare;
+
+const COMMITTED: FetchOptions = FetchOptions { isolation: 1, wait_ms: 100_000, ..DEFAULT_FETCH };
+
+impl Fixture {
+    /// Appends one-record batches to partition 0 through the ring, all in one journal write.
+    pub(super) fn append_in_transactions(&mut self, batches: &[Vec<u8>]) {
+        let handle = self.handles[0];
+        let end = self.store().partition(handle).unwrap().end + batches.len() as u64;
+        for batch in batches {
+            let (_, flags) = prepare(self.store(), handle, batch);
+            self.publish(handle, flags, batch);
+        }
+        let now = self.now();
+        while self.store().partition(handle).unwrap().high_watermark() < end {
+            self.store().tick(now);
+            self.store().wait(now);
+        }
+    }
+}
+
+#[test]
+fn a_committed_fetch_ends_at_the_last_stable_offset_and_waits_for_the_commit() {
+    let mut fixture = Fixture::standard(1);
+    let mut client = fixture.connect();
+    fixture.append_in_transactions(&[batch_of(0, 8), data((1, 0), 0), batch_of(2, 8)]);
+    let mut fetched = |fixture: &mut Fixture, options, offset, then: &[Vec<u8>]| {
+        client.send(&fetch(1, options, "t", &[(0, offset)]));
+        (0..50).for_each(|_| fixture.run());
+        fixture.append_in_transactions(then);
+        let partition = fixture.await_fetch_response(&mut client).1.remove(0);
+        (split_batches(&partition.records).count(), partition.last_stable, partition.high_watermark)
+    };
+    assert_eq!(fetched(&mut fixture, DEFAULT_FETCH, 0, &[]), (3, 1, 3));
+    assert_eq!(fetched(&mut fixture, COMMITTED, 0, &[]), (1, 1, 3));
+    assert_eq!(fetched(&mut fixture, COMMITTED, 1, &[marker((1, 0), true, 0)]), (3, 4, 4));
+    assert!(fixture.js_frames.is_empty());
+}
+
+#[test]
+fn a_committed_fetch_that_overlaps_an_aborted_transaction_takes_the_slow_path() {
+    let mut fixture = Fixture::standard(2);
+    let mut client = fixture.connect();
+    fixture.append_in_transactions(&[data((1, 0), 0)]);
+    client.send(&fetch(1, COMMITTED, "t", &[(0, 0)]));
+    (0..50).for_each(|_| fixture.run());
+    fixture.append_in_transactions(&[marker((1, 0), false, 0), batch_of(2, 8)]);
+    assert!(fixture.await_fetch_response(&mut client).1[0].records.is_empty(), "the waiting fetch ends without records");
+    client.send(&fetch(2, COMMITTED, "t", &[(0, 2)]));
+    assert_eq!(fixture.await_fetch_response(&mut client).1[0].last_stable, 3);
+    assert!(fixture.js_frames.is_empty(), "nothing is aborted from offset 2 on");
+    client.send(&fetch(3, COMMITTED, "t", &[(0, 0)]));
+    fixture.run_until(|fixture| fixture.js_frames.len() == 1);
+}
