@@ -229,7 +229,9 @@ pub(super) fn rejection(error: &AppendError) -> Details {
         AppendError::TransactionOpen { first } => ("transaction-open", pair(first.0 as f64, 0.0)),
         AppendError::TooManyTransactions => ("too-many-transactions", pair(OPEN_TRANSACTIONS_MAX as f64, 0.0)),
         AppendError::LateMarker { producer_epoch } => ("late-marker", pair(f64::from(producer_epoch), 0.0)),
-        AppendError::StaleCoordinatorEpoch { current, got } => ("stale-coordinator-epoch", pair(f64::from(current), f64::from(got))),
+        AppendError::StaleCoordinatorEpoch { current, got } => {
+            ("stale-coordinator-epoch", pair(f64::from(current), f64::from(got)))
+        }
         AppendError::OffsetBelowEnd { end, got } => ("offset-below-end", pair(end.0 as f64, got.0 as f64)),
         AppendError::LeaderEpochRegression { latest, got } => ("leader-epoch-went-back", pair(f64::from(latest), f64::from(got))),
         AppendError::LeaderEpochUsed { needed, got } => ("leader-epoch-used", pair(f64::from(needed), f64::from(got))),

@@ -316,7 +316,14 @@ impl BindingStore {
             let written = state.producers.latest().zip(targets).map(|(known, target)| {
                 let start = state.producers.transactions.open_of(known.producer_id).map_or(-1.0, |open| exact(open.first.0));
                 let (id, timestamp) = (known.producer_id as f64, known.timestamp as f64);
-                *target = [id, known.producer_epoch.into(), known.last_sequence.into(), timestamp, known.coordinator_epoch.into(), start];
+                *target = [
+                    id,
+                    known.producer_epoch.into(),
+                    known.last_sequence.into(),
+                    timestamp,
+                    known.coordinator_epoch.into(),
+                    start,
+                ];
             });
             written.count() as u32
         })

@@ -15,7 +15,8 @@ impl BindingStore {
     #[napi]
     pub fn begin_verification(&mut self, partition: u32, producer_id: i64, producer_epoch: i16, base_sequence: i32) -> Vec<f64> {
         guarded(|| {
-            let begun = self.enter().map(|mut store| store.begin_verification(partition, (producer_id, producer_epoch), base_sequence));
+            let begun =
+                self.enter().map(|mut store| store.begin_verification(partition, (producer_id, producer_epoch), base_sequence));
             match begun.unwrap_or(Err(AppendError::UnknownPartition)) {
                 Ok(guard) => vec![exact(guard.unwrap_or(0))],
                 Err(error) => {
@@ -28,9 +29,18 @@ impl BindingStore {
 
     /// Returns false if the guard is void.
     #[napi]
-    pub fn confirm_verification(&mut self, partition: u32, producer_id: i64, producer_epoch: i16, guard: f64, coordinator_epoch: i32) -> bool {
+    pub fn confirm_verification(
+        &mut self,
+        partition: u32,
+        producer_id: i64,
+        producer_epoch: i16,
+        guard: f64,
+        coordinator_epoch: i32,
+    ) -> bool {
         let producer = (producer_id, producer_epoch);
-        guarded(|| self.enter().is_some_and(|mut store| store.confirm_verification(partition, producer, guard as u64, coordinator_epoch)))
+        guarded(|| {
+            self.enter().is_some_and(|mut store| store.confirm_verification(partition, producer, guard as u64, coordinator_epoch))
+        })
     }
 
     /// Returns the offset up to which a committed read from `from` may go, followed by the producer id and first offset of each

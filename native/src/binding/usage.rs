@@ -38,7 +38,8 @@ pub fn usage_by_topic(store: &Store) -> Vec<BindingTopicUsage> {
         usage.follower_lag_max = usage.follower_lag_max.max(slowest.map_or(0.0, |end| exact(partition.end - end)));
         if partition.replica.is_leader() {
             usage.open_transactions += partition.producers.transactions.open().len() as u32;
-            usage.last_stable_lag_max = usage.last_stable_lag_max.max(exact(partition.high_watermark() - partition.last_stable()));
+            usage.last_stable_lag_max =
+                usage.last_stable_lag_max.max(exact(partition.high_watermark() - partition.last_stable()));
         }
         usage.appended_size += exact(partition.appended_size);
     }

@@ -65,10 +65,11 @@ impl Feeds {
     /// Returns false if the partition has advanced beyond the offset that JavaScript knows. JavaScript is notified of that
     /// advance separately. Also returns false while a transaction is open, because JavaScript must learn when it ends.
     pub fn delegate(&mut self, store: &Store, feed: Feed) -> bool {
-        if store
-            .partition(feed.handle)
-            .is_none_or(|partition| !partition.replica.is_leader() || partition.high_watermark() != Offset(feed.next) || partition.last_stable() != Offset(feed.next))
-        {
+        if store.partition(feed.handle).is_none_or(|partition| {
+            !partition.replica.is_leader()
+                || partition.high_watermark() != Offset(feed.next)
+                || partition.last_stable() != Offset(feed.next)
+        }) {
             return false;
         }
         self.handles.insert(feed.channel, feed.handle);
@@ -118,7 +119,9 @@ impl FastPath {
         let from = Offset(delegated.feed.next);
         let (slices, size) = match store.try_read(handle, from, Offset::MAX, size_max, false) {
             TryRead::Empty => return false,
-            TryRead::Hot(slices) if store.partition(handle).is_some_and(|state| state.is_committed(from, state.high_watermark())) => {
+            TryRead::Hot(slices)
+                if store.partition(handle).is_some_and(|state| state.is_committed(from, state.high_watermark())) =>
+            {
                 let size = slices.iter().map(|slice| slice.slice.size()).sum();
                 (slices, size)
             }

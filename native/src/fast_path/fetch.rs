@@ -76,7 +76,9 @@ struct FetchTotals {
 impl Entry {
     /// The offset at which the fetch's isolation level ends.
     fn end(&self, store: &Store) -> u64 {
-        store.partition(self.handle).map_or(0, |state| if self.is_committed { state.last_stable().0 } else { state.high_watermark().0 })
+        store
+            .partition(self.handle)
+            .map_or(0, |state| if self.is_committed { state.last_stable().0 } else { state.high_watermark().0 })
     }
 
     fn needs_aborted_list(&self, store: &Store) -> bool {
@@ -120,7 +122,10 @@ impl FastPath {
 
     fn fetch_of(&self, store: &Store, frame: &[u8], request: &FetchRequest) -> Option<Fetch> {
         let has_session = request.session_id != 0 || request.session_epoch > 0 || request.has_forgotten_topics;
-        let is_eligible = request.version >= VERSION_MIN && request.replica_id < 0 && !has_session && (0..=READ_COMMITTED).contains(&request.isolation_level);
+        let is_eligible = request.version >= VERSION_MIN
+            && request.replica_id < 0
+            && !has_session
+            && (0..=READ_COMMITTED).contains(&request.isolation_level);
         if !is_eligible || request.partitions.is_empty() || request.partitions.len() > PARTITIONS_MAX {
             return None;
         }

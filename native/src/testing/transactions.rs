@@ -29,7 +29,8 @@ pub fn outcomes(batches: &[LoggedBatch], end: Offset) -> BTreeMap<Offset, Option
         if let Some(marker) = marker {
             next_markers.insert(header.producer_id, marker.is_commit);
         } else if is_data(header) {
-            let outcome = if header.attributes.is_transactional() { next_markers.get(&header.producer_id).copied() } else { Some(true) };
+            let outcome =
+                if header.attributes.is_transactional() { next_markers.get(&header.producer_id).copied() } else { Some(true) };
             outcomes.insert(header.base(), outcome);
         }
     }
@@ -98,7 +99,8 @@ pub fn check(harness: &Harness, state: &Partition, batches: &[LoggedBatch]) -> R
         Ok(found)
     })?;
     let is_readable = |base: Offset| base.max(log_start) < last_stable;
-    let expected = outcomes.iter().filter(|(base, outcome)| is_readable(**base) && **outcome == Some(true)).map(|(base, _)| *base);
+    let expected =
+        outcomes.iter().filter(|(base, outcome)| is_readable(**base) && **outcome == Some(true)).map(|(base, _)| *base);
     let expected: Vec<Offset> = expected.collect();
     if delivered != expected {
         return Err(format!("a committed reader gets the batches at {delivered:?}, not {expected:?}"));

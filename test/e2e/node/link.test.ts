@@ -1,22 +1,12 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { systemClock } from '../../../ts/broker/clock.js';
-import { planMemory } from '../../../ts/broker/config/memory.js';
-import { startShard } from '../../../ts/broker/shard-subsystem.js';
-import { openGatewayLinks } from '../../../ts/broker/threads/gateway-links.js';
-import { portsOf } from '../../../ts/broker/threads/threads.js';
-import { TickLoop } from '../../../ts/broker/threads/tick-loop.js';
-import { wire } from '../../../ts/broker/threads/wiring.js';
-import { coordinatorDefaults } from '../../../ts/coordinator/settings.js';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import type { ShardAssignment } from '../../../ts/model/assignment.js';
-import type { TopicId } from '../../../ts/model/ids.js';
 import { type Offset, offset } from '../../../ts/model/offset.js';
 import type {
   Appended,
-  AppendSubmitStatus,
   Failure,
   KnownProducer,
   PartitionOffsets,
@@ -27,14 +17,12 @@ import type {
 } from '../../../ts/model/ports.js';
 import type { PartitionRole } from '../../../ts/model/replication.js';
 import { ok, type Result } from '../../../ts/model/result.js';
-import { copierOf } from '../../../ts/native/copy.js';
-import { watchDoorbell } from '../../../ts/native/wakeup.js';
 import { ShardEnd } from '../../../ts/ring/link/shard-end.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { layout } from '../../../ts/wire/records/layout.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { append, largeReadSizeMax, request, settings, startLink } from '../../support/shard-link.js';
-import { batchOf, openDirectory, opened } from '../../support/store.js';
+import { batchOf, } from '../../support/store.js';
 
 // Tests the contract of the gateway's `ShardPort` (ts/model/ports.ts), with one gateway and one shard on a single thread
 // over the real log.

@@ -4,7 +4,7 @@ import { failed, ok, type Result } from '../../../ts/model/result.js';
 import { MemoryShard, type StoredBatch } from './memory-shard.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;
-type ArgumentsOf<Name extends keyof ShardPort> = Parameters<ShardPort[Name]>;
+type ArgumentsOf<Name extends Exclude<keyof ShardPort, 'transactions'>> = Parameters<ShardPort[Name]>;
 
 const notLeader = failed<Failure>({ error: 'not-leader' });
 

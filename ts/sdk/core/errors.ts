@@ -170,6 +170,7 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'preferred-leader-not-available': UnavailableError,
   'eligible-leaders-not-available': UnavailableError,
   'not-enough-replicas-after-append': UnavailableError,
+  'transaction-coordinator-fenced': UnavailableError,
   'storage-failed': StorageError,
   'disk-full': StorageError,
   'offset-out-of-range': OffsetOutOfRangeError,

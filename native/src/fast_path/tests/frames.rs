@@ -59,7 +59,8 @@ pub const DEFAULT_FETCH: FetchOptions =
 
 pub fn fetch(correlation_id: i32, options: FetchOptions, topic: &str, offsets: &[(i32, i64)]) -> Vec<u8> {
     let FetchOptions { size_min, size_max, wait_ms, session_id, partition_size_max, isolation } = options;
-    let head = Frame::request(1, FETCH_VERSION, correlation_id).i32(-1).i32(wait_ms).i32(size_min).i32(size_max).raw(&[isolation]);
+    let head =
+        Frame::request(1, FETCH_VERSION, correlation_id).i32(-1).i32(wait_ms).i32(size_min).i32(size_max).raw(&[isolation]);
     let topics = head.i32(session_id).i32(0).i32(1).text(topic).i32(offsets.len() as i32);
     let put = |frame: Frame, (index, offset): &(i32, i64)| frame.i32(*index).i32(-1).i64(*offset).i64(-1).i32(partition_size_max);
     offsets.iter().fold(topics, put).i32(0).text("").0

@@ -95,6 +95,7 @@ impl Scenario {
 
     fn fetch(&mut self, at: usize) {
         let options = FetchOptions {
+            isolation: 0,
             size_min: [0, 1, 1, 20_000][self.random.below(4) as usize],
             size_max: 1 + self.random.below(200_000) as i32,
             wait_ms: self.random.below(20) as i32,

@@ -64,7 +64,11 @@ pub fn reject_from(
 fn record_rejection(env: &Environment, state: &mut Partition, append: &PendingAppend) {
     let Ok(header) = BatchHeader::parse(append.slice.bytes()) else { return };
     if append.origin == AppendOrigin::Leader && header.has_producer() && !state.producers.contains(header.producer_id) {
-        state.rejected_first_batches.record((header.producer_id, header.producer_epoch), header.base_sequence, env.now.monotonic_ms);
+        state.rejected_first_batches.record(
+            (header.producer_id, header.producer_epoch),
+            header.base_sequence,
+            env.now.monotonic_ms,
+        );
     }
 }
 

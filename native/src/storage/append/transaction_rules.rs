@@ -37,7 +37,10 @@ pub fn check(state: &Partition, header: &BatchHeader, marker: Option<Marker>, or
 fn check_epoch(state: &Partition, (producer_id, got): (i64, i16)) -> Result<(), AppendError> {
     let known = state.producers.get(producer_id).map(|known| known.producer_epoch);
     let open = state.producers.transactions.open_of(producer_id).map(|open| open.producer_epoch);
-    known.max(open).filter(|current| got < *current).map_or(Ok(()), |current| Err(AppendError::StaleProducerEpoch { current, got }))
+    known
+        .max(open)
+        .filter(|current| got < *current)
+        .map_or(Ok(()), |current| Err(AppendError::StaleProducerEpoch { current, got }))
 }
 
 /// Whether the producer's transaction is open or verified here. A new epoch never joins the transaction of an older one, whose

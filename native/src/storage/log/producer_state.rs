@@ -375,7 +375,12 @@ impl ProducerState {
             producer.push(batch, durable_offset, self.history_start);
         } else {
             self.evict_to(self.count_max - 1);
-            let producer = Producer { batches: vec![batch], last_write_ms: now, has_dropped_batches: false, coordinator_epoch: NO_COORDINATOR_EPOCH };
+            let producer = Producer {
+                batches: vec![batch],
+                last_write_ms: now,
+                has_dropped_batches: false,
+                coordinator_epoch: NO_COORDINATOR_EPOCH,
+            };
             self.producers.insert(header.producer_id, producer);
             self.by_last_offset.insert(batch.last_offset(), header.producer_id);
         }

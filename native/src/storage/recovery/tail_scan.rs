@@ -17,7 +17,12 @@ pub struct TailStart {
 }
 
 /// The headers and markers of the batches from `start` on that are complete, have a valid CRC, are contiguous and lie below `limit`.
-pub async fn scan_batches(files: &Files, path: &std::path::Path, start: TailStart, limit: Offset) -> IoResult<Vec<(BatchHeader, Option<Marker>)>> {
+pub async fn scan_batches(
+    files: &Files,
+    path: &std::path::Path,
+    start: TailStart,
+    limit: Offset,
+) -> IoResult<Vec<(BatchHeader, Option<Marker>)>> {
     let file = match files.open(path, OpenMode::Read).await {
         Ok(file) => file,
         Err(IoError::NOT_FOUND) => return Ok(Vec::new()),

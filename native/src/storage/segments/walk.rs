@@ -46,22 +46,7 @@ impl WalkStart {
 }
 
 /// Calls `visit` for each header in order until it returns false. Fails on an invalid or out-of-order header.
-pub async fn headers(
-    files: &Files,
-    path: &Path,
-    segment: SegmentFile,
-    visit: impl FnMut(&BatchHeader, FilePosition) -> bool,
-) -> Result<(), ReadError> {
-    if segment.size == 0 {
-        return Ok(());
-    }
-    let file = files.open(path, OpenMode::Read).await?;
-    let walked = headers_of(files, file, segment, WalkStart::of(segment), visit).await;
-    files.close(file).await?;
-    walked
-}
-
-/// Like `headers`, but also reads and verifies each control batch, and passes on its marker.
+/// Each control batch is read and verified, and its marker passed on.
 pub async fn headers_and_markers(
     files: &Files,
     path: &Path,

@@ -3,7 +3,6 @@
 
 use super::Store;
 use crate::io::{Completion, FileId, IoError, IoResult, Token};
-use crate::storage::read::aborted::on_searched;
 use crate::storage::append::responses::{ack_duplicates, reject_all_waiting, reject_unconfirmed};
 use crate::storage::append::AppendPath;
 use crate::storage::checkpointer::{Checkpointer, RecordWritten};
@@ -12,6 +11,7 @@ use crate::storage::log::partition::Partition;
 use crate::storage::partition_ops::create::created;
 use crate::storage::partition_ops::retention::remove_all_old_segments;
 use crate::storage::partition_ops::PartitionOps;
+use crate::storage::read::aborted::on_searched;
 use crate::storage::read::{read_failed, search};
 use crate::storage::writeback::direct_append::{self, FinishedDirectAppend};
 use crate::storage::writeback::{SegmentWrite, Writeback};

@@ -40,7 +40,12 @@ impl Store {
     ///
     /// The batches must be read afterwards. In the opposite order, compaction could remove aborted records that have been read,
     /// and their transaction would no longer be listed.
-    pub fn find_aborted(&mut self, partition: u32, request_id: RequestId, from: Offset) -> Option<Result<AbortedList, ReadError>> {
+    pub fn find_aborted(
+        &mut self,
+        partition: u32,
+        request_id: RequestId,
+        from: Offset,
+    ) -> Option<Result<AbortedList, ReadError>> {
         find(&mut self.env, &self.partitions, AbortedSearch { partition, request_id, from })
     }
 }

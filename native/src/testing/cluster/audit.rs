@@ -80,8 +80,9 @@ pub fn is_in_sync(world: &World, partition: usize) -> bool {
 
 fn settle(world: &mut World, when: &str) -> Result<(), String> {
     let is_settled = |world: &World| {
-        world.transactors.iter().all(|transactor| transactor.due_ms() == u64::MAX) &&
-        world.producers.iter().all(|producer| producer.is_idle()) && (0..world.models.len()).all(|index| is_in_sync(world, index))
+        world.transactors.iter().all(|transactor| transactor.due_ms() == u64::MAX)
+            && world.producers.iter().all(|producer| producer.is_idle())
+            && (0..world.models.len()).all(|index| is_in_sync(world, index))
     };
     if world.run_until(RECOVERY_MS, is_settled)? {
         return Ok(());

@@ -63,7 +63,8 @@ pub fn run_seed(seed: u64) -> Result<Stats, String> {
         harness.shards = random.between(1, 3) as u32;
         let mut node = reopen(&mut harness, &disk, &mut random, &mut stats, &mut shutdown)?;
         stats.runs += 1;
-        let states = node.shards.iter().flat_map(|shard| shard.store.handles().filter_map(|handle| shard.store.partition(handle)));
+        let states =
+            node.shards.iter().flat_map(|shard| shard.store.handles().filter_map(|handle| shard.store.partition(handle)));
         stats.aborted_files += states.map(|state| state.producers.transactions.aborted.files().count() as u64).sum::<u64>();
         workload
             .audit_after_open(shutdown, &harness, &mut node)

@@ -18,7 +18,8 @@ pub fn transactional(random: &mut Random, content: u64, builder: &BatchBuilder) 
         kind => {
             // The content id fits in the value's version field, which readers ignore, and leaves the coordinator epoch 0.
             let (key, value) = ([0, 0, 0, u8::from(kind == 6)], u64::from(u16::try_from(content).ok()?).to_le_bytes());
-            let marker = BatchBuilder::new().producer(producer_id, 0, -1).attributes(Attributes::TRANSACTIONAL | Attributes::CONTROL);
+            let marker =
+                BatchBuilder::new().producer(producer_id, 0, -1).attributes(Attributes::TRANSACTIONAL | Attributes::CONTROL);
             Some(marker.record(&NewRecord { key: Some(&key), value: Some(&value), ..NewRecord::default() }))
         }
     }

@@ -47,6 +47,7 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'preferred-leader-not-available': 'PREFERRED_LEADER_NOT_AVAILABLE',
   'eligible-leaders-not-available': 'ELIGIBLE_LEADERS_NOT_AVAILABLE',
   'not-enough-replicas-after-append': 'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
+  'transaction-coordinator-fenced': 'TRANSACTION_COORDINATOR_FENCED',
   'storage-failed': 'KAFKA_STORAGE_ERROR',
   'disk-full': 'KAFKA_STORAGE_ERROR',
   'offset-out-of-range': 'OFFSET_OUT_OF_RANGE',

@@ -59,6 +59,7 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'preferred-leader-not-available': 'not-stored',
   'eligible-leaders-not-available': 'not-stored',
   'not-enough-replicas-after-append': 'maybe-stored',
+  'transaction-coordinator-fenced': 'not-stored',
   'storage-failed': 'not-stored',
   'disk-full': 'not-stored',
   'offset-out-of-range': 'not-stored',

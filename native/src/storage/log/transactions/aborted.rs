@@ -131,7 +131,8 @@ impl AbortedIndex {
     /// False if no aborted transaction overlaps the range. It reads no file, so it may also be true if none does.
     #[must_use]
     pub fn may_overlap(&self, from: Offset, until: Offset) -> bool {
-        let decisive = self.recent.range(self.recent_from(from)..).find(|entry| entry.first < until || entry.stable_after >= until);
+        let decisive =
+            self.recent.range(self.recent_from(from)..).find(|entry| entry.first < until || entry.stable_after >= until);
         (from < until && decisive.is_some_and(|entry| entry.first < until)) || self.files_over(from, until).next().is_some()
     }
 

@@ -16,7 +16,8 @@ impl Fixture {
     /// Spills at every checkpoint, into files of two pages.
     fn spilling(seed: u64) -> Self {
         let aborted_spill = SpillLimits { count_min: 1, pages_max: 2 };
-        let mut fixture = Self::with_config(seed, StoreConfig { aborted_spill, checkpoint_age_max_ms: 1 << 30, ..small_config() });
+        let mut fixture =
+            Self::with_config(seed, StoreConfig { aborted_spill, checkpoint_age_max_ms: 1 << 30, ..small_config() });
         fixture.create(id(1), small_log());
         fixture
     }
@@ -37,9 +38,11 @@ impl Fixture {
 
     fn find_aborted(&mut self, from: u64) -> Result<AbortedList, ReadError> {
         let (request_id, handle) = (self.allocate_request_id(), self.handle(id(1)));
-        self.store().find_aborted(handle, RequestId(request_id), Offset(from)).unwrap_or_else(|| match self.await_response(request_id) {
-            Response::Aborted(result) => result,
-            other => panic!("unexpected response to a search: {other:?}"),
+        self.store().find_aborted(handle, RequestId(request_id), Offset(from)).unwrap_or_else(|| {
+            match self.await_response(request_id) {
+                Response::Aborted(result) => result,
+                other => panic!("unexpected response to a search: {other:?}"),
+            }
         })
     }
 }
