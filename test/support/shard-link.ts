@@ -1,5 +1,4 @@
-
-import { onTestFinished, } from 'vitest';
+import { onTestFinished } from 'vitest';
 import { systemClock } from '../../ts/broker/clock.js';
 import { planMemory } from '../../ts/broker/config/memory.js';
 import { startShard } from '../../ts/broker/shard-subsystem.js';
@@ -10,17 +9,12 @@ import { wire } from '../../ts/broker/threads/wiring.js';
 import { coordinatorDefaults } from '../../ts/coordinator/settings.js';
 import type { ShardAssignment } from '../../ts/model/assignment.js';
 import type { TopicId } from '../../ts/model/ids.js';
-import type {
-  Appended,
-  AppendSubmitStatus,
-  Failure,
-  ShardPort,
-} from '../../ts/model/ports.js';
+import type { Appended, AppendSubmitStatus, Failure, ShardPort } from '../../ts/model/ports.js';
 import type { PartitionRole } from '../../ts/model/replication.js';
-import { type Result } from '../../ts/model/result.js';
+import type { Result } from '../../ts/model/result.js';
 import { copierOf } from '../../ts/native/copy.js';
 import { watchDoorbell } from '../../ts/native/wakeup.js';
-import { newDirectory, } from './directory.js';
+import { newDirectory } from './directory.js';
 import { openDirectory, opened } from './store.js';
 
 export const settings = {
@@ -107,7 +101,9 @@ export async function startLink(memory = 64 << 20) {
   return { port, setRole, subsystem, duty, data, handles: handles as [number, number], topicId: topic.id as TopicId };
 }
 
-export function request<T>(begin: (done: (result: Result<T, Failure>) => void) => AppendSubmitStatus): Promise<Result<T, Failure>> {
+export function request<T>(
+  begin: (done: (result: Result<T, Failure>) => void) => AppendSubmitStatus,
+): Promise<Result<T, Failure>> {
   return new Promise((resolve, reject) => {
     const status = begin(resolve);
     if (status !== 'accepted' && status !== 'unordered') reject(new Error(status));
@@ -116,4 +112,3 @@ export function request<T>(begin: (done: (result: Result<T, Failure>) => void) =
 
 export const append = (port: ShardPort, handle: number, batch: Uint8Array) =>
   request<Appended>((done) => port.append(handle, batch, done));
-

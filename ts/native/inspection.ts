@@ -89,7 +89,20 @@ export class Inspection {
   #batch(words: Float64Array, number: number): InspectedBatch {
     const [topic = 0, partition = 0, base = 0, last = 0, leaderEpoch = 0, crc = 0, segment = 0, position = 0, size = 0] = words;
     const { id: topicId = '', name = '' } = this.#topics[topic] ?? {};
-    return { number, topic: name, topicId, partition, base, last, leaderEpoch, crc, segment, position, size, isControl: words[9] === 1 };
+    return {
+      number,
+      topic: name,
+      topicId,
+      partition,
+      base,
+      last,
+      leaderEpoch,
+      crc,
+      segment,
+      position,
+      size,
+      isControl: words[9] === 1,
+    };
   }
 
   /** The whole batch as stored. */

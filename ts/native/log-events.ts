@@ -170,7 +170,8 @@ const deliveries: readonly (Deliver | undefined)[] = [
   (words, at, events) => events.advanced?.(word(words, at + 1)),
   (_words, _at, events) => events.isrProposed?.(),
   deliverMarker,
-  (words, at, events) => events.abortedFound?.(word(words, at + 2), word(words, at + 3) === 0 ? undefined : storeFailure(words, at + 3)),
+  (words, at, events) =>
+    events.abortedFound?.(word(words, at + 2), word(words, at + 3) === 0 ? undefined : storeFailure(words, at + 3)),
 ];
 
 /** Decodes the events in `words` and calls the matching handler for each. */

@@ -434,7 +434,12 @@ export class LogStore {
     const words = this.#readWords;
     const result = this.#native.read(partition, exact(requestId), exact(offset), exact(limit), sizeMax, true, words);
     if (result !== fileRegionResult) return this.#decodeRead(result);
-    return ok({ logStart: words[0] ?? 0, highWatermark: words[1] ?? 0, lastStable: words[2] ?? 0, found: decodeFileRegion(words, readHeadWords) });
+    return ok({
+      logStart: words[0] ?? 0,
+      highWatermark: words[1] ?? 0,
+      lastStable: words[2] ?? 0,
+      found: decodeFileRegion(words, readHeadWords),
+    });
   }
 
   /** Releases the lease on a file region that is no longer being sent. */

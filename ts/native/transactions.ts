@@ -51,6 +51,7 @@ export class StoreTransactions {
 
 function decodeRange(words: readonly number[]): CommittedRange {
   const aborted: AbortedTransaction[] = [];
-  for (let at = 1; at < words.length; at += 2) aborted.push({ producerId: words[at] ?? 0, firstOffset: offset(words[at + 1] ?? 0) });
+  for (let at = 1; at < words.length; at += 2)
+    aborted.push({ producerId: words[at] ?? 0, firstOffset: offset(words[at + 1] ?? 0) });
   return { until: words[0] ?? 0, aborted };
 }

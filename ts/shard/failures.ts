@@ -86,7 +86,8 @@ const messages: Readonly<Partial<Record<Rejection['code'], (...details: Rejectio
   'delete-horizon-from-client': () => 'producers are not allowed to set a delete horizon',
   'log-append-time-from-client': () => 'producers are not allowed to set the timestamp type to LogAppendTime',
   'no-transaction': () => 'the batch is transactional, but its producer has no ongoing transaction that includes this partition',
-  'transaction-open': (first) => `the batch is not transactional, but its producer has had a transaction open since offset ${first}`,
+  'transaction-open': (first) =>
+    `the batch is not transactional, but its producer has had a transaction open since offset ${first}`,
   'too-many-transactions': (max) => `the partition already has ${max} open transactions: retry when some have ended`,
   'late-marker': (epoch) => `the marker belongs to an earlier transaction than the open one, which has producer epoch ${epoch}`,
   'stale-coordinator-epoch': (current, got) => `coordinator epoch ${got} is older than the current epoch ${current}`,

@@ -53,7 +53,16 @@ class Harness {
     },
     extent: () => {
       const { logStart, highWatermark, logEnd } = this;
-      return { logStart, highWatermark, lastStable: 0, logEnd, isHighWatermarkKnown: true, size: 0, segmentsCount: 1, followers: undefined };
+      return {
+        logStart,
+        highWatermark,
+        lastStable: 0,
+        logEnd,
+        isHighWatermarkKnown: true,
+        size: 0,
+        segmentsCount: 1,
+        followers: undefined,
+      };
     },
   };
   readonly logs = new InternalLogs(this.#store, new Map([[handle, this.partition]]), new RequestIds(), () => undefined, []);

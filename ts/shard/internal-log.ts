@@ -251,7 +251,10 @@ export class InternalLog implements CoordinatorLog {
 
   #readSlices(load: Load, slices: readonly HotSlice[]): void {
     const parts = slices.map(({ ring, offset, size }) => this.#ports.rings[ring]?.subarray(offset, offset + size));
-    assert(parts.every((part) => part !== undefined), 'a slice refers to an unknown ring');
+    assert(
+      parts.every((part) => part !== undefined),
+      'a slice refers to an unknown ring',
+    );
     this.#decode(load, Buffer.concat(parts), slices.at(-1)?.next ?? load.to);
   }
 

@@ -22,7 +22,13 @@ export class InternalLogs {
   readonly #appends = new Map<number, InternalLog>();
   readonly #others = new Map<number, InternalLog>();
 
-  constructor(store: InternalStore, partitions: ReadonlyMap<number, Partition>, requestIds: RequestIds, wake: () => void, rings: readonly Uint8Array[]) {
+  constructor(
+    store: InternalStore,
+    partitions: ReadonlyMap<number, Partition>,
+    requestIds: RequestIds,
+    wake: () => void,
+    rings: readonly Uint8Array[],
+  ) {
     this.#rings = rings;
     this.#store = store;
     this.#partitions = partitions;

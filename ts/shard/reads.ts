@@ -73,7 +73,9 @@ export class Reads {
 
   read(gateway: ShardEnd, partition: Partition, requestId: number, range: Range): void {
     const storeRequestId = this.#requestIds.next();
-    const found = range.isCommitted ? this.#store.transactions.findAborted(partition.handle, storeRequestId, range.from) : everything;
+    const found = range.isCommitted
+      ? this.#store.transactions.findAborted(partition.handle, storeRequestId, range.from)
+      : everything;
     if (found === 'pending') this.#pending.set(storeRequestId, { gateway, partition, requestId, range, allowed: nothing });
     else this.#readBatches({ gateway, partition, requestId, range, allowed: found }, storeRequestId, range.allowFileRegion);
   }
@@ -241,9 +243,18 @@ export function headOf(
   rings: readonly Uint8Array[],
 ) {
   const [first, last] = [slices[0], slices.at(-1)];
-  if (first === undefined || last === undefined) return { logStart, highWatermark, lastStable, isCommitted: false, base: 0, next: 0, leaderEpoch };
+  if (first === undefined || last === undefined)
+    return { logStart, highWatermark, lastStable, isCommitted: false, base: 0, next: 0, leaderEpoch };
   const data = rings[last.ring];
   assert(data !== undefined, () => `a slice refers to unknown ring ${last.ring}`);
   const ends = endsOfBatches(data.subarray(last.offset, last.offset + last.size));
-  return { logStart, highWatermark, lastStable, isCommitted: false, base: first.base, next: last.next, leaderEpoch: ends.leaderEpoch };
+  return {
+    logStart,
+    highWatermark,
+    lastStable,
+    isCommitted: false,
+    base: first.base,
+    next: last.next,
+    leaderEpoch: ends.leaderEpoch,
+  };
 }

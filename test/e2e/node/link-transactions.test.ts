@@ -29,7 +29,7 @@ removeDirectoriesAfterwards();
 
 const producer = (producerId: number, producerEpoch = 0): ProducerIdentity => ({ producerId, producerEpoch });
 
-function valueOf<T>(result: Result<T, unknown>): T {
+function unwrap<T>(result: Result<T, unknown>): T {
   if (!result.ok) throw new Error(JSON.stringify(result.error));
   return result.value;
 }
@@ -37,7 +37,12 @@ function valueOf<T>(result: Result<T, unknown>): T {
 function batchOf({ producerId, producerEpoch }: ProducerIdentity, baseSequence: number, size = 1): Uint8Array {
   const plan = new BatchPlan([{ timestamp: 1000, key: null, value: new Uint8Array(size) }]);
   const batch = new Uint8Array(plan.size);
-  plan.write(batch, crc32c, { producerId: BigInt(producerId), producerEpoch, baseSequence, attributes: attributeBits.transactional });
+  plan.write(batch, crc32c, {
+    producerId: BigInt(producerId),
+    producerEpoch,
+    baseSequence,
+    attributes: attributeBits.transactional,
+  });
   return batch;
 }
 
@@ -46,10 +51,11 @@ async function start() {
   const { port } = link;
   const { transactions } = port;
   const [handle] = link.handles;
-  const begin = (id: ProducerIdentity) => request<'open' | number>((done) => transactions.beginVerification(handle, id, -1, done));
+  const begin = (id: ProducerIdentity) =>
+    request<'open' | number>((done) => transactions.beginVerification(handle, id, -1, done));
   const confirm = async (id: ProducerIdentity, guard: 'open' | number) =>
-    guard === 'open' || valueOf(await request<boolean>((done) => transactions.confirmVerification(handle, id, guard, done)));
-  const verify = async (id: ProducerIdentity) => expect(await confirm(id, valueOf(await begin(id)))).toBe(true);
+    guard === 'open' || unwrap(await request<boolean>((done) => transactions.confirmVerification(handle, id, guard, done)));
+  const verify = async (id: ProducerIdentity) => expect(await confirm(id, unwrap(await begin(id)))).toBe(true);
   return {
     ...link,
     handle,
@@ -58,15 +64,23 @@ async function start() {
     verify,
     write: async (id: ProducerIdentity, sequence = 0, size = 1) => {
       await verify(id);
-      valueOf(await append(port, handle, batchOf(id, sequence, size)));
+      unwrap(await append(port, handle, batchOf(id, sequence, size)));
     },
     end: (id: ProducerIdentity, isCommit: boolean, rest: Partial<TransactionMarker> = {}) =>
-      request<Appended>((done) => transactions.writeMarker(handle, { ...id, isCommit, coordinatorEpoch: 3, transactionVersion: 1, ...rest }, done)),
+      request<Appended>((done) =>
+        transactions.writeMarker(handle, { ...id, isCommit, coordinatorEpoch: 3, transactionVersion: 1, ...rest }, done),
+      ),
     read: async (from: number, isolation: Isolation, allowFileRegion = false) => {
-      const read = await request<ReadResult>((done) => port.read(handle, offset(from), 100_000, done, allowFileRegion, isolation));
-      const { lastStable, batches, aborted } = valueOf(read);
+      const read = await request<ReadResult>((done) =>
+        port.read(handle, offset(from), 100_000, done, allowFileRegion, isolation),
+      );
+      const { lastStable, batches, aborted } = unwrap(read);
       batches?.file?.release?.();
-      return { lastStable, next: batches?.next, aborted: aborted?.map(({ producerId, firstOffset }) => [producerId, firstOffset]) };
+      return {
+        lastStable,
+        next: batches?.next,
+        aborted: aborted?.map(({ producerId, firstOffset }) => [producerId, firstOffset]),
+      };
     },
   };
 }
@@ -78,27 +92,27 @@ test('committed reads, searches and watchers end at the last stable offset and l
   await write(producer(1));
   await write(producer(2));
   const find = async (isolation: Isolation) =>
-    valueOf(await request<FoundOffset | undefined>((done) => port.find(handle, 0, done, isolation)))?.offset;
+    unwrap(await request<FoundOffset | undefined>((done) => port.find(handle, 0, done, isolation)))?.offset;
   expect([await find('read_committed'), await find('read_uncommitted')]).toEqual([undefined, 0]);
   expect(await read(0, 'read_committed')).toEqual({ lastStable: 0 });
   expect(await read(0, 'read_uncommitted')).toEqual({ lastStable: 0, next: 2 });
-  expect(valueOf(await request<readonly OpenTransaction[]>((done) => port.transactions.openTransactions(done)))).toMatchObject([
+  expect(unwrap(await request<readonly OpenTransaction[]>((done) => port.transactions.openTransactions(done)))).toMatchObject([
     { handle, producerId: 1, producerEpoch: 0, firstOffset: 0, highWatermark: 2 },
     { handle, producerId: 2, firstOffset: 1 },
   ]);
 
   await end(producer(1), false);
-  expect(valueOf(await request<readonly KnownProducer[]>((done) => port.producers(handle, done)))).toMatchObject([
+  expect(unwrap(await request<readonly KnownProducer[]>((done) => port.producers(handle, done)))).toMatchObject([
     { producerId: 2, coordinatorEpoch: -1, transactionStart: 1 },
     { producerId: 1, coordinatorEpoch: 3, transactionStart: undefined },
   ]);
-  expect(valueOf(await request<PartitionDescription>((done) => port.describe(handle, done)))).toMatchObject({ lastStable: 1 });
+  expect(unwrap(await request<PartitionDescription>((done) => port.describe(handle, done)))).toMatchObject({ lastStable: 1 });
   expect(await read(0, 'read_committed')).toEqual({ lastStable: 1, next: 1, aborted: [[1, 0]] });
   await end(producer(2), true);
   expect(await read(1, 'read_committed')).toEqual({ lastStable: 4, next: 4, aborted: [[1, 0]] });
   expect(await read(3, 'read_committed')).toEqual({ lastStable: 4, next: 4 });
   const range = { offset: offset(0), sizeMax: 1000, allowFileRegion: true, isolation: 'read_committed' } as const;
-  const held = valueOf(await request<HeldRead | LargerBatch>((done) => port.hold(handle, range, done)));
+  const held = unwrap(await request<HeldRead | LargerBatch>((done) => port.hold(handle, range, done)));
   expect(held).toMatchObject({ aborted: [{ producerId: 1, firstOffset: 0 }], batches: { next: 4, chunks: { length: 4 } } });
 
   await write(producer(3));
@@ -127,7 +141,7 @@ test('rejections name the rule that was broken', async () => {
   const { port, handle, begin, confirm, write, end, setRole } = await start();
   const errorOf = (result: Result<unknown, { readonly error: string }>) => (result.ok ? 'none' : result.error.error);
   expect(errorOf(await append(port, handle, batchOf(producer(1), 0)))).toBe('no-transaction');
-  const guard = valueOf(await begin(producer(1, 1)));
+  const guard = unwrap(await begin(producer(1, 1)));
   await end(producer(1, 1), false);
   expect(await confirm(producer(1, 1), guard)).toBe(false);
   await write(producer(1, 1));
@@ -144,8 +158,10 @@ test('a coordinator sees its transactional records and their markers in log orde
   const { subsystem, handle, verify, end } = await start();
   const log = subsystem.shard.internalLogs.open(handle, 1);
   const seen: string[] = [];
-  const onRecords = (records: readonly LogRecord[]) => seen.push(...records.map((record) => `${record.offset} of ${record.producerId}`));
-  const onMarker = (marker: LogMarker) => seen.push(`${marker.offset} ${marker.isCommit ? 'commits' : 'aborts'} ${marker.producerId}`);
+  const onRecords = (records: readonly LogRecord[]) =>
+    seen.push(...records.map((record) => `${record.offset} of ${record.producerId}`));
+  const onMarker = (marker: LogMarker) =>
+    seen.push(`${marker.offset} ${marker.isCommit ? 'commits' : 'aborts'} ${marker.producerId}`);
   const load = () => new Promise((resolve) => log.load(onRecords, resolve, onMarker));
   const write = (transaction?: ProducerIdentity) =>
     new Promise<void>((resolve) => {

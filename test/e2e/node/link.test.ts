@@ -22,7 +22,7 @@ import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { layout } from '../../../ts/wire/records/layout.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { append, largeReadSizeMax, request, settings, startLink } from '../../support/shard-link.js';
-import { batchOf, } from '../../support/store.js';
+import { batchOf } from '../../support/store.js';
 
 // Tests the contract of the gateway's `ShardPort` (ts/model/ports.ts), with one gateway and one shard on a single thread
 // over the real log.
@@ -55,7 +55,7 @@ test('a batch is appended, acknowledged with its offsets and durability, and rea
     value: { logStart: 0, highWatermark: 2, batches: { base: 0, next: 2, leaderEpoch: 1 } },
   });
   expect(bytes.subarray(21)).toEqual(Buffer.from(batch.subarray(21)));
-  expect((await read(port, handles[1], 0)).result).toEqual({ ok: true, value: { logStart: 0, highWatermark: 0 } });
+  expect((await read(port, handles[1], 0)).result).toEqual({ ok: true, value: { logStart: 0, highWatermark: 0, lastStable: 0 } });
 });
 
 test('batches no longer in the ring are read completely from their segment', async () => {
@@ -88,7 +88,7 @@ test('a watcher is notified of every batch once and in order', async () => {
       done,
     ),
   );
-  expect(watched).toEqual({ ok: true, value: { logStart: 0, highWatermark: 0 } });
+  expect(watched).toEqual({ ok: true, value: { logStart: 0, highWatermark: 0, lastStable: 0 } });
   await Promise.all(Array.from({ length: 100 }, (_, index) => append(port, handles[0], batchOf([`record ${index}`]))));
   expect(tails.at(-1)?.highWatermark).toBe(100);
   const steps = seen.filter((_, index) => index % 2 === 1);
@@ -182,7 +182,7 @@ test('producers with an id are listed, most recent first', async () => {
   const known = () => request<readonly KnownProducer[]>((done) => port.producers(handles[0], done));
   expect(await known()).toEqual({ ok: true, value: [] });
   for (const producerId of [5, 3]) await append(port, handles[0], idempotentBatch(producerId));
-  const facts = { producerEpoch: 0, lastSequence: 1, timestampMs: 1000 };
+  const facts = { producerEpoch: 0, lastSequence: 1, timestampMs: 1000, coordinatorEpoch: -1 };
   expect(await known()).toEqual({ ok: true, value: [3, 5].map((producerId) => ({ producerId, ...facts })) });
 });
 
@@ -276,7 +276,7 @@ test('a new watch reports the current log start after retention moved it silentl
   duty.wakeSoon();
   await expect.poll(logStart, { timeout: 20_000 }).toBeGreaterThan(0);
   const watched = await request<PartitionOffsets>((done) => port.watch(handles[0], () => undefined, done));
-  expect(watched).toEqual({ ok: true, value: { logStart: logStart(), highWatermark: 3 } });
+  expect(watched).toEqual({ ok: true, value: { logStart: logStart(), highWatermark: 3, lastStable: 3 } });
 });
 
 test('a partition can be watched again after a failed watch', async () => {
@@ -389,7 +389,8 @@ test.each([1, 7 << 20])('a batch of %i bytes is delivered only once it is commit
   const held = append(port, handle, batchOf(['all']));
   const describe = () => request((done) => port.describe(handle, done));
   await expect.poll(describe).toMatchObject({ value: { highWatermark: 0, replication: { logEnd: 2, followers: [] } } });
-  for (const from of [0, 2]) expect((await read(port, handle, from)).result).toEqual(ok({ logStart: 0, highWatermark: 0 }));
+  for (const from of [0, 2])
+    expect((await read(port, handle, from)).result).toEqual(ok({ logStart: 0, highWatermark: 0, lastStable: 0 }));
   expect(tails).toEqual([]);
   setRole({ ...replicated, partitionEpoch: 2, isr: [1], minInSyncReplicas: 1 });
   expect(await held).toMatchObject({ ok: true, value: { base: 1 } });

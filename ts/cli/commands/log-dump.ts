@@ -114,7 +114,10 @@ function recordsOf(inspection: Inspection, batch: InspectedBatch): Extract<Recor
 
 const heading = row('topic', 'partition', 'base', 'last', 'epoch', 'crc', 'segment', 'position', 'size');
 
-function tableRow({ topic, partition, base, last, epoch, crc, segment, position, marker }: DumpRow, { size }: InspectedBatch): string {
+function tableRow(
+  { topic, partition, base, last, epoch, crc, segment, position, marker }: DumpRow,
+  { size }: InspectedBatch,
+): string {
   const line = row(topic, partition, base, last, epoch, crc, segment, position, size);
   if (marker === undefined) return line;
   const { type, producerId, producerEpoch, coordinatorEpoch } = marker;

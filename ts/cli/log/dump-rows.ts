@@ -30,7 +30,18 @@ interface DumpedMarker {
 export function dumpRow(batch: InspectedBatch, controlBytes?: Uint8Array): DumpRow {
   const { topic, topicId, partition, base, last, leaderEpoch, crc, segment, position } = batch;
   const file = `topics/${topicId}-${partition}/${String(segment).padStart(20, '0')}.log`;
-  return { topic, partition, base, last, epoch: leaderEpoch, crc, segment, position, file, marker: controlBytes && dumpMarker(controlBytes) };
+  return {
+    topic,
+    partition,
+    base,
+    last,
+    epoch: leaderEpoch,
+    crc,
+    segment,
+    position,
+    file,
+    marker: controlBytes && dumpMarker(controlBytes),
+  };
 }
 
 function dumpMarker(batch: Uint8Array): DumpedMarker | undefined {

@@ -565,8 +565,8 @@ export interface BindingStore {
    */
   epochEnd(partition: number, leaderEpoch: number): EpochEnd | null
   /**
-   * Fills `words` with the partition's producers, most recent first, as many as fit: id, epoch, last sequence and
-   * timestamp of each. Returns their count.
+   * Fills `words` with the partition's producers, most recent first, as many as fit: id, epoch, last sequence,
+   * timestamp, coordinator epoch and first offset of the open transaction (or -1) of each. Returns their count.
    */
   producers(partition: number, words: BorrowedArray): number
   /**
@@ -583,8 +583,8 @@ export interface BindingStore {
   /** Returns the events that did not fit in the last call, or that `close` produced. */
   takeEvents(words: BorrowedArray): void
   /**
-   * Reads batches from `offset` up to `limit`. `words` receives the log start offset and the high watermark, followed by
-   * the result. The return value is:
+   * Reads batches from `offset` up to `limit`. `words` receives the log start offset, the high watermark and the
+   * last stable offset, followed by the result. The return value is:
    *
    * - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
    * - 0: no records yet
@@ -603,7 +603,8 @@ export interface BindingStore {
   /**
    * Reads the newly committed batches of watched partitions in a single N-API call. `wanted` has three words per partition:
    * handle, start offset and maximum bytes. For each, `words` receives the log start offset (-1 if not served here), the
-   * high watermark and the number of batches in ring memory, followed by the batches.
+   * high watermark, the last stable offset, 1 if the batches are committed, and the number of batches in ring memory,
+   * followed by the batches.
    *
    * Returns how many partitions fitted. The caller requests the rest again. At least one fits if `words` has space for
    * one batch.
@@ -644,6 +645,25 @@ export interface BindingStore {
    * equivalent to a crash.
    */
   release(): void
+  /**
+   * Returns one number: the guard, or 0 if the producer's batches are already accepted. A rejection is four numbers, as in an
+   * event.
+   */
+  beginVerification(partition: number, producerId: number, producerEpoch: number, baseSequence: number): ReadonlyArray<number>
+  /** Returns false if the guard is void. */
+  confirmVerification(partition: number, producerId: number, producerEpoch: number, guard: number, coordinatorEpoch: number): boolean
+  /**
+   * Returns the offset up to which a committed read from `from` may go, followed by the producer id and first offset of each
+   * aborted transaction up to there. Returns null if an event follows instead.
+   */
+  findAborted(partition: number, requestId: number, from: number): ReadonlyArray<number> | null
+  /** Returns the result of `find_aborted` that an event has announced, once. */
+  takeAborted(requestId: number): ReadonlyArray<number> | null
+  /**
+   * The oldest open transactions of the partitions that this node leads: handle, producer id, producer epoch, first offset,
+   * start time and the partition's high watermark of each.
+   */
+  openTransactions(countMax: number): ReadonlyArray<number>
 }
 
 /** The topic settings that the data plane uses. An absent field keeps its current value, or takes its default for a new topic. */
@@ -1103,4 +1123,8 @@ export interface TopicUsage {
   readonly appendedSize: number
   /** The most offsets by which a connected follower of a partition led here is behind the log end. */
   readonly followerLagMax: number
+  /** Transactions without a marker in the partitions led here, counted once per partition. */
+  readonly openTransactions: number
+  /** The most offsets by which the last stable offset of a partition led here is behind its high watermark. */
+  readonly lastStableLagMax: number
 }

@@ -48,7 +48,15 @@ import {
   sliceWords,
   wordSize,
 } from './layout.js';
-import { completeRead, decodeFileRegionReply, decodeHeldRead, decodeSlices, decodeTail, offsetsAt, type ReplySlot } from './read-reply.js';
+import {
+  completeRead,
+  decodeFileRegionReply,
+  decodeHeldRead,
+  decodeSlices,
+  decodeTail,
+  offsetsAt,
+  type ReplySlot,
+} from './read-reply.js';
 import { TransactionCalls } from './transaction-calls.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;
@@ -155,7 +163,14 @@ export class GatewayEnd implements ShardPort, Sleeper {
     return requestId;
   }
 
-  read(handle: number, from: Offset, sizeMax: number, done: Done<ReadResult>, allowFileRegion = false, isolation?: Isolation): SubmitStatus {
+  read(
+    handle: number,
+    from: Offset,
+    sizeMax: number,
+    done: Done<ReadResult>,
+    allowFileRegion = false,
+    isolation?: Isolation,
+  ): SubmitStatus {
     const size = Math.min(sizeMax, bytesMax(this.#rings.replyCapacity));
     const reply = (slot: ReplySlot, words: Float64Array) => {
       if (slot.kind === replyKind.sizeRequired)
@@ -226,7 +241,12 @@ export class GatewayEnd implements ShardPort, Sleeper {
     const { offset, sizeMax, allowFileRegion, isolation } = range;
     // Reserve space for slices only, because bytes arrive by message port.
     const size = Math.min(slicesMax, 1 + Math.floor(sizeMax / batchSizeMin)) * sliceWords * wordSize;
-    const args = [offset, sizeMax, replyForms.inReplyBuffer | (allowFileRegion ? replyForms.inFiles : 0), isolationWord(isolation)];
+    const args = [
+      offset,
+      sizeMax,
+      replyForms.inReplyBuffer | (allowFileRegion ? replyForms.inFiles : 0),
+      isolationWord(isolation),
+    ];
     return this.#request(requestKind.largeRead, handle, args, { done, reply, size });
   }
 
@@ -487,8 +507,16 @@ function decodeDescription(slot: ReplySlot, words: Float64Array): PartitionDescr
 function decodeProducers(words: Float64Array): readonly KnownProducer[] {
   return Array.from({ length: words.length / producerWords }, (_, index) => {
     const at = index * producerWords;
-    const [producerId = 0, producerEpoch = 0, lastSequence = 0, timestampMs = 0, coordinatorEpoch = -1, start = -1] = words.subarray(at, at + producerWords);
-    return { producerId, producerEpoch, lastSequence, timestampMs, coordinatorEpoch, transactionStart: start < 0 ? undefined : offsetOf(start) };
+    const [producerId = 0, producerEpoch = 0, lastSequence = 0, timestampMs = 0, coordinatorEpoch = -1, start = -1] =
+      words.subarray(at, at + producerWords);
+    return {
+      producerId,
+      producerEpoch,
+      lastSequence,
+      timestampMs,
+      coordinatorEpoch,
+      transactionStart: start < 0 ? undefined : offsetOf(start),
+    };
   });
 }
 

@@ -137,7 +137,13 @@ export class ShardEnd {
     this.#reply(replyKind.result, handle, requestId, words);
   }
 
-  slices(handle: number, requestId: number, head: ReadHead, batches: readonly Slice[], aborted?: readonly AbortedTransaction[]): void {
+  slices(
+    handle: number,
+    requestId: number,
+    head: ReadHead,
+    batches: readonly Slice[],
+    aborted?: readonly AbortedTransaction[],
+  ): void {
     if (aborted !== undefined) {
       const words = new Float64Array(sliceReplySize(batches));
       putSlices(words, 0, head, batches);
@@ -196,7 +202,12 @@ export class ShardEnd {
     this.#rings.replies.publish(claim, handle, replyKind.bytes, requestId);
   }
 
-  #sendDedicated(requestId: number, size: number, fill: (target: Uint8Array) => ReadHead, aborted?: readonly AbortedTransaction[]): void {
+  #sendDedicated(
+    requestId: number,
+    size: number,
+    fill: (target: Uint8Array) => ReadHead,
+    aborted?: readonly AbortedTransaction[],
+  ): void {
     const bytes = new Uint8Array(size);
     const words = new Float64Array(readWords);
     putHead(words, 0, fill(bytes), size);
@@ -278,18 +289,18 @@ function failureBytes(failure: Failure): Uint8Array {
 }
 
 function putSlices(words: Float64Array, start: number, head: ReadHead, batches: readonly Slice[]): void {
-    let at = start;
-    putHead(words, at, head, batches.length);
-    at += readWords;
-    for (const { ring, position, offset, size } of batches) {
-      words[at] = ring;
-      words[at + 1] = Number(position >> 32n);
-      words[at + 2] = Number(position & 0xffffffffn);
-      words[at + 3] = offset;
-      words[at + 4] = size;
-      at += sliceWords;
-    }
+  let at = start;
+  putHead(words, at, head, batches.length);
+  at += readWords;
+  for (const { ring, position, offset, size } of batches) {
+    words[at] = ring;
+    words[at + 1] = Number(position >> 32n);
+    words[at + 2] = Number(position & 0xffffffffn);
+    words[at + 3] = offset;
+    words[at + 4] = size;
+    at += sliceWords;
   }
+}
 
 function putHead(words: Float64Array, at: number, head: ReadHead, count: number): void {
   words[at] = head.logStart;

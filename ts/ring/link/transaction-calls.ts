@@ -70,7 +70,10 @@ export class TransactionCalls implements TransactionPort {
     const size = openTransactionWords * wordSize;
     const count = Math.min(openTransactionsMax, Math.floor(this.#link.replySizeMax / size));
     const decode = (words: Float64Array) => ok(decodeOpenTransactions(words));
-    return this.#link.request({ kind: requestKind.openTransactions, handle: 0, words: [count], replySize: count * size, decode }, done);
+    return this.#link.request(
+      { kind: requestKind.openTransactions, handle: 0, words: [count], replySize: count * size, decode },
+      done,
+    );
   }
 }
 

@@ -9,7 +9,11 @@ import { iterateRecords } from './iterate.js';
 
 type Outcome = Pick<TransactionMarker, 'isCommit' | 'coordinatorEpoch'>;
 
-export function encodeMarker(marker: Omit<TransactionMarker, 'transactionVersion'>, timestamp: number, crc32c: Crc32c): Uint8Array {
+export function encodeMarker(
+  marker: Omit<TransactionMarker, 'transactionVersion'>,
+  timestamp: number,
+  crc32c: Crc32c,
+): Uint8Array {
   const value = new Uint8Array(6);
   new DataView(value.buffer).setInt32(2, marker.coordinatorEpoch);
   const plan = new BatchPlan([{ timestamp, key: Uint8Array.of(0, 0, 0, marker.isCommit ? 1 : 0), value }]);

@@ -4243,6 +4243,7 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[49] = "ERROR_CODE_NO_TRANSACTION"] = 49;
             values[valuesById[50] = "ERROR_CODE_NOT_ENOUGH_REPLICAS"] = 50;
             values[valuesById[51] = "ERROR_CODE_NOT_ENOUGH_REPLICAS_AFTER_APPEND"] = 51;
+            values[valuesById[52] = "ERROR_CODE_TRANSACTION_COORDINATOR_FENCED"] = 52;
             values[valuesById[60] = "ERROR_CODE_STORAGE_FAILED"] = 60;
             values[valuesById[61] = "ERROR_CODE_DISK_FULL"] = 61;
             values[valuesById[62] = "ERROR_CODE_OFFSET_OUT_OF_RANGE"] = 62;

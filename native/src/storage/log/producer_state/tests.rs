@@ -197,13 +197,13 @@ fn decode_never_drops_or_reinterprets_corrupt_bytes() {
         for change in [1u8, 0x80, 0xff] {
             let mut changed = body.to_vec();
             changed[at] ^= change;
-            let sealed = seal(MAGIC, VERSION, &changed);
+            let sealed = seal(MAGIC, 1, &changed);
             if let Ok(mut decoded) = ProducerState::decode(&sealed, PRODUCERS_MAX) {
                 let end_offset = decoded.end_offset();
                 assert_eq!(decoded.snapshot(end_offset), sealed, "byte {at} changed by {change:#x}");
             }
         }
-        assert!(ProducerState::decode(&seal(MAGIC, VERSION, &body[..at]), PRODUCERS_MAX).is_err() || [8, 78].contains(&at));
+        assert!(ProducerState::decode(&seal(MAGIC, 1, &body[..at]), PRODUCERS_MAX).is_err() || [8, 78].contains(&at));
     }
 }
 
@@ -217,7 +217,7 @@ fn decode_rejects_two_batches_with_the_same_offset() {
     assert_eq!(body[at], 1);
     body[at] = 0;
     let expected = Err(FormatError::Invalid("offset that two batches claim"));
-    assert_eq!(ProducerState::decode(&seal(MAGIC, VERSION, &body), PRODUCERS_MAX), expected);
+    assert_eq!(ProducerState::decode(&seal(MAGIC, 1, &body), PRODUCERS_MAX), expected);
 }
 
 #[derive(Clone, Debug)]
