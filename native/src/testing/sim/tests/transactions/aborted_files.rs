@@ -100,6 +100,7 @@ fn a_truncation_into_a_file_reopens_the_transaction_and_voids_its_abort() {
         if crashes {
             fixture.reopen_after_power_loss(1);
         }
+        fixture.abort_each(10..11);
         fixture.checkpoint();
         assert_eq!((fixture.committed(), fixture.aborted_files().len()), (vec![2], 2));
     }
