@@ -11,9 +11,10 @@ const may = {
   peer: ['model', 'metrics', 'wire'],
   shard: ['model', 'metrics', 'wire', 'ring', 'native', 'peer'],
   coordinator: ['model', 'metrics', 'wire'],
+  transactions: ['model', 'metrics', 'wire', 'coordinator'],
   cluster: ['model', 'metrics', 'wire', 'native', 'peer'],
   gateway: ['model', 'metrics', 'wire', 'ring'],
-  broker: ['model', 'metrics', 'wire', 'native', 'ring', 'peer', 'shard', 'coordinator', 'cluster', 'gateway'],
+  broker: ['model', 'metrics', 'wire', 'native', 'ring', 'peer', 'shard', 'coordinator', 'transactions', 'cluster', 'gateway'],
   sdk: ['model', 'wire'],
   streams: ['model', 'metrics', 'sdk'],
   connect: ['model', 'metrics', 'sdk'],
@@ -55,7 +56,11 @@ const known = [...Object.keys(may), 'tools'];
 const rules = [
   ...Object.keys(may).flatMap(rulesOf),
   { name: 'folder-not-in-table', from: {}, to: { path: '^ts/[^/]+/', pathNot: `^ts/${oneOf(known)}/` } },
-  { name: 'bench-imports', from: { path: '^bench/' }, to: { path: '^ts/(broker|gateway|shard|coordinator|cluster)/' } },
+  {
+    name: 'bench-imports',
+    from: { path: '^bench/' },
+    to: { path: '^ts/(broker|gateway|shard|coordinator|transactions|cluster)/' },
+  },
   { name: 'no-cycles', from: {}, to: { circular: true } },
   { name: 'resolvable', from: {}, to: { couldNotResolve: true } },
   {
@@ -72,6 +77,11 @@ const rules = [
     name: 'pure-groups',
     from: { path: '^ts/coordinator/(group|records)/', pathNot: '\\.test\\.ts$' },
     to: { path: '^(ts/coordinator/[^/]+$|ts/model/ports\\.|(node:)?(timers|perf_hooks)$)' },
+  },
+  {
+    name: 'pure-transactions',
+    from: { path: '^ts/transactions/machine/', pathNot: '\\.test\\.ts$' },
+    to: { path: '^(ts/transactions/[^/]+$|ts/coordinator/|(node:)?(timers|perf_hooks)$)' },
   },
   { name: 'apis-through-operations', from: { path: '^ts/gateway/.*(apis|messages)/' }, to: { path: '^ts/ring/' } },
   { name: 'generated-imports', from: { path: '^ts/.*/generated/' }, to: { path: '^ts/', pathNot: '^ts/wire/' } },

@@ -13,6 +13,7 @@ import type { ClusterWatch, ConnectionUsage, CopyInto, NodeView, SystemClock } f
 import { formatAddress } from '../model/quantities.js';
 import { ok, type Result } from '../model/result.js';
 import { describeConfigs } from '../model/topic-config.js';
+import type { TransactionCoordinator } from '../model/transactions.js';
 import { recordWork } from '../native/codec.js';
 import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { fatal } from '../native/process.js';
@@ -31,6 +32,7 @@ import { openGatewayLinks } from './threads/gateway-links.js';
 import type { CommandCall, GatewayAddresses, NodeHealth } from './threads/messages.js';
 import { RemoteCommands } from './threads/remote-commands.js';
 import { RemoteGroups } from './threads/remote-groups.js';
+import { remoteTransactions } from './threads/remote-transactions.js';
 import type { ThreadLog } from './threads/thread-log.js';
 import type { TickLoop } from './threads/tick-loop.js';
 import type { GatewayWiring } from './threads/wiring.js';
@@ -58,6 +60,7 @@ export interface GatewaySubsystemOptions {
   readonly settings: GatewaySettings;
   /** Returns the shard if it runs on this thread. Other shards are reached through their links. */
   readonly localShard: (shard: number) => ShardSubsystem | undefined;
+  readonly localTransactions: (shard: number) => TransactionCoordinator | undefined;
   readonly log: ThreadLog;
   readonly sendCommand: (id: number, call: CommandCall) => void;
 }
@@ -124,6 +127,9 @@ export class GatewaySubsystem {
       shards: this.#links,
       coordinators: wiring.links.map(
         ({ memory, groups }) => options.localShard(memory.shard)?.groups ?? new RemoteGroups(groups),
+      ),
+      transactionCoordinators: wiring.links.map(
+        ({ memory, transactions }) => options.localTransactions(memory.shard) ?? remoteTransactions(transactions),
       ),
       commands: this.commands,
       nodeCommands: this.commands,

@@ -8,7 +8,7 @@ import { selectBusiest } from '../gateway/traffic.js';
 import { assert } from '../model/assert.js';
 import type { HostResult, PartitionName } from '../model/assignment.js';
 import type { BrokerConfig } from '../model/broker-config.js';
-import { offsetsTopic } from '../model/internal-topics.js';
+import { offsetsTopic, transactionsTopic } from '../model/internal-topics.js';
 import type { LogLevel } from '../model/log-level.js';
 import { nodeSettings } from '../model/node-settings.js';
 import type { Clock, ConnectionUsage, Failure } from '../model/ports.js';
@@ -26,6 +26,7 @@ import { controlPlaneOptions } from './config/control-plane-options.js';
 import { gatewaySettings } from './config/gateway-settings.js';
 import { coordinatorSettings } from './config/group-settings.js';
 import { planMemory } from './config/memory.js';
+import { transactionSettings } from './config/transaction-settings.js';
 import { DiskWatch } from './health/disk-watch.js';
 import { GroupLags } from './health/group-lags.js';
 import { LogDeduplicator } from './health/log-dedup.js';
@@ -71,6 +72,7 @@ const loggedTopicsMax = 20;
 const commandsThatCreateFiles: ReadonlySet<CommandName> = new Set<CommandName>([
   'createTopic',
   'createOffsetsTopic',
+  'createTransactionsTopic',
   'addPartitions',
 ]);
 
@@ -137,7 +139,7 @@ export class Node {
       offline: (shard, reason) => this.#onOffline(shard, reason),
       isrProposals: (proposals) => this.#controlPlane.proposeIsrs(proposals),
       noSpace: () => this.#disk.noSpace(),
-      groupsProblem: (shard, problem) => log.error({ shard }, problem),
+      coordinatorProblem: (shard, problem) => log.error({ shard }, problem),
       log: ({ level, fields, text, onceKey }) => {
         if (onceKey === undefined || loggedOnce.isNew(onceKey, text)) log[level](fields, text);
       },
@@ -186,12 +188,13 @@ export class Node {
     const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax);
     const node = { dataDirectory: resolve(config.data), settings: nodeSettings(config) };
     const coordinators = coordinatorSettings(config, batchSizeMax);
+    const transactions = transactionSettings(config);
     this.#threads = workers.map((worker, index) => {
       const wiring = threads[index];
       assert(wiring !== undefined, 'the number of prepared threads must match the thread plan');
       const core = cores[index % cores.length];
       const shared = { connectionLimiterId: connectionLimiter.id, directory: directory.id, facts, gateway, node, coordinators };
-      const start: DataThreadStart = { wiring, ...shared, ...(core === undefined ? {} : { core }) };
+      const start: DataThreadStart = { wiring, ...shared, transactions, ...(core === undefined ? {} : { core }) };
       return new DataThreadHost(worker, start, events);
     });
     this.#machine = new MachineWatch(clock, machineMetricsBuffer);
@@ -325,17 +328,19 @@ export class Node {
   async #command(call: CommandCall): Promise<Result<unknown, Failure>> {
     const result = await this.#execute(call);
     this.#log.debug({ command: call.name, failure: result.ok ? undefined : result.error }, 'command completed');
-    if (call.name === 'createOffsetsTopic' && !result.ok) this.#logOffsetsTopicFailure(result.error);
+    if (call.name === 'createOffsetsTopic' && !result.ok)
+      this.#logInternalTopicFailure('consumer groups', offsetsTopic, result.error);
+    if (call.name === 'createTransactionsTopic' && !result.ok)
+      this.#logInternalTopicFailure('transactions', transactionsTopic, result.error);
     return result;
   }
 
-  /** Clients get a retriable error and retry silently forever, so only the log can explain why no group works. */
-  #logOffsetsTopicFailure(failure: Failure): void {
+  /** Clients get a retriable error and retry silently forever, so only the log can explain why nothing works. */
+  #logInternalTopicFailure(feature: string, topic: string, failure: Failure): void {
     const { error } = failure;
     // Either another gateway created the topic first, or the node is stopping and there is nothing to fix.
     if (error === 'topic-exists' || error === 'shutting-down') return;
-    if (this.#logDedup.isNew('groups', error))
-      this.#log.warn({ failure }, `consumer groups are unavailable: could not create ${offsetsTopic}`);
+    if (this.#logDedup.isNew(topic, error)) this.#log.warn({ failure }, `${feature} are unavailable: could not create ${topic}`);
   }
 
   #execute(call: CommandCall): Result<unknown, Failure> | Promise<Result<unknown, Failure>> {

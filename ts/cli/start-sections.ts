@@ -44,6 +44,14 @@ export const startSections: readonly HelpSection[] = [
     'offsets.topic.segment.bytes',
     'offset.metadata.max.bytes',
   ]),
+  advanced('Transactions', [
+    'transaction.max.timeout.ms',
+    'transactional.id.expiration.ms',
+    'transaction.remove.expired.transaction.cleanup.interval.ms',
+    'transaction.state.log.num.partitions',
+    'transaction.state.log.replication.factor',
+    'transaction.state.log.segment.bytes',
+  ]),
   advanced('Topic defaults', otherTopicDefaults),
   advanced('Storage tuning', [
     'profile',

@@ -33,7 +33,11 @@ export function singleNodeOptions(node: SingleNode): ControlPlaneOptions {
       kafka: [],
       topicDefaults,
     },
-    settings: { defaults: { partitions, replicationFactor: 1, partitionsMax: 1000 }, offsetsTopic },
+    settings: {
+      defaults: { partitions, replicationFactor: 1, partitionsMax: 1000 },
+      offsetsTopic,
+      transactionsTopic: { configs: {} },
+    },
   };
 }
 

@@ -20,6 +20,7 @@ import type {
   TopicRoute,
 } from '../model/ports.js';
 import type { Result } from '../model/result.js';
+import type { TransactionCoordinator } from '../model/transactions.js';
 import { withLeases } from '../ring/link/held.js';
 import { MemoryBudget } from '../ring/memory-budget.js';
 import { type Deadline, Deadlines } from './deadlines.js';
@@ -40,6 +41,8 @@ import { Groups } from './operations/groups.js';
 import { MissingTopics } from './operations/missing-topics.js';
 import type { Operations } from './operations/operations.js';
 import { Produce } from './operations/produce.js';
+import { Transactions } from './operations/transactions.js';
+import { VerificationQueues } from './operations/verification-queues.js';
 import { ProxyClient, type ProxyClientPorts } from './proxy/client.js';
 import { ProxyServer } from './proxy/server.js';
 import { type RoutedPartition, Routing } from './routing.js';
@@ -61,6 +64,8 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   readonly shards: readonly ShardPort[];
   /** Group coordinators, indexed by shard number. */
   readonly coordinators: readonly GroupCoordinator[];
+  /** Indexed by shard number. */
+  readonly transactionCoordinators: readonly TransactionCoordinator[];
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly log: DebugLog;
@@ -169,7 +174,13 @@ export class Gateway implements Deadline {
     });
     const operations = this.#createOperations(routing);
     this.operations = operations;
-    this.#proxyServer = new ProxyServer(settings, { ...proxy, routing, produce: operations.produce, tails: this.#tails });
+    this.#proxyServer = new ProxyServer(settings, {
+      ...proxy,
+      routing,
+      produce: operations.produce,
+      coordinators: operations.transactions.coordinators,
+      tails: this.#tails,
+    });
     this.#connectionPorts = {
       operations,
       subscriptions: this.#subscriptions,
@@ -350,7 +361,9 @@ export class Gateway implements Deadline {
     const deadlines = this.#deadlines;
     const leaders = this.#leaders;
     const { batchSizeMax } = limits;
-    const produce = new Produce({ leaders, missing, node, deadlines, batchSizeMax, clock, recordWork, count });
+    const transactions = new Transactions({ leaders, commands, coordinators: this.#ports.transactionCoordinators });
+    const verifications = new VerificationQueues(transactions.verifier, this.#settings.waitingSizeMax);
+    const produce = new Produce({ leaders, verifications, missing, node, deadlines, batchSizeMax, clock, recordWork, count });
     const groups = new Groups({ routing, commands, coordinators });
     return {
       routing,
@@ -361,6 +374,7 @@ export class Gateway implements Deadline {
       produce,
       fetch: this.#fetch,
       groups,
+      transactions,
       node,
       clock,
       limits,

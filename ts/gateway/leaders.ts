@@ -57,6 +57,10 @@ export class Leaders {
     this.#remotes = remotes;
   }
 
+  get isDraining(): boolean {
+    return this.#isDraining;
+  }
+
   find(name: string, partition: number): Result<RoutedPartition, Failure> {
     const topic = this.routing.topic(name);
     return topic === undefined ? failed({ error: 'unknown-topic' }) : this.findInTopic(topic, partition);

@@ -1,4 +1,4 @@
-import type { Acks, Appended, AppendSubmitStatus, Failure, ShardPort, SubmitStatus } from '../model/ports.js';
+import type { Acks, Appended, AppendSubmitStatus, Failure, ShardPort, SubmitStatus, TransactionContext } from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
 import type { SequenceCheck } from './operations/sequence-guard.js';
@@ -41,16 +41,17 @@ export class ShardCalls {
     done: (result: Result<Appended, Failure>) => void,
     sequenceCheck?: Pick<SequenceCheck, 'rejection'>,
     acks: Acks = 'all',
+    transaction?: TransactionContext,
   ): SubmitResult {
     let status: AppendSubmitStatus | undefined;
     if (!this.#appends.mustQueue(handle)) {
-      status = this.#append(handle, batch, done, acks);
+      status = this.#append(handle, batch, done, acks, transaction);
       if (status === 'accepted') return 'started';
       if (status === 'closed' || status === 'unordered') return status;
     }
     // The queued copy is passed as an argument. If the closure captured it, it would stay alive as long as the queue entry,
     // even after cancellation.
-    const call = (copy: Uint8Array) => this.#append(handle, copy, done, acks);
+    const call = (copy: Uint8Array) => this.#append(handle, copy, done, acks, transaction);
     // An earlier batch of the same producer may be abandoned while this one is queued.
     const rejection = () => sequenceCheck?.rejection();
     const waiting = { partition: handle, batch, call, rejection, fail: (error: Failure) => done({ ok: false, error }) };
@@ -65,8 +66,14 @@ export class ShardCalls {
     this.#appends.rejectAll(failure);
   }
 
-  #append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void, acks: Acks): AppendSubmitStatus {
-    const status = this.port.append(handle, batch, done, acks);
+  #append(
+    handle: number,
+    batch: Uint8Array,
+    done: (result: Result<Appended, Failure>) => void,
+    acks: Acks,
+    transaction: TransactionContext | undefined,
+  ): AppendSubmitStatus {
+    const status = this.port.append(handle, batch, done, acks, transaction);
     if (status === 'accepted' || status === 'unordered') this.#sentSize += batch.length;
     return status;
   }

@@ -1,7 +1,9 @@
 /** The internal topic that stores committed offsets and group metadata. */
 export const offsetsTopic = '__consumer_offsets';
+/** The internal topic that stores the state of transactional IDs. */
+export const transactionsTopic = '__transaction_state';
 
-const names: ReadonlySet<string> = new Set([offsetsTopic, '__transaction_state', '__share_group_state', '__cluster_metadata']);
+const names: ReadonlySet<string> = new Set([offsetsTopic, transactionsTopic, '__share_group_state', '__cluster_metadata']);
 
 /** Whether the name is reserved for an internal topic. Clients may only read internal topics. */
 export function isInternalTopic(name: string): boolean {

@@ -346,12 +346,30 @@ export type AppendSubmitStatus = SubmitStatus | 'blocked' | 'unordered';
 /** Whether an append is acknowledged once the leader has stored it, or once all in-sync replicas have. */
 export type Acks = 'leader' | 'all';
 
+/**
+ * The flow that a transactional request belongs to. In the classic flow (0) the client adds partitions itself. In that of
+ * KIP-890 (2) the partition's leader adds them, and every transaction has its own producer epoch.
+ */
+export type TransactionVersion = 0 | 2;
+
+/** The transaction that a write belongs to. The batch itself names the producer. */
+export interface TransactionContext {
+  readonly transactionalId: string;
+  readonly transactionVersion: TransactionVersion;
+}
+
 /** One gateway's interface to one shard. Calls of the same kind for the same partition start in call order. */
 export interface ShardPort {
+  /** The batch is copied before this returns. `acks` defaults to `all`. Only a shard of another node uses `transaction`. */
+  append(
+    handle: number,
+    batch: Uint8Array,
+    done: (result: Result<Appended, Failure>) => void,
+    acks?: Acks,
+    transaction?: TransactionContext,
+  ): AppendSubmitStatus;
   /** Absent on a shard of another node. */
   readonly transactions?: TransactionPort | undefined;
-  /** The batch is copied before this returns. `acks` defaults to `all`. */
-  append(handle: number, batch: Uint8Array, done: (result: Result<Appended, Failure>) => void, acks?: Acks): AppendSubmitStatus;
   /**
    * Reads whole batches, starting with the one that contains `offset`. Returns at most `sizeMax` bytes, but always at least
    * one batch. Set `allowFileRegion` if the caller can send from file regions. `isolation` defaults to `read_uncommitted`.
@@ -430,6 +448,8 @@ export interface ClusterCommands {
   createTopic(topic: NewTopic, validateOnly: boolean): Promise<Result<TopicRoute, Failure>>;
   /** Creates the internal `__consumer_offsets` topic from the broker settings. */
   createOffsetsTopic(): Promise<Result<TopicRoute, Failure>>;
+  /** Creates the internal `__transaction_state` topic from the broker settings. */
+  createTransactionsTopic(): Promise<Result<TopicRoute, Failure>>;
   /** If `topicId` is given, the topic is deleted only if it has that ID. */
   deleteTopic(name: string, topicId?: TopicId): Promise<Result<TopicId, Failure>>;
   /** If `assignments` is given, it must have one entry per new partition. */

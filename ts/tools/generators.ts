@@ -14,6 +14,7 @@ import { errors } from '../model/errors.js';
 import { exitCodes } from '../model/exit-codes.js';
 import { type TopicConfigRow, topicConfigs } from '../model/topic-config.js';
 import { shardMetrics } from '../shard/metrics.js';
+import { transactionMetrics } from '../transactions/metrics.js';
 import type { Versions } from '../wire/kafka/api.js';
 import { apis } from '../wire/kafka/apis.js';
 import { profileSchema } from './profile-schema.js';
@@ -62,6 +63,7 @@ function exitCodesPage(): string {
 /** Metric definitions, keyed by the heading of their section. */
 const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   'Group coordinators': coordinatorMetrics,
+  'Transaction coordinators': transactionMetrics,
   Threads: threadMetrics,
   Machine: machineMetrics,
   Gateways: gatewayMetricDefinitions,

@@ -156,13 +156,11 @@ test('the offsets topic does not exist until the first FindCoordinator request c
   expect(broker.operations().routing.topic('__consumer_offsets')?.partitions.length).toBe(16);
 });
 
-test('rejects transaction and share group coordinators with a non-retriable error', async () => {
+test('finds transaction coordinators, and rejects share group coordinators with a non-retriable error', async () => {
   const broker = await started();
-  expect(await sendRequest(broker, findCoordinator, 1, { key: 't', keyType: 1 })).toMatchObject({ errorCode: 53, nodeId: -1 });
+  expect(await sendRequest(broker, findCoordinator, 1, { key: 't', keyType: 1 })).toMatchObject({ errorCode: 0, nodeId: 1 });
   const newer = await sendRequest(broker, findCoordinator, 4, { keyType: 1, coordinatorKeys: ['t'] });
-  expect(newer.coordinators).toMatchObject([
-    { key: 't', errorCode: 53, errorMessage: expect.stringContaining('transactional.id') },
-  ]);
+  expect(newer.coordinators).toMatchObject([{ key: 't', errorCode: 0, nodeId: 1 }]);
   expect((await sendRequest(broker, findCoordinator, 6, { keyType: 2, coordinatorKeys: ['s'] })).coordinators[0]?.errorCode).toBe(
     42,
   );

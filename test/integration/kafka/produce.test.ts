@@ -54,6 +54,13 @@ function patched(write: (view: DataView) => void, batch = batchOf(['a', 'b', 'c'
 }
 
 const attributes = (bits: number) => patched((view) => view.setInt16(layout.attributes, bits));
+const transactional = () =>
+  patched((view) => {
+    view.setInt16(layout.attributes, 1 << 4);
+    view.setBigInt64(layout.producerId, 7n);
+    view.setInt16(layout.producerEpoch, 0);
+    view.setInt32(layout.baseSequence, 0);
+  });
 const twice = () => Buffer.concat([batchOf(['a']), batchOf(['b'])]);
 
 test.each<readonly [string, () => Uint8Array | null, CodeName, string]>([
@@ -138,10 +145,10 @@ test.each<readonly [string, () => Uint8Array | null, CodeName, string]>([
     'producers are not allowed to set the timestamp type to LogAppendTime',
   ],
   [
-    'a transactional batch',
+    'a transactional batch without a producer',
     () => attributes(1 << 4),
-    'INVALID_TXN_STATE',
-    'transactions are not supported: remove transactional.id from the producer configuration',
+    'INVALID_RECORD',
+    'a transactional batch must have a producer id',
   ],
   ['an unknown codec', () => attributes(6), 'UNSUPPORTED_COMPRESSION_TYPE', 'the batch has an unknown compression type: 6'],
   [
@@ -267,20 +274,24 @@ async function fetched(topic: string, partition = 0): Promise<Uint8Array> {
   return responses[0]?.partitions[0]?.records ?? new Uint8Array(0);
 }
 
-test.each(versionsOf(produce))('version %i rejects invalid acks and transactional ids for every partition', async (version) => {
-  await ensure('unasked');
-  const topicId = harness.operations.routing.topic('unasked')?.topicId;
-  const partitionData = [0, 1].map((index) => ({ index, records: batchOf(['a']) }));
-  const topicData = [{ ...(version >= 13 ? { topicId } : { name: 'unasked' }), partitionData }];
-  const codes = async (rest: { readonly acks: number; readonly transactionalId?: string }) => {
-    const { responses } = await harness.request(produce, version, { timeoutMs: 1000, topicData, ...rest });
-    return responses.flatMap(({ partitionResponses }) => partitionResponses.map(({ errorCode }) => errorCode));
-  };
-  const twice = (name: CodeName) => [kafkaErrors[name].code, kafkaErrors[name].code];
-  for (const acks of [2, -2]) expect(await codes({ acks })).toEqual(twice('INVALID_REQUIRED_ACKS'));
-  for (const acks of [1, -1]) expect(await codes({ acks, transactionalId: 'x' })).toEqual(twice('INVALID_TXN_STATE'));
-  expect(await fetched('unasked')).toHaveLength(0);
-});
+test.each(versionsOf(produce))(
+  'version %i rejects invalid acks, and transactional batches that cannot be verified, for every partition',
+  async (version) => {
+    await ensure('unasked');
+    const topicId = harness.operations.routing.topic('unasked')?.topicId;
+    const partitionData = [0, 1].map((index) => ({ index, records: transactional() }));
+    const topicData = [{ ...(version >= 13 ? { topicId } : { name: 'unasked' }), partitionData }];
+    const codes = async (rest: { readonly acks: number; readonly transactionalId?: string }) => {
+      const { responses } = await harness.request(produce, version, { timeoutMs: 1000, topicData, ...rest });
+      return responses.flatMap(({ partitionResponses }) => partitionResponses.map(({ errorCode }) => errorCode));
+    };
+    const twice = (name: CodeName) => [kafkaErrors[name].code, kafkaErrors[name].code];
+    for (const acks of [2, -2]) expect(await codes({ acks })).toEqual(twice('INVALID_REQUIRED_ACKS'));
+    for (const acks of [1, -1]) expect(await codes({ acks, transactionalId: 'x' })).toEqual(twice('INVALID_TXN_STATE'));
+    expect(await codes({ acks: -1 })).toEqual(twice('INVALID_TXN_STATE'));
+    expect(await fetched('unasked')).toHaveLength(0);
+  },
+);
 
 async function ensure(name: string): Promise<void> {
   if (harness.operations.routing.topic(name) === undefined) await create(name);

@@ -147,7 +147,7 @@ test('InitProducerId returns a unique id in every version, even when given an ol
 });
 
 test.each([
-  ['orders', -1, -1, 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'],
+  ['orders', 5, -1, 'INVALID_REQUEST'],
   ['', -1, -1, 'INVALID_REQUEST'],
   [null, 5, -1, 'INVALID_REQUEST'],
   [null, -1, 5, 'INVALID_REQUEST'],

@@ -5,6 +5,7 @@ import type { Frame } from '../../../ts/gateway/frame.js';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
+import { Transactions } from '../../../ts/gateway/operations/transactions.js';
 import { Routing } from '../../../ts/gateway/routing.js';
 import { defaultLimits } from '../../../ts/gateway/settings.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
@@ -118,6 +119,7 @@ class Harness implements Socket {
         produce,
         fetch: this.fetch,
         groups: new Groups({ routing, commands: cluster, coordinators: [] }),
+        transactions: new Transactions({ leaders, commands: cluster, coordinators: [] }),
         node,
         clock,
         limits,

@@ -69,6 +69,7 @@ export class NodeRun {
         settings: {
           defaults: { partitions: 2, replicationFactor: undefined, partitionsMax: 1000 },
           offsetsTopic: { configs: {} },
+          transactionsTopic: { configs: {} },
         },
         peers: {
           network: network.endpointOf(nodeId, this.process),

@@ -163,6 +163,10 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     return this.createTopic({ name: '__consumer_offsets', configs: {} }, false);
   }
 
+  createTransactionsTopic(): Promise<Result<TopicRoute, Failure>> {
+    return this.createTopic({ name: '__transaction_state', configs: {} }, false);
+  }
+
   async deleteTopic(name: string): Promise<Result<TopicId, Failure>> {
     await undefined;
     const topic = this.remove(name);

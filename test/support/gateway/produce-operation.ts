@@ -1,15 +1,23 @@
 import { Produce, type ProduceOptions } from '../../../ts/gateway/operations/produce.js';
+import { VerificationQueues } from '../../../ts/gateway/operations/verification-queues.js';
 import type { Routing } from '../../../ts/gateway/routing.js';
+import { failed } from '../../../ts/model/result.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import { localLeaders } from './local-leaders.js';
 
-type Options = Omit<ProduceOptions, 'leaders' | 'batchSizeMax' | 'recordWork' | 'count'> & { readonly routing: Routing };
+type Options = Omit<ProduceOptions, 'leaders' | 'verifications' | 'batchSizeMax' | 'recordWork' | 'count'> & {
+  readonly routing: Routing;
+};
 
-/** Creates the produce operation as a gateway does, with the real codec but without metrics. */
+/** Creates the produce operation as a gateway does, with the real codec but without metrics or a transaction coordinator. */
 export function newProduce(options: Options, batchSizeMax = 1000): Produce {
   return new Produce({
     ...options,
     leaders: localLeaders(options.routing, options.deadlines, options.clock),
+    verifications: new VerificationQueues(
+      { verify: (_routed, _claim, _sequence, done) => done(failed({ error: 'no-transaction' })) },
+      1 << 20,
+    ),
     batchSizeMax,
     recordWork,
     count: { recordLatency: () => undefined, rejected: () => undefined },

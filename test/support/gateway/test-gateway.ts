@@ -160,6 +160,7 @@ export class TestGateway {
         shardOf: () => 0,
         shards: [this.shard],
         coordinators: [],
+        transactionCoordinators: [],
         commands: this.cluster,
         nodeCommands: {
           listConnections: async () => ok([]),

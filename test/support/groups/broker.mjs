@@ -7,6 +7,7 @@ const { singleNodeEvents, singleNodeOptions } = await import(`${dist}cluster/sin
 const { DataThread } = await import(`${dist}broker/threads/data-thread.js`);
 const { systemClock } = await import(`${dist}broker/clock.js`);
 const { coordinatorSettings, offsetsTopicSettings } = await import(`${dist}broker/config/group-settings.js`);
+const { transactionSettings } = await import(`${dist}broker/config/transaction-settings.js`);
 const { FanIn } = await import(`${dist}broker/threads/fan-in.js`);
 const { gatewaySettings } = await import(`${dist}broker/config/gateway-settings.js`);
 const { planMemory } = await import(`${dist}broker/config/memory.js`);
@@ -122,6 +123,7 @@ export class Broker {
         gateway,
         node,
         coordinators,
+        transactions: transactionSettings(config),
       };
       return new DataThread(start, clock, (/** @type {any} */ message) =>
         setImmediate(() => this.#onMessage(wiring, message, viewApplied)),
@@ -140,7 +142,7 @@ export class Broker {
     const thread = wiring.shards[0].shard;
     if (message.kind === 'assigned') this.controlPlane.assigned(message.number, message.shard, message.results);
     else if (message.kind === 'view-applied') viewApplied.onResponse(message.version);
-    else if (message.kind === 'groups-problem') this.problems.push(message.problem);
+    else if (message.kind === 'coordinator-problem') this.problems.push(message.problem);
     else if (message.kind === 'closed') this.#closing.shift()?.();
     else if (message.kind === 'command') {
       const result = await this.controlPlane.commands[message.call.name](...message.call.args);

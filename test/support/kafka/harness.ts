@@ -20,6 +20,7 @@ import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
 import { ProducerSequenceGuard } from '../../../ts/gateway/operations/sequence-guard.js';
+import { Transactions } from '../../../ts/gateway/operations/transactions.js';
 import { Routing } from '../../../ts/gateway/routing.js';
 import { defaultSettings } from '../../../ts/gateway/settings.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
@@ -153,6 +154,7 @@ export class KafkaHarness implements Peer {
       missing,
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),
       groups: new Groups({ routing, commands, coordinators: [] }),
+      transactions: new Transactions({ leaders: localLeaders(routing, deadlines, clock), commands, coordinators: [] }),
       fetch: new Fetch({
         tails,
         deadlines,

@@ -7,6 +7,7 @@ import type { DataDirectory } from '../../native/log.js';
 import { tcpControlNetwork } from '../peer-network.js';
 import { version } from '../version.js';
 import { offsetsTopicSettings } from './group-settings.js';
+import { transactionsTopicSettings } from './transaction-settings.js';
 
 /** The control plane's options that follow from the settings and the data directory. `config` has the bound addresses. */
 export function controlPlaneOptions(
@@ -29,6 +30,7 @@ export function controlPlaneOptions(
     },
     settings: {
       offsetsTopic: offsetsTopicSettings(config),
+      transactionsTopic: transactionsTopicSettings(config),
       defaults: {
         partitions: config['num.partitions'],
         replicationFactor: config['default.replication.factor'],

@@ -1,19 +1,24 @@
 import { closeSync } from 'node:fs';
 import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
 import type { CoordinatorSettings } from '../../coordinator/settings.js';
+import { transactionPartitions } from '../../gateway/operations/partition-transactions.js';
 import type { GatewaySettings } from '../../gateway/settings.js';
 import { type Counter, type Gauge, MetricsWriter } from '../../metrics/buffer.js';
+import { assert } from '../../model/assert.js';
 import type { TopicId } from '../../model/ids.js';
-import { offsetsTopic } from '../../model/internal-topics.js';
+import { offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
 import type { SystemClock, TopicRoute } from '../../model/ports.js';
 import { openConnectionLimiter } from '../../native/connection-limiter.js';
 import { copierOf } from '../../native/copy.js';
 import { pinToCore } from '../../native/process.js';
 import { openDoorbell, watchDoorbell } from '../../native/wakeup.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
+import type { TransactionSettings } from '../../transactions/settings.js';
+import { ShardTransactions } from '../../transactions/shard-transactions.js';
 import { GatewaySubsystem, type StaticNodeInfo } from '../gateway-subsystem.js';
 import { type ShardSubsystem, startShard } from '../shard-subsystem.js';
 import type { CommandCall, FromDataThread, NodeHealth, ToDataThread } from './messages.js';
+import { serveTransactions } from './remote-transactions.js';
 import { ThreadLog } from './thread-log.js';
 import { TickLoop } from './tick-loop.js';
 import type { ThreadWiring } from './wiring.js';
@@ -29,6 +34,7 @@ export interface DataThreadStart {
   readonly gateway: GatewaySettings;
   readonly node: StaticNodeInfo;
   readonly coordinators: CoordinatorSettings;
+  readonly transactions: TransactionSettings;
   /** The core to pin the thread to. If absent, the kernel schedules it freely. */
   readonly core?: number;
 }
@@ -44,6 +50,8 @@ export class DataThread {
   readonly #log: ThreadLog;
   readonly #stopWatching: () => void;
   readonly #shards = new Map<number, ShardSubsystem>();
+  /** The transaction coordinators, by shard. They are not part of their shard, because they write markers through the gateway. */
+  readonly #transactions = new Map<number, ShardTransactions>();
   readonly #wakes: Counter;
   readonly #busy: Gauge;
   /** Topics with committed offsets. Their end offsets are reported so that group lag can be computed. */
@@ -77,6 +85,7 @@ export class DataThread {
       node,
       settings: gateway,
       localShard: (shard: number) => this.#shards.get(shard),
+      localTransactions: (shard: number) => this.#transactions.get(shard),
       log: this.#log,
       sendCommand,
     };
@@ -98,9 +107,32 @@ export class DataThread {
       onOffline: (reason) => this.#send({ kind: 'offline', shard, reason }),
       onIsrProposals: (proposals) => this.#send({ kind: 'isr-proposals', proposals }),
       onNoSpace: () => this.#send({ kind: 'no-space' }),
-      onGroupsProblem: (problem) => this.#send({ kind: 'groups-problem', shard, problem }),
+      onGroupsProblem: (problem) => this.#send({ kind: 'coordinator-problem', shard, problem }),
     });
     this.#shards.set(shard, subsystem);
+    const partitions = () => transactionPartitions(this.#gateway.operations.leaders);
+    const transactions = new ShardTransactions({
+      openLog: (handle, leaderEpoch) => subsystem.shard.internalLogs.open(handle, leaderEpoch),
+      partitions: {
+        exists: (partition) => partitions().exists(partition),
+        writeMarker: (partition, marker, done) => partitions().writeMarker(partition, marker, done),
+      },
+      allocateProducer: () => this.#gateway.commands.allocateProducer(),
+      clock,
+      settings: start.transactions,
+      metricsBuffer: shardWiring.transactionsMetricsBuffer,
+      logger: this.#log,
+      onProblem: (problem) => this.#send({ kind: 'coordinator-problem', shard, problem }),
+    });
+    for (const link of shardWiring.links) serveTransactions(link.transactions, transactions);
+    this.#transactions.set(shard, transactions);
+  }
+
+  /** The gateways start after the shards. */
+  get #gateway(): GatewaySubsystem {
+    const [gateway] = this.gateways;
+    assert(gateway !== undefined, 'a thread with a shard must have a gateway');
+    return gateway;
   }
 
   /**
@@ -158,15 +190,16 @@ export class DataThread {
   /** Updates the coordinators before the gateways, so that a request routed to a coordinator always finds it. */
   #applyView({ changed, removed, ...change }: ViewChange): void {
     for (const { groups } of this.#shards.values()) for (const { name, topicId } of removed) groups.forgetTopic(name, topicId);
-    const topic = changed.find(({ route }) => route.name === offsetsTopic)?.route;
-    if (topic !== undefined) this.#assignCoordinators(topic);
+    for (const { route } of changed)
+      if (route.name === offsetsTopic || route.name === transactionsTopic) this.#assignCoordinators(route);
     for (const gateway of this.gateways) gateway.watch.apply({ changed, removed, ...change });
   }
 
-  #assignCoordinators({ partitions, batchSizeMax }: TopicRoute): void {
+  #assignCoordinators({ name, partitions, batchSizeMax }: TopicRoute): void {
     for (const [number, { groups }] of this.#shards) {
       const own = partitions.filter(({ shard, leader }) => shard === number && leader === this.#nodeId);
-      groups.lead(own, { partitionsCount: partitions.length, batchSizeMax });
+      if (name === offsetsTopic) groups.lead(own, { partitionsCount: partitions.length, batchSizeMax });
+      else this.#transactions.get(number)?.lead(own, partitions.length);
     }
   }
 
@@ -184,6 +217,7 @@ export class DataThread {
       replication.sampleMetrics();
       groups.updateMetrics();
     }
+    for (const transactions of this.#transactions.values()) transactions.updateMetrics();
     const shards = [...this.#shards.values()];
     const usage = {
       topics: shards.flatMap(({ shard }) => shard.metricsSampler.usage),
@@ -233,6 +267,7 @@ export class DataThread {
   /** Called after every gateway of the node has drained, so no requests are in flight. */
   async #close(): Promise<void> {
     this.#stopReporting();
+    for (const transactions of this.#transactions.values()) transactions.close();
     await Promise.all(this.gateways.map((gateway) => gateway.close()));
     this.#loop.stop();
     this.#stopWatching();

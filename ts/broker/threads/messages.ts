@@ -72,7 +72,7 @@ export type FromDataThread =
   | { readonly kind: 'isr-proposals'; readonly proposals: readonly IsrProposal[] }
   | { readonly kind: 'log-ends'; readonly id: number; readonly ends: readonly ReplicaLogEnd[] }
   | { readonly kind: 'no-space' }
-  | { readonly kind: 'groups-problem'; readonly shard: number; readonly problem: string }
+  | { readonly kind: 'coordinator-problem'; readonly shard: number; readonly problem: string }
   | { readonly kind: 'log'; readonly line: LogLine }
   | { readonly kind: 'drained' }
   | { readonly kind: 'closed'; readonly problems: readonly string[] };

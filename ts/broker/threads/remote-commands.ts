@@ -15,6 +15,7 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
 
   createTopic: ClusterCommands['createTopic'] = (...args) => this.#call('createTopic', args);
   createOffsetsTopic: ClusterCommands['createOffsetsTopic'] = (...args) => this.#call('createOffsetsTopic', args);
+  createTransactionsTopic: ClusterCommands['createTransactionsTopic'] = (...args) => this.#call('createTransactionsTopic', args);
   deleteTopic: ClusterCommands['deleteTopic'] = (...args) => this.#call('deleteTopic', args);
   addPartitions: ClusterCommands['addPartitions'] = (...args) => this.#call('addPartitions', args);
   alterTopic: ClusterCommands['alterTopic'] = (...args) => this.#call('alterTopic', args);

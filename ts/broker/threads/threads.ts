@@ -22,7 +22,7 @@ export interface ThreadEvents {
   offline(shard: number, reason: string): void;
   isrProposals(proposals: readonly IsrProposal[]): void;
   noSpace(): void;
-  groupsProblem(shard: number, problem: string): void;
+  coordinatorProblem(shard: number, problem: string): void;
   log(line: LogLine): void;
   usage(thread: DataThreadHost, usage: ThreadUsage): void;
 }
@@ -36,7 +36,7 @@ type LifecycleStep = Exclude<
   | 'isr-proposals'
   | 'log-ends'
   | 'no-space'
-  | 'groups-problem'
+  | 'coordinator-problem'
   | 'log'
   | 'usage'
   | 'connections'
@@ -113,8 +113,8 @@ export class DataThreadHost {
       case 'no-space':
         this.#events.noSpace();
         return;
-      case 'groups-problem':
-        this.#events.groupsProblem(message.shard, message.problem);
+      case 'coordinator-problem':
+        this.#events.coordinatorProblem(message.shard, message.problem);
         return;
       case 'log':
         this.#events.log(message.line);
@@ -210,5 +210,7 @@ export class DataThreadHost {
 
 /** The message ports to transfer along with a thread's wiring. */
 export function portsOf({ shards, gateways }: ThreadWiring): readonly MessagePort[] {
-  return [...shards, ...gateways].flatMap(({ links }) => links.flatMap(({ port, groups }) => [port, groups]));
+  return [...shards, ...gateways].flatMap(({ links }) =>
+    links.flatMap(({ port, groups, transactions }) => [port, groups, transactions]),
+  );
 }

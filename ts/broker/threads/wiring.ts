@@ -8,6 +8,7 @@ import { initialiseRing } from '../../native/ring.js';
 import { createDoorbell } from '../../native/wakeup.js';
 import { allocateRing, type RingMemory } from '../../ring/memory.js';
 import { shardMetrics } from '../../shard/metrics.js';
+import { transactionMetrics } from '../../transactions/metrics.js';
 import type { MemoryPlan } from '../config/memory.js';
 import { machineMetrics } from '../health/machine-metrics.js';
 import { threadMetrics } from './thread-metrics.js';
@@ -31,6 +32,8 @@ export interface LinkEndWiring {
   readonly port: MessagePort;
   /** Carries group requests when the two ends are on different threads. */
   readonly groups: MessagePort;
+  /** The same for calls to transaction coordinators. */
+  readonly transactions: MessagePort;
   /** Doorbell of the thread at the other end. */
   readonly doorbell: number;
 }
@@ -40,6 +43,7 @@ export interface ShardWiring {
   readonly metricsBuffer: MetricsBuffer;
   /** The metrics buffer of the shard's group coordinators. */
   readonly groupsMetricsBuffer: MetricsBuffer;
+  readonly transactionsMetricsBuffer: MetricsBuffer;
   readonly replicationSizeMax: number;
   /** Indexed by gateway. */
   readonly links: readonly LinkEndWiring[];
@@ -83,10 +87,18 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
   const links = gateways.map((gateway) => shards.map((shard) => createLink(gateway, shard, gateways.length, memory)));
   const shardBuffers = shards.map((shard) => createMetricsBuffer(shardMetrics, { shard: String(shard) }));
   const groupsBuffers = shards.map((shard) => createMetricsBuffer(coordinatorMetrics, { shard: String(shard) }));
+  const transactionsBuffers = shards.map((shard) => createMetricsBuffer(transactionMetrics, { shard: String(shard) }));
   const gatewayBuffers = gateways.map((gateway) => createMetricsBuffer(gatewayMetricDefinitions, { gateway: String(gateway) }));
   const threadBuffers = plan.map((_, thread) => createMetricsBuffer(threadMetrics, { thread: String(thread) }));
   const machineMetricsBuffer = createMetricsBuffer(machineMetrics);
-  const metricsBuffers = [machineMetricsBuffer, ...threadBuffers, ...shardBuffers, ...groupsBuffers, ...gatewayBuffers];
+  const metricsBuffers = [
+    machineMetricsBuffer,
+    ...threadBuffers,
+    ...shardBuffers,
+    ...groupsBuffers,
+    ...transactionsBuffers,
+    ...gatewayBuffers,
+  ];
   const threads = plan.map((thread, index) => ({
     doorbell: doorbells[index]?.id ?? -1,
     metricsBuffer: threadBuffers[index] ?? createMetricsBuffer(threadMetrics),
@@ -95,19 +107,34 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
       shard,
       metricsBuffer: shardBuffers[shard] ?? createMetricsBuffer(shardMetrics),
       groupsMetricsBuffer: groupsBuffers[shard] ?? createMetricsBuffer(coordinatorMetrics),
+      transactionsMetricsBuffer: transactionsBuffers[shard] ?? createMetricsBuffer(transactionMetrics),
       replicationSizeMax: memory.replicationSizeMax,
       links: links.flatMap((row) => {
         const link = row[shard];
         if (link === undefined) return [];
-        const { memory, ports, groups } = link;
-        return [{ memory, port: ports.port2, groups: groups.port2, doorbell: doorbellOf('gateways', memory.gateway) }];
+        const { memory, ports, groups, transactions } = link;
+        return [
+          {
+            memory,
+            port: ports.port2,
+            groups: groups.port2,
+            transactions: transactions.port2,
+            doorbell: doorbellOf('gateways', memory.gateway),
+          },
+        ];
       }),
     })),
     gateways: thread.gateways.map((gateway) => ({
       gateway,
       metricsBuffer: gatewayBuffers[gateway] ?? createMetricsBuffer(gatewayMetricDefinitions),
-      links: (links[gateway] ?? []).map(({ memory, ports, groups }) => {
-        return { memory, port: ports.port1, groups: groups.port1, doorbell: doorbellOf('shards', memory.shard) };
+      links: (links[gateway] ?? []).map(({ memory, ports, groups, transactions }) => {
+        return {
+          memory,
+          port: ports.port1,
+          groups: groups.port1,
+          transactions: transactions.port1,
+          doorbell: doorbellOf('shards', memory.shard),
+        };
       }),
       hotRings: shards.map((shard) => links.flatMap((row) => row[shard]?.memory.batches ?? [])),
     })),
@@ -126,5 +153,5 @@ function createLink(gateway: number, shard: number, gatewaysCount: number, memor
     replies: ring(memory.replyRingCapacity, 0),
     responsesSizeMax: memory.responsesSizeMax,
   };
-  return { memory: link, ports: new MessageChannel(), groups: new MessageChannel() };
+  return { memory: link, ports: new MessageChannel(), groups: new MessageChannel(), transactions: new MessageChannel() };
 }

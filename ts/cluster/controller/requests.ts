@@ -3,7 +3,7 @@
 
 import type { QuorumDescription } from '../../model/cluster.js';
 import { isTopicId, type TopicId } from '../../model/ids.js';
-import { offsetsTopic } from '../../model/internal-topics.js';
+import { offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
 import type { NewTopic } from '../../model/ports.js';
 import { ok } from '../../model/result.js';
 import { isVersionRange } from '../../peer/hello.js';
@@ -28,6 +28,8 @@ export interface ControllerSettings {
   readonly defaults: ClusterDefaults;
   /** Settings for creating `__consumer_offsets`. */
   readonly offsetsTopic: Omit<NewTopic, 'name'>;
+  /** Settings for creating `__transaction_state`. */
+  readonly transactionsTopic: Omit<NewTopic, 'name'>;
 }
 
 /**
@@ -104,6 +106,12 @@ const decisions = {
     (image, { topicId }: { readonly topicId: TopicId }, settings) =>
       alreadyCreated(image, topicId) ??
       createInternalTopic(image, { ...settings.offsetsTopic, name: offsetsTopic, topicId }, settings.defaults),
+  ),
+  createTransactionsTopic: repeatable(
+    { topicId: isId },
+    (image, { topicId }: { readonly topicId: TopicId }, settings) =>
+      alreadyCreated(image, topicId) ??
+      createInternalTopic(image, { ...settings.transactionsTopic, name: transactionsTopic, topicId }, settings.defaults),
   ),
   addPartitions: once(
     { name: isText, partitions: isNumber, assignments: isAssignments },

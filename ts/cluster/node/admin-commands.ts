@@ -30,7 +30,7 @@ export interface AdminCommandsPorts {
   isServing(): boolean;
 }
 
-type TopicRequestName = 'createTopic' | 'createOffsetsTopic' | 'addPartitions' | 'alterTopic';
+type TopicRequestName = 'createTopic' | 'createOffsetsTopic' | 'createTransactionsTopic' | 'addPartitions' | 'alterTopic';
 
 const shuttingDown: Failure = { error: 'shutting-down' };
 
@@ -53,6 +53,10 @@ export class AdminCommands implements ClusterCommands {
 
   createOffsetsTopic(): Promise<Result<TopicRoute, Failure>> {
     return this.#changeTopic('createOffsetsTopic', { topicId: this.#freshTopicId() }, false);
+  }
+
+  createTransactionsTopic(): Promise<Result<TopicRoute, Failure>> {
+    return this.#changeTopic('createTransactionsTopic', { topicId: this.#freshTopicId() }, false);
   }
 
   addPartitions(

@@ -11,9 +11,10 @@ import type {
 import { offsetsTopic } from '../../model/internal-topics.js';
 import { listGroups } from '../../model/list-groups.js';
 import { partitionOfGroup } from '../../model/partition-of-group.js';
-import type { ClusterCommands, PartitionRoute, TopicRoute } from '../../model/ports.js';
+import type { ClusterCommands, PartitionRoute } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { Routing } from '../routing.js';
+import { InternalTopic } from './internal-topic.js';
 
 export interface GroupsOptions {
   readonly routing: Routing;
@@ -31,35 +32,18 @@ const notCoordinator: GroupRejection = { error: 'not-coordinator' };
  */
 export class Groups implements GroupCoordinator {
   readonly #routing: Routing;
-  readonly #commands: GroupsOptions['commands'];
+  readonly #topic: InternalTopic;
   readonly #coordinators: readonly GroupCoordinator[];
-  #creating: Promise<Failure | undefined> | undefined;
 
   constructor({ routing, commands, coordinators }: GroupsOptions) {
     this.#routing = routing;
-    this.#commands = commands;
+    this.#topic = new InternalTopic(routing, offsetsTopic, () => commands.createOffsetsTopic());
     this.#coordinators = coordinators;
   }
 
   /** Ensures that the offsets topic exists. `done` may be called synchronously. */
   prepare(done: (failure: Failure | undefined) => void): void {
-    if (this.#topic !== undefined) {
-      done(undefined);
-      return;
-    }
-    this.#creating ??= this.#create();
-    void this.#creating.then(done);
-  }
-
-  get #topic(): TopicRoute | undefined {
-    return this.#routing.topic(offsetsTopic);
-  }
-
-  async #create(): Promise<Failure | undefined> {
-    const created = await this.#commands.createOffsetsTopic();
-    this.#creating = undefined;
-    // `topic-exists` means that another gateway created it first.
-    return created.ok || created.error.error === 'topic-exists' ? undefined : created.error;
+    this.#topic.prepare(done);
   }
 
   send<V extends GroupOperation>(
@@ -78,12 +62,12 @@ export class Groups implements GroupCoordinator {
 
   /** Returns the group's partition of the offsets topic, or `undefined` if that topic does not exist. */
   routeOf(groupId: string): PartitionRoute | undefined {
-    const partitions = this.#topic?.partitions ?? [];
+    const partitions = this.#topic.route?.partitions ?? [];
     return partitions.length === 0 ? undefined : partitions[partitionOfGroup(groupId, partitions.length)];
   }
 
   /** Lists only the groups that this node coordinates. Kafka's admin clients ask every broker. */
   list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void {
-    listGroups(this.#topic === undefined ? [] : this.#coordinators, request, done);
+    listGroups(this.#topic.route === undefined ? [] : this.#coordinators, request, done);
   }
 }

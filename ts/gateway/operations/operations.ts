@@ -6,6 +6,7 @@ import type { Fetch } from './fetch.js';
 import type { Groups } from './groups.js';
 import type { MissingTopics } from './missing-topics.js';
 import type { Produce } from './produce.js';
+import type { Transactions } from './transactions.js';
 
 /** The protocol-independent operations that the Kafka, WebSocket and HTTP handlers share. */
 export interface Operations {
@@ -17,6 +18,7 @@ export interface Operations {
   readonly produce: Produce;
   readonly fetch: Fetch;
   readonly groups: Groups;
+  readonly transactions: Transactions;
   readonly node: NodeView;
   readonly clock: Clock;
   readonly limits: SessionLimits;

@@ -1,7 +1,16 @@
 import type { ErrorName } from '../../model/errors.js';
 import { isInternalTopic } from '../../model/internal-topics.js';
-import type { Appended, Durability, Failure, NodeView, RecordProcessor, SystemClock } from '../../model/ports.js';
+import type {
+  Appended,
+  Durability,
+  Failure,
+  NodeView,
+  RecordProcessor,
+  SystemClock,
+  TransactionContext,
+} from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { BatchHeader } from '../../wire/records/header.js';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadline, Deadlines } from '../deadlines.js';
 import { leaderWaitMs } from '../leader-waits.js';
@@ -12,6 +21,7 @@ import { recompressed } from './recompressed.js';
 import type { SequenceCheck } from './sequence-guard.js';
 import { validateTimestamp } from './timestamps.js';
 import { validateRecords } from './topic-record-rules.js';
+import type { VerificationQueues } from './verification-queues.js';
 
 export type Acks = 'all' | 'leader' | 'none';
 
@@ -38,6 +48,13 @@ export interface ProduceRequest {
    * there is none, and are stored with acks=all. `acks` only decides whether the response waits for that.
    */
   readonly forwards?: boolean;
+  /** The transaction of the request's transactional batches. They are verified first, and always stored with acks=all. */
+  readonly transaction?: TransactionContext | undefined;
+  /**
+   * Identifies the connection, whose batches then keep their order while one of them is being verified. Otherwise only those
+   * of one producer do.
+   */
+  readonly connection?: object;
   readonly entries: readonly ProduceEntry[];
 }
 
@@ -50,6 +67,7 @@ export type ProduceResult = Result<StoredBatch | undefined, Failure>;
 
 export interface ProduceOptions {
   readonly leaders: Leaders;
+  readonly verifications: VerificationQueues;
   readonly missing: MissingTopics;
   readonly node: Pick<NodeView, 'produceRejection'>;
   readonly deadlines: Deadlines;
@@ -72,6 +90,7 @@ export interface ProduceCounts {
  */
 export class Produce {
   readonly leaders: Leaders;
+  readonly verifications: VerificationQueues;
   readonly missing: MissingTopics;
   readonly node: ProduceOptions['node'];
   readonly deadlines: Deadlines;
@@ -82,6 +101,7 @@ export class Produce {
 
   constructor(options: ProduceOptions) {
     this.leaders = options.leaders;
+    this.verifications = options.verifications;
     this.missing = options.missing;
     this.node = options.node;
     this.deadlines = options.deadlines;
@@ -113,7 +133,7 @@ class PendingProduce implements Deadline {
   readonly #request: ProduceRequest;
   readonly #done: (results: readonly ProduceResult[]) => void;
   readonly #results: (ProduceResult | undefined)[];
-  /** Cancel handles for the entries that are waiting for a leader or for ring space. */
+  /** Cancel handles for the entries that are waiting for a leader, a verification or ring space. */
   #cancelHandles: (CancelHandle | undefined)[] | undefined;
   #pendingCount: number;
   readonly #startedMs: number;
@@ -230,8 +250,32 @@ class PendingProduce implements Deadline {
       return;
     }
     const stored = this.#compressed(found.value, batch);
-    if (stored.ok) this.#send(index, found.value, stored.value);
-    else this.#complete(index, stored);
+    if (!stored.ok) this.#complete(index, stored);
+    else if (this.#mustQueue(found.value)) this.#verify(index, found.value, stored.value);
+    else this.#send(index, found.value, stored.value);
+  }
+
+  /** A leader on another node verifies for itself. */
+  #mustQueue(routed: RoutedPartition): boolean {
+    const { transaction, connection } = this.#request;
+    return transaction === undefined ? this.#operation.verifications.has(connection, routed) : routed.route.shard !== remoteShard;
+  }
+
+  #verify(index: number, routed: RoutedPartition, batch: Uint8Array): void {
+    const { transaction, connection, entries } = this.#request;
+    const { producer, baseSequence } = transactionalFieldsOf(batch);
+    const release = (failure: Failure | undefined, copy: Uint8Array) => {
+      this.#setCancelHandle(index, undefined);
+      // An earlier batch of the same producer may have been rejected meanwhile.
+      const rejection = failure ?? entries[index]?.sequenceCheck?.rejection();
+      if (rejection === undefined) this.#send(index, routed, copy);
+      else this.#complete(index, failed(rejection));
+    };
+    const claim = transaction && producer && { ...transaction, ...producer };
+    const source = connection ?? producer?.producerId ?? this;
+    const handle = this.#operation.verifications.add(source, { routed, claim, baseSequence, batch, release });
+    if (handle === undefined) this.#complete(index, failed({ error: 'overloaded' }));
+    else this.#setCancelHandle(index, handle);
   }
 
   #compressed(routed: RoutedPartition, batch: Uint8Array): Result<Uint8Array, Failure> {
@@ -262,13 +306,13 @@ class PendingProduce implements Deadline {
   }
 
   #send(index: number, { topic, route, calls }: RoutedPartition, batch: Uint8Array): void {
-    const { acks, minDurability, entries, forwards } = this.#request;
+    const { acks, minDurability, entries, forwards, transaction } = this.#request;
     const done = (result: Result<Appended, Failure>) => {
       if (acks === 'none') this.#onAcksNoneResult(index, result);
       else this.#complete(index, resultOf(result, topic.isLogAppendTime, minDurability));
     };
-    const storeAcks = acks === 'all' || forwards === true ? 'all' : 'leader';
-    const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck, storeAcks);
+    const storeAcks = acks === 'all' || forwards === true || transaction !== undefined ? 'all' : 'leader';
+    const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck, storeAcks, transaction);
     if (submitted === 'overloaded') {
       this.#complete(index, failed({ error: 'overloaded' }));
       return;
@@ -309,6 +353,16 @@ class PendingProduce implements Deadline {
     if (this.#recordsLatency) this.#operation.count.recordLatency(this.#operation.clock.monotonicMs() - this.#startedMs);
     this.#done(this.#results as readonly ProduceResult[]);
   }
+}
+
+/** `producer` is `undefined` if there is nothing to verify. The store rejects a malformed batch, or an unverified producer. */
+function transactionalFieldsOf(batch: Uint8Array) {
+  const parsed = BatchHeader.parse(batch);
+  if (!parsed.ok || !parsed.value.isTransactional || parsed.value.isControl) return { producer: undefined, baseSequence: -1 };
+  const { producerEpoch, baseSequence } = parsed.value;
+  const producerId = Number(parsed.value.producerId);
+  const isValid = Number.isSafeInteger(producerId) && producerId >= 0 && producerEpoch >= 0 && baseSequence >= 0;
+  return { producer: isValid ? { producerId, producerEpoch } : undefined, baseSequence };
 }
 
 function tooLarge(batch: Uint8Array, limitOwner: string, sizeMax: number): Failure {

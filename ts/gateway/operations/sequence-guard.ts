@@ -47,6 +47,7 @@ const lacksReplicas: Failure = {
   error: 'not-enough-replicas',
   message: 'an earlier batch was rejected for lack of in-sync replicas and must be stored first',
 };
+const unverified = 'an earlier batch could not be verified with the transaction coordinator and must be stored first';
 
 /**
  * Errors after which the batch is not stored and Kafka clients send it again, splitting it if it was too large. Other
@@ -61,6 +62,8 @@ const retriedErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'stale-topic-id',
   'not-leader',
   'not-enough-replicas',
+  'coordinator-not-available',
+  'concurrent-transactions',
   'batch-too-large',
   'storage-failed',
   'disk-full',
@@ -162,6 +165,7 @@ export class ProducerSequenceGuard {
  */
 function rejectionAfter({ error }: Gap): Failure {
   if (error === 'not-leader') return redirected;
+  if (error === 'coordinator-not-available' || error === 'concurrent-transactions') return { error, message: unverified };
   return error === 'not-enough-replicas' ? lacksReplicas : outOfOrder;
 }
 

@@ -15,8 +15,10 @@
 import { errors, type Failure } from '../../model/errors.js';
 import { isTopicId, type TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Batches, PartitionOffsets } from '../../model/ports.js';
+import type { Batches, PartitionOffsets, TransactionContext } from '../../model/ports.js';
 import { isCount, isRecord, isText } from '../../peer/json.js';
+import type { RemoteTransactionCall } from '../remote-calls.js';
+import { isCoordinatorCall, isMarker, isTransactionContext, isTransactionResult } from './transaction-calls.js';
 
 export type Header = Readonly<Record<string, unknown>>;
 
@@ -29,7 +31,9 @@ export interface Target {
 
 /** The methods of `ShardPort` that cross the connection, with their arguments. */
 export type Method =
-  | { readonly method: 'append' | 'describe' | 'producers' | 'watch' }
+  | RemoteTransactionCall
+  | { readonly method: 'append'; readonly transaction?: TransactionContext | undefined }
+  | { readonly method: 'describe' | 'producers' | 'watch' }
   | { readonly method: 'read'; readonly offset: Offset; readonly sizeMax: number }
   | { readonly method: 'find'; readonly timestampMs: number }
   | { readonly method: 'epochEnd'; readonly epoch: number }
@@ -87,6 +91,12 @@ function isMethod(header: Header): boolean {
   const { method, sizeMax, to } = header;
   switch (method) {
     case 'append':
+      return header['transaction'] === undefined || isTransactionContext(header['transaction']);
+    case 'writeMarker':
+      return isMarker(header['marker']);
+    case 'coordinate':
+      return isCoordinatorCall(header['call']);
+    case 'openTransactions':
     case 'describe':
     case 'producers':
     case 'watch':
@@ -113,8 +123,12 @@ export function isToGateway(header: Header, batchesSize: number): header is Head
   return kind === 'result' || ((kind === 'failure' || kind === 'ended') && isFailure(failure));
 }
 
-export function isResultOf(method: Method['method'], value: unknown, batchesSize: number): boolean {
-  switch (method) {
+export function isResultOf(call: Method, value: unknown, batchesSize: number): boolean {
+  switch (call.method) {
+    case 'writeMarker':
+    case 'coordinate':
+    case 'openTransactions':
+      return isTransactionResult(call, value);
     case 'append':
       return hasCounts(value, 'base', 'next', 'logStart') && hasNumbers(value, 'leaderEpoch', 'timestampMs') && isStored(value);
     case 'read':

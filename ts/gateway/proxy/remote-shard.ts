@@ -1,5 +1,6 @@
 import type { Offset } from '../../model/offset.js';
 import type {
+  Acks,
   Appended,
   Failure,
   FoundOffset,
@@ -11,14 +12,15 @@ import type {
   PartitionDescription,
   PartitionOffsets,
   ReadResult,
-  ShardPort,
   SubmitStatus,
   Tail,
+  TransactionContext,
 } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { BytesChunk } from '../../ring/link/held.js';
 import type { Deadlines } from '../deadlines.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
+import type { RemoteShardPort, RemoteTransactionCall } from '../remote-calls.js';
 import {
   isResultOf,
   type Method,
@@ -41,6 +43,7 @@ export interface ShardConnection {
 interface PendingCall {
   readonly handle: number;
   readonly method: Method['method'];
+  readonly request: Method;
   /** The bytes that the call takes of the window for appends, or of that for reads. */
   readonly size: number;
   /** Cleared if the call has failed early. It still occupies the window until the leader responds. */
@@ -67,7 +70,7 @@ const unknownOutcome: Failure = { error: 'leader-changed' };
  * connection. Nothing is ever sent twice: a write without a response fails with `leader-changed`, and one that was not sent
  * fails as not stored. Appends always use acks=all.
  */
-export class RemoteShard implements ShardPort {
+export class RemoteShard implements RemoteShardPort {
   readonly #deadlines: Deadlines;
   readonly #targets = new Map<number, Target>();
   readonly #pending = new Map<number, PendingCall>();
@@ -130,7 +133,7 @@ export class RemoteShard implements ShardPort {
       return true;
     }
     const call = this.#pending.get(message.id);
-    if (call === undefined || (message.kind === 'result' && !isResultOf(call.method, message.value, batches.length)))
+    if (call === undefined || (message.kind === 'result' && !isResultOf(call.request, message.value, batches.length)))
       return false;
     this.#pending.delete(message.id);
     this.#inFlightSize[poolOf(call)] -= call.size;
@@ -141,9 +144,9 @@ export class RemoteShard implements ShardPort {
     return true;
   }
 
-  append(handle: number, batch: Uint8Array, done: Done<Appended>): SubmitStatus {
+  append(handle: number, batch: Uint8Array, done: Done<Appended>, _acks?: Acks, transaction?: TransactionContext): SubmitStatus {
     const sizeMax = this.#connection?.window.batchSizeMax ?? batch.length;
-    if (batch.length <= sizeMax) return this.#call(handle, { method: 'append' }, done, batch.length, [batch]);
+    if (batch.length <= sizeMax) return this.#call(handle, { method: 'append', transaction }, done, batch.length, [batch]);
     const message = `a batch of ${batch.length} bytes is larger than the maximum for its leader, ${sizeMax} bytes`;
     return reject(done, { error: 'batch-too-large', message });
   }
@@ -182,6 +185,10 @@ export class RemoteShard implements ShardPort {
     return this.#call(handle, { method: 'producers' }, done);
   }
 
+  transactionCall<T>(handle: number, call: RemoteTransactionCall, done: Done<T>): SubmitStatus {
+    return this.#call(handle, call, done);
+  }
+
   watch(handle: number, tail: Watch['tail'], done: Done<PartitionOffsets>, ended?: Watch['ended']): SubmitStatus {
     const id = this.#lastId + 1;
     const status = this.#call(handle, { method: 'watch' }, done);
@@ -205,7 +212,7 @@ export class RemoteShard implements ShardPort {
     const target = this.#targets.get(handle);
     const connection = this.#connection;
     if (target === undefined || connection === undefined) return reject(done, target === undefined ? moved : disconnected);
-    const call: PendingCall = { handle, method: method.method, size, done: done as Done<unknown> };
+    const call: PendingCall = { handle, method: method.method, request: method, size, done: done as Done<unknown> };
     if (!this.#fits(call, connection.window)) return 'full';
     const id = ++this.#lastId;
     this.#pending.set(id, call);

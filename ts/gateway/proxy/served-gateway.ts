@@ -2,7 +2,9 @@ import type { Socket } from 'node:net';
 import type { Failure, ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { LeaderWaits } from '../leader-waits.js';
+import { listOpenHere, writeMarker } from '../operations/partition-transactions.js';
 import type { Produce } from '../operations/produce.js';
+import type { TransactionRouting } from '../operations/transaction-routing.js';
 import type { RoutedPartition, Routing } from '../routing.js';
 import type { Tails } from '../tails.js';
 import { Channel, type ChannelPorts } from './channel.js';
@@ -12,6 +14,7 @@ import { readHeaderOf, ServedWatches } from './served-watches.js';
 export interface ServedGatewayPorts extends ChannelPorts {
   readonly routing: Routing;
   readonly produce: Produce;
+  readonly coordinators: TransactionRouting;
   readonly tails: Tails;
   /** Calls for a leader epoch that this node has not reached yet. */
   readonly waits: LeaderWaits;
@@ -123,7 +126,7 @@ export class ServedGateway {
     return true;
   }
 
-  #append(call: Call, { topic, route }: RoutedPartition, batch: Uint8Array): void {
+  #append(call: Extract<Call, { method: 'append' }>, { topic, route }: RoutedPartition, batch: Uint8Array): void {
     const size = batch.length;
     if (this.#ports.isDraining()) {
       this.#respond(call, size, failed(stopping));
@@ -131,7 +134,7 @@ export class ServedGateway {
     }
     const entries = [{ topic: topic.name, partition: route.partition, batch }];
     const request = { acks: 'all', timeoutMs: appendTimeoutMs, minDurability: undefined, createsTopics: false, entries } as const;
-    this.#ports.produce.start(request, (results) => {
+    this.#ports.produce.start({ ...request, transaction: call.transaction }, (results) => {
       for (const result of results) this.#respond(call, size, result);
     });
   }
@@ -141,6 +144,9 @@ export class ServedGateway {
     const respond = (result: Result<unknown, Failure>) => this.#respond(call, 0, result);
     const forward = (start: (port: ShardPort, done: typeof respond) => SubmitStatus) => routed.calls.call(start, respond);
     if (call.method === 'watch') this.#watches.add(call.id, routed, respond);
+    else if (call.method === 'writeMarker') writeMarker(routed, call.marker, respond);
+    else if (call.method === 'coordinate') this.#ports.coordinators.send(call.call, respond);
+    else if (call.method === 'openTransactions') listOpenHere(this.#ports.routing, respond);
     else if (call.method === 'find') forward((port, done) => port.find(handle, call.timestampMs, done));
     else if (call.method === 'epochEnd') forward((port, done) => port.epochEnd(handle, call.epoch, done));
     else if (call.method === 'describe') forward((port, done) => port.describe(handle, done));

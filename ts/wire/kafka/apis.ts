@@ -19,6 +19,10 @@ import { deleteTopics } from './schema/20-delete-topics.js';
 import { deleteRecords } from './schema/21-delete-records.js';
 import { initProducerId } from './schema/22-init-producer-id.js';
 import { offsetForLeaderEpoch } from './schema/23-offset-for-leader-epoch.js';
+import { addPartitionsToTxn } from './schema/24-add-partitions-to-txn.js';
+import { addOffsetsToTxn } from './schema/25-add-offsets-to-txn.js';
+import { endTxn } from './schema/26-end-txn.js';
+import { writeTxnMarkers } from './schema/27-write-txn-markers.js';
 import { describeAcls } from './schema/29-describe-acls.js';
 import { createAcls } from './schema/30-create-acls.js';
 import { deleteAcls } from './schema/31-delete-acls.js';
@@ -35,6 +39,8 @@ import { offsetDelete } from './schema/47-offset-delete.js';
 import { describeQuorum } from './schema/55-describe-quorum.js';
 import { describeCluster } from './schema/60-describe-cluster.js';
 import { describeProducers } from './schema/61-describe-producers.js';
+import { describeTransactions } from './schema/65-describe-transactions.js';
+import { listTransactions } from './schema/66-list-transactions.js';
 import { listConfigResources } from './schema/74-list-config-resources.js';
 import { describeTopicPartitions } from './schema/75-describe-topic-partitions.js';
 
@@ -60,6 +66,10 @@ export const apis = [
   deleteRecords,
   initProducerId,
   offsetForLeaderEpoch,
+  addPartitionsToTxn,
+  addOffsetsToTxn,
+  endTxn,
+  writeTxnMarkers,
   describeAcls,
   createAcls,
   deleteAcls,
@@ -76,6 +86,8 @@ export const apis = [
   describeQuorum,
   describeCluster,
   describeProducers,
+  describeTransactions,
+  listTransactions,
   listConfigResources,
   describeTopicPartitions,
 ] as const satisfies readonly Api[];

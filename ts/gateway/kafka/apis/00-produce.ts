@@ -1,5 +1,5 @@
-import type { ClusterView, Failure } from '../../../model/ports.js';
-import type { Result } from '../../../model/result.js';
+import type { ClusterView, Failure, TransactionVersion } from '../../../model/ports.js';
+import { failed, type Result } from '../../../model/result.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
 import { produce } from '../../../wire/kafka/schema/00-produce.js';
@@ -24,6 +24,8 @@ const acksByNumber: ReadonlyMap<number, Acks> = new Map([
 export const produceTimeoutMsMin = 30_000;
 
 const leaderHintsFrom = 10;
+const abortableFrom = 11;
+const newFlowFrom = 12;
 const topicIdsFrom = 13;
 
 type Request = Decoded<typeof produce.request.fields>;
@@ -36,11 +38,12 @@ export const produceHandler = apiHandler(produce, (context, request, respond, ve
     if (acks === 'none') closeOnError(context, response, () => respond(undefined));
     else respond(withLeaderHints(response, version, context.operations.routing.view, context.listener));
   };
-  const rejection = requestErrorCode(request, acks);
-  if (rejection !== undefined) {
-    finish(responseOf(request, (_, index) => ({ index, errorCode: rejection, baseOffset: -1 })));
+  if (acks === undefined) {
+    finish(responseOf(request, (_, index) => ({ index, errorCode: kafkaErrors.INVALID_REQUIRED_ACKS.code, baseOffset: -1 })));
     return;
   }
+  const { transactionalId } = request;
+  const transactionVersion: TransactionVersion = version >= newFlowFrom ? 2 : 0;
   const plan = planOf(context, request, version);
   const produceRequest = {
     // acks=0 runs as acks=1, so that a rejection can still be reported by closing the connection.
@@ -49,6 +52,9 @@ export const produceHandler = apiHandler(produce, (context, request, respond, ve
     minDurability: undefined,
     // Clients trigger auto-creation through Metadata. A produce must not recreate a deleted topic.
     createsTopics: false,
+    transaction: transactionalId === null ? undefined : { transactionalId, transactionVersion },
+    // Each connection has its own guard.
+    connection: context.sequenceGuard,
     entries: plan.entries,
   } as const;
   context.operations.produce.start(produceRequest, (results) => finish(responseOf(request, plan.mapResults(results))));
@@ -103,12 +109,6 @@ function isRejected({ errorCode }: PartitionResponse): boolean {
 
 const clientIdLengthMax = 100;
 
-function requestErrorCode({ transactionalId }: Request, acks: Acks | undefined): number | undefined {
-  if (acks === undefined) return kafkaErrors.INVALID_REQUIRED_ACKS.code;
-  // No transaction can be open, because InitProducerId rejects transactional ids.
-  return transactionalId === null ? undefined : kafkaErrors.INVALID_TXN_STATE.code;
-}
-
 const duplicatePartition: Failure = { error: 'invalid-request', message: 'Duplicate partition in the produce request.' };
 
 /** The first Produce version that allows zstd. An older producer's consumers may be just as old and unable to decompress it. */
@@ -162,9 +162,18 @@ function planOf({ operations, sequenceGuard }: RequestContext, { topicData }: Re
   });
   const mapResults = (results: readonly ProduceResult[]) => (topic: number, index: number, at: number) => {
     const slot = slots[topic]?.[at];
-    return typeof slot === 'number' ? partitionResponse(index, results[slot]) : failure(index, slot);
+    return typeof slot === 'number' ? partitionResponse(index, forVersion(results[slot], version)) : failure(index, slot);
   };
   return { entries, isReplicated, mapResults };
+}
+
+/** Replaces the errors of a verification that the client's version does not know. */
+function forVersion(result: ProduceResult | undefined, version: number): ProduceResult | undefined {
+  if (result?.ok !== false) return result;
+  const { error } = result.error;
+  if (error === 'transaction-abortable' && version < abortableFrom) return failed({ ...result.error, error: 'no-transaction' });
+  if (error !== 'concurrent-transactions' || version >= newFlowFrom) return result;
+  return failed({ error: 'not-enough-replicas', message: messageOf(result.error) });
 }
 
 /** Returns a predicate that is true the first time it sees a partition. A request may carry only one batch per partition. */
@@ -222,6 +231,7 @@ function partitionResponse(index: number, result: AppendResult | undefined): Par
 /** Maps transient failures, where nothing was stored, to error codes that every client retries. */
 const transientErrorCodes: Readonly<Partial<Record<Failure['error'], number>>> = {
   overloaded: kafkaErrors.NOT_ENOUGH_REPLICAS.code,
+  'coordinator-not-available': kafkaErrors.NOT_ENOUGH_REPLICAS.code,
   'shutting-down': kafkaErrors.NOT_LEADER_OR_FOLLOWER.code,
 };
 

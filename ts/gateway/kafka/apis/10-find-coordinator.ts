@@ -23,25 +23,28 @@ export const findCoordinatorHandler = apiHandler(findCoordinator, (context, requ
   });
 });
 
-/** Passes a function that finds a key's coordinator to `done`, once the offsets topic exists. */
+/** Passes a function that finds a key's coordinator to `done`, once the coordinators' topic exists. */
 function prepare(
-  { operations: { groups, routing }, listener, failoverWaits }: RequestContext,
+  { operations: { groups, transactions, routing }, listener, failoverWaits }: RequestContext,
   keyType: number,
   keys: readonly string[],
   done: (find: (key: string) => Found) => void,
 ): void {
-  if (keyType !== keyTypes.group) {
-    done(() => (keyType === keyTypes.transaction ? noTransactions : unknownType(keyType)));
+  if (keyType !== keyTypes.group && keyType !== keyTypes.transaction) {
+    done(() => unknownType(keyType));
     return;
   }
-  groups.prepare((failure) => {
+  const isGroup = keyType === keyTypes.group;
+  const coordinators = isGroup ? groups : transactions.coordinators;
+  const noLeader = isGroup ? noGroupLeader : noTransactionLeader;
+  (isGroup ? groups : transactions.coordinators.topic).prepare((failure) => {
     if (failure !== undefined) return done(() => notAvailable(messageOf(failure)));
     failoverWaits.whenSettled(
-      () => keys.flatMap((key) => groups.routeOf(key) ?? []),
+      () => keys.flatMap((key) => coordinators.routeOf(key) ?? []),
       () => {
         const brokers = new Brokers(routing.view, listener);
         done((key) => {
-          const broker = brokers.findLive(groups.routeOf(key)?.leader ?? noNode);
+          const broker = brokers.findLive(coordinators.routeOf(key)?.leader ?? noNode);
           return broker === undefined ? noLeader : { ...broker, errorCode: 0, errorMessage: null };
         });
       },
@@ -53,20 +56,12 @@ function notAvailable(errorMessage: string): Found {
   return errorResult(kafkaErrors.COORDINATOR_NOT_AVAILABLE.code, errorMessage);
 }
 
-const noLeader = notAvailable('The partition of __consumer_offsets that stores this group has no leader.');
+const noTransactionLeader = notAvailable('The partition of __transaction_state that stores this transactional id has no leader.');
+const noGroupLeader = notAvailable('The partition of __consumer_offsets that stores this group has no leader.');
 
 function errorResult(errorCode: number, errorMessage: string): Found {
   return { nodeId: -1, host: '', port: -1, errorCode, errorMessage };
 }
-
-/**
- * Only this error code and CLUSTER_AUTHORIZATION_FAILED make initTransactions fail immediately in every client. After any
- * other code, librdkafka retries twice a second forever. The other clients treat any non-retriable code as final.
- */
-const noTransactions = errorResult(
-  kafkaErrors.TRANSACTIONAL_ID_AUTHORIZATION_FAILED.code,
-  'Transactions are not supported. Remove transactional.id from the producer configuration.',
-);
 
 function unknownType(keyType: number): Found {
   return errorResult(kafkaErrors.INVALID_REQUEST.code, `Unsupported coordinator key type ${keyType}.`);

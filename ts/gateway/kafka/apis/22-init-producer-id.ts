@@ -2,21 +2,23 @@ import { type Failure, retryOf } from '../../../model/errors.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { initProducerId } from '../../../wire/kafka/schema/22-init-producer-id.js';
 import { apiHandler, codeOf } from './handler.js';
+import { transactionCodeOf } from './transaction-codes.js';
 
 const none = -1;
+const fencedFrom = 4;
 
-/**
- * Allocates ids for idempotent producers. Transactions are not supported, so a transactional id is rejected as
- * unauthorized. Of the codes that clients do not retry forever, this is the one that makes all of them stop with a clear
- * message.
- */
-export const initProducerIdHandler = apiHandler(initProducerId, ({ operations }, request, respond) => {
+export const initProducerIdHandler = apiHandler(initProducerId, ({ operations }, request, respond, version) => {
+  const { transactionalId, transactionTimeoutMs: timeoutMs, producerId, producerEpoch } = request;
   const reject = (errorCode: number) => respond({ errorCode, producerId: none, producerEpoch: none });
-  if (request.transactionalId === '') return reject(kafkaErrors.INVALID_REQUEST.code);
-  if (request.transactionalId !== null) return reject(kafkaErrors.TRANSACTIONAL_ID_AUTHORIZATION_FAILED.code);
-  // A producer that sends its previous id and epoch still gets a new id. Without transactions, the old id does not need to
-  // be fenced.
-  if ((request.producerId === none) !== (request.producerEpoch === none)) return reject(kafkaErrors.INVALID_REQUEST.code);
+  if ((producerId === none) !== (producerEpoch === none)) return reject(kafkaErrors.INVALID_REQUEST.code);
+  if (transactionalId !== null) {
+    const current = producerId === none ? {} : { current: { producerId, producerEpoch } };
+    return operations.transactions.send('init', { transactionalId, timeoutMs, ...current }, (result) => {
+      if (result.ok) respond({ errorCode: 0, ...result.value });
+      else reject(transactionCodeOf(result.error, version >= fencedFrom));
+    });
+  }
+  // An idempotent producer that sends its previous id and epoch still gets a new id. The old one does not need to be fenced.
   void operations.commands.allocateProducer().then((result) => {
     if (result.ok) respond({ errorCode: 0, ...result.value });
     else reject(errorCodeOf(result.error));

@@ -25,15 +25,23 @@ export const describeProducersHandler = apiHandler(describeProducers, ({ operati
   );
 });
 
-/** There are no transactions, so the coordinator epoch is always -1. */
 function responseOf(partitionIndex: number, result: Result<readonly KnownProducer[], Failure>): Response {
   if (!result.ok) {
     return { partitionIndex, errorCode: codeOf(result.error), errorMessage: messageOf(result.error), activeProducers: [] };
   }
-  const activeProducers = result.value.map(({ producerId: rawId, producerEpoch, lastSequence, timestampMs: lastTimestamp }) => {
-    // A client can send any 64-bit producer id.
-    const producerId = Math.min(rawId, Number.MAX_SAFE_INTEGER);
-    return { producerId, producerEpoch, lastSequence, lastTimestamp, coordinatorEpoch: -1 };
-  });
+  const activeProducers = result.value.map(
+    ({ producerId: rawId, producerEpoch, lastSequence, timestampMs: lastTimestamp, coordinatorEpoch, transactionStart }) => {
+      // A client can send any 64-bit producer id.
+      const producerId = Math.min(rawId, Number.MAX_SAFE_INTEGER);
+      return {
+        producerId,
+        producerEpoch,
+        lastSequence,
+        lastTimestamp,
+        coordinatorEpoch,
+        currentTxnStartOffset: transactionStart ?? -1,
+      };
+    },
+  );
   return { partitionIndex, errorCode: 0, activeProducers };
 }

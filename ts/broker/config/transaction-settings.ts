@@ -1,0 +1,33 @@
+import type { BrokerConfig } from '../../model/broker-config.js';
+import type { NewTopic } from '../../model/ports.js';
+import { type TransactionSettings, transactionDefaults } from '../../transactions/settings.js';
+
+/** Lower bound on the memory limit for the transactional IDs of one partition. */
+const sizeLimitFloor = 4 << 20;
+
+export function transactionSettings(config: BrokerConfig): TransactionSettings {
+  return {
+    ...transactionDefaults,
+    timeoutMsMax: config['transaction.max.timeout.ms'],
+    idExpiryMs: config['transactional.id.expiration.ms'],
+    sweepIntervalMs: config['transaction.remove.expired.transaction.cleanup.interval.ms'],
+    sizeMax: Math.max(transactionDefaults.sizeMax / config['transaction.state.log.num.partitions'], sizeLimitFloor),
+  };
+}
+
+/** Settings of `__transaction_state`. */
+export function transactionsTopicSettings(config: BrokerConfig): Omit<NewTopic, 'name'> {
+  const replicationFactor = config['transaction.state.log.replication.factor'];
+  return {
+    partitions: config['transaction.state.log.num.partitions'],
+    ...(replicationFactor === undefined ? {} : { replicationFactor }),
+    configs: {
+      'cleanup.policy': 'compact',
+      'segment.bytes': String(config['transaction.state.log.segment.bytes']),
+      'max.message.bytes': String(config['message-size-max']),
+      // Whatever the cluster's defaults are: a decision that is lost after its first marker tears the transaction.
+      durability: 'fsync',
+      'unclean.leader.election.enable': 'false',
+    },
+  };
+}

@@ -1,0 +1,38 @@
+import { transactionsTopic } from '../../../model/internal-topics.js';
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { addPartitionsToTxn } from '../../../wire/kafka/schema/24-add-partitions-to-txn.js';
+import { distinctPartitions } from './distinct.js';
+import { apiHandler } from './handler.js';
+import { routeIn } from './leadership.js';
+import { transactionCodeOf } from './transaction-codes.js';
+
+const fencedFrom = 2;
+
+/** Adds all of the partitions or none. */
+export const addPartitionsToTxnHandler = apiHandler(addPartitionsToTxn, ({ operations }, request, respond, version) => {
+  const topics = distinctPartitions(request.v3AndBelowTopics);
+  const respondWith = (codeFor: (topic: string, partition: number) => number) =>
+    respond({
+      resultsByTopicV3AndBelow: topics.map(({ name, partitions }) => ({
+        name,
+        resultsByPartition: partitions.map((index) => ({ partitionIndex: index, partitionErrorCode: codeFor(name, index) })),
+      })),
+    });
+  const rejectionOf = (topic: string, partition: number) => {
+    if (topic === transactionsTopic) return kafkaErrors.INVALID_TOPIC_EXCEPTION.code;
+    return routeIn(operations.routing.view, topic, partition) === undefined
+      ? kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code
+      : undefined;
+  };
+  const partitions = topics.flatMap(({ name: topic, partitions }) => partitions.map((partition) => ({ topic, partition })));
+  if (partitions.some(({ topic, partition }) => rejectionOf(topic, partition) !== undefined))
+    return respondWith((topic, partition) => rejectionOf(topic, partition) ?? kafkaErrors.OPERATION_NOT_ATTEMPTED.code);
+  const producer = {
+    transactionalId: request.v3AndBelowTransactionalId,
+    producerId: request.v3AndBelowProducerId,
+    producerEpoch: request.v3AndBelowProducerEpoch,
+  };
+  operations.transactions.send('add', { ...producer, transactionVersion: 0, partitions }, (added) =>
+    respondWith(() => (added.ok ? 0 : transactionCodeOf(added.error, version >= fencedFrom))),
+  );
+});

@@ -1,0 +1,56 @@
+import type { TopicPartition } from '../../../model/transactions.js';
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
+import { writeTxnMarkers } from '../../../wire/kafka/schema/27-write-txn-markers.js';
+import { mapBounded } from '../../operations/map-bounded.js';
+import type { Operations } from '../../operations/operations.js';
+import { distinctPartitions } from './distinct.js';
+import { eachPartition } from './each-partition.js';
+import { apiHandler, codeOf } from './handler.js';
+import { findLed } from './leadership.js';
+
+type Marker = Decoded<typeof writeTxnMarkers.request.fields>['markers'][number];
+type MarkerResponse = Encodable<typeof writeTxnMarkers.response.fields>['markers'][number];
+type PartitionResponse = MarkerResponse['topics'][number]['partitions'][number];
+
+/** Serves only the abort that `kafka-transactions.sh abort` sends. Coordinators write their markers through the peer port. */
+export const writeTxnMarkersHandler = apiHandler(writeTxnMarkers, ({ operations }, { markers }, respond) => {
+  mapBounded<Marker, MarkerResponse>(
+    markers,
+    (marker, done) => {
+      const requested = distinctPartitions(marker.topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions })));
+      eachPartition(
+        requested,
+        ({ name: topic }, partition, report: (response: PartitionResponse) => void) =>
+          abort(operations, marker, { topic, partition }, (errorCode) => report({ partitionIndex: partition, errorCode })),
+        (responses) => {
+          const topics = requested.map(({ name }, index) => ({ name, partitions: responses[index] ?? [] }));
+          done({ producerId: marker.producerId, topics });
+        },
+      );
+    },
+    (responses) => respond({ markers: responses }),
+  );
+});
+
+function abort(
+  { routing, transactions }: Operations,
+  marker: Marker,
+  target: TopicPartition,
+  done: (code: number) => void,
+): void {
+  const found = findLed(routing, target.topic, target.partition);
+  if (marker.transactionResult) done(kafkaErrors.CLUSTER_AUTHORIZATION_FAILED.code);
+  else if (!found.ok) done(found.error);
+  else {
+    transactions.producersOf(target, (producers) => {
+      if (!producers.ok) return done(codeOf(producers.error));
+      const producer = producers.value.find(({ producerId }) => producerId === marker.producerId);
+      if (producer === undefined) return done(0);
+      if (marker.producerEpoch !== producer.producerEpoch) return done(kafkaErrors.INVALID_PRODUCER_EPOCH.code);
+      if (marker.coordinatorEpoch < producer.coordinatorEpoch) return done(kafkaErrors.TRANSACTION_COORDINATOR_FENCED.code);
+      if (producer.transactionStart === undefined) return done(0);
+      transactions.abortOpen(target, producer, (aborted) => done(aborted.ok ? 0 : codeOf(aborted.error)));
+    });
+  }
+}

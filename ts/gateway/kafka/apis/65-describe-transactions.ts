@@ -1,0 +1,34 @@
+import type { TransactionResponse } from '../../../model/transactions.js';
+import type { Encodable } from '../../../wire/kafka/field.js';
+import { describeTransactions } from '../../../wire/kafka/schema/65-describe-transactions.js';
+import { mapBounded } from '../../operations/map-bounded.js';
+import { distinctPartitions } from './distinct.js';
+import { apiHandler, codeOf } from './handler.js';
+
+type Described = Encodable<typeof describeTransactions.response.fields>['transactionStates'][number];
+
+export const describeTransactionsHandler = apiHandler(describeTransactions, ({ operations }, { transactionalIds }, respond) => {
+  mapBounded<string, Described>(
+    [...new Set(transactionalIds)],
+    (transactionalId, report) =>
+      operations.transactions.send('describe', { transactionalId }, (response) => report(describedOf(transactionalId, response))),
+    (transactionStates) => respond({ transactionStates }),
+  );
+});
+
+const nothing = { state: '', timeoutMs: 0, startedMs: 0, producerId: 0, producerEpoch: 0, partitions: [] } as const;
+
+function describedOf(transactionalId: string, response: TransactionResponse<'describe'>): Described {
+  const { state, timeoutMs, startedMs, producerId, producerEpoch, partitions } = response.ok ? response.value : nothing;
+  const topics = distinctPartitions(partitions.map(({ topic, partition }) => ({ name: topic, partitions: [partition] })));
+  return {
+    errorCode: response.ok ? 0 : codeOf(response.error),
+    transactionalId,
+    transactionState: state,
+    transactionTimeoutMs: timeoutMs,
+    transactionStartTimeMs: startedMs,
+    producerId,
+    producerEpoch,
+    topics: topics.map(({ name, partitions }) => ({ topic: name, partitions })),
+  };
+}

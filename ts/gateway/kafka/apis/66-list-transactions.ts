@@ -1,0 +1,29 @@
+import { transactionStates } from '../../../model/transactions.js';
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { listTransactions } from '../../../wire/kafka/schema/66-list-transactions.js';
+import { apiHandler } from './handler.js';
+
+/** Includes the two states of Kafka in which no ID is ever listed. */
+const knownStates: ReadonlySet<string> = new Set([...transactionStates, 'PrepareEpochFence', 'Dead']);
+
+export const listTransactionsHandler = apiHandler(listTransactions, ({ operations }, request, respond) => {
+  const { stateFilters, producerIdFilters: producerIds, durationFilter } = request;
+  const states = transactionStates.filter((state) => stateFilters.includes(state));
+  const unknownStateFilters = [...new Set(stateFilters)].filter((state) => !knownStates.has(state));
+  if (states.length === 0 && stateFilters.length > 0)
+    return respond({ errorCode: 0, unknownStateFilters, transactionStates: [] });
+  const filter = { states, producerIds, ...(durationFilter < 0 ? {} : { durationMsMin: durationFilter }) };
+  operations.transactions.listHere(filter, (listed) => {
+    const found = listed.ok ? listed.value : [];
+    respond({
+      // Admin clients retry only this error.
+      errorCode: listed.ok ? 0 : kafkaErrors.COORDINATOR_LOAD_IN_PROGRESS.code,
+      unknownStateFilters,
+      transactionStates: found.map(({ transactionalId, producerId, state }) => ({
+        transactionalId,
+        producerId,
+        transactionState: state,
+      })),
+    });
+  });
+});

@@ -1,0 +1,121 @@
+import type { ErrorName, Failure } from '../../model/errors.js';
+import { transactionsTopic } from '../../model/internal-topics.js';
+import { partitionOfGroup } from '../../model/partition-of-group.js';
+import type { ClusterCommands, PartitionRoute } from '../../model/ports.js';
+import { failed, type Result } from '../../model/result.js';
+import { partitionOfCall, type TransactionCall, type TransactionCoordinator } from '../../model/transactions.js';
+import { leaderWaitMs } from '../leader-waits.js';
+import { type Leaders, remoteShard } from '../leaders.js';
+import { callRemote } from '../remote-calls.js';
+import { InternalTopic } from './internal-topic.js';
+
+export interface TransactionRoutingOptions {
+  readonly leaders: Leaders;
+  readonly commands: Pick<ClusterCommands, 'createTransactionsTopic'>;
+  /** Indexed by shard number. */
+  readonly coordinators: readonly TransactionCoordinator[];
+}
+
+type Done = (response: Result<unknown, Failure>) => void;
+
+const retryDelayMs = { min: 5, max: 200 };
+/** The most that a Kafka string holds. */
+const idSizeMax = 32_767;
+
+/** Failures that end by themselves, once the coordinator has moved, loaded or caught up. */
+const transientErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'coordinator-not-available',
+  'coordinator-load-in-progress',
+  'not-coordinator',
+  'not-leader',
+  'leader-not-available',
+  'overloaded',
+  // The coordinator's view lacks a partition that this gateway has.
+  'unknown-partition',
+]);
+
+/** Routes calls to transaction coordinators. An ID is coordinated by the shard that leads its partition of the topic. */
+export class TransactionRouting {
+  readonly topic: InternalTopic;
+  readonly #leaders: Leaders;
+  readonly #coordinators: readonly TransactionCoordinator[];
+
+  constructor({ leaders, commands, coordinators }: TransactionRoutingOptions) {
+    this.topic = new InternalTopic(leaders.routing, transactionsTopic, () => commands.createTransactionsTopic());
+    this.#leaders = leaders;
+    this.#coordinators = coordinators;
+  }
+
+  /** Returns the ID's partition, or `undefined` if the topic does not exist. */
+  routeOf(transactionalId: string): PartitionRoute | undefined {
+    const partitions = this.topic.route?.partitions;
+    return partitions?.[partitionOfGroup(transactionalId, partitions.length)];
+  }
+
+  /** Calls a coordinator of this node. `done` may be called synchronously. */
+  send(call: TransactionCall, done: Done): void {
+    this.#withRoute(call, done, (route) => this.#sendHere(route, call, done));
+  }
+
+  /** Calls the coordinator on whichever node it runs, and follows it for a few seconds. `done` may be called synchronously. */
+  forward(call: TransactionCall, done: Done): void {
+    const { clock } = this.#leaders;
+    const endMs = clock.monotonicMs() + leaderWaitMs;
+    const attempt = (delayMs: number) =>
+      this.#sendAnywhere(call, (response) => {
+        if (response.ok || !isWorthRetrying(call, response.error)) return done(response);
+        if (clock.monotonicMs() + delayMs > endMs || this.#leaders.isDraining) return done(failed(afterRetries(response.error)));
+        clock.after(delayMs, () => attempt(Math.min(2 * delayMs, retryDelayMs.max)));
+      });
+    attempt(retryDelayMs.min);
+  }
+
+  #sendAnywhere(call: TransactionCall, done: Done): void {
+    this.#withRoute(call, done, (route) => {
+      const found = this.#leaders.find(transactionsTopic, route.partition);
+      if (!found.ok) done(failed(notAvailable(found.error)));
+      else if (found.value.route.shard !== remoteShard) this.#sendHere(route, call, done);
+      else callRemote(found.value, { method: 'coordinate', call }, done);
+    });
+  }
+
+  #sendHere({ leader, handle, shard }: PartitionRoute, call: TransactionCall, done: Done): void {
+    const coordinator = handle < 0 ? undefined : this.#coordinators[shard];
+    const isElsewhere = leader !== this.#leaders.routing.view.nodeId;
+    if (coordinator !== undefined) coordinator.send(call, done);
+    else done(failed({ error: isElsewhere ? 'not-coordinator' : 'coordinator-not-available' }));
+  }
+
+  #withRoute(call: TransactionCall, done: Done, use: (route: PartitionRoute) => void): void {
+    if (call.operation !== 'list' && !isTransactionalId(call.request.transactionalId)) {
+      done(failed({ error: 'invalid-request', message: `a transactional ID must be 1 to ${idSizeMax} bytes of UTF-8` }));
+      return;
+    }
+    this.topic.prepare((failure) => {
+      const partitions = this.topic.route?.partitions;
+      const route = partitions?.[partitionOfCall(call, partitions.length)];
+      if (route !== undefined) use(route);
+      else done(failed(notAvailable(failure ?? { error: 'unknown-topic' })));
+    });
+  }
+}
+
+/** An unpaired surrogate would not survive the round trip through the log. */
+function isTransactionalId(id: string): boolean {
+  return id !== '' && Buffer.byteLength(id) <= idSizeMax && !/\p{Surrogate}/u.test(id);
+}
+
+/** A write that is verified again after its transaction has ended could slip into the next one. */
+function isWorthRetrying({ operation }: TransactionCall, { error }: Failure): boolean {
+  return transientErrors.has(error) || (error === 'concurrent-transactions' && operation !== 'verify');
+}
+
+function afterRetries(failure: Failure): Failure {
+  return failure.error === 'concurrent-transactions' ? failure : notAvailable(failure);
+}
+
+function notAvailable(cause: Failure): Failure {
+  if (cause.error === 'coordinator-not-available') return cause;
+  const message = `the transaction coordinator is not available: ${cause.message ?? cause.error}`;
+  return { error: 'coordinator-not-available', message };
+}

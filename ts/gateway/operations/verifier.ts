@@ -1,0 +1,101 @@
+import type { Failure } from '../../model/errors.js';
+import type { ProducerIdentity, TransactionContext } from '../../model/ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { AddedPartition, TransactionCall } from '../../model/transactions.js';
+import type { RoutedPartition } from '../routing.js';
+import { callLocal } from './partition-transactions.js';
+
+type Done<T> = (result: Result<T, Failure>) => void;
+
+/** A producer's claim that its writes belong to a transaction. */
+export interface Claim extends TransactionContext, ProducerIdentity {}
+
+/** Partitions that are added with one call. */
+interface Addition {
+  readonly partitions: AddedPartition[];
+  readonly waiting: Done<undefined>[];
+}
+
+/** A guard is voided only by a marker or an election, so more rounds than this mean that something else is wrong. */
+const roundsMax = 3;
+const additionCountMax = 1000;
+
+const voided: Failure = {
+  error: 'coordinator-not-available',
+  message: 'markers kept arriving while the write was being verified',
+};
+
+/**
+ * Lets a producer start a transaction on a partition that this node leads (KIP-890).
+ *
+ * 1. The shard says that the transaction is open already, or issues a guard.
+ * 2. The coordinator verifies that the partition belongs to the transaction, or adds it in the new flow.
+ * 3. The shard confirms the guard, unless a marker has arrived since step 1.
+ *
+ * Without the guard, the transaction could end between steps 2 and 3. The write would then follow its own marker and open a
+ * transaction that no coordinator knows, which would hold back committed readers forever.
+ */
+export class Verifier {
+  readonly #forward: (call: TransactionCall, done: Done<unknown>) => void;
+  /** The additions of this tick, by claim. One record then adds all partitions of a produce request. */
+  readonly #additions = new Map<string, Addition>();
+
+  constructor(forward: (call: TransactionCall, done: Done<unknown>) => void) {
+    this.#forward = forward;
+  }
+
+  /** `baseSequence` is that of the waiting batch, or -1. `done` may be called synchronously. */
+  verify(routed: RoutedPartition, claim: Claim, baseSequence: number, done: Done<undefined>, round = 1): void {
+    const { calls, route } = routed;
+    const producer = { producerId: claim.producerId, producerEpoch: claim.producerEpoch };
+    const onConfirmed: Done<boolean> = (confirmed) => {
+      if (!confirmed.ok || confirmed.value) done(confirmed.ok ? ok(undefined) : confirmed);
+      else if (round < roundsMax) this.verify(routed, claim, baseSequence, done, round + 1);
+      else done(failed(voided));
+    };
+    const onGuard = (guard: number) =>
+      this.#askCoordinator(routed, claim, (asked) => {
+        if (!asked.ok) return done(asked);
+        const coordinatorEpoch = asked.value?.coordinatorEpoch;
+        callLocal(
+          calls,
+          (port, reply) => port.confirmVerification(route.handle, producer, guard, reply, coordinatorEpoch),
+          onConfirmed,
+        );
+      });
+    callLocal<'open' | number>(
+      calls,
+      (port, reply) => port.beginVerification(route.handle, producer, baseSequence, reply),
+      (begun) => {
+        if (!begun.ok) done(begun);
+        else if (begun.value === 'open') done(ok(undefined));
+        else onGuard(begun.value);
+      },
+    );
+  }
+
+  #askCoordinator({ topic, route }: RoutedPartition, claim: Claim, done: Done<{ coordinatorEpoch: number } | undefined>): void {
+    const { transactionalId, producerId, producerEpoch, transactionVersion } = claim;
+    const producer = { transactionalId, producerId, producerEpoch };
+    const partition = { topic: topic.name, partition: route.partition, topicId: topic.topicId };
+    if (transactionVersion === 0) {
+      this.#forward({ operation: 'verify', request: { ...producer, ...partition } }, done as Done<unknown>);
+      return;
+    }
+    const key = `${producerId} ${producerEpoch} ${transactionalId}`;
+    const known = this.#additions.get(key);
+    if (known !== undefined && known.partitions.length < additionCountMax) {
+      known.partitions.push(partition);
+      known.waiting.push(done);
+      return;
+    }
+    const { partitions, waiting }: Addition = { partitions: [partition], waiting: [done] };
+    this.#additions.set(key, { partitions, waiting });
+    queueMicrotask(() => {
+      this.#additions.delete(key);
+      this.#forward({ operation: 'add', request: { ...producer, transactionVersion, partitions } }, (added) => {
+        for (const each of waiting) each(added.ok ? ok(undefined) : added);
+      });
+    });
+  }
+}

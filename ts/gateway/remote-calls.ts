@@ -1,0 +1,26 @@
+import type { Failure, ShardPort, SubmitStatus, TransactionMarker } from '../model/ports.js';
+import type { Result } from '../model/result.js';
+import type { TransactionCall } from '../model/transactions.js';
+import type { RoutedPartition } from './routing.js';
+
+/** The calls for transactions that a gateway makes to the node that leads a partition. */
+export type RemoteTransactionCall =
+  | { readonly method: 'writeMarker'; readonly marker: TransactionMarker }
+  /** For the coordinator of a partition of `__transaction_state`. */
+  | { readonly method: 'coordinate'; readonly call: TransactionCall }
+  /** Lists the open transactions of the whole node. */
+  | { readonly method: 'openTransactions' };
+
+/** A shard of another node. */
+export interface RemoteShardPort extends ShardPort {
+  transactionCall<T>(handle: number, call: RemoteTransactionCall, done: (result: Result<T, Failure>) => void): SubmitStatus;
+}
+
+/** The partition must be led by another node. `done` may be called synchronously. */
+export function callRemote<T>(
+  { route, calls }: RoutedPartition,
+  call: RemoteTransactionCall,
+  done: (result: Result<T, Failure>) => void,
+): void {
+  calls.call<T>((port, onResult) => (port as RemoteShardPort).transactionCall(route.handle, call, onResult), done);
+}

@@ -1,0 +1,121 @@
+import type { Failure } from './errors.js';
+import type { TopicId } from './ids.js';
+import type { Offset } from './offset.js';
+import { partitionOfGroup } from './partition-of-group.js';
+import type { ProducerIdentity, TransactionMarker, TransactionVersion } from './ports.js';
+import type { Result } from './result.js';
+
+// The requests that a transaction coordinator serves. They are plain JSON, because they cross threads and nodes.
+
+export interface TopicPartition {
+  readonly topic: string;
+  readonly partition: number;
+}
+
+export interface AddedPartition extends TopicPartition {
+  /** The ID under which the partition's leader knows the topic. It is checked, but not stored. */
+  readonly topicId?: TopicId;
+}
+
+export interface TransactionalProducer extends ProducerIdentity {
+  readonly transactionalId: string;
+}
+
+/** Kafka's names of the states that are stored, in the order of their numbers in the log. */
+export const transactionStates = [
+  'Empty',
+  'Ongoing',
+  'PrepareCommit',
+  'PrepareAbort',
+  'CompleteCommit',
+  'CompleteAbort',
+] as const;
+
+export type TransactionState = (typeof transactionStates)[number];
+
+export interface ListedTransaction extends TransactionalProducer {
+  readonly state: TransactionState;
+  readonly timeoutMs: number;
+  /** The wall-clock time at which the current or last transaction began, or -1. */
+  readonly startedMs: number;
+}
+
+export interface TransactionDescription extends ListedTransaction {
+  /** The partitions of the current transaction. While it is being completed, only those that lack their marker. */
+  readonly partitions: readonly TopicPartition[];
+}
+
+/** An absent or empty field matches everything. */
+export interface TransactionFilter {
+  readonly states?: readonly TransactionState[];
+  readonly producerIds?: readonly number[];
+  /** Matches transactions that began longer ago than this. */
+  readonly durationMsMin?: number;
+}
+
+export interface TransactionOperations {
+  /** Fences earlier producers and aborts their transaction. With `current`, a producer asks for its next epoch (KIP-360). */
+  init: {
+    request: { readonly transactionalId: string; readonly timeoutMs: number; readonly current?: ProducerIdentity };
+    response: ProducerIdentity;
+  };
+  add: {
+    request: TransactionalProducer & {
+      readonly transactionVersion: TransactionVersion;
+      readonly partitions: readonly AddedPartition[];
+    };
+    response: undefined;
+  };
+  /** Succeeds if the partition belongs to the producer's ongoing transaction. */
+  verify: { request: TransactionalProducer & AddedPartition; response: { readonly coordinatorEpoch: number } };
+  /** Responds with the identity for the producer's next transaction, once the decision is durable. */
+  end: {
+    request: TransactionalProducer & {
+      readonly transactionVersion: TransactionVersion;
+      readonly isCommit: boolean;
+      /** Also waits, briefly, for the markers, so that a read that follows sees the outcome. */
+      readonly waitsForMarkers?: boolean;
+    };
+    response: ProducerIdentity;
+  };
+  /** Aborts the ongoing transaction, if it is that of `producer`, and fences its producer. Responds with whether it did. */
+  abort: { request: { readonly transactionalId: string; readonly producer?: ProducerIdentity }; response: boolean };
+  describe: { request: { readonly transactionalId: string }; response: TransactionDescription };
+  /** Lists the IDs that one partition of `__transaction_state` stores. */
+  list: { request: { readonly partition: number; readonly producerId?: number }; response: readonly ListedTransaction[] };
+}
+
+export type TransactionOperation = keyof TransactionOperations;
+export type TransactionRequest<V extends TransactionOperation> = TransactionOperations[V]['request'];
+export type TransactionResponse<V extends TransactionOperation = TransactionOperation> = Result<
+  TransactionOperations[V]['response'],
+  Failure
+>;
+
+export type TransactionCall = {
+  [V in TransactionOperation]: { readonly operation: V; readonly request: TransactionRequest<V> };
+}[TransactionOperation];
+
+/** The partition of `__transaction_state` that serves the call. Kafka hashes transactional IDs as it does group IDs. */
+export function partitionOfCall({ operation, request }: TransactionCall, partitionsCount: number): number {
+  return operation === 'list' ? request.partition : partitionOfGroup(request.transactionalId, partitionsCount);
+}
+
+/** A gateway's interface to the transaction coordinators of one shard. `done` follows the rules in ports.ts. */
+export interface TransactionCoordinator {
+  send(call: TransactionCall, done: (response: Result<unknown, Failure>) => void): void;
+}
+
+/** A coordinator's interface to the partitions of the whole cluster. `done` follows the rules in ports.ts. */
+export interface TransactionPartitions {
+  exists(partition: AddedPartition): boolean;
+  /** Makes one attempt. Fails with `unknown-topic` or `unknown-partition` only if the partition does not exist. */
+  writeMarker(partition: TopicPartition, marker: TransactionMarker, done: (result: Result<unknown, Failure>) => void): void;
+}
+
+/** A transaction as one partition knows it. Committed readers of that partition cannot pass `firstOffset`. */
+export interface OpenPartitionTransaction extends TopicPartition, ProducerIdentity {
+  readonly firstOffset: Offset;
+  readonly highWatermark: Offset;
+  readonly startedMs: number;
+}

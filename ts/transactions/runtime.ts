@@ -1,0 +1,86 @@
+import { Loader } from '../coordinator/log/loader.js';
+import { RequestTimeouts } from '../coordinator/log/request-timeouts.js';
+import type { Failure } from '../model/errors.js';
+import { failed, type Result } from '../model/result.js';
+import type { TransactionCall } from '../model/transactions.js';
+import { Replay } from './records.js';
+import { Serving, type ServingOptions } from './serving.js';
+import type { TransactionTable } from './table.js';
+
+export interface RuntimeOptions extends Omit<ServingOptions, 'onReply' | 'onFailure'> {
+  /** The partition of `__transaction_state` to coordinate. */
+  readonly partition: number;
+  /** Receives a message for the operator that says why the partition is currently unavailable. */
+  onProblem(problem: string): void;
+}
+
+type Done = (response: Result<unknown, Failure>) => void;
+
+const notAvailable = failed<Failure>({ error: 'coordinator-not-available' });
+
+/** The coordinator of one partition of `__transaction_state` for one leader epoch. Responds to every request exactly once. */
+export class TransactionRuntime {
+  readonly #options: RuntimeOptions;
+  readonly #loader: Loader<Replay, Serving>;
+  /** A request that has timed out stays here without its callback, because its record is still in flight. */
+  readonly #pending = new Map<number, Done | undefined>();
+  readonly #timeouts: RequestTimeouts;
+  #lastRequestId = 0;
+
+  constructor(options: RuntimeOptions) {
+    const { log, clock, settings, counters, partition, onProblem } = options;
+    this.#options = options;
+    this.#timeouts = new RequestTimeouts(clock, settings.replicationTimeoutMs, (requestId) => {
+      this.#respond(requestId, notAvailable);
+      this.#pending.set(requestId, undefined);
+    });
+    const events: Pick<ServingOptions, 'onReply' | 'onFailure'> = {
+      onReply: (requestId, response) => this.#respond(requestId, response),
+      onFailure: (failure) => this.#loader.backOff(failure),
+    };
+    this.#loader = new Loader({
+      log,
+      clock,
+      settings,
+      newReplay: () => new Replay(),
+      serve: ({ transactions }) => new Serving({ ...options, ...events }, transactions),
+      onStopped: (error) => {
+        for (const requestId of [...this.#pending.keys()]) this.#respond(requestId, failed({ error }));
+      },
+      onFailure: (description) => {
+        counters.failures.add();
+        onProblem(`the transaction coordinator for partition ${partition} ${description}`);
+      },
+    });
+  }
+
+  /** `undefined` unless the coordinator is serving. */
+  get usage(): TransactionTable['usage'] | undefined {
+    return this.#loader.serving?.table.usage;
+  }
+
+  send(call: TransactionCall, done: Done): void {
+    const { serving, unavailable } = this.#loader;
+    const { settings, isReplicated } = this.#options;
+    if (serving === undefined || this.#pending.size >= settings.requestsMax) {
+      queueMicrotask(() => done(unavailable === undefined ? notAvailable : failed({ error: unavailable })));
+      return;
+    }
+    const requestId = ++this.#lastRequestId;
+    this.#pending.set(requestId, done);
+    if (isReplicated) this.#timeouts.add(requestId);
+    serving.request(requestId, call);
+  }
+
+  close(): void {
+    this.#loader.close();
+    this.#timeouts.close();
+  }
+
+  #respond(requestId: number, response: Result<unknown, Failure>): void {
+    const done = this.#pending.get(requestId);
+    this.#pending.delete(requestId);
+    this.#timeouts.remove(requestId);
+    if (done !== undefined) queueMicrotask(() => done(response));
+  }
+}
