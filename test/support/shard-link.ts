@@ -86,6 +86,7 @@ export async function startLink(memory = 64 << 20) {
       topicId,
       partition,
       ...alone,
+      elr: [],
       uncleanEpoch: -1,
       ...change,
     }));

@@ -1,6 +1,6 @@
 import type { Failure } from './errors.js';
 import type { TopicId } from './ids.js';
-import type { CompleteSettings } from './topic-settings.js';
+import type { CompactionSettings, CompleteSettings } from './topic-settings.js';
 
 export interface PartitionName {
   readonly topicId: TopicId;
@@ -13,6 +13,8 @@ export interface PartitionName {
  */
 export interface HostedPartition extends PartitionName {
   readonly settings: CompleteSettings;
+  /** Absent if the topic is not compacted. */
+  readonly compaction?: CompactionSettings;
 }
 
 /** The changes to one shard's set of partitions. Partitions in neither list are unaffected. */

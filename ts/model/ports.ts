@@ -99,7 +99,7 @@ export interface Appended {
   readonly isDuplicate: boolean;
 }
 
-/** Whole, consecutive batches. The bytes are valid only until the callback returns. */
+/** Whole batches in log order. In a compacted log their offsets may have gaps, also after `base`. The bytes are valid only until the callback returns. */
 export interface Batches {
   readonly parts: readonly Uint8Array[];
   /**
@@ -112,6 +112,8 @@ export interface Batches {
   readonly next: Offset;
   /** Leader epoch of the last batch. */
   readonly leaderEpoch: number;
+  /** Compaction rewrites batches. To get the same bytes again, pass this to `hold`. Only a local shard sets it. */
+  readonly generation?: number | undefined;
 }
 
 export interface PartitionOffsets {
@@ -159,8 +161,9 @@ export interface HeldChunk {
   release?(): void;
 }
 
-/** Whole, consecutive batches. */
+/** Like `Batches`, but held where they were found. */
 export interface HeldBatches {
+  readonly generation?: number | undefined;
   readonly size: number;
   readonly base: Offset;
   readonly next: Offset;
@@ -171,6 +174,8 @@ export interface HeldBatches {
 
 /** The range to read with `hold`. */
 export interface HeldRange {
+  /** Reads the log as it was when batches of this generation were found. That fails once compaction has deleted their files. */
+  readonly generation?: number | undefined;
   readonly offset: Offset;
   readonly sizeMax: number;
   /** Whether the result may contain zero-copy file regions. */

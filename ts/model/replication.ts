@@ -14,6 +14,8 @@ export interface PartitionRole extends PartitionName {
   readonly partitionEpoch: number;
   readonly replicas: readonly number[];
   readonly isr: readonly number[];
+  /** Eligible leader replicas: not in sync, but known to hold every committed record. */
+  readonly elr: readonly number[];
   /** `min.insync.replicas`, capped by the number of replicas. A change to it alone does not raise `partitionEpoch`. */
   readonly minInSyncReplicas: number;
   /**

@@ -52,6 +52,28 @@ export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): Comp
   };
 }
 
+/** The configs of a compacted topic. Unlike `TopicSettings` they are not stored, because recovery does not need them. */
+export interface CompactionSettings {
+  readonly lagMinMs: number;
+  readonly lagMaxMs: number;
+  readonly deleteRetentionMs: number;
+  readonly dirtyRatioMin: number;
+  readonly fileDeleteDelayMs: number;
+}
+
+/** Undefined if the topic's cleanup policy does not include `compact`. */
+export function compactionOf(configs: TopicConfigs, defaults: TopicDefaults): CompactionSettings | undefined {
+  const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
+  if (!listOf(text('cleanup.policy')).includes('compact')) return undefined;
+  return {
+    lagMinMs: numberOf(text('min.compaction.lag.ms')),
+    lagMaxMs: numberOf(text('max.compaction.lag.ms')),
+    deleteRetentionMs: numberOf(text('delete.retention.ms')),
+    dirtyRatioMin: Number(text('min.cleanable.dirty.ratio')),
+    fileDeleteDelayMs: numberOf(text('file.delete.delay.ms')),
+  };
+}
+
 /** Clamps to the largest safe integer. No real age or size reaches it: it is 285,000 years or 8 PiB. */
 function numberOf(value: string): number {
   const number = BigInt(value);

@@ -31,12 +31,14 @@ export interface InspectedBatch {
   readonly crc: number;
   /** The base offset of its segment. */
   readonly segment: number;
+  /** The compaction pass that wrote its segment, or 0. */
+  readonly generation: number;
   readonly position: number;
   readonly size: number;
   readonly isControl: boolean;
 }
 
-const batchWords = 10;
+const batchWords = 11;
 const batchesPerCall = 1024;
 /** Bounds of the interval at which progress is polled. */
 const pollMsMin = 1;
@@ -99,6 +101,7 @@ export class Inspection {
       leaderEpoch,
       crc,
       segment,
+      generation: words[10] ?? 0,
       position,
       size,
       isControl: words[9] === 1,

@@ -2,7 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { assert } from '../model/assert.js';
 import type { Acks } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
-import type { TopicSettings } from '../model/topic-settings.js';
+import type { CompactionSettings, TopicSettings } from '../model/topic-settings.js';
+import { StoreCleaning } from './cleaning.js';
 import { type Failure, resultOf } from './failure.js';
 import type {
   BindingDataDirectory,
@@ -203,6 +204,7 @@ const slicesMax = 256;
  */
 export class LogStore {
   readonly transactions: StoreTransactions;
+  readonly cleaning: StoreCleaning;
   readonly #native: BindingStore;
   readonly #clock: LogClock;
   readonly #words = new Float64Array(headerWords + eventsPerCall * eventWords);
@@ -216,6 +218,7 @@ export class LogStore {
 
   private constructor(native: BindingStore, clock: LogClock) {
     this.#native = native;
+    this.cleaning = new StoreCleaning(native);
     this.#tails = new TailReader(native);
     this.transactions = new StoreTransactions(native);
     this.#clock = clock;
@@ -301,6 +304,11 @@ export class LogStore {
   /** Applies new topic settings. Absent fields stay unchanged, and durability changes only through `startOperation`. */
   configure(partition: number, settings: TopicSettings): Failure | undefined {
     return this.#native.configure(partition, settings) ?? undefined;
+  }
+
+  /** Applies the topic's committed compaction settings. Without any, the topic is not compacted. */
+  configureCompaction(partition: number, settings: CompactionSettings | undefined): Failure | undefined {
+    return this.#native.configureCompaction(partition, settings) ?? undefined;
   }
 
   /**
@@ -440,6 +448,19 @@ export class LogStore {
       lastStable: words[2] ?? 0,
       found: decodeFileRegion(words, readHeadWords),
     });
+  }
+
+  /** Like `read`, in the log as it was in an earlier generation. It fails as out of range once those files are deleted. */
+  reread(
+    partition: number,
+    requestId: number,
+    generation: number,
+    offset: number,
+    sizeMax: number,
+  ): Result<ReadResult<ReadOutcome>, StoreFailure> {
+    return this.#decodeRead(
+      this.#native.reread(partition, exact(requestId), generation, exact(offset), sizeMax, this.#readWords),
+    );
   }
 
   /** Releases the lease on a file region that is no longer being sent. */

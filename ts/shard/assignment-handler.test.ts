@@ -19,7 +19,7 @@ function setUp(...handles: readonly number[]) {
   const requestIds: number[] = [];
   const created = [...handles];
   const stateOf = (handle: number) => {
-    const counts = { logStart: 0, end: 0, localDurableOffset: 0, size: 0, segmentsCount: 0 };
+    const counts = { logStart: 0, end: 0, localDurableOffset: 0, size: 0, segmentsCount: 0, generation: 0 };
     return {
       handle,
       topic: topicId,
@@ -35,6 +35,7 @@ function setUp(...handles: readonly number[]) {
     partitions: (): readonly PartitionState[] => handles.map(stateOf),
     partition: stateOf,
     configure: () => undefined,
+    configureCompaction: () => undefined,
     startOperation: (_: number, requestId: number) => void requestIds.push(requestId),
     createPartitions: (requestId: number) => {
       requestIds.push(requestId);

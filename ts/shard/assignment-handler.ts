@@ -132,18 +132,19 @@ export class AssignmentHandler {
       for (const _ of hosted) this.#ended(requestId);
       return;
     }
-    for (const handle of created.value) {
+    for (const [index, handle] of created.value.entries()) {
       const state = this.#store.partition(handle);
       assert(state !== undefined, `partition ${handle} was just created`);
       this.#add(state);
+      this.#store.configureCompaction(handle, hosted[index]?.compaction);
     }
   }
 
-  #change({ topicId, partition: index, settings }: HostedPartition, pending: PendingAssignment): void {
+  #change({ topicId, partition: index, settings, compaction }: HostedPartition, pending: PendingAssignment): void {
     const partition = this.#byName.get(keyOf({ topicId, partition: index }));
     assert(partition !== undefined, 'the partition is known');
     const { handle } = partition;
-    const failure = this.#store.configure(handle, settings);
+    const failure = this.#store.configure(handle, settings) ?? this.#store.configureCompaction(handle, compaction);
     if (failure !== undefined) {
       pending.failures.set(keyOf({ topicId, partition: index }), { error: 'storage-failed', message: failure.message });
       return;

@@ -21,7 +21,10 @@ const record = (text: string, size = 0): LogRecord => ({
 /** One partition on a fake store whose operations the test completes by hand. */
 class Harness {
   readonly partition = Object.assign(
-    new Partition({ watchPartition: () => undefined }, handle, { topicId: '1'.repeat(32) as TopicId, partition: 0 }),
+    new Partition({ watchPartition: () => undefined } as never, handle, {
+      topicId: '1'.repeat(32) as TopicId,
+      partition: 0,
+    }),
     { isLeader: true, leaderEpoch: 1 },
   );
   readonly appends: { readonly requestId: number; readonly records: number; readonly batch: Uint8Array }[] = [];

@@ -9,6 +9,8 @@ export interface Notified {
   readonly lastStable: number;
 }
 
+type Store = Pick<LogStore, 'watchPartition' | 'partition' | 'cleaning'>;
+
 export const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}-${partition}`;
 
 /**
@@ -25,12 +27,15 @@ export class Partition {
   leaderEpoch = -1;
   /** The log start offset as the store last reported it, for acknowledgements. */
   logStart = 0;
-  readonly #store: Pick<LogStore, 'watchPartition'>;
+  readonly #store: Store;
   /** The watching gateways, each with the offsets it was last notified of. */
   readonly #watchers = new Map<ShardEnd, Notified>();
   #onChange: (() => void) | undefined;
+  #generation = 0;
+  /** The store's count of swaps when `#generation` was fetched. */
+  #swapsCount = -1;
 
-  constructor(store: Pick<LogStore, 'watchPartition'>, handle: number, { topicId, partition }: PartitionName) {
+  constructor(store: Store, handle: number, { topicId, partition }: PartitionName) {
     this.#store = store;
     this.handle = handle;
     this.topicId = topicId;
@@ -39,6 +44,15 @@ export class Partition {
 
   get name(): PartitionName {
     return { topicId: this.topicId, partition: this.index };
+  }
+
+  /** The generation of the log, which rises whenever compaction swaps segments. */
+  get generation(): number {
+    if (this.#swapsCount !== this.#store.cleaning.swapsCount) {
+      this.#swapsCount = this.#store.cleaning.swapsCount;
+      this.#generation = this.#store.partition(this.handle)?.generation ?? 0;
+    }
+    return this.#generation;
   }
 
   get watchers(): ReadonlyMap<ShardEnd, Notified> {

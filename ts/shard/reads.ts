@@ -18,6 +18,8 @@ interface Read {
   readonly range: Range;
   /** The offsets that the isolation level allows. */
   readonly allowed: CommittedRange;
+  /** The generation of the log when the read began. */
+  readonly generation: number;
 }
 
 type Offsets = Pick<Extent, 'logStart' | 'highWatermark' | 'lastStable'>;
@@ -41,6 +43,8 @@ export interface Range {
   /** Whether the gateway can send from files with zero-copy. */
   readonly allowFileRegion: boolean;
   readonly isCommitted: boolean;
+  /** Set for a response that has started, and needs the bytes that it began with. */
+  readonly generation?: number | undefined;
 }
 
 /** Maximum concurrent timestamp searches. Each holds a batch in memory, so further ones wait. */
@@ -76,8 +80,10 @@ export class Reads {
     const found = range.isCommitted
       ? this.#store.transactions.findAborted(partition.handle, storeRequestId, range.from)
       : everything;
-    if (found === 'pending') this.#pending.set(storeRequestId, { gateway, partition, requestId, range, allowed: nothing });
-    else this.#readBatches({ gateway, partition, requestId, range, allowed: found }, storeRequestId, range.allowFileRegion);
+    const allowed = found === 'pending' ? nothing : found;
+    const read = { gateway, partition, requestId, range, allowed, generation: partition.generation };
+    if (found === 'pending') this.#pending.set(storeRequestId, read);
+    else this.#readBatches(read, storeRequestId, range.allowFileRegion);
   }
 
   /** Continues a committed read whose aborted transactions had to be read from a file. */
@@ -94,9 +100,11 @@ export class Reads {
   #readBatches(request: Read, storeRequestId: number, allowFileRegion: boolean): void {
     const { gateway, partition, requestId, range, allowed } = request;
     const { handle } = partition;
-    const read = allowFileRegion
-      ? this.#store.readInPlace(handle, storeRequestId, range.from, allowed.until, range.sizeMax)
-      : this.#store.read(handle, storeRequestId, range.from, allowed.until, range.sizeMax);
+    const { from, sizeMax, generation } = range;
+    const read =
+      generation === undefined
+        ? this.#store[allowFileRegion ? 'readInPlace' : 'read'](handle, storeRequestId, from, allowed.until, sizeMax)
+        : this.#store.reread(handle, storeRequestId, generation, from, sizeMax);
     if (!read.ok) {
       gateway.failed(handle, requestId, failureOfStore(read.error));
       return;
@@ -113,7 +121,7 @@ export class Reads {
     }
     const slices = found === 'empty' ? noSlices : found;
     const limited = slices.length > slicesMax ? slices.slice(0, slicesMax) : slices;
-    const head = headOf(read.value, partition.leaderEpoch, limited, this.#rings);
+    const head = headOf(read.value, partition, limited, this.#rings);
     gateway.slices(handle, requestId, head, limited, abortedBelow(allowed, head.next));
   }
 
@@ -127,13 +135,23 @@ export class Reads {
       return;
     }
     this.#leaseHolders.set(slice.lease, gateway);
-    gateway.fileRegion(partition.handle, requestId, { logStart, highWatermark, lastStable, base, next, leaderEpoch }, slice);
+    gateway.fileRegion(
+      partition.handle,
+      requestId,
+      { logStart, highWatermark, lastStable, base, next, leaderEpoch, generation: partition.generation },
+      slice,
+    );
   }
 
   /** Completes a pending read with a zero-copy file region. */
   onFileRegion(storeRequestId: number, slice: FileRegion): void {
     const read = take(this.#pending, storeRequestId);
-    this.#replyWithFileRegion(read, this.#offsetsAfter(read.partition, slice.next), slice);
+    if (!isOvertaken(read)) {
+      this.#replyWithFileRegion(read, this.#offsetsAfter(read.partition, slice.next), slice);
+      return;
+    }
+    this.#store.releaseLease(slice.lease);
+    this.read(read.gateway, read.partition, read.requestId, read.range);
   }
 
   /** The partition's current offsets, once a read has returned the batches up to `next`. It may have been deleted since. */
@@ -161,7 +179,8 @@ export class Reads {
   }
 
   onRead(handle: number, storeRequestId: number, result: Result<FileRead, StoreFailure>): void {
-    const { gateway, partition, requestId, range, allowed } = take(this.#pending, storeRequestId);
+    const read = take(this.#pending, storeRequestId);
+    const { gateway, partition, requestId, range, allowed, generation } = read;
     if (!result.ok) {
       gateway.failed(handle, requestId, failureOfStore(result.error));
       return;
@@ -171,12 +190,17 @@ export class Reads {
       gateway.sizeRequired(handle, requestId, requiredSize);
       return;
     }
+    if (isOvertaken(read)) {
+      this.#store.takeRead(handle, storeRequestId, new Uint8Array(size));
+      this.read(gateway, partition, requestId, range);
+      return;
+    }
     const { reservedSize, allowPooledBuffer } = range;
     const aborted = size > 0 ? abortedBelow(allowed, next) : undefined;
     gateway.bytes(handle, requestId, { size, reservedSize, allowPooledBuffer, aborted }, (target) => {
       assert(this.#store.takeRead(handle, storeRequestId, target), 'the bytes of a completed read can be taken once');
       const { logStart, highWatermark, lastStable } = this.#offsetsAfter(partition, next);
-      return { logStart, highWatermark, lastStable, next, ...endsOfBatches(target) };
+      return { logStart, highWatermark, lastStable, next, generation, ...endsOfBatches(target) };
     });
   }
 
@@ -235,16 +259,21 @@ function abortedBelow({ aborted }: CommittedRange, next: number): readonly Abort
   return (aborted[0]?.firstOffset ?? next) < next ? aborted.filter(({ firstOffset }) => firstOffset < next) : undefined;
 }
 
+/** Whether a swap happened during the read, so that it is not known which generation its bytes belong to. */
+function isOvertaken({ partition, range, generation }: Read): boolean {
+  return range.generation === undefined && generation !== partition.generation;
+}
+
 /** Builds the header of a reply with slices. The leader epoch is read from the last batch itself. */
 export function headOf(
   { logStart, highWatermark, lastStable }: Offsets,
-  leaderEpoch: number,
+  { leaderEpoch, generation }: Partition,
   slices: readonly HotSlice[],
   rings: readonly Uint8Array[],
 ) {
   const [first, last] = [slices[0], slices.at(-1)];
   if (first === undefined || last === undefined)
-    return { logStart, highWatermark, lastStable, isCommitted: false, base: 0, next: 0, leaderEpoch };
+    return { logStart, highWatermark, lastStable, isCommitted: false, generation, base: 0, next: 0, leaderEpoch };
   const data = rings[last.ring];
   assert(data !== undefined, () => `a slice refers to unknown ring ${last.ring}`);
   const ends = endsOfBatches(data.subarray(last.offset, last.offset + last.size));
@@ -253,6 +282,7 @@ export function headOf(
     highWatermark,
     lastStable,
     isCommitted: false,
+    generation,
     base: first.base,
     next: last.next,
     leaderEpoch: ends.leaderEpoch,

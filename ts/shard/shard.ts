@@ -27,6 +27,7 @@ import {
   isInternal,
   replyForms,
   requestKind,
+  rereadFlag,
 } from '../ring/link/layout.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 import type { RingSlot } from '../ring/reader.js';
@@ -243,6 +244,7 @@ export class Shard implements LogEvents {
       allowPooledBuffer,
       allowFileRegion,
       isCommitted: gateway.word(slot, 3) === 1,
+      generation: (forms & rereadFlag) === 0 ? undefined : gateway.word(slot, 4),
     });
   }
 

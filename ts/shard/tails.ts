@@ -46,7 +46,7 @@ export class Tails {
     partition.logStart = logStart;
     const isComplete = tail.slices.length <= slicesMax && tail.slices.at(-1)?.next === highWatermark;
     const slices = isComplete ? tail.slices : [];
-    const head = headOf(tail, partition.leaderEpoch, slices, this.#rings);
+    const head = headOf(tail, partition, slices, this.#rings);
     head.isCommitted = tail.isCommitted;
     for (const gateway of gateways) {
       if (highWatermark === from && lastStable <= (partition.watchers.get(gateway)?.lastStable ?? 0)) continue;

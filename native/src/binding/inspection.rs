@@ -24,8 +24,8 @@ use std::sync::mpsc::{channel, Receiver, Sender, TryRecvError};
 use std::thread::JoinHandle;
 
 /// Numbers per batch: index into `topics`, partition, base offset, last offset, leader epoch, CRC32C, segment, position, size,
-/// 1 for a control batch.
-const BATCH_WORDS: usize = 10;
+/// 1 for a control batch, and the segment's generation.
+const BATCH_WORDS: usize = 11;
 
 #[napi(object)]
 pub struct BindingInspectOptions {
@@ -269,6 +269,7 @@ impl BindingInspection {
                     exact(batch.position.0),
                     f64::from(batch.size),
                     f64::from(batch.is_control),
+                    exact(batch.generation.0),
                 ]);
                 count += 1;
             }

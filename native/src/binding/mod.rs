@@ -5,6 +5,7 @@
 #![allow(unsafe_code)]
 
 pub mod borrowed_array;
+pub mod cleaning;
 mod clocks;
 pub mod codec;
 pub mod connection_limiter;

@@ -38,6 +38,8 @@ pub struct BindingPartition {
     /// Total size of the segments, in bytes.
     pub size: f64,
     pub segments_count: u32,
+    /// It rises whenever compaction swaps segments.
+    pub generation: f64,
 }
 
 /// The end offset of a leader epoch. `leader_epoch` is the largest known epoch that does not exceed the requested one.
@@ -62,6 +64,7 @@ pub fn describe(store: &Store, handle: u32) -> Option<BindingPartition> {
         is_damaged: partition.is_quarantined(),
         size: exact(partition.size()),
         segments_count: partition.segments.len() as u32,
+        generation: exact(partition.generation().0),
     })
 }
 

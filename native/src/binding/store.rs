@@ -7,6 +7,7 @@
 //! ```
 
 use super::borrowed_array::BorrowedArray;
+use super::cleaning::Passes;
 use super::clocks::Clocks;
 use super::data_directory::{log_config, open_traced, take_shard, BindingTopicConfig, Directory};
 use super::event_abi::{encode, exact, EVENT_WORDS, HEADER_WORDS};
@@ -48,6 +49,7 @@ pub struct BindingStore {
     pub(super) clocks: Rc<Cell<Clocks>>,
     pub(super) driver: DriverSlot,
     pub(super) replication: ReplicationSlot,
+    pub(super) passes: Passes,
     directory: Option<Arc<Directory>>,
     shard: u32,
     events: VecDeque<Event>,
@@ -93,6 +95,7 @@ fn open(directory: u32, shard: u32, clocks: Clocks, needs_roles: bool) -> Result
         clocks: Rc::new(Cell::new(clocks)),
         driver: DriverSlot::default(),
         replication: ReplicationSlot::default(),
+        passes: Passes::default(),
         directory: Some(directory),
         shard,
         events: VecDeque::new(),
@@ -109,6 +112,14 @@ impl BindingStore {
     pub(super) fn enter(&mut self) -> Option<RefMut<'_, Store>> {
         self.native_calls += 1;
         RefMut::filter_map(self.store.borrow_mut(), Option::as_mut).ok()
+    }
+
+    /// Like `enter`, for a call between ticks that depends on the time.
+    pub(super) fn enter_now(&mut self) -> Option<RefMut<'_, Store>> {
+        let now = self.clocks.get().now();
+        let mut store = self.enter()?;
+        store.set_time(now);
+        Some(store)
     }
 
     /// Attaches a ring and returns the number by which reads refer to its memory. `memory` must start at the ring's first byte.
@@ -261,9 +272,7 @@ impl BindingStore {
     #[napi]
     pub fn set_role(&mut self, partition: u32, node_id: i32, role: BindingRole) -> Option<BindingFailure> {
         guarded(|| {
-            let now = self.clocks.get().now();
-            let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
-            store.set_time(now);
+            let Some(mut store) = self.enter_now() else { return Some(BindingFailure::closed()) };
             store.set_role(partition, node_id, &role.into()).err().map(BindingFailure::from)
         })
     }
@@ -610,6 +619,7 @@ impl BindingStore {
         guarded(|| {
             self.native_calls += 1;
             self.reads.clear();
+            self.passes = Passes::default();
             *self.driver.borrow_mut() = None;
             *self.store.borrow_mut() = None;
             self.directory = None;

@@ -245,7 +245,7 @@ impl FastPath {
             TryRead::NeedsIo if self.await_read_ahead(store, op, entry.handle, entry.offset) => Records::Reading,
             TryRead::NeedsIo => {
                 let size = entry.read_size.max(size_max.min(READ_SIZE));
-                let params = ReadParams { handle: entry.handle, from: entry.offset, until, size, is_urgent };
+                let params = ReadParams { handle: entry.handle, generation: None, from: entry.offset, until, size, is_urgent };
                 match self.start_read(store, op, params) {
                     ReadStart::Started => Records::Reading,
                     ReadStart::Found(lookup) => Records::InPlace(lookup),
@@ -285,7 +285,8 @@ impl FastPath {
         let (mut bytes, mut positions) = (Vec::with_capacity(fetch.frame.len() + partitions.len() * 64), Vec::new());
         write_fetch_response(&self.fetch, &fetch.frame, 0, &partitions, &mut bytes, &mut positions);
         let filled = fetch.entries.drain(..).filter(|entry| entry.records.size() > 0);
-        let ranges: VecDeque<RecordRange> = filled.zip(positions).map(|(entry, position)| range_of(entry, position)).collect();
+        let ranges: VecDeque<RecordRange> =
+            filled.zip(positions).map(|(entry, position)| range_of(store, entry, position)).collect();
         Response::with_ranges(bytes, ranges)
     }
 
@@ -329,7 +330,7 @@ fn partition_response(store: &Store, entry: &Entry) -> FetchPartitionResult {
     FetchPartitionResult { error_code: 0, high_watermark, last_stable, log_start, records_size: entry.records.size() }
 }
 
-fn range_of(entry: Entry, position: usize) -> RecordRange {
+fn range_of(store: &Store, entry: Entry, position: usize) -> RecordRange {
     let remaining = entry.records.size();
     let (from, until) = match &entry.records {
         Records::InPlace(TryRead::Hot(slices)) => (slices[0].base, slices[slices.len() - 1].next),
@@ -337,10 +338,24 @@ fn range_of(entry: Entry, position: usize) -> RecordRange {
         Records::Read(read, _) => (Offset(entry.offset), read.next),
         _ => unreachable!("an empty entry has no record range"),
     };
+    let generation = match &entry.records {
+        Records::Read(read, _) => read.generation,
+        _ => store.partition(entry.handle).expect("the records were just found").generation(),
+    };
     let source = match entry.records {
         Records::InPlace(lookup) => Source::Found(lookup),
         Records::Read(read, reservation) => Source::Read(read, reservation),
         _ => unreachable!("an empty entry has no record range"),
     };
-    RecordRange { position, handle: entry.handle, from: from.0, until: until.0, sent: 0, remaining, source, read_size: 0 }
+    RecordRange {
+        position,
+        handle: entry.handle,
+        generation,
+        from: from.0,
+        until: until.0,
+        sent: 0,
+        remaining,
+        source,
+        read_size: 0,
+    }
 }

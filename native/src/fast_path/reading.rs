@@ -6,7 +6,7 @@ use super::fetch::Records;
 use super::pending_ops::PendingOp;
 use super::response::Source;
 use super::FastPath;
-use crate::storage::types::{Offset, RequestId};
+use crate::storage::types::{Generation, Offset, RequestId};
 use crate::storage::{ReadBytes, ReadError, ReadOutcome, Store, TryRead};
 
 /// Default size of one read. A larger batch is read whole.
@@ -15,6 +15,8 @@ pub const READ_SIZE: usize = 1 << 20;
 #[derive(Clone, Copy)]
 pub struct ReadParams {
     pub handle: u32,
+    /// Set for a response that has started.
+    pub generation: Option<Generation>,
     pub from: u64,
     pub until: u64,
     pub size: usize,
@@ -40,8 +42,12 @@ impl FastPath {
         };
         let Some(reservation) = reservation else { return ReadStart::NoMemory };
         let request_id = self.pending_ops.register(op);
-        let found = match store.read(params.handle, RequestId(request_id), Offset(params.from), Offset(params.until), params.size)
-        {
+        let (from, until) = (Offset(params.from), Offset(params.until));
+        let outcome = match params.generation {
+            Some(generation) => store.reread(params.handle, RequestId(request_id), generation, from..until, params.size),
+            None => store.read(params.handle, RequestId(request_id), from, until, params.size),
+        };
+        let found = match outcome {
             ReadOutcome::Pending => {
                 self.read_memory.start_read(request_id, reservation);
                 self.has_unsubmitted_reads = true;

@@ -2,6 +2,7 @@
 //! memory or in their segment file.
 
 use super::budget::Reservation;
+use crate::storage::types::Generation;
 use crate::storage::{ReadBytes, TryRead};
 use std::collections::VecDeque;
 
@@ -17,6 +18,8 @@ pub struct RecordRange {
     /// Position in the response's encoded bytes at which the records are inserted.
     pub position: usize,
     pub handle: u32,
+    /// The generation of the log when the records were first found. Compaction may have rewritten them since.
+    pub generation: Generation,
     /// Offset of the first batch not yet fully sent, and the offset after the last batch.
     pub from: u64,
     pub until: u64,

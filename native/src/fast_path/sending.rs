@@ -203,10 +203,10 @@ impl FastPath {
                     round.held.push(Rc::clone(&read.buffer));
                     QueuedBatches { size: read.size, count, next: read.next.0 }
                 }
-                Source::Log => match store.try_read(
+                Source::Log => match store.try_reread(
                     range.handle,
-                    Offset(from),
-                    Offset(range.until),
+                    range.generation,
+                    Offset(from)..Offset(range.until),
                     sent + remaining,
                     self.settings.sends_files,
                 ) {
@@ -251,7 +251,14 @@ impl FastPath {
         match self.start_read(
             store,
             op,
-            ReadParams { handle: range.handle, from: range.from, until: range.until, size, is_urgent: false },
+            ReadParams {
+                handle: range.handle,
+                generation: Some(range.generation),
+                from: range.from,
+                until: range.until,
+                size,
+                is_urgent: false,
+            },
         ) {
             ReadStart::Started => range.source = Source::Reading,
             ReadStart::Found(lookup) => {

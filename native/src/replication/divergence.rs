@@ -9,6 +9,10 @@ pub struct LeaderLog<'a> {
     pub log_start: Offset,
     /// Includes batches that are not durable yet, because followers are sent those too.
     pub log_end: Offset,
+    /// Tombstones and markers may be missing below this offset.
+    pub purged_below: Offset,
+    /// Whether this leader has kept the tombstones and markers that the follower's log still needs.
+    pub has_counted_follower: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,13 +23,19 @@ pub enum Continuation {
     Truncate(Offset),
     /// The follower has nothing that the leader's log continues. It starts again with the batch that contains this offset.
     Reset(Offset),
+    /// A reset of a follower whose records may have been deleted or aborted by batches that the leader no longer has.
+    Rebuild(Offset),
 }
 
 #[must_use]
 pub fn continuation(leader: &LeaderLog<'_>, follower: &Open) -> Continuation {
     let divergence = follower.epochs.divergence_from(follower.log_end.signed(), leader.epochs, leader.log_end.signed());
     let matched = divergence.map(|offset| Offset(offset as u64)).filter(|end| *end >= leader.log_start.max(follower.log_start));
+    let is_behind_purge = follower.log_end < leader.purged_below && follower.epochs.latest().is_some();
     match matched {
+        _ if is_behind_purge && !(leader.has_counted_follower && matched.is_some()) => {
+            Continuation::Rebuild(restart_offset(leader, follower))
+        }
         Some(end) if end == follower.log_end => Continuation::Stream,
         Some(end) => Continuation::Truncate(end),
         None => {
@@ -54,7 +64,7 @@ fn restart_offset(leader: &LeaderLog<'_>, follower: &Open) -> Offset {
 
 #[cfg(test)]
 mod tests {
-    use super::Continuation::{Reset, Stream, Truncate};
+    use super::Continuation::{Rebuild, Reset, Stream, Truncate};
     use super::*;
     use crate::replication::frame::{FollowerTerms, SessionId};
     use crate::storage::types::PartitionId;
@@ -69,6 +79,15 @@ mod tests {
     }
 
     fn decide(leader: Log<'_>, follower: Log<'_>, predates_unclean_election: bool) -> Continuation {
+        decide_after_purge(leader, follower, predates_unclean_election, (0, false))
+    }
+
+    fn decide_after_purge(
+        leader: Log<'_>,
+        follower: Log<'_>,
+        predates_unclean_election: bool,
+        purge: (u64, bool),
+    ) -> Continuation {
         let open = Open {
             session: SessionId(1),
             partition: PartitionId::default(),
@@ -80,7 +99,17 @@ mod tests {
             terms: FollowerTerms { batch_size_max: 1 << 20, is_buffered: false, is_paused: false },
         };
         let (log_start, log_end) = (Offset(leader.0), Offset(leader.1));
-        continuation(&LeaderLog { epochs: &history(leader.2), log_start, log_end }, &open)
+        let (purged_below, has_counted_follower) = (Offset(purge.0), purge.1);
+        continuation(&LeaderLog { epochs: &history(leader.2), log_start, log_end, purged_below, has_counted_follower }, &open)
+    }
+
+    #[test]
+    fn a_log_that_ends_below_removed_tombstones_is_rebuilt_unless_this_leader_filled_it() {
+        let leader: Log<'_> = (0, 20, &[(1, 0)]);
+        assert_eq!(decide_after_purge(leader, (0, 6, &[(1, 0)]), false, (7, false)), Rebuild(Offset(0)));
+        assert_eq!(decide_after_purge(leader, (0, 6, &[(1, 0)]), false, (7, true)), Stream);
+        assert_eq!(decide_after_purge(leader, (0, 7, &[(1, 0)]), false, (7, false)), Stream);
+        assert_eq!(decide_after_purge(leader, (0, 0, &[]), false, (7, false)), Stream);
     }
 
     #[test]

@@ -10,11 +10,12 @@
 //!  3 Credit      follower  limit u64
 //!  4 Close       either    session u64
 //!  5 Truncate    leader    session u64 │ offset u64
-//!  6 Batches     leader    session u64 │ base u64 │ high watermark u64 │ log start u64 │ record batches as stored, or none
+//!  6 Batches     leader    session u64 │ base u64 │ high watermark u64 │ log start u64 │ held by all u64 │
+//!                          record batches as stored, or none
 //!  7 Heartbeat   either    empty
 //! ```
-//! The flags are `RESET` on `Batches`, and `BUFFERED`, `PAUSED` and `PREDATES_UNCLEAN` on `Open`. Frames have no checksum,
-//! because every record batch has its own.
+//! The flags are `RESET` and `REBUILD` on `Batches`, and `BUFFERED`, `PAUSED` and `PREDATES_UNCLEAN` on `Open`. Frames have no
+//! checksum, because every record batch has its own.
 
 use crate::protocol::records::batch::OFFSET_MAX;
 use crate::storage::log::leader_epochs::LeaderEpochs;
@@ -25,7 +26,7 @@ use std::fmt;
 const VERSION: u8 = 1;
 const HEADER_SIZE: usize = 8;
 /// Size of a `Batches` frame without its record batches.
-pub const BATCHES_HEADER_SIZE: usize = HEADER_SIZE + 32;
+pub const BATCHES_HEADER_SIZE: usize = HEADER_SIZE + 40;
 /// Every frame other than `Batches` fits in this size.
 pub const CONTROL_SIZE_MAX: usize = 4096;
 /// An `Open` carries the follower's latest epochs, up to this many.
@@ -43,6 +44,7 @@ const RESET: u16 = 1;
 const BUFFERED: u16 = 2;
 const PAUSED: u16 = 4;
 const PREDATES_UNCLEAN: u16 = 8;
+const REBUILD: u16 = 16;
 
 /// Identifies one attempt to follow one partition. The follower chooses it, and the ids on a link ascend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -79,6 +81,8 @@ pub struct FollowerTerms {
 pub struct LeaderOffsets {
     pub high_watermark: Offset,
     pub log_start: Offset,
+    /// See `ReplicaStatus::held_by_all`.
+    pub held_by_all: Offset,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +92,8 @@ pub struct BatchesHeader {
     pub base: Offset,
     /// The follower's log must be empty and start at `base`. If it is not, the follower resets it and opens a new session.
     pub is_reset: bool,
+    /// The reset is needed because the follower may have missed tombstones, and so it may drop committed records.
+    pub is_rebuild: bool,
     pub offsets: LeaderOffsets,
 }
 
@@ -186,7 +192,7 @@ impl Frame {
                     + u16::from(terms.is_paused) * PAUSED
                     + u16::from(*predates_unclean_election) * PREDATES_UNCLEAN
             }
-            Self::Batches { header, .. } => u16::from(header.is_reset) * RESET,
+            Self::Batches { header, .. } => u16::from(header.is_reset) * RESET + u16::from(header.is_rebuild) * REBUILD,
             _ => 0,
         }
     }
@@ -203,7 +209,7 @@ impl Frame {
             Self::Close { session } => (CLOSE, &[session.0]),
             Self::Truncate { session, to } => (TRUNCATE, &[session.0, to.0]),
             Self::Batches { header: BatchesHeader { session, base, offsets, .. }, .. } => {
-                (BATCHES, &[session.0, base.0, offsets.high_watermark.0, offsets.log_start.0])
+                (BATCHES, &[session.0, base.0, offsets.high_watermark.0, offsets.log_start.0, offsets.held_by_all.0])
             }
             Self::Heartbeat => (HEARTBEAT, &[]),
         };
@@ -239,8 +245,9 @@ fn decode_body(kind: u8, flags: u16, body: &mut FieldReader<'_>) -> Option<Frame
         TRUNCATE => Frame::Truncate { session: SessionId(body.u64()?), to: offset(body)? },
         BATCHES => {
             let (session, base) = (SessionId(body.u64()?), offset(body)?);
-            let offsets = LeaderOffsets { high_watermark: offset(body)?, log_start: offset(body)? };
-            let header = BatchesHeader { session, base, is_reset: flags == RESET, offsets };
+            let offsets = LeaderOffsets { high_watermark: offset(body)?, log_start: offset(body)?, held_by_all: offset(body)? };
+            let header =
+                BatchesHeader { session, base, is_reset: flags & RESET != 0, is_rebuild: flags == RESET + REBUILD, offsets };
             Frame::Batches { header, size: body.raw(body.left())?.len() }
         }
         HEARTBEAT => Frame::Heartbeat,

@@ -20,6 +20,7 @@ use crate::protocol::records::batch::{stamp_assigned, stamp_log_append_time, val
 use crate::protocol::records::marker::Marker;
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
+use crate::storage::log::compaction::note_copied_batch;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{
     Ack, AppendOrigin, BatchMemory, HotBatch, LogPosition, Partition, PendingAppend, SpaceState, UnwrittenBatch,
@@ -263,7 +264,7 @@ impl AppendPath {
         };
         let size = u64::from(plan.header.size);
         let next = plan.base + plan.header.last_offset_delta as u64 + 1;
-        let roll = state.must_roll(size, next, now.monotonic_ms).then_some(plan.base);
+        let roll = state.must_roll(size, plan.base, next, now.monotonic_ms).then_some(plan.base);
         let position = state.active().filter(|_| roll.is_none()).map_or(FilePosition::START, Segment::end);
         if roll.is_some() || position + size > state.reserved {
             return Decision::NeedsSpace { roll, until: position + size };
@@ -327,6 +328,12 @@ impl AppendPath {
         state.rejected_first_batches.remove(stamped.producer_id);
         assert!(state.end <= plan.base && plan.base < next, "a batch must extend the log");
         assert!(after.position <= state.reserved, "a batch must lie in preallocated space");
+        if append.origin.is_copy() {
+            note_copied_batch(&mut state.compaction.progress, &stamped, state.end);
+            if !is_journaled && plan.base > state.end {
+                cx.checkpointer.request();
+            }
+        }
         state.end = next;
         state.appended = after;
         state.appended_size += u64::from(stamped.size);
@@ -352,7 +359,7 @@ impl AppendPath {
                 pins.unpin(slot);
             }
         }
-        let key = FileKey { partition: handle, base: after.segment };
+        let key = FileKey::appended(handle, after.segment);
         let interval = cx.partitions.live(handle).config.index_interval;
         cx.segments.indexes.add_batch(key, &stamped, position, interval);
         cx.env.counters.appended_batches += 1;
@@ -372,7 +379,7 @@ impl AppendPath {
         result: IoResult<FilePosition>,
     ) -> IoResult<()> {
         self.reservations.on_finished(cx);
-        let key = FileKey { partition: handle, base };
+        let key = FileKey::appended(handle, base);
         if let Some(file) = opened {
             if !cx.segments.is_leased_as(key, file) {
                 cx.segments.adopt_file(cx.env, key, file);
@@ -419,7 +426,7 @@ fn prefetch_for(cx: &Context<'_>, group: &[(u32, PendingAppend)]) {
     states().for_each(|(_, state)| state.prefetch_for_append());
     for (partition, state) in states() {
         if let Some(active) = state.active() {
-            cx.segments.indexes.prefetch(FileKey { partition, base: active.base });
+            cx.segments.indexes.prefetch(FileKey::of(partition, active));
         }
     }
 }

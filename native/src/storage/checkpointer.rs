@@ -17,7 +17,7 @@ use super::partition_ops::PartitionOps;
 use super::partitions::Partitions;
 use super::segments::SegmentCache;
 use super::writeback::Writeback;
-use super::{JournalTag, Now, OfflineCause, TaskResult};
+use super::{roles, JournalTag, Now, OfflineCause, TaskResult};
 use crate::io::disk::task::Files;
 use crate::io::{IoError, IoResult, Op, OpenMode};
 use crate::storage::journal::ab_file::AbFile;
@@ -161,6 +161,12 @@ impl Checkpointer {
     #[must_use]
     pub fn is_syncing(&self, partition: u32) -> bool {
         self.syncing.contains(&partition)
+    }
+
+    /// The number of completed checkpoints at which both copies will have recorded the partitions as they are now.
+    #[must_use]
+    pub fn count_when_recorded_twice(&self, env: &Environment) -> u64 {
+        env.counters.checkpoints + 2 + u64::from(matches!(self.phase, Phase::WritingRecord))
     }
 
     /// Counts a segment roll, which replay would have to repeat.
@@ -335,13 +341,13 @@ impl Checkpointer {
         // An empty segment may have no file yet if the disk was full. A segment emptied by a truncation does have one.
         let was_truncated = state.is_file_dirty;
         let filled = state.segments.iter().filter(|segment| segment.size > 0 || was_truncated);
-        let bases = filled.map(|segment| segment.base).filter(|base| *base >= from && *base <= log_position.segment);
-        let paths: Vec<PathBuf> = bases.map(|base| cx.env.paths.log(&state.id, base)).collect();
+        let unsynced = filled.filter(|segment| (from..=log_position.segment).contains(&segment.base));
+        let paths: Vec<PathBuf> = unsynced.map(|segment| cx.env.paths.log(&state.id, segment.name())).collect();
         // These segments are completely written, since a later segment has been written to.
         let is_sealed = |base: Offset| base >= from && base < log_position.segment && !is_about_to_change;
         let sealed = state.segments.iter().filter(|segment| is_sealed(segment.base));
         let sealed: Vec<(PathBuf, u64)> =
-            sealed.map(|segment| (cx.env.paths.log(&state.id, segment.base), segment.size)).collect();
+            sealed.map(|segment| (cx.env.paths.log(&state.id, segment.name()), segment.size)).collect();
         let directory = std::mem::take(&mut state.is_directory_dirty).then(|| cx.env.paths.partition(&state.id));
         state.is_file_dirty = false;
         state.producers.expire(now.wall_ms, state.config.producer_expiration_ms);
@@ -422,7 +428,12 @@ impl Checkpointer {
             // Skip partitions truncated in the meantime: replay will reach the truncation and needs the
             // files from that point on.
             if let Some(state) = cx.partitions.get_mut(*partition).filter(|state| state.truncation_count == *truncation_count) {
+                let recoverable_end = state.recoverable_end();
                 state.previously_checkpointed = std::mem::replace(&mut state.checkpointed, *log_position);
+                if state.recoverable_end() != recoverable_end {
+                    roles::on_log_changed(cx.env, state, *partition);
+                }
+                self.requested |= state.recoverable_end() < state.durable.offset;
             }
         }
         cx.handovers.on_checkpoint_durable(|handle| positions.iter().any(|recorded| recorded.partition == handle));
@@ -584,7 +595,7 @@ pub(super) fn partition_record(partition: &Partition) -> PartitionRecord {
     let upto = partition.segments.iter().filter(|segment| segment.base <= log_position.segment);
     let segments = upto.map(|segment| {
         let size = if segment.base == log_position.segment { log_position.position.0 } else { segment.size };
-        SegmentRecord { base: segment.base, size, max_timestamp: segment.max_timestamp }
+        SegmentRecord { size, ..segment.record() }
     });
     let mut epochs = partition.epochs.clone();
     let _ = epochs.truncate_to(log_position.offset.signed());
@@ -603,5 +614,6 @@ pub(super) fn partition_record(partition: &Partition) -> PartitionRecord {
         epochs: epochs.encode(),
         producers: partition.synced_producers.clone(),
         high_watermark: partition.replica.is_replicated().then(|| partition.high_watermark().min(log_position.offset)),
+        compaction: partition.compaction.progress,
     }
 }

@@ -4,7 +4,7 @@ use crate::protocol::records::batch::BatchError;
 use crate::protocol::records::decode::RecordError;
 use crate::storage::log::partition::Ack;
 use crate::storage::log::transactions::aborted::AbortedList;
-use crate::storage::types::{FilePosition, Offset, RequestId};
+use crate::storage::types::{FilePosition, Generation, Offset, RequestId};
 use std::rc::Rc;
 
 /// Events that the store reports to its owner, in the order they occurred.
@@ -204,11 +204,20 @@ pub struct ReadBytes {
     pub required_size: usize,
     /// The position of the batches in their segment.
     pub at: FilePosition,
+    /// The generation of the log in which reading these offsets again returns the same bytes.
+    pub generation: Generation,
 }
 
 impl ReadBytes {
     pub(super) fn none(next: Offset, required_size: usize) -> Self {
-        Self { buffer: Rc::new(AlignedBuffer::new(1)), size: 0, next, required_size, at: FilePosition::START }
+        Self {
+            buffer: Rc::new(AlignedBuffer::new(1)),
+            size: 0,
+            next,
+            required_size,
+            at: FilePosition::START,
+            generation: Generation::APPENDED,
+        }
     }
 
     #[must_use]

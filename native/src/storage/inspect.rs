@@ -21,8 +21,8 @@ use crate::io::{AlignedBuffer, Io, IoError, OpenMode, BLOCK_SIZE};
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::Partition;
-use crate::storage::log::segment::{absent_is_empty, base_of_log_name, DataPaths};
-use crate::storage::types::{FilePosition, Offset, PartitionId, TopicId};
+use crate::storage::log::segment::{absent_is_empty, DataPaths, SegmentName};
+use crate::storage::types::{FilePosition, Generation, Offset, PartitionId, TopicId};
 use overlay::Overlay;
 use std::cell::RefCell;
 use std::path::Path;
@@ -37,8 +37,9 @@ pub struct InspectedBatch {
     pub last: Offset,
     pub leader_epoch: i32,
     pub crc: u32,
-    /// The base offset of its segment, and its position in that file.
+    /// The base offset and generation of its segment, and its position in that file.
     pub segment: Offset,
+    pub generation: Generation,
     pub position: FilePosition,
     pub size: u32,
     pub is_control: bool,
@@ -118,7 +119,7 @@ impl Inspection<'_> {
     /// # Errors
     /// Fails if the segment file cannot be read.
     pub fn bytes(&self, batch: &InspectedBatch) -> Result<Vec<u8>, OpenError> {
-        let path = self.paths.log(&batch.partition, batch.segment);
+        let path = self.paths.log(&batch.partition, SegmentName { base: batch.segment, generation: batch.generation });
         let InspectedBatch { position, size, .. } = *batch;
         let what = path.display().to_string();
         let read = block_on(&mut *self.overlay.borrow_mut(), |files| async move {
@@ -173,7 +174,7 @@ pub fn inspect_segment<'io>(io: &'io mut dyn Io, file: &Path, journals: Option<&
 #[derive(Clone, Copy)]
 struct SegmentFilter {
     partition: PartitionId,
-    segment: Offset,
+    segment: SegmentName,
 }
 
 /// DATA/topics/PARTITION/SEGMENT.log
@@ -181,7 +182,7 @@ fn parse_segment_path(file: &Path) -> Option<(&Path, SegmentFilter)> {
     let name = |path: &'_ Path| path.file_name().and_then(|name| name.to_str()).map(str::to_owned);
     let directory = file.parent()?;
     let partition = PartitionId::from_directory(&name(directory)?)?;
-    let segment = base_of_log_name(&name(file)?)?;
+    let segment = SegmentName::of_log(&name(file)?)?;
     Some((directory.parent()?.parent()?, SegmentFilter { partition, segment }))
 }
 
@@ -297,12 +298,13 @@ impl Inspector<'_> {
     fn find_torn_tail(&mut self, partition: &Partition) -> Result<(), OpenError> {
         let directory = self.paths.partition(&partition.id);
         let entries = self.overlay.below().list(&directory).map_err(io_error("list a partition directory"))?;
-        for (segment, size) in entries.iter().filter_map(|entry| Some((base_of_log_name(&entry.name)?, entry.size))) {
-            let kept = partition.segments.iter().find(|kept| kept.base == segment).map(|kept| kept.size);
+        for (name, size) in entries.iter().filter_map(|entry| Some((SegmentName::of_log(&entry.name)?, entry.size))) {
+            let (segment, kept) = (name.base, partition.segments.iter().find(|kept| kept.name() == name).map(|kept| kept.size));
             // A file below the log start that is no longer part of the log was being deleted.
-            let is_leftover = kept.is_none() && segment < partition.log_start;
+            let is_leftover =
+                kept.is_none() && (segment < partition.log_start || name.is_left_by_cleaning(&partition.compaction.progress));
             let position = kept.unwrap_or(0);
-            if size > position && !is_leftover && self.part.is_none_or(|part| part.segment == segment) {
+            if size > position && !is_leftover && self.part.is_none_or(|part| part.segment == name) {
                 self.findings.push(Finding::TornTail {
                     partition: partition.id,
                     segment,

@@ -17,6 +17,7 @@
 //! | `read` | fetches, timestamp searches, zero-copy leases and read-ahead |
 //! | `segments` | caches open segment files and indexes |
 //! | `checkpointer` | syncs segments and frees the journal |
+//! | `cleaning` | plans compaction passes and swaps their results in |
 //! | `partition_ops`, `handover` | create, truncate, delete and move partitions |
 //!
 //! Runs on the shard thread. `close` drains all work. Dropping the store earlier is equivalent to a crash, and is safe.
@@ -24,6 +25,7 @@
 mod aborted_upkeep;
 mod append;
 mod checkpointer;
+pub mod cleaning;
 mod commit_marker;
 mod config;
 mod environment;

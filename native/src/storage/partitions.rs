@@ -5,7 +5,7 @@ use super::StoreError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
-use crate::storage::types::{Offset, PartitionId};
+use crate::storage::types::{Generation, Offset, PartitionId};
 use std::collections::HashMap;
 
 /// A deleted partition leaves only a null pointer behind, so a shard can keep creating and deleting partitions indefinitely.
@@ -101,10 +101,10 @@ impl Partitions {
         Ok(())
     }
 
-    /// The key of the segment that contains this offset.
-    pub fn key_of(&self, partition: u32, offset: Offset) -> Option<FileKey> {
+    /// The key of the segment that contains this offset, in the given generation of the log or else in the current one.
+    pub fn key_of(&self, partition: u32, offset: Offset, generation: Option<Generation>) -> Option<FileKey> {
         let state = self.get(partition)?;
-        Some(FileKey { partition, base: state.segments[state.segment_of(offset)?].base })
+        Some(FileKey::of(partition, state.segment_at(offset, generation.unwrap_or(state.generation()))?))
     }
 
     /// See `Store::check_invariants`.

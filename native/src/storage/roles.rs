@@ -8,7 +8,7 @@ use super::log::partition::Partition;
 use super::partitions::Partitions;
 use super::replica::{AckFailure, AckResult, IsrProposal, NodeId, Replica, ReplicaStatus, Role, RoleAssignment, NO_NODE};
 use super::rings::Rings;
-use super::types::{Ack, Acks};
+use super::types::{Ack, Acks, Offset};
 use super::{AppendError, Event, StoreError};
 use std::collections::BTreeMap;
 
@@ -63,7 +63,9 @@ pub fn status(env: &Environment, state: &Partition, has_operation: bool) -> Repl
         role: if is_unusable || is_end_unknown { Role::None } else { state.replica.role() },
         leader_epoch: state.leader_epoch(),
         offsets: state.offsets(),
-        is_settled: !has_operation && !state.is_paused && state.waiting.is_empty() && state.durable.offset == state.end,
+        recoverable_end: state.recoverable_end(),
+        held_by_all: state.compaction.config.as_ref().map_or(Offset(0), |_| state.replica.held_by_all()),
+        is_settled: !has_operation && !state.is_paused && state.waiting.is_empty() && state.recoverable_end() == state.end,
     }
 }
 
@@ -167,6 +169,14 @@ pub fn on_offline(env: &mut Environment, partitions: &mut Partitions) {
 /// Call this after any change to the partition's `ReplicaStatus`.
 pub fn on_log_changed(env: &mut Environment, state: &mut Partition, handle: u32) {
     if state.replica.is_replicated() {
+        env.replicas.changed.insert(handle);
+    }
+    advance(env, state, handle);
+}
+
+/// Call this after a follower's end has changed or become unknown.
+pub fn on_follower_changed(env: &mut Environment, state: &mut Partition, handle: u32) {
+    if state.compaction.config.is_some() {
         env.replicas.changed.insert(handle);
     }
     advance(env, state, handle);

@@ -7,7 +7,7 @@ mod numbers;
 pub mod partition_record;
 
 pub use ack::{Ack, Acks};
-pub use numbers::{BatchOffsets, FilePosition, Offset, RequestId, Sequence};
+pub use numbers::{BatchOffsets, FilePosition, Generation, Offset, RequestId, Sequence};
 
 use std::fmt;
 

@@ -28,8 +28,8 @@ interface DumpedMarker {
 
 /** `controlBytes` are the batch's bytes, if it is a control batch. */
 export function dumpRow(batch: InspectedBatch, controlBytes?: Uint8Array): DumpRow {
-  const { topic, topicId, partition, base, last, leaderEpoch, crc, segment, position } = batch;
-  const file = `topics/${topicId}-${partition}/${String(segment).padStart(20, '0')}.log`;
+  const { topic, topicId, partition, base, last, leaderEpoch, crc, segment, generation, position } = batch;
+  const file = `topics/${topicId}-${partition}/${String(segment).padStart(20, '0')}${generation > 0 ? `-${generation}` : ''}.log`;
   return {
     topic,
     partition,

@@ -3,7 +3,7 @@
 
 import type { HostedPartition, PartitionName, ShardAssignment } from '../../model/assignment.js';
 import type { TopicId } from '../../model/ids.js';
-import { areSameSettings } from '../../model/topic-settings.js';
+import { areSameSettings, compactionOf } from '../../model/topic-settings.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { shardOf } from './shard-of.js';
 
@@ -15,7 +15,7 @@ export interface NodeLayout {
 /** Assigns every partition that has a replica on the node. Used at startup, when every shard gets an assignment. */
 export function assignAll(image: Image, layout: NodeLayout): readonly ShardAssignment[] {
   const builder = new AssignmentBuilder(layout);
-  for (const topic of image.topics.values()) builder.diff(topic.topicId, undefined, topic);
+  for (const topicId of image.topics.keys()) builder.diff(topicId, undefined, image);
   const assigned = new Map(builder.finish().map((assignment) => [assignment.shard, assignment]));
   const deletedTopics = [...image.deleted.keys()];
   return Array.from({ length: layout.shardsCount }, (_, shard) => {
@@ -30,7 +30,7 @@ export function assignChanges(
   layout: NodeLayout,
 ): readonly ShardAssignment[] {
   const builder = new AssignmentBuilder(layout);
-  for (const topicId of touched) builder.diff(topicId, before.topics.get(topicId), after.topics.get(topicId));
+  for (const topicId of touched) builder.diff(topicId, before, after);
   return builder.finish();
 }
 
@@ -43,10 +43,21 @@ export function reassign(image: Image, names: Iterable<PartitionName>, shardsCou
     if (topic === undefined || placement === undefined) continue;
     const shard = shardOf(topicId, partition, shardsCount);
     const host = shards.get(shard) ?? [];
-    host.push({ topicId, partition, settings: topic.settings });
+    host.push({ topicId, partition, ...logSettingsOf(image, topic) });
     shards.set(shard, host);
   }
   return [...shards].map(([shard, host]) => ({ shard, host, remove: [] }));
+}
+
+type LogSettings = Pick<HostedPartition, 'settings' | 'compaction'>;
+
+function logSettingsOf({ topicDefaults }: Image, { settings, configs }: TopicImage): LogSettings {
+  const compaction = compactionOf(configs, topicDefaults);
+  return compaction === undefined ? { settings } : { settings, compaction };
+}
+
+function areSame(a: LogSettings, b: LogSettings): boolean {
+  return areSameSettings(a.settings, b.settings) && JSON.stringify(a.compaction) === JSON.stringify(b.compaction);
 }
 
 interface ShardChanges {
@@ -66,15 +77,17 @@ class AssignmentBuilder {
     return [...this.#shards].sort(([a], [b]) => a - b).map(([shard, lists]) => ({ shard, ...lists }));
   }
 
-  diff(topicId: TopicId, before: TopicImage | undefined, after: TopicImage | undefined): void {
-    const isReconfigured = before !== undefined && after !== undefined && !areSameSettings(before.settings, after.settings);
+  diff(topicId: TopicId, oldImage: Image | undefined, image: Image): void {
+    const [before, after] = [oldImage?.topics.get(topicId), image.topics.get(topicId)];
+    const [old, wanted] = [oldImage && before && logSettingsOf(oldImage, before), after && logSettingsOf(image, after)];
+    const isReconfigured = old !== undefined && wanted !== undefined && !areSame(old, wanted);
     const count = Math.max(before?.partitions.length ?? 0, after?.partitions.length ?? 0);
     for (let partition = 0; partition < count; partition++) {
       const previous = this.#ifHostedHere(before?.partitions[partition]);
       const current = this.#ifHostedHere(after?.partitions[partition]);
-      if (after !== undefined && current !== undefined) {
+      if (wanted !== undefined && current !== undefined) {
         if (isReconfigured || previous === undefined) {
-          this.#changesFor(topicId, partition).host.push({ topicId, partition, settings: after.settings });
+          this.#changesFor(topicId, partition).host.push({ topicId, partition, ...wanted });
         }
       } else if (previous !== undefined) {
         this.#changesFor(topicId, partition).remove.push({ topicId, partition });

@@ -23,7 +23,7 @@ export function roleChanges(
     const hasNewMin = min !== minInSyncReplicasOf(previous?.configs ?? {}, before.topicDefaults);
     const shardOf = shardsOfTopic(topicId);
     for (const [partition, state] of topic.partitions.entries()) {
-      const { leader, leaderEpoch, partitionEpoch, replicas, isr, uncleanEpoch } = state;
+      const { leader, leaderEpoch, partitionEpoch, replicas, isr, elr, uncleanEpoch } = state;
       if (!replicas.includes(nodeId)) continue;
       if (!hasNewMin && previous?.partitions[partition]?.partitionEpoch === partitionEpoch) continue;
       shards[shardOf(partition, shardsCount)]?.push({
@@ -35,6 +35,7 @@ export function roleChanges(
         partitionEpoch,
         replicas,
         isr,
+        elr,
         minInSyncReplicas: Math.min(min, replicas.length),
         uncleanEpoch,
       });

@@ -525,6 +525,22 @@ export interface BindingSpace {
 
 /** Runs on its shard's thread. JavaScript must keep the memory of attached rings alive until `release`. */
 export interface BindingStore {
+  /** Applies the topic's committed compaction settings. Without any, the topic is not compacted. */
+  configureCompaction(partition: number, config?: CompactionConfig | undefined | null): Failure | null
+  /**
+   * Describes the compacted partitions, closes their active segments if those are too old, and requests the checkpoint that
+   * makes closed segments cleanable.
+   */
+  dirtyLogs(): ReadonlyArray<DirtyLog>
+  /** Null if nothing can be cleaned or the partition already has a plan. */
+  planCleaning(partition: number): CleaningPlan | null
+  /** Like `read`, in the log as it was in an earlier generation. It fails as out of range once those files are deleted. */
+  reread(partition: number, requestId: number, generation: number, offset: number, sizeMax: number, words: BorrowedArray): number
+  /**
+   * Ends a pass. Returns true if its files became part of the log, which needs `may_swap`, a result, and a plan that is not
+   * stale. Otherwise the files are deleted.
+   */
+  endCleaning(planId: number, maySwap: boolean): boolean
   /** Attaches a ring and returns the number by which reads refer to its memory. `memory` must start at the ring's first byte. */
   attachRing(memory: SharedMemory, producer?: BindingDoorbell | undefined | null): number | Failure
   /** Returns true if the rings are empty and the thread may sleep. Producers will then ring its doorbell. */
@@ -705,6 +721,23 @@ export interface BindingWakeup {
   close(): void
 }
 
+export interface CleaningPlan {
+  /** Valid on every thread of the process. */
+  readonly planId: number
+  /** Bytes in all planned segments, and in the dirty ones. */
+  readonly inputSize: number
+  readonly dirtySize: number
+}
+
+/** See `CompactionSettings` in ts/model/topic-settings.ts. */
+export interface CompactionConfig {
+  readonly lagMinMs: number
+  readonly lagMaxMs: number
+  readonly deleteRetentionMs: number
+  readonly dirtyRatioMin: number
+  readonly fileDeleteDelayMs: number
+}
+
 /** A connection's traffic since the last `mark_traffic`. */
 export interface ConnectionTraffic {
   readonly connection: number
@@ -766,6 +799,20 @@ export interface DetachedSocket {
   readonly descriptor: number
   /** Bytes received after the last frame. */
   readonly rest: Uint8Array
+}
+
+/** A compacted partition. Sizes are in bytes and count whole segments. */
+export interface DirtyLog {
+  readonly handle: number
+  readonly cleanSize: number
+  /** What has not been cleaned and may be now. */
+  readonly dirtySize: number
+  readonly uncleanableSize: number
+  readonly firstDirty: number
+  /** How long the oldest dirty segment has been waiting beyond `max.compaction.lag.ms`, or 0. */
+  readonly overdueMs: number
+  /** The log is dirty enough, is overdue, or has a tombstone or marker that may go. */
+  readonly isDue: boolean
 }
 
 /** The end offset of a leader epoch. `leader_epoch` is the largest known epoch that does not exceed the requested one. */
@@ -955,6 +1002,8 @@ export interface PartitionState {
   /** Total size of the segments, in bytes. */
   readonly size: number
   readonly segmentsCount: number
+  /** It rises whenever compaction swaps segments. */
+  readonly generation: number
 }
 
 export interface PeerShard {
@@ -1054,6 +1103,7 @@ export interface Role {
   readonly partitionEpoch: number
   readonly replicas: ReadonlyArray<number>
   readonly isr: ReadonlyArray<number>
+  readonly elr: ReadonlyArray<number>
   readonly minInSyncReplicas: number
   readonly uncleanEpoch: number
 }

@@ -44,6 +44,7 @@ import {
   replyForms,
   replyKind,
   requestKind,
+  rereadFlag,
   slicesMax,
   sliceWords,
   wordSize,
@@ -185,8 +186,13 @@ export class GatewayEnd implements ShardPort, Sleeper {
 
   #readInPlace(slot: ReplySlot, words: Float64Array): ReadResult {
     const { logStart, highWatermark, lastStable, batches } = this.#decodeFileRegion(slot, words);
-    const { base, next, size, leaderEpoch, chunks } = batches;
-    return { logStart, highWatermark, lastStable, batches: { parts: [], file: chunks[0], size, base, next, leaderEpoch } };
+    const { base, next, size, leaderEpoch, generation, chunks } = batches;
+    return {
+      logStart,
+      highWatermark,
+      lastStable,
+      batches: { parts: [], file: chunks[0], size, base, next, leaderEpoch, generation },
+    };
   }
 
   #deliverRead(slot: ReplySlot, words: Float64Array, done: Done<ReadResult>): boolean {
@@ -238,14 +244,15 @@ export class GatewayEnd implements ShardPort, Sleeper {
       else if (slot.kind === replyKind.fileRegion) done(ok(this.#decodeFileRegion(slot, words)));
       else done(ok(this.#heldIn(slot, words)));
     };
-    const { offset, sizeMax, allowFileRegion, isolation } = range;
+    const { offset, sizeMax, allowFileRegion, isolation, generation } = range;
     // Reserve space for slices only, because bytes arrive by message port.
     const size = Math.min(slicesMax, 1 + Math.floor(sizeMax / batchSizeMin)) * sliceWords * wordSize;
     const args = [
       offset,
       sizeMax,
-      replyForms.inReplyBuffer | (allowFileRegion ? replyForms.inFiles : 0),
+      replyForms.inReplyBuffer | (allowFileRegion ? replyForms.inFiles : 0) | (generation === undefined ? 0 : rereadFlag),
       isolationWord(isolation),
+      generation ?? 0,
     ];
     return this.#request(requestKind.largeRead, handle, args, { done, reply, size });
   }

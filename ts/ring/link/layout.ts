@@ -64,8 +64,10 @@ export const replyKind = {
 
 /** Flags in the third word of a read request: the reply forms allowed besides slices and plain bytes. */
 export const replyForms = { inReplyBuffer: 1, inFiles: 2 } as const;
+/** Another flag in that word: the request has a fifth word, the generation to read. */
+export const rereadFlag = 4;
 
-/** The last word of a read or find request. */
+/** The word of a read or find request that gives its isolation level. */
 export function isolationWord(isolation: Isolation | undefined): number {
   return isolation === 'read_committed' ? 1 : 0;
 }
@@ -93,9 +95,9 @@ export const appendedFlag = { buffered: 1, duplicate: 2 } as const;
 
 /**
  * The read header: log start offset, high watermark, last stable offset, base offset, next offset, leader epoch, 1 if a
- * notification's batches are committed, and slice count or byte count.
+ * notification's batches are committed, the log's generation, and slice count or byte count.
  */
-export const readWords = 8;
+export const readWords = 9;
 /** Ring, high half of the position, low half, byte offset in the ring's data area, size. */
 export const sliceWords = 5;
 /** Lease, file, position. */

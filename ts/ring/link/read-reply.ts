@@ -26,7 +26,8 @@ export interface ReplySlot {
 /** Indexes of words in the read header. */
 const baseWord = 3;
 const isCommittedWord = 6;
-const countWord = 7;
+const generationWord = 7;
+const countWord = 8;
 
 /** Decodes the three words with which a read header, a description and the reply to a watch begin. */
 export function offsetsAt({ word }: ReplySlot, words: Float64Array): PartitionOffsets {
@@ -85,7 +86,7 @@ function batchesOf(slot: ReplySlot, words: Float64Array, parts: readonly Uint8Ar
   const next = offsetOf(words[at + 1] ?? 0);
   let size = 0;
   for (const part of parts) size += part.length;
-  return { parts, size, base, next, leaderEpoch: words[at + 2] ?? 0 };
+  return { parts, size, base, next, leaderEpoch: words[at + 2] ?? 0, generation: words[slot.word + generationWord] };
 }
 
 /** Decodes a read result to be sent later, without copying any of its data. */
@@ -99,7 +100,8 @@ export function decodeHeldRead(slot: ReplySlot, words: Float64Array, hot: HotMem
   let size = 0;
   for (const chunk of chunks) size += chunk.size;
   const leaderEpoch = words[slot.word + baseWord + 2] ?? 0;
-  return { logStart, highWatermark, lastStable, batches: { size, base, next, leaderEpoch, chunks }, aborted };
+  const generation = words[slot.word + generationWord];
+  return { logStart, highWatermark, lastStable, batches: { size, base, next, leaderEpoch, generation, chunks }, aborted };
 }
 
 /** Decodes a read reply that holds a file region. */
@@ -109,7 +111,12 @@ export function decodeFileRegionReply({ word }: ReplySlot, words: Float64Array) 
     logStart: offsetOf(at(0)),
     highWatermark: offsetOf(at(1)),
     lastStable: offsetOf(at(2)),
-    batches: { base: offsetOf(at(baseWord)), next: offsetOf(at(baseWord + 1)), leaderEpoch: at(baseWord + 2) },
+    batches: {
+      base: offsetOf(at(baseWord)),
+      next: offsetOf(at(baseWord + 1)),
+      leaderEpoch: at(baseWord + 2),
+      generation: at(generationWord),
+    },
     size: at(countWord),
     lease: at(readWords),
     location: { file: at(readWords + 1), position: at(readWords + 2) },

@@ -42,6 +42,8 @@ export interface ReadHead {
   readonly leaderEpoch: number;
   /** See `Tail.isCommitted`. */
   readonly isCommitted?: boolean;
+  /** See `Batches.generation`. */
+  readonly generation?: number;
 }
 
 export interface AppendedReply {
@@ -310,7 +312,8 @@ function putHead(words: Float64Array, at: number, head: ReadHead, count: number)
   words[at + 4] = head.next;
   words[at + 5] = head.leaderEpoch;
   words[at + 6] = head.isCommitted === true ? 1 : 0;
-  words[at + 7] = count;
+  words[at + 7] = head.generation ?? 0;
+  words[at + 8] = count;
 }
 
 /** The reply's size in words. */

@@ -21,8 +21,16 @@ fn leading(seed: u64) -> Fixture {
 
 fn elect(fixture: &mut Fixture, leader: i32, leader_epoch: i32) {
     let (replicas, isr, partition_epoch) = (vec![1, 2], vec![1, 2], leader_epoch);
-    let role =
-        RoleAssignment { leader, leader_epoch, partition_epoch, replicas, isr, min_in_sync_replicas: 2, unclean_epoch: -1 };
+    let role = RoleAssignment {
+        leader,
+        leader_epoch,
+        partition_epoch,
+        replicas,
+        isr,
+        elr: vec![],
+        min_in_sync_replicas: 2,
+        unclean_epoch: -1,
+    };
     let handle = fixture.handles[0];
     assert_eq!(fixture.store().set_role(handle, 1, &role), Ok(()));
 }

@@ -9,7 +9,7 @@ use super::{request_id, Context, NodeInfo, Notice, ReplicationSettings, REQUEST_
 use crate::io::socket::{SocketId, Sockets};
 use crate::io::AlignedBuffer;
 use crate::storage::replica::{NodeId, Role};
-use crate::storage::types::{Durability, RequestId};
+use crate::storage::types::{Durability, Offset, RequestId};
 use crate::storage::{shard_of, PartitionOp, Store};
 use rustc_hash::FxHashMap;
 use session::{Followed, Session, State};
@@ -141,7 +141,7 @@ impl Follower {
         if session.terms != terms(cx.store, partition, self.is_paused) {
             return self.open(cx, partition);
         }
-        let Some((ack, size)) = session.acknowledge(status.offsets) else { return };
+        let Some((ack, size)) = session.acknowledge(&status) else { return };
         *is_failing &= size == 0;
         let leader = self.links.get_mut(&session.link).expect("a link outlives its sessions");
         leader.settled_size += size as u64;
@@ -211,7 +211,7 @@ impl Follower {
             log_start: state.log_start,
             log_end: state.end,
             epochs: state.epochs.clone(),
-            predates_unclean_election: known_epoch.unwrap_or(-1) < state.replica.unclean_epoch(),
+            predates_unclean_election: state.replica.may_predate_unclean_election(known_epoch),
             terms: terms(cx.store, partition, self.is_paused),
         };
         self.set_state(partition, State::Open(Session::new(link, partition, &open)));
@@ -265,7 +265,7 @@ impl Follower {
                 Some(Session { is_accepted: true, .. }) => {
                     return Err(LinkError::Protocol("truncated a log that it had accepted"))
                 }
-                Some(&mut Session { partition, .. }) => self.truncate(cx, partition, PartitionOp::Truncate { to }),
+                Some(&mut Session { partition, .. }) => self.truncate(cx, partition, truncation_to(cx.store, partition, to)),
                 None => {}
             },
             Frame::Close { session } => {
@@ -294,6 +294,9 @@ impl Follower {
             let log = cx.store.partition(partition).expect("a session ends with its partition");
             let is_blank_at_base = log.epochs.latest().is_none() && (log.log_start, next) == (header.base, header.base);
             if header.is_reset && !is_blank_at_base {
+                if header.is_rebuild {
+                    cx.store.allow_rebuild(partition);
+                }
                 self.truncate(cx, partition, PartitionOp::Reset { to: header.base });
             } else if log.is_paused && size > 0 {
                 // Batches that wait for an operation would keep the link's credit from every other partition.
@@ -379,6 +382,15 @@ impl Follower {
     pub fn deadline_ms(&self) -> Option<u64> {
         let can_receive = self.links.values().any(|leader| leader.link.can_receive(&self.memory));
         can_receive.then_some(0).or(self.delayed.first().map(|(until_ms, _)| *until_ms))
+    }
+}
+
+/// An unclean election can undo records that compaction has relied on. The values that they superseded are gone here but not on
+/// the leader, so the whole log is copied again.
+fn truncation_to(store: &Store, partition: u32, to: Offset) -> PartitionOp {
+    match store.partition(partition) {
+        Some(log) if to < log.compaction.progress.reach() => PartitionOp::Reset { to: log.log_start },
+        _ => PartitionOp::Truncate { to },
     }
 }
 

@@ -13,7 +13,7 @@ use crate::protocol::records::batch::BatchHeader;
 use crate::replication::frame::{BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
 use crate::replication::link::{LinkError, LinkId};
 use crate::replication::{request_id, Context};
-use crate::storage::replica::{LogOffsets, NodeId};
+use crate::storage::replica::{LogOffsets, NodeId, ReplicaStatus};
 use crate::storage::types::{BatchOffsets, Offset, PartitionId};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -115,20 +115,24 @@ impl Session {
         Ok(())
     }
 
-    fn apply_offsets<S>(&self, cx: &mut Context<'_, S>, LeaderOffsets { high_watermark, log_start }: LeaderOffsets) {
+    fn apply_offsets<S>(&self, cx: &mut Context<'_, S>, LeaderOffsets { high_watermark, log_start, held_by_all }: LeaderOffsets) {
         // The store applies a log start once it has reached the high watermark that came with it. A paused follower never
         // will, and must still free its disk. It cannot be elected while it is behind.
         let limit = if self.terms.is_paused { self.next } else { Offset::MAX };
         cx.store.on_leader_offsets(self.partition, self.leader_epoch, high_watermark.min(limit), log_start.min(limit));
+        cx.store.on_held_by_all(self.partition, self.leader_epoch, held_by_all);
         cx.has_unsubmitted = true;
     }
 
     /// If the leader must be told these offsets, returns the acknowledgement and the batch bytes that have become durable.
-    pub fn acknowledge(&mut self, LogOffsets { durable_end, log_start, .. }: LogOffsets) -> Option<(Frame, usize)> {
-        if !self.is_accepted || self.acknowledged.replace((durable_end, log_start)) == Some((durable_end, log_start)) {
+    pub fn acknowledge(&mut self, status: &ReplicaStatus) -> Option<(Frame, usize)> {
+        let (LogOffsets { log_start, .. }, durable_end) = (status.offsets, status.recoverable_end);
+        let count = self.in_flight.partition_point(|(next, _)| *next <= status.offsets.durable_end);
+        if !self.is_accepted
+            || (self.acknowledged.replace((durable_end, log_start)) == Some((durable_end, log_start)) && count == 0)
+        {
             return None;
         }
-        let count = self.in_flight.partition_point(|(next, _)| *next <= durable_end);
         let size = self.in_flight.drain(..count).map(|(_, size)| size).sum();
         Some((Frame::Ack { session: self.id, durable_end, log_start }, size))
     }

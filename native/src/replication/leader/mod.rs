@@ -20,7 +20,7 @@ use crate::storage::{ReadBytes, ReadError};
 use rustc_hash::FxHashMap;
 use sender::Sender;
 use std::collections::BTreeMap;
-use stream::Stream;
+use stream::{Start, Stream};
 
 /// Followers send only small frames, and none is kept, so one buffer serves all links.
 const RECEIVE_SIZE: usize = 32 << 10;
@@ -229,12 +229,15 @@ impl FollowerLink {
             return None;
         }
         let (log_start, log_end) = (status.offsets.log_start, status.offsets.log_end);
-        let log = LeaderLog { epochs: &state.epochs, log_start, log_end };
+        let purged_below = state.compaction.progress.purged_below;
+        let has_counted_follower = state.replica.has_counted(self.link.peer.node, open.log_end);
+        let log = LeaderLog { epochs: &state.epochs, log_start, log_end, purged_below, has_counted_follower };
         let stream = match continuation(&log, open) {
             Continuation::Truncate(to) => return Some(to),
-            Continuation::Reset(start) => Stream::new(handle, open, start, true),
+            Continuation::Reset(start) => Stream::new(handle, open, start, Start::Reset),
+            Continuation::Rebuild(start) => Stream::new(handle, open, start, Start::Rebuild),
             Continuation::Stream => {
-                let stream = Stream::new(handle, open, open.log_end, false);
+                let stream = Stream::new(handle, open, open.log_end, Start::Continue);
                 stream.report(cx.store, self.link.peer, open.log_end, open.log_start);
                 cx.has_informed_store = true;
                 stream

@@ -5,9 +5,17 @@ use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::replication::frame::{BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
 use crate::replication::link::Peer;
 use crate::replication::outbox::Outbox;
-use crate::storage::replica::{LogOffsets, Role};
+use crate::storage::replica::{ReplicaStatus, Role};
 use crate::storage::types::{Durability, Offset};
 use crate::storage::{ReadBytes, Store};
+
+/// What the first frame tells the follower to do with its log. See `Continuation`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    Continue,
+    Reset,
+    Rebuild,
+}
 
 pub struct Stream {
     pub partition: u32,
@@ -15,8 +23,7 @@ pub struct Stream {
     pub terms: FollowerTerms,
     /// The offset after the last batch sent.
     pub next: Offset,
-    /// The next frame must tell the follower to discard its log.
-    must_reset: bool,
+    start: Start,
     /// The offsets in the last frame, or `None` before the first.
     sent_offsets: Option<LeaderOffsets>,
     /// The next batches, if they were no longer in memory and have been read from their segment.
@@ -30,13 +37,13 @@ pub struct Stream {
 }
 
 impl Stream {
-    pub fn new(partition: u32, open: &Open, next: Offset, must_reset: bool) -> Self {
+    pub fn new(partition: u32, open: &Open, next: Offset, start: Start) -> Self {
         Self {
             partition,
             leader_epoch: open.leader_epoch,
             terms: open.terms,
             next,
-            must_reset,
+            start,
             sent_offsets: None,
             read: None,
             oversize: 0,
@@ -47,10 +54,10 @@ impl Stream {
 
     /// The log's offsets. `None` if the session must end, because this node no longer leads in its epoch or has deleted the
     /// next batch.
-    pub fn offsets(&self, store: &Store) -> Option<LogOffsets> {
+    pub fn offsets(&self, store: &Store) -> Option<ReplicaStatus> {
         let status = store.replica_status(self.partition)?;
         let is_leading = status.role == Role::Leader && status.leader_epoch == self.leader_epoch;
-        (is_leading && self.next >= status.offsets.log_start).then_some(status.offsets)
+        (is_leading && self.next >= status.offsets.log_start).then_some(status)
     }
 
     /// Tells the store the follower's offsets, if the follower may be in sync. It may not while it is paused, or while it still
@@ -64,8 +71,8 @@ impl Stream {
         store.on_follower_progress(self.partition, self.leader_epoch, peer.node, peer.broker_epoch, durable_end);
     }
 
-    pub fn has_batches_to_send(&self, log: &LogOffsets) -> bool {
-        self.next < log.log_end && !self.terms.is_paused
+    pub fn has_batches_to_send(&self, log: &ReplicaStatus) -> bool {
+        self.next < log.offsets.log_end && !self.terms.is_paused
     }
 
     /// Whether the follower has had its first frame. Until then it has nothing to acknowledge.
@@ -75,7 +82,7 @@ impl Stream {
 
     /// Whether the follower needs a frame without batches. A reset has to wait for the first batch if there is one, because
     /// that may start below the log start.
-    pub fn needs_offsets(&self, log: &LogOffsets) -> bool {
+    pub fn needs_offsets(&self, log: &ReplicaStatus) -> bool {
         self.sent_offsets != Some(leader_offsets(log)) && (self.has_started() || !self.has_batches_to_send(log))
     }
 
@@ -85,23 +92,24 @@ impl Stream {
         &mut self,
         outbox: &mut Outbox,
         session: SessionId,
-        log: &LogOffsets,
+        log: &ReplicaStatus,
         slices: impl Iterator<Item = RawSlice> + Clone,
         next: Offset,
     ) -> (usize, usize) {
         let first = slices.clone().next().map(|slice| BatchHeader::parse(slice.bytes()).expect("stored batches are valid"));
         let base = first.map_or(self.next, |first| self.next.min(Offset(first.base_offset as u64)));
         // Batches are never split, so a follower whose empty log ends inside one has to start again at its base.
-        let is_reset = std::mem::take(&mut self.must_reset) || base < self.next;
+        let start = std::mem::replace(&mut self.start, Start::Continue);
+        let (is_reset, is_rebuild) = (start != Start::Continue || base < self.next, start == Start::Rebuild);
         let offsets = leader_offsets(log);
         let size = slices.clone().map(RawSlice::size).sum();
-        outbox.push(&Frame::Batches { header: BatchesHeader { session, base, is_reset, offsets }, size });
+        outbox.push(&Frame::Batches { header: BatchesHeader { session, base, is_reset, is_rebuild, offsets }, size });
         slices.clone().for_each(|slice| outbox.push_batches(slice));
         (self.next, self.sent_offsets, self.oversize) = (next, Some(offsets), 0);
         (slices.map(|slice| split_batches(slice.bytes()).count()).sum(), size)
     }
 }
 
-fn leader_offsets(log: &LogOffsets) -> LeaderOffsets {
-    LeaderOffsets { high_watermark: log.high_watermark, log_start: log.log_start }
+fn leader_offsets(log: &ReplicaStatus) -> LeaderOffsets {
+    LeaderOffsets { high_watermark: log.offsets.high_watermark, log_start: log.offsets.log_start, held_by_all: log.held_by_all }
 }

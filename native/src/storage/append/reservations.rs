@@ -34,11 +34,13 @@ impl Reservations {
             return;
         }
         if let Some(base) = roll {
-            let sealed = state.active().map(|segment| FileKey { partition: handle, base: segment.base });
+            let sealed = state.active().map(|segment| FileKey::of(handle, segment));
             if let Some(key) = sealed {
                 cx.segments.indexes.save(cx.env, cx.partitions, key);
             }
             let state = cx.partitions.live(handle);
+            // A follower may have rolled for a batch after a gap, which it then could not store.
+            while state.segments.pop_if(|active| active.size == 0 && active.base >= base).is_some() {}
             state.segments.push(Segment::new(base, now_ms));
             state.reserved = FilePosition::START;
             cx.checkpointer.note_roll();
@@ -91,8 +93,8 @@ fn start_reservation(cx: &mut Context<'_>, handle: u32, base: Offset, end: FileP
     let state = cx.partitions.live(handle);
     let position = state.reserved;
     let path_id = state.id;
-    let path = cx.env.paths.log(&path_id, base);
-    let key = FileKey { partition: handle, base };
+    let key = FileKey::appended(handle, base);
+    let path = cx.env.paths.log(&path_id, key.name());
     let open = cx.segments.lease(key);
     let files = cx.env.files();
     cx.env.spawn(async move {

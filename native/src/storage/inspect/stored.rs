@@ -5,7 +5,7 @@ use crate::io::disk::task::Files;
 use crate::io::{FileId, OpenMode};
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::storage::log::partition::Partition;
-use crate::storage::log::segment::{DataPaths, Segment};
+use crate::storage::log::segment::{DataPaths, Segment, SegmentName};
 use crate::storage::segments::walk::{is_batch_valid, Chunk};
 use crate::storage::types::{BatchOffsets, FilePosition, Offset, PartitionId};
 use crate::storage::ReadError;
@@ -25,8 +25,8 @@ pub(super) struct Batches {
 
 impl StoredLog {
     /// Selects the partition's non-empty segments, or just the segment `only`.
-    pub fn of(partition: &Partition, only: Option<Offset>) -> Self {
-        let wanted = |segment: &&Segment| segment.size > 0 && only.is_none_or(|base| base == segment.base);
+    pub fn of(partition: &Partition, only: Option<SegmentName>) -> Self {
+        let wanted = |segment: &&Segment| segment.size > 0 && only.is_none_or(|name| name == segment.name());
         let segments = partition.segments.iter().filter(wanted).copied().collect();
         Self { id: partition.id, log_start: partition.log_start, segments }
     }
@@ -34,7 +34,7 @@ impl StoredLog {
     pub async fn read(&self, files: &Files, paths: &DataPaths) -> Result<Batches, ReadError> {
         let mut found = Batches::default();
         for segment in &self.segments {
-            let file = files.open(&paths.log(&self.id, segment.base), OpenMode::Read).await?;
+            let file = files.open(&paths.log(&self.id, segment.name()), OpenMode::Read).await?;
             let read = self.read_segment(files, file, segment, &mut found).await;
             files.close(file).await?;
             read?;
@@ -59,7 +59,7 @@ impl StoredLog {
             // Batches below the log start are never read, so they are not reported.
             if header.next() > self.log_start {
                 match is_valid {
-                    true => found.batches.push(self.describe(&header, segment.base, position)),
+                    true => found.batches.push(self.describe(&header, segment, position)),
                     false => found.findings.push(damaged),
                 }
             }
@@ -69,14 +69,15 @@ impl StoredLog {
         Ok(())
     }
 
-    fn describe(&self, header: &BatchHeader, segment: Offset, position: FilePosition) -> InspectedBatch {
+    fn describe(&self, header: &BatchHeader, segment: &Segment, position: FilePosition) -> InspectedBatch {
         InspectedBatch {
             partition: self.id,
             base: header.base(),
             last: Offset(header.last_offset() as u64),
             leader_epoch: header.leader_epoch,
             crc: header.crc,
-            segment,
+            segment: segment.base,
+            generation: segment.generation,
             position,
             size: header.size,
             is_control: header.attributes.is_control(),

@@ -71,7 +71,9 @@ fn compare(
             let header = &read.header;
             let ids = (batch.base, batch.last + 1, batch.leader_epoch, batch.crc, batch.size);
             assert_eq!(ids, (header.base(), header.next(), header.leader_epoch, header.crc, header.size));
-            let file = disk.file(&DataPaths::new(Path::new(DATA)).log(&id, batch.segment)).ok_or("a segment is missing")?;
+            let file = disk
+                .file(&DataPaths::new(Path::new(DATA)).log(&id, SegmentName::appended(batch.segment)))
+                .ok_or("a segment is missing")?;
             let range = batch.position.0 as usize..batch.position.0 as usize + batch.size as usize;
             if file.get(range) != Some(bytes) {
                 return Err(format!("{id:?}: {batch:?} is not at the predicted position"));
@@ -204,7 +206,9 @@ fn directory(stop: Stop) -> (SimDisk, [PartitionId; 2]) {
 fn segments(disk: &SimDisk, id: &PartitionId) -> Vec<(u64, u64)> {
     let directory = DataPaths::new(Path::new(DATA)).partition(id);
     let files = disk.files().into_iter().filter(|(path, _)| path.parent() == Some(&directory));
-    files.filter_map(|(path, bytes)| Some((base_of_log_name(path.file_name()?.to_str()?)?.0, bytes.len() as u64))).collect()
+    files
+        .filter_map(|(path, bytes)| Some((SegmentName::of_log(path.file_name()?.to_str()?)?.base.0, bytes.len() as u64)))
+        .collect()
 }
 
 fn paths() -> DataPaths {
@@ -236,7 +240,7 @@ fn a_corrupt_batch_is_reported_and_the_other_batches_are_listed() {
     // Corrupt its last byte, and then its length, which makes the rest of the segment unparseable.
     for (at, is_rest_readable) in [(u64::from(bad.size) - 1, true), (8, false)] {
         disk.restore(&before);
-        disk.flip_bit(&paths().log(&id, bad.segment), (bad.position + at).0, 3);
+        disk.flip_bit(&paths().log(&id, SegmentName::appended(bad.segment)), (bad.position + at).0, 3);
         let prediction = inspected(&disk);
         assert_eq!((prediction.outcome, prediction.findings), (VerifyOutcome::Corrupt, vec![finding.clone()]));
         let is_lost = |batch: &InspectedBatch| {
@@ -253,7 +257,7 @@ fn a_short_or_missing_segment_is_corruption_and_a_longer_one_is_a_torn_tail() {
     let before = disk.snapshot();
     let found = segments(&disk, &id);
     for (base, size) in &found {
-        let path = paths().log(&id, Offset(*base));
+        let path = paths().log(&id, SegmentName::appended(Offset(*base)));
         disk.set_file_size(&path, size - 1);
         assert_eq!(inspected(&disk).outcome, VerifyOutcome::Corrupt, "segment {base} is short");
         disk.restore(&before);
@@ -361,7 +365,8 @@ fn inspecting_one_segment_matches_the_full_inspection() {
     for id in ids {
         for (base, _) in segments(&disk, &id) {
             let mut io = SimIo::new(&disk);
-            let inspection = inspect_segment(&mut io, &paths().log(&id, Offset(base)), None).expect("inspected");
+            let inspection =
+                inspect_segment(&mut io, &paths().log(&id, SegmentName::appended(Offset(base))), None).expect("inspected");
             let found: Vec<InspectedBatch> = inspection.batches().copied().collect();
             let expected: Vec<InspectedBatch> =
                 intact.batches[&id].iter().map(|(batch, _)| *batch).filter(|batch| batch.segment == Offset(base)).collect();
@@ -371,5 +376,5 @@ fn inspecting_one_segment_matches_the_full_inspection() {
     for wrong in ["/data/lock", "/data/topics/x/00000000000000000000.log", "/data"] {
         assert!(inspect_segment(&mut SimIo::new(&disk), Path::new(wrong), None).is_err(), "{wrong}");
     }
-    assert!(inspect_segment(&mut SimIo::new(&disk), &paths().log(&ids[0], Offset(999_999)), None).is_err());
+    assert!(inspect_segment(&mut SimIo::new(&disk), &paths().log(&ids[0], SegmentName::appended(Offset(999_999))), None).is_err());
 }

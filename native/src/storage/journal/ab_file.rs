@@ -16,7 +16,8 @@ use std::path::{Path, PathBuf};
 ///
 /// - 2: the batches of a small journal write start in its header block.
 /// - 3: a journal write may contain a direct append descriptor instead of a batch.
-const FORMAT: u16 = 3;
+/// - 4: a checkpoint may list segments that compaction wrote.
+const FORMAT: u16 = 4;
 const FORMAT_OLDEST: u16 = 1;
 
 /// The paths of the two copies, and which one is written next.

@@ -55,8 +55,8 @@ impl Checkpoint {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::types::partition_record::SegmentRecord;
-    use crate::storage::types::{Durability, Offset, PartitionId, TopicId};
+    use crate::storage::types::partition_record::{CompactionProgress, PendingRemoval, SegmentRecord};
+    use crate::storage::types::{Durability, Generation, Offset, PartitionId, TopicId};
 
     #[test]
     fn a_checkpoint_round_trips_and_a_truncated_one_is_rejected() {
@@ -66,13 +66,20 @@ mod tests {
             is_released: true,
             is_damaged: true,
             segments: vec![
-                SegmentRecord { base: Offset(0), size: 77, max_timestamp: -1 },
-                SegmentRecord { base: Offset(9), size: 0, max_timestamp: 4 },
+                SegmentRecord { base: Offset(0), generation: Generation(3), size: 77, max_timestamp: -1 },
+                SegmentRecord { base: Offset(9), generation: Generation(0), size: 0, max_timestamp: 4 },
             ],
             epochs: vec![1, 2],
             producers: vec![3],
             recovery_point: Offset(9),
             high_watermark: Some(Offset(7)),
+            compaction: CompactionProgress {
+                generation: Generation(3),
+                cleaned_to: Offset(5),
+                gaps_below: Offset(9),
+                purged_below: Offset(2),
+                next_removal: Some(PendingRemoval { offset: Offset(4), at_ms: 80 }),
+            },
             ..PartitionRecord::default()
         };
         let checkpoint = Checkpoint { position: 4096, number: 3, partitions: vec![partition], ..Checkpoint::default() };

@@ -1,5 +1,6 @@
 //! The segmented log of one partition: segments, indexes, leader epochs, producer state and retention.
 
+pub mod compaction;
 pub mod config;
 pub mod identity;
 pub mod leader_epochs;

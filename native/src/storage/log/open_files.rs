@@ -2,15 +2,35 @@
 //!
 //! A file in use is leased. Eviction, unlink and truncation wait until its last lease is released (durability.md rule 18).
 
+use super::segment::{Segment, SegmentName};
 use crate::io::FileId;
-use crate::storage::types::Offset;
+use crate::storage::types::{Generation, Offset};
 use std::collections::HashMap;
 
-/// Identifies a segment file by its partition (store slot and slot generation) and its base offset.
+/// Identifies a segment file by its partition's handle and its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct FileKey {
     pub partition: u32,
     pub base: Offset,
+    pub generation: Generation,
+}
+
+impl FileKey {
+    #[must_use]
+    pub const fn of(partition: u32, segment: &Segment) -> Self {
+        Self { partition, base: segment.base, generation: segment.generation }
+    }
+
+    /// The key of a segment that is being appended to.
+    #[must_use]
+    pub const fn appended(partition: u32, base: Offset) -> Self {
+        Self { partition, base, generation: Generation::APPENDED }
+    }
+
+    #[must_use]
+    pub fn name(self) -> SegmentName {
+        SegmentName { base: self.base, generation: self.generation }
+    }
 }
 
 struct OpenFile {
@@ -111,7 +131,7 @@ mod tests {
 
     #[test]
     fn evicts_least_recently_used_files_but_never_leased_ones() {
-        let key = |base| FileKey { partition: 0, base };
+        let key = |base| FileKey::appended(0, base);
         let mut files = OpenFiles::new(2);
         for base in 0..4 {
             assert_eq!(files.add(key(Offset(base)), FileId(base as u32)), None);

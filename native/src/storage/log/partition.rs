@@ -6,17 +6,18 @@
 //!                              durable: between synced and end, advanced by the journal
 //! ```
 
+use super::compaction::Compaction;
 use super::config::LogConfig;
 use super::leader_epochs::{EpochEnd, LeaderEpochs};
 use super::producer_state::{ProducerState, PRODUCERS_MAX};
 use super::rejected_first_batches::RejectedFirstBatches;
-use super::segment::Segment;
+use super::segment::{Segment, SegmentName};
 use super::transactions::verifications::Verifications;
 use crate::io::{prefetch, prefetch_next_slot, AlignedBuffer, IoError, RawSlice, BLOCK_SIZE};
 use crate::storage::replica::{LogEnds, LogOffsets, Replica};
 use crate::storage::types::partition_record::PartitionRecord;
 pub use crate::storage::types::Ack;
-use crate::storage::types::{Acks, Durability, FilePosition, Offset, PartitionId, RequestId, Sequence};
+use crate::storage::types::{Acks, Durability, FilePosition, Generation, Offset, PartitionId, RequestId, Sequence};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
@@ -156,6 +157,7 @@ pub struct Partition {
     pub end: Offset,
     /// In ascending order; the last one is the active segment. Empty until the first batch is appended.
     pub segments: Vec<Segment>,
+    pub compaction: Compaction,
     pub epochs: LeaderEpochs,
     pub producers: ProducerState,
     pub rejected_first_batches: RejectedFirstBatches,
@@ -242,6 +244,7 @@ impl Partition {
             log_start: Offset(0),
             end: Offset(0),
             segments: Vec::new(),
+            compaction: Compaction::default(),
             epochs: LeaderEpochs::new(),
             producers: ProducerState::new(0, PRODUCERS_MAX),
             rejected_first_batches: RejectedFirstBatches::default(),
@@ -439,15 +442,23 @@ impl Partition {
         self.segments.iter().map(|segment| segment.size).sum()
     }
 
-    /// Whether appending a batch of this size requires rolling a new segment.
+    /// The age at which the active segment is closed. The cleaner only sees closed segments.
     #[must_use]
-    pub fn must_roll(&self, size: u64, next_offset: Offset, now_ms: u64) -> bool {
-        let Some(active) = self.segments.last() else { return true };
+    pub fn segment_age_max_ms(&self) -> u64 {
+        let lag_max_ms = self.compaction.config.as_ref().and_then(|config| config.lag_max_ms);
+        self.config.segment_age_max_ms.min(lag_max_ms.unwrap_or(u64::MAX))
+    }
+
+    /// Whether appending a batch with these offsets and this size requires rolling a new segment.
+    #[must_use]
+    pub fn must_roll(&self, size: u64, base: Offset, next_offset: Offset, now_ms: u64) -> bool {
+        let Some(active) = self.segments.last().filter(|active| active.generation == Generation::APPENDED) else { return true };
+        // Replay names a segment after its first batch.
         if active.size == 0 {
-            return false;
+            return active.base != base;
         }
         let is_full = active.size + size > self.config.segment_size_max;
-        let is_old = active.age_ms(now_ms) >= self.config.segment_age_max_ms;
+        let is_old = active.age_ms(now_ms) >= self.segment_age_max_ms();
         // The index stores offsets relative to the segment base in 32 bits.
         let is_offset_overflow = next_offset - active.base > u64::from(i32::MAX as u32);
         // The whole segment is below the log start, so it can be deleted as soon as a new one is rolled.
@@ -468,6 +479,47 @@ impl Partition {
         } else {
             Some(0)
         })
+    }
+
+    /// The generation of the log as it is now.
+    #[must_use]
+    pub fn generation(&self) -> Generation {
+        self.compaction.progress.generation
+    }
+
+    /// The segment in which a read from `offset` starts, in the log as it was in that generation.
+    #[must_use]
+    pub fn segment_at(&self, offset: Offset, generation: Generation) -> Option<&Segment> {
+        if generation >= self.generation() {
+            return Some(&self.segments[self.segment_of(offset)?]);
+        }
+        let segments = self.compaction.segments_in(generation, &self.segments);
+        let containing = segments.clone().filter(|segment| segment.base <= offset).max_by_key(|segment| segment.base);
+        containing.or_else(|| segments.min_by_key(|segment| segment.base))
+    }
+
+    /// The base offset of the segment that followed the one at `base` in that generation.
+    #[must_use]
+    pub fn base_after(&self, base: Offset, generation: Generation) -> Option<Offset> {
+        self.compaction.segments_in(generation, &self.segments).map(|segment| segment.base).filter(|other| *other > base).min()
+    }
+
+    /// Whether the file is part of the log, or was replaced and has not been deleted yet.
+    #[must_use]
+    pub fn has_file(&self, name: SegmentName) -> bool {
+        let replaced = self.compaction.replaced.iter().map(|replaced| &replaced.segment);
+        self.segments.iter().chain(replaced).any(|segment| segment.name() == name)
+    }
+
+    /// The offset up to which the log would survive the end of the process. Recovery takes the unsynced tail of a `buffered`
+    /// partition only up to its first gap, which it cannot tell from lost batches (rule 40).
+    #[must_use]
+    pub fn recoverable_end(&self) -> Offset {
+        let recovery_point = self.checkpointed.offset.max(self.log_start);
+        if self.durability == Durability::Buffered && self.compaction.progress.gaps_below > recovery_point {
+            return recovery_point;
+        }
+        self.durable.offset
     }
 
     /// Whether both durable checkpoint records refer to this segment, with no truncation since. If so, recovery will find

@@ -192,7 +192,7 @@ fn ids_of(key: FileKey) -> Range<ReadAheadId> {
 mod tests {
     use super::*;
 
-    const KEY: FileKey = FileKey { partition: 1, base: Offset(0) };
+    const KEY: FileKey = FileKey::appended(1, Offset(0));
     const STRIDE: u64 = 400;
     const SIZE: u64 = 10_000;
 

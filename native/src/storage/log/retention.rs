@@ -67,7 +67,7 @@ mod tests {
         let config = LogConfig { retention_ms, retention_size, ..LogConfig::default() };
         let mut state = Partition::new(PartitionId::default(), config, 0);
         state.segments = [(0, 100, 1000), (10, 100, 3000), (20, 100, 2000), (30, 100, 9000)]
-            .map(|(base, size, max_timestamp)| Segment { base: Offset(base), size, max_timestamp, created_ms: 50 })
+            .map(|(base, size, max_timestamp)| Segment { size, max_timestamp, ..Segment::new(Offset(base), 50) })
             .to_vec();
         state.end = Offset(END);
         state.appended_ms = 100;

@@ -1,12 +1,15 @@
 use crate::io::{IoError, IoResult};
-use crate::storage::types::{FilePosition, Offset, PartitionId};
+use crate::storage::types::partition_record::{CompactionProgress, SegmentRecord};
+use crate::storage::types::{FilePosition, Generation, Offset, PartitionId};
 use std::path::{Path, PathBuf};
 
 /// In-memory metadata of one segment file. The file contains record batches back to back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segment {
-    /// The offset of the first record, which is also the file's name.
+    /// The offset of the first record that was appended to it. Compaction may have removed that record.
     pub base: Offset,
+    /// Only a segment of `Generation::APPENDED` is ever appended to.
+    pub generation: Generation,
     /// Total size of the batches appended to the segment, including those not yet written to the file.
     pub size: u64,
     /// The largest timestamp of all its batches, or -1 if there is none.
@@ -19,7 +22,22 @@ pub struct Segment {
 impl Segment {
     #[must_use]
     pub fn new(base: Offset, now_ms: u64) -> Self {
-        Self { base, size: 0, max_timestamp: -1, created_ms: now_ms as i64 }
+        Self { base, generation: Generation::APPENDED, size: 0, max_timestamp: -1, created_ms: now_ms as i64 }
+    }
+
+    #[must_use]
+    pub fn from_record(&SegmentRecord { base, generation, size, max_timestamp }: &SegmentRecord) -> Self {
+        Self { base, generation, size, max_timestamp, created_ms: 0 }
+    }
+
+    #[must_use]
+    pub fn record(&self) -> SegmentRecord {
+        SegmentRecord { base: self.base, generation: self.generation, size: self.size, max_timestamp: self.max_timestamp }
+    }
+
+    #[must_use]
+    pub fn name(&self) -> SegmentName {
+        SegmentName { base: self.base, generation: self.generation }
     }
 
     #[must_use]
@@ -37,29 +55,69 @@ impl Segment {
         self.size += size;
         self.max_timestamp = self.max_timestamp.max(max_timestamp);
     }
+
+    /// Cuts the segment at `end`. One that is emptied becomes an ordinary file again, because appends may continue at its base.
+    pub fn truncate_to(&mut self, end: FilePosition, max_timestamp: i64) {
+        (self.size, self.max_timestamp) = (end.0, max_timestamp);
+        if end == FilePosition::START {
+            self.generation = Generation::APPENDED;
+        }
+    }
 }
 
-#[must_use]
-pub fn log_name(base: Offset) -> String {
-    format!("{base:020}.log")
+/// Identifies a segment's files in its partition's directory: `<base>.log` for one that appends wrote, and
+/// `<base>-<generation>.log` for one that the cleaner wrote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct SegmentName {
+    pub base: Offset,
+    pub generation: Generation,
 }
 
-#[must_use]
-pub fn index_name(base: Offset) -> String {
-    format!("{base:020}.index")
-}
+impl SegmentName {
+    #[must_use]
+    pub fn appended(base: Offset) -> Self {
+        Self { base, generation: Generation::APPENDED }
+    }
 
-/// Parses the base offset from a segment file name. Returns `None` for any other name.
-#[must_use]
-pub fn base_of_log_name(name: &str) -> Option<Offset> {
-    let digits = name.strip_suffix(".log")?;
-    (digits.len() == 20).then(|| digits.parse().ok().map(Offset))?
-}
+    #[must_use]
+    pub fn log(self) -> String {
+        self.stem() + ".log"
+    }
 
-#[must_use]
-pub fn base_of_index_name(name: &str) -> Option<Offset> {
-    let digits = name.strip_suffix(".index")?;
-    (digits.len() == 20).then(|| digits.parse().ok().map(Offset))?
+    #[must_use]
+    pub fn index(self) -> String {
+        self.stem() + ".index"
+    }
+
+    fn stem(self) -> String {
+        match self.generation {
+            Generation::APPENDED => format!("{:020}", self.base),
+            generation => format!("{:020}-{generation}", self.base),
+        }
+    }
+
+    /// The inverse of `log`. Returns `None` for any other file name.
+    #[must_use]
+    pub fn of_log(file_name: &str) -> Option<Self> {
+        Self::of_stem(file_name.strip_suffix(".log")?)
+    }
+
+    #[must_use]
+    pub fn of_index(file_name: &str) -> Option<Self> {
+        Self::of_stem(file_name.strip_suffix(".index")?)
+    }
+
+    fn of_stem(stem: &str) -> Option<Self> {
+        let (base, generation) = stem.split_once('-').unwrap_or((stem, "0"));
+        Some(Self { base: Offset(base.parse().ok()?), generation: Generation(generation.parse().ok()?) })
+            .filter(|name| name.stem() == stem)
+    }
+
+    /// Whether this file, which is not part of the log, is a swap's leftover: one that was replaced, or was not swapped in.
+    #[must_use]
+    pub fn is_left_by_cleaning(self, progress: &CompactionProgress) -> bool {
+        self.generation != Generation::APPENDED || self.base < progress.gaps_below
+    }
 }
 
 /// The paths of the files and folders in a data directory.
@@ -97,13 +155,13 @@ impl DataPaths {
     }
 
     #[must_use]
-    pub fn log(&self, id: &PartitionId, base: Offset) -> PathBuf {
-        self.partition(id).join(log_name(base))
+    pub fn log(&self, id: &PartitionId, segment: SegmentName) -> PathBuf {
+        self.partition(id).join(segment.log())
     }
 
     #[must_use]
-    pub fn index(&self, id: &PartitionId, base: Offset) -> PathBuf {
-        self.partition(id).join(index_name(base))
+    pub fn index(&self, id: &PartitionId, segment: SegmentName) -> PathBuf {
+        self.partition(id).join(segment.index())
     }
 
     #[must_use]

@@ -16,7 +16,7 @@ use std::ops::Range;
 /// Target distance between marks, so that a response can end close to the requested size.
 pub const MARK_SPACING: u64 = 64 << 10;
 
-/// The offset and file position at which a batch starts.
+/// The file position at which a batch starts, and an offset that leads to it: its base offset, or one in the gap before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchStart {
     pub offset: Offset,
@@ -170,6 +170,8 @@ impl Marks {
             let is_joined = index > 0 && index < self.marks.len() && self.marks[index - 1].is_joined;
             self.marks.insert(index, Mark { at, is_joined });
         }
+        // Sequential readers arrive with the lowest offset of a gap.
+        self.marks[index].at.offset = self.marks[index].at.offset.min(at.offset);
         index
     }
 
@@ -204,7 +206,7 @@ impl VerifiedRangeBuilder {
 mod tests {
     use super::*;
 
-    const KEY: FileKey = FileKey { partition: 1, base: Offset(0) };
+    const KEY: FileKey = FileKey::appended(1, Offset(0));
     const KIB: u64 = 1 << 10;
 
     /// The test log has one batch of ten records per KiB.

@@ -15,6 +15,7 @@ mod truncation;
 use super::append::responses::{reject, reject_waiting};
 use super::append::AppendPath;
 use super::checkpointer::{partition_record, release_reserve, Checkpointer};
+use super::cleaning::remove_replaced_now;
 use super::environment::Environment;
 use super::handover::Handovers;
 use super::partition_files::{move_to_tombstone, unlink_and_truncate};
@@ -27,9 +28,10 @@ use super::{read, roles, AppendError, Event, JournalTag, ReadError, StoreError, 
 use crate::io::{IoError, IoResult};
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
+use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{producers_at, LogPosition, Partition};
-use crate::storage::log::segment::Segment;
+use crate::storage::log::segment::{Segment, SegmentName};
 use crate::storage::replica::Role;
 use crate::storage::types::{Durability, FilePosition, Offset, RequestId};
 use create::Creations;
@@ -70,6 +72,8 @@ impl PartitionOp {
 pub const NO_REQUEST_ID: RequestId = RequestId(u64::MAX);
 
 enum OpStep {
+    /// Waiting until the files that a swap replaced are gone (rule 38).
+    RemovingReplaced,
     /// Waiting for the partition's in-flight work to finish.
     Draining,
     /// A task is reading or syncing files before the entry is queued.
@@ -149,7 +153,12 @@ impl PartitionOps {
         let role = cx.partitions.get(partition).filter(|_| cx.env.config.needs_roles && !is_own);
         role.map_or(Ok(()), |state| check_role(state, partition_op))?;
         self.check(cx.env, cx.partitions, partition, partition_op)?;
-        self.running.insert(partition, RunningOp { partition_op, request_id, step: OpStep::Draining, located: None });
+        let step = if needs_settled_swaps(cx.partitions.live(partition), partition_op) {
+            OpStep::RemovingReplaced
+        } else {
+            OpStep::Draining
+        };
+        self.running.insert(partition, RunningOp { partition_op, request_id, step, located: None });
         if matches!(partition_op, PartitionOp::LogStart { .. }) {
             self.stage_op_entry(cx, partition);
             return Ok(());
@@ -183,7 +192,8 @@ impl PartitionOps {
             return Err(StoreError::Damaged);
         }
         let is_removal = matches!(partition_op, PartitionOp::Delete | PartitionOp::Release);
-        if is_in_progress || state.is_paused || (is_removal && state.is_move_pending) {
+        let is_being_cleaned = partition_op == PartitionOp::Release && state.compaction.planned.is_some();
+        if is_in_progress || state.is_paused || (is_removal && state.is_move_pending) || is_being_cleaned {
             return Err(StoreError::Busy);
         }
         let within = |to: Offset, end: Offset| {
@@ -206,6 +216,11 @@ impl PartitionOps {
     pub fn advance(&mut self, cx: &mut Context<'_>) {
         self.creations.advance(cx);
         follow_log_starts(cx, self);
+        for handle in self.ops_at(|step| matches!(step, OpStep::RemovingReplaced)) {
+            if remove_replaced_now(cx, handle) {
+                self.running(handle).step = OpStep::Draining;
+            }
+        }
         for handle in self.ops_at(|step| matches!(step, OpStep::Draining)) {
             let is_free = !self.running(handle).partition_op.changes_files() || has_no_reader(cx, handle);
             if is_free && is_drained(cx, handle) {
@@ -258,7 +273,7 @@ impl PartitionOps {
 
     /// Fails the operations that are waiting for a checkpoint, because the checkpoint has been delayed.
     pub fn fail_awaiting_checkpoint(&mut self, cx: &mut Context<'_>, error: StoreError) {
-        for handle in self.ops_at(|step| matches!(step, OpStep::AwaitingCheckpoint)) {
+        for handle in self.ops_at(|step| matches!(step, OpStep::RemovingReplaced | OpStep::AwaitingCheckpoint)) {
             self.fail_op(cx, handle, error.clone());
         }
     }
@@ -266,7 +281,14 @@ impl PartitionOps {
     /// Fails the operations that can no longer complete because the store is offline. Running tasks finish on their own.
     pub fn fail_waiting(&mut self, cx: &mut Context<'_>) {
         let waits = |step: &OpStep| {
-            matches!(step, OpStep::Draining | OpStep::AwaitingCheckpoint | OpStep::Journaling(_) | OpStep::Confirming)
+            matches!(
+                step,
+                OpStep::RemovingReplaced
+                    | OpStep::Draining
+                    | OpStep::AwaitingCheckpoint
+                    | OpStep::Journaling(_)
+                    | OpStep::Confirming
+            )
         };
         for handle in self.ops_at(waits) {
             self.fail_op(cx, handle, StoreError::Offline);
@@ -436,17 +458,18 @@ impl PartitionOps {
             position: truncation.position,
         };
         let state = cx.partitions.live(handle);
-        let removed: Vec<Segment> = state.segments.iter().filter(|segment| segment.base > truncation.segment).copied().collect();
+        let mut removed = state.segments.clone();
         state.segments.retain(|segment| segment.base <= truncation.segment);
         if let Some(active) = state.segments.last_mut() {
-            active.size = truncation.position.0;
-            active.max_timestamp = truncation.max_timestamp;
+            active.truncate_to(truncation.position, truncation.max_timestamp);
         }
+        let last = state.segments.last().copied();
+        removed.retain(|segment| !state.has_file(segment.name()));
         state.producers = producers;
         let _ = state.epochs.truncate_to(truncation.offset.signed());
         set_log_end(cx.partitions, handle, log_position);
-        self.change_files(cx, handle, truncation, &removed, true);
-        cx.segments.indexes.put(cx.partitions, FileKey { partition: handle, base: truncation.segment }, index);
+        self.change_files(cx, handle, &removed, last);
+        put_active_index(cx, handle, index);
     }
 
     fn reset(&mut self, cx: &mut Context<'_>, handle: u32, to: Offset, after: LogPosition) {
@@ -454,37 +477,34 @@ impl PartitionOps {
         let state = cx.partitions.live(handle);
         let removed = std::mem::take(&mut state.segments);
         state.log_start = to;
+        state.compaction.progress.reset();
         state.epochs = crate::storage::log::leader_epochs::LeaderEpochs::new();
         state.producers.reset(to.signed());
         set_log_end(cx.partitions, handle, log_position);
         // No earlier data is left, so the recovery point moves here too.
         cx.partitions.live(handle).synced = log_position;
         cx.partitions.live(handle).synced_producers.clear();
-        self.change_files(cx, handle, TruncationPoint { offset: to, segment: to, ..TruncationPoint::default() }, &removed, false);
+        self.change_files(cx, handle, &removed, None);
     }
 
-    fn change_files(
-        &mut self,
-        cx: &mut Context<'_>,
-        handle: u32,
-        truncation: TruncationPoint,
-        removed: &[Segment],
-        keeps_last_segment: bool,
-    ) {
+    /// Deletes the files of the removed segments, and cuts that of the last remaining one to its size.
+    fn change_files(&mut self, cx: &mut Context<'_>, handle: u32, removed: &[Segment], last: Option<Segment>) {
         let state = cx.partitions.live(handle);
         let id = state.id;
         let is_synced = state.durability == Durability::Buffered;
-        let bases: Vec<Offset> = removed.iter().map(|segment| segment.base).collect();
-        for base in bases.iter().chain([&truncation.segment]) {
-            cx.segments.indexes.remove(handle, *base);
+        let continued = last.map_or(SegmentName::appended(state.end), |last| last.name());
+        for segment in removed.iter().chain(&last) {
+            cx.segments.indexes.remove(FileKey::of(handle, segment));
         }
-        for base in &bases {
-            cx.segments.close(cx.env, FileKey { partition: handle, base: *base });
+        for segment in removed {
+            cx.segments.close(cx.env, FileKey::of(handle, segment));
         }
-        let mut unlinks: Vec<PathBuf> =
-            bases.iter().flat_map(|base| [cx.env.paths.log(&id, *base), cx.env.paths.index(&id, *base)]).collect();
-        unlinks.push(cx.env.paths.index(&id, truncation.segment));
-        let truncated_file = keeps_last_segment.then(|| (cx.env.paths.log(&id, truncation.segment), truncation.position.0));
+        let mut unlinks: Vec<PathBuf> = removed
+            .iter()
+            .flat_map(|segment| [cx.env.paths.log(&id, segment.name()), cx.env.paths.index(&id, segment.name())])
+            .collect();
+        unlinks.push(cx.env.paths.index(&id, continued));
+        let truncated_file = last.map(|last| (cx.env.paths.log(&id, last.name()), last.size));
         let directory = cx.env.paths.partition(&id);
         let files = cx.env.files();
         self.running(handle).step = OpStep::ChangingFiles;
@@ -499,7 +519,7 @@ impl PartitionOps {
         match outcome {
             OpTaskResult::Located(_) if cx.env.offline.is_some() => self.fail_op(cx, handle, StoreError::Offline),
             OpTaskResult::Located(located) if located.point.offset == cx.partitions.live(handle).end => {
-                cx.segments.indexes.put(cx.partitions, FileKey { partition: handle, base: located.point.segment }, located.index);
+                put_active_index(cx, handle, located.index);
                 self.complete_op(cx, handle);
             }
             OpTaskResult::Located(located) => {
@@ -608,6 +628,23 @@ fn check_role(state: &Partition, partition_op: PartitionOp) -> Result<(), StoreE
             Role::None | Role::Leader => Err(StoreError::NotFollower),
         },
         _ => Ok(()),
+    }
+}
+
+/// Whether the operation has to wait until no checkpoint lists a replaced file. A truncation's entry gives a position in the
+/// current file, and the log that continues after a truncation or reset may reuse a replaced file's name.
+fn needs_settled_swaps(state: &Partition, partition_op: PartitionOp) -> bool {
+    match partition_op {
+        PartitionOp::Truncate { to } => state.compaction.has_replaced_from(to),
+        PartitionOp::Reset { .. } | PartitionOp::Release => !state.compaction.replaced.is_empty(),
+        PartitionOp::LogStart { .. } | PartitionOp::Durability(_) | PartitionOp::Delete => false,
+    }
+}
+
+/// Returns the index that locating a truncation took from the last segment.
+fn put_active_index(cx: &mut Context<'_>, handle: u32, index: Option<OffsetIndex>) {
+    if let Some(key) = cx.partitions.live(handle).active().map(|active| FileKey::of(handle, active)) {
+        cx.segments.indexes.put(cx.partitions, key, index);
     }
 }
 

@@ -61,17 +61,17 @@ pub fn remove_old_segments(cx: &mut Context<'_>, ops: &PartitionOps, handle: u32
     let Some(state) = cx.partitions.get(handle).filter(|state| !state.is_arriving) else { return };
     let id = state.id;
     let deletable = state.segments[..deletable_count(state)].iter();
-    let mut keys: Vec<FileKey> = deletable.map(|segment| FileKey { partition: handle, base: segment.base }).collect();
+    let mut keys: Vec<FileKey> = deletable.map(|segment| FileKey::of(handle, segment)).collect();
     let is_free = |key: &&FileKey| !cx.segments.is_in_use(**key) && !cx.reads.has_leased_region(**key);
     let free = keys.iter().take_while(is_free).count();
     for key in keys.drain(free..) {
-        cx.reads.recall_regions(cx.env, handle, Some(key.base));
+        cx.reads.recall_regions(cx.env, handle, Some(key));
     }
     if keys.is_empty() {
         return;
     }
     for key in &keys {
-        cx.segments.indexes.remove(handle, key.base);
+        cx.segments.indexes.remove(*key);
         cx.reads.forget_segment(*key);
         cx.segments.close(cx.env, *key);
     }
@@ -79,7 +79,7 @@ pub fn remove_old_segments(cx: &mut Context<'_>, ops: &PartitionOps, handle: u32
     state.segments.drain(..free);
     state.is_directory_dirty = true;
     state.removals_in_flight += 1;
-    let unlinks = keys.iter().flat_map(|key| [cx.env.paths.log(&id, key.base), cx.env.paths.index(&id, key.base)]).collect();
+    let unlinks = keys.iter().flat_map(|key| [cx.env.paths.log(&id, key.name()), cx.env.paths.index(&id, key.name())]).collect();
     let files = cx.env.files();
     cx.env.spawn(async move {
         TaskResult::Removed { partition: handle, result: unlink_and_truncate(&files, unlinks, None, None).await }

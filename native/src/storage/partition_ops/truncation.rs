@@ -10,11 +10,12 @@ use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{producers_at, KnownBoundary, LogPosition, Partition};
 use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
+use crate::storage::log::segment::SegmentName;
 use crate::storage::log::transactions::aborted::AbortedIndex;
 use crate::storage::partitions::Partitions;
 use crate::storage::segments::index::{shorten, start_at_offset, IndexLookup};
 use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
-use crate::storage::types::{BatchOffsets, FilePosition, Offset};
+use crate::storage::types::{BatchOffsets, FilePosition, Generation, Offset};
 use crate::storage::ReadError;
 use std::path::PathBuf;
 
@@ -64,8 +65,10 @@ pub fn locate(cx: &mut Context<'_>, handle: u32, to: Offset) {
     let state = cx.partitions.live(handle);
     let target = Target { to, log_start: state.log_start };
     let segments: Vec<(PathBuf, SegmentFile)> =
-        segments_up_to(state, to).map(|segment| (cx.env.paths.log(&state.id, segment.base), segment)).collect();
-    let first_base = state.segments.first().map_or(state.end, |segment| segment.base);
+        segments_up_to(state, to).map(|(name, segment)| (cx.env.paths.log(&state.id, name), segment)).collect();
+    let generation = segments_up_to(state, to).last().map_or(Generation::APPENDED, |(name, _)| name.generation);
+    // Compaction may have removed every segment below the offset.
+    let first_base = state.segments.first().map_or(state.end, |segment| segment.base).min(to);
     let last = segments.last().cloned();
     let mut producers = state.producers.clone();
     let scan = ProducerScan {
@@ -78,7 +81,7 @@ pub fn locate(cx: &mut Context<'_>, handle: u32, to: Offset) {
     let known = state.known_boundary.filter(|known| known.at.offset <= to);
     let segment = last.as_ref().map_or(first_base, |(_, segment)| segment.base);
     let search = last.filter(|(_, segment)| segment.size > 0).map(|(path, segment)| {
-        let key = FileKey { partition: handle, base: segment.base };
+        let key = FileKey { partition: handle, base: segment.base, generation };
         let find = move |index: &OffsetIndex| start_at_offset(index, segment, to);
         let seek = match known.filter(|known| known.at.segment == segment.base && !cx.segments.indexes.contains(key)) {
             Some(known) => Seek::From(known),
@@ -107,10 +110,10 @@ pub fn locate(cx: &mut Context<'_>, handle: u32, to: Offset) {
     });
 }
 
-fn segments_up_to(state: &Partition, to: Offset) -> impl Iterator<Item = SegmentFile> + '_ {
+fn segments_up_to(state: &Partition, to: Offset) -> impl Iterator<Item = (SegmentName, SegmentFile)> + '_ {
     state.segments.iter().enumerate().take_while(move |(_, segment)| segment.base <= to).map(|(index, segment)| {
         let next = state.segments.get(index + 1).map_or(state.end, |next| next.base);
-        SegmentFile { base: segment.base, size: segment.size, next }
+        (segment.name(), SegmentFile { base: segment.base, size: segment.size, next })
     })
 }
 
@@ -206,6 +209,7 @@ pub fn set_log_end(partitions: &mut Partitions, handle: u32, log_position: LogPo
     state.known_boundary =
         state.known_boundary.filter(|known| known.at.offset <= log_position.offset && !state.segments.is_empty());
     state.reserved = FilePosition::START;
+    state.compaction.progress.truncate_to(log_position.offset);
     state.replica.on_truncated(state.log_start, state.end);
     // A follower needs no such limit, because it can only lead in a later epoch than the one in which it truncates.
     if state.replica.is_alone() {

@@ -5,18 +5,21 @@ use crate::io::Verifier;
 use crate::protocol::records::batch::{BatchHeader, ATTRIBUTES_AT, HEADER_SIZE};
 use crate::protocol::records::crc32c::Crc32c;
 use crate::storage::log::leader_epochs::LeaderEpochs;
+use crate::storage::log::partition::Partition;
 use crate::storage::log::verified::{BatchStart, VerifiedRange, MARK_SPACING};
 use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 
 #[derive(Debug)]
 pub(super) struct BatchVerifier {
-    epochs: LeaderEpochs,
+    order: BatchOrder,
     /// Batches that end after this position are not verified.
     until: FilePosition,
     /// The start position, followed by ends of verified batches at regular intervals.
     marks: Vec<BatchStart>,
     /// The end of the last verified batch.
     end: BatchStart,
+    /// The start of the last verified batch, if that follows a gap.
+    after_gap: Option<BatchStart>,
     state: ParseState,
 }
 
@@ -41,8 +44,8 @@ impl ParseState {
 }
 
 impl BatchVerifier {
-    pub fn new(from: BatchStart, until: FilePosition, epochs: LeaderEpochs) -> Self {
-        Self { epochs, until, marks: vec![from], end: from, state: ParseState::START }
+    pub fn new(from: BatchStart, until: FilePosition, order: BatchOrder) -> Self {
+        Self { order, until, marks: vec![from], end: from, after_gap: None, state: ParseState::START }
     }
 
     /// The verified ranges, in order.
@@ -56,17 +59,23 @@ impl BatchVerifier {
             .collect()
     }
 
-    fn state_after_header(&self, bytes: &[u8; HEADER_SIZE]) -> ParseState {
-        let fits = |header: &BatchHeader| self.end.position + u64::from(header.size) <= self.until;
-        let is_wanted =
-            |header: &BatchHeader| has_expected_offset_and_epoch(header, self.end.offset, &self.epochs) && fits(header);
-        let Some(header) = BatchHeader::parse(bytes).ok().filter(is_wanted) else { return ParseState::Rejected };
+    fn state_after_header(&mut self, bytes: &[u8; HEADER_SIZE]) -> ParseState {
+        let Ok(header) = BatchHeader::parse(bytes) else { return ParseState::Rejected };
+        if let Some(suspect) = self.after_gap.filter(|_| header.base() < self.end.offset) {
+            self.marks.retain(|mark| mark.position <= suspect.position);
+            self.end = suspect;
+            return ParseState::Rejected;
+        }
+        if !self.order.allows(&header, self.end.offset) || self.end.position + u64::from(header.size) > self.until {
+            return ParseState::Rejected;
+        }
         let mut crc = Box::<Crc32c>::default();
         crc.update(&bytes[ATTRIBUTES_AT..]);
         ParseState::Records { header, crc, left: header.size as usize - HEADER_SIZE }
     }
 
     fn accept(&mut self, header: &BatchHeader) {
+        self.after_gap = (header.base() > self.end.offset).then_some(self.end);
         self.end = BatchStart { offset: header.next(), position: self.end.position + u64::from(header.size) };
         if self.marks.last().is_some_and(|mark| self.end.position - mark.position >= MARK_SPACING) {
             self.marks.push(self.end);
@@ -113,10 +122,24 @@ fn take<'bytes>(rest: &mut &'bytes [u8], size_max: usize) -> &'bytes [u8] {
     taken
 }
 
-/// Checks the two fields that the CRC does not cover (rule 16). The base offset must follow the previous batch, and the
-/// leader epoch must match the epoch cache.
-pub(super) fn has_expected_offset_and_epoch(header: &BatchHeader, offset: Offset, epochs: &LeaderEpochs) -> bool {
-    header.base() == offset && epochs.epoch_of(header.base_offset).is_none_or(|epoch| epoch == header.leader_epoch)
+/// What a log requires of the two header fields that the CRC does not cover (rule 16).
+#[derive(Clone, Debug)]
+pub struct BatchOrder {
+    epochs: LeaderEpochs,
+    gaps_below: Offset,
+}
+
+impl BatchOrder {
+    pub fn of(state: &Partition) -> Self {
+        Self { epochs: state.epochs.clone(), gaps_below: state.compaction.progress.gaps_below }
+    }
+
+    /// Whether the batch may follow one that ends at `offset`. Its leader epoch must match the epoch cache, and there may be a gap
+    /// only where compaction has been. A gap can also be a corrupt base offset, which shows when the next batch overlaps.
+    pub fn allows(&self, header: &BatchHeader, offset: Offset) -> bool {
+        let is_next = (offset..=offset.max(self.gaps_below)).contains(&header.base());
+        is_next && self.epochs.epoch_of(header.base_offset).is_none_or(|epoch| epoch == header.leader_epoch)
+    }
 }
 
 #[cfg(test)]
@@ -129,11 +152,16 @@ mod tests {
 
     const FROM: BatchStart = BatchStart { offset: Offset(700), position: FilePosition(12_345) };
 
-    fn log_of(sizes: &[usize]) -> (Vec<u8>, LeaderEpochs) {
+    /// One batch per size, `step` offsets apart.
+    fn log_of(sizes: &[usize], step: usize) -> (Vec<u8>, BatchOrder) {
         let mut epochs = LeaderEpochs::new();
         epochs.assign(3, 0).expect("the first epoch is always accepted");
+        let gaps_below = Offset(if step > 1 { 1 << 20 } else { 0 });
         let batch = |(size, offset)| BatchBuilder::new().base_offset(offset).leader_epoch(3).value(&vec![9; size]).finish();
-        (sizes.iter().copied().zip(FROM.offset.signed()..).flat_map(batch).collect(), epochs)
+        (
+            sizes.iter().copied().zip((FROM.offset.signed()..).step_by(step)).flat_map(batch).collect(),
+            BatchOrder { epochs, gaps_below },
+        )
     }
 
     proptest! {
@@ -144,22 +172,23 @@ mod tests {
             slice_size in prop_oneof![1..70usize, 1..100_000usize],
             damage in proptest::option::of((any::<Index>(), prop_oneof![0..HEADER_SIZE, 0..40_000usize], 0..8u8)),
             end in proptest::option::of(any::<Index>()),
+            step in prop_oneof![Just(1usize), 2..9usize],
         ) {
-            let (mut log, epochs) = log_of(&sizes);
+            let (mut log, order) = log_of(&sizes, step);
             if let Some((batch, at, bit)) = damage {
-                let at = (log_of(&sizes[..batch.index(sizes.len())]).0.len() + at) % log.len();
+                let at = (log_of(&sizes[..batch.index(sizes.len())], step).0.len() + at) % log.len();
                 log[at] ^= 1 << bit;
             }
             log.truncate(end.map_or(log.len(), |end| end.index(log.len())));
-            let mut verifier = BatchVerifier::new(FROM, FROM.position + log.len() as u64, epochs.clone());
+            let mut verifier = BatchVerifier::new(FROM, FROM.position + log.len() as u64, order.clone());
             log.chunks(slice_size).all(|slice| verifier.verify(slice));
 
-            let (size, next) = valid_prefix(&log, FROM.offset, Offset::MAX, &epochs);
+            let (size, next) = valid_prefix(&log, FROM.offset, Offset::MAX, &order);
             let mut at = FROM;
             for range in verifier.verified_ranges() {
                 let bytes = &log[(at.position - FROM.position) as usize..][..range.size()];
                 prop_assert_eq!(range.from, at);
-                prop_assert_eq!(valid_prefix(bytes, at.offset, Offset::MAX, &epochs), (range.size(), range.to.offset));
+                prop_assert_eq!(valid_prefix(bytes, at.offset, Offset::MAX, &order), (range.size(), range.to.offset));
                 prop_assert!(range.size() < MARK_SPACING as usize + 41_000);
                 at = range.to;
             }
@@ -168,8 +197,17 @@ mod tests {
     }
 
     #[test]
+    fn a_base_offset_that_was_raised_past_the_next_batch_is_not_taken_for_a_gap() {
+        let (mut log, order) = log_of(&[10, 10, 10], 5);
+        let size = log.len() / 3;
+        assert_eq!(valid_prefix(&log, FROM.offset, Offset::MAX, &order), (3 * size, FROM.offset + 11));
+        log[size + 6] ^= 4;
+        assert_eq!(valid_prefix(&log, FROM.offset, Offset::MAX, &order), (size, FROM.offset + 1));
+    }
+
+    #[test]
     fn stops_after_the_header_of_a_batch_that_ends_past_the_limit() {
-        let (log, epochs) = log_of(&[30_000]);
-        assert!(!BatchVerifier::new(FROM, FROM.position + 20_000, epochs).verify(&log[..HEADER_SIZE]));
+        let (log, order) = log_of(&[30_000], 1);
+        assert!(!BatchVerifier::new(FROM, FROM.position + 20_000, order).verify(&log[..HEADER_SIZE]));
     }
 }

@@ -1,12 +1,11 @@
 //! The background task that reads batches from a segment file into a buffer and verifies them.
 
-use super::batch_verifier::has_expected_offset_and_epoch;
+use super::batch_verifier::BatchOrder;
 use crate::io::disk::task::Files;
 use crate::io::{FileId, ReadBuffers};
 use crate::protocol::records::batch::BatchHeader;
-use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
-use crate::storage::types::{BatchOffsets, FilePosition, Offset, RequestId};
+use crate::storage::types::{BatchOffsets, FilePosition, Generation, Offset, RequestId};
 use crate::storage::{ReadBytes, ReadError};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,14 +25,24 @@ pub struct FileRead {
     pub limit: Offset,
     pub size_max: usize,
     pub reader: Reader,
+    /// Set to read the log as it was in an earlier generation, for a response that has started.
+    pub generation: Option<Generation>,
 }
 
-/// The inputs of a read task, including the leader epochs that the batches are validated against.
+impl FileRead {
+    /// A consumer's read of the log as it is now.
+    pub fn new(partition: u32, request_id: RequestId, offset: Offset, limit: Offset, size_max: usize) -> Self {
+        Self { partition, request_id, offset, limit, size_max, reader: Reader::Consumer, generation: None }
+    }
+}
+
+/// The inputs of a read task.
 pub struct ReadTask {
     pub read: FileRead,
-    /// The file position at which the read ends.
+    /// The file position at which the read ends, if its first batch lies before that.
     pub until: FilePosition,
-    pub epochs: LeaderEpochs,
+    pub order: BatchOrder,
+    pub generation: Generation,
     pub buffers: ReadBuffers,
 }
 
@@ -43,7 +52,7 @@ pub async fn read_batches(
     file: FileId,
     segment: SegmentFile,
     start: WalkStart,
-    ReadTask { read, until, epochs, buffers }: &ReadTask,
+    ReadTask { read, until, order, generation, buffers }: &ReadTask,
 ) -> Result<ReadBytes, ReadError> {
     let mut first = None;
     walk::headers_near(files, file, segment, start, |header, position| {
@@ -60,26 +69,31 @@ pub async fn read_batches(
     if header.size as usize > read.size_max {
         return Ok(ReadBytes::none(read.offset, header.size as usize));
     }
-    let wanted = (read.size_max as u64).min(position.size_until(*until)) as usize;
+    let until = if position < *until { *until } else { segment.end() };
+    let wanted = (read.size_max as u64).min(position.size_until(until)) as usize;
     let buffer = buffers.take(wanted);
     let count = files.read(file, position.0, buffer.io_slice(0, wanted)).await?;
-    let (size, next) = valid_prefix(&buffer.bytes()[..count], header.base(), read.limit, epochs);
+    let (size, next) = valid_prefix(&buffer.bytes()[..count], header.base(), read.limit, order);
     if size == 0 {
         return Err(ReadError::Corrupt { offset: header.base(), segment: segment.base, position });
     }
-    Ok(ReadBytes { buffer, size, next, required_size: 0, at: position })
+    Ok(ReadBytes { buffer, size, next, required_size: 0, at: position, generation: *generation })
 }
 
-/// The size of the longest prefix of valid, contiguous batches below `limit`, and the offset after it.
-pub fn valid_prefix(bytes: &[u8], first: Offset, limit: Offset, epochs: &LeaderEpochs) -> (usize, Offset) {
+/// The size of the longest prefix of valid, ordered batches below `limit`, and the offset after it.
+pub fn valid_prefix(bytes: &[u8], first: Offset, limit: Offset, order: &BatchOrder) -> (usize, Offset) {
     let mut at = 0;
     let mut next = first;
+    let mut before_gap = None;
     while let Ok(header) = BatchHeader::parse(&bytes[at..]) {
+        if let Some(prefix) = before_gap.filter(|_| header.base() < next) {
+            return prefix;
+        }
         let Some(batch) = bytes.get(at..at + header.size as usize) else { break };
-        if !has_expected_offset_and_epoch(&header, next, epochs) || header.next() > limit || !walk::is_batch_valid(batch, &header)
-        {
+        if !order.allows(&header, next) || header.next() > limit || !walk::is_batch_valid(batch, &header) {
             break;
         }
+        before_gap = (header.base() > next).then_some((at, next));
         at += header.size as usize;
         next = header.next();
     }

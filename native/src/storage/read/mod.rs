@@ -24,9 +24,11 @@ use crate::io::{FileId, FileSpan, ReadBuffers};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
+use crate::storage::log::partition::Partition;
 use crate::storage::log::read_ahead::ReadAheadId;
 use crate::storage::log::verified::{BatchStart, VerifiedRange, VerifiedRangeBuilder};
-use crate::storage::types::{BatchOffsets, Offset, RequestId};
+use crate::storage::types::{BatchOffsets, Generation, Offset, RequestId};
+use batch_verifier::BatchOrder;
 use file_read::{read_batches, FileRead, ReadTask, Reader};
 use follower::{batches_in_memory, FollowerRead};
 use hot::{hot, HotSlice};
@@ -72,10 +74,28 @@ pub enum TryRead {
 
 /// The result of one of the read path's background tasks.
 pub enum ReadTaskResult {
-    Read { key: FileKey, read: FileRead, index: Option<OffsetIndex>, result: Result<ReadBytes, ReadError> },
-    Reverified { key: FileKey, read: FileRead, verified_ranges: Vec<VerifiedRange> },
-    ReadAheadDone { stream: ReadAheadId, verified_ranges: Vec<VerifiedRange> },
-    Searched { key: FileKey, search: Search, index: Option<OffsetIndex>, result: Result<Option<TimestampMatch>, ReadError> },
+    Read {
+        key: FileKey,
+        read: FileRead,
+        generation: Generation,
+        index: Option<OffsetIndex>,
+        result: Result<ReadBytes, ReadError>,
+    },
+    Reverified {
+        key: FileKey,
+        read: FileRead,
+        verified_ranges: Vec<VerifiedRange>,
+    },
+    ReadAheadDone {
+        stream: ReadAheadId,
+        verified_ranges: Vec<VerifiedRange>,
+    },
+    Searched {
+        key: FileKey,
+        search: Search,
+        index: Option<OffsetIndex>,
+        result: Result<Option<TimestampMatch>, ReadError>,
+    },
 }
 
 /// The other parts of the store that the read path uses.
@@ -160,16 +180,8 @@ impl ReadPath {
     }
 
     /// See `Store::try_read`.
-    pub fn try_read(
-        &mut self,
-        cx: &mut Context<'_>,
-        partition: u32,
-        offset: Offset,
-        limit: Offset,
-        size_max: usize,
-        may_use_files: bool,
-    ) -> TryRead {
-        let read = FileRead { partition, request_id: RequestId(0), offset, limit, size_max, reader: Reader::Consumer };
+    pub fn try_read(&mut self, cx: &mut Context<'_>, read: FileRead, may_use_files: bool) -> TryRead {
+        let FileRead { partition, offset, size_max, .. } = read;
         let limit = match readable_until(cx.partitions, &read) {
             Ok(limit) if offset < limit => limit,
             Ok(_) => return TryRead::Empty,
@@ -207,8 +219,8 @@ impl ReadPath {
 
     fn reverify(&mut self, cx: &mut Context<'_>, read: FileRead, key: FileKey, holes: Vec<VerifiedRange>) {
         let Some(file) = cx.segments.lease(key) else { return self.read_file(cx, read) };
-        let epochs = cx.partitions.live(key.partition).epochs.clone();
-        let verified = reverify(cx.env.files(), file, holes, epochs, self.buffers.clone());
+        let order = BatchOrder::of(cx.partitions.live(key.partition));
+        let verified = reverify(cx.env.files(), file, holes, order, self.buffers.clone());
         cx.env.spawn(async move { TaskResult::Read(ReadTaskResult::Reverified { key, read, verified_ranges: verified.await }) });
     }
 
@@ -217,6 +229,9 @@ impl ReadPath {
             return self.parked.park(cx.partitions, read.partition, Parked::Read(read));
         }
         let state = cx.partitions.live(read.partition);
+        if is_generation_gone(state, &read) {
+            return read_failed(cx.env, &read, ReadError::OutOfRange { log_start: state.log_start, end: state.end });
+        }
         if read.offset >= state.written.offset {
             if let Some(error) = state.write_error {
                 return read_failed(cx.env, &read, error.into());
@@ -224,7 +239,7 @@ impl ReadPath {
             self.parked.park(cx.partitions, read.partition, Parked::Read(read));
             return cx.writeback.expedite(cx.partitions, read.partition);
         }
-        let Some(key) = cx.partitions.key_of(read.partition, read.offset) else {
+        let Some(key) = cx.partitions.key_of(read.partition, read.offset, read.generation) else {
             return read_empty(cx.env, read.partition, read.request_id, read.offset);
         };
         if let Some(file) = cx.segments.lease_or_open(cx.env, cx.partitions, key, Waiter::Read(read)) {
@@ -237,24 +252,28 @@ impl ReadPath {
             cx.segments.release(key);
             return read_failed(cx.env, &read, ReadError::UnknownPartition);
         };
+        let state = cx.partitions.live(key.partition);
+        let (order, generation) = (BatchOrder::of(state), read.generation.unwrap_or(state.generation()));
+        // A swap may have replaced the file while it was being opened.
+        if read.generation.is_none() && state.compaction.replaced.iter().any(|replaced| replaced.segment.name() == key.name()) {
+            cx.segments.release(key);
+            return self.read_again(cx, read);
+        }
         // End at a mark, so that the next read can use zero-copy and this one does not overlap with read-ahead.
         let end = self.zero_copy.verified.end_near(key, read.offset, read.limit, read.size_max);
-        let BatchStart { offset: limit, position: until } =
-            end.unwrap_or(BatchStart { offset: read.limit, position: segment.end() });
-        let read = FileRead { limit, ..read };
+        let until = end.map_or(segment.end(), |mark| mark.position);
         let is_within = |index: &OffsetIndex| index.has_entry_after(read.offset.signed());
         let lookup = cx
             .segments
             .indexes
             .lookup(cx.env, cx.partitions, key, segment, is_within, move |index| start_at_offset(index, segment, read.offset));
         let files = cx.env.files();
-        let epochs = cx.partitions.live(key.partition).epochs.clone();
         let buffers = self.buffers.clone();
         cx.env.spawn(async move {
-            let wanted = ReadTask { read, until, epochs, buffers };
+            let wanted = ReadTask { read, until, order, generation, buffers };
             let scan = async |start| read_batches(&files, file, segment, start, &wanted).await;
             let (result, index) = lookup.run(&files, file, segment, scan).await;
-            TaskResult::Read(ReadTaskResult::Read { key, read, index, result })
+            TaskResult::Read(ReadTaskResult::Read { key, read, generation, index, result })
         });
     }
 
@@ -263,34 +282,34 @@ impl ReadPath {
         cx: &mut Context<'_>,
         key: FileKey,
         read: FileRead,
-        index: Option<OffsetIndex>,
+        generation: Generation,
         result: Result<ReadBytes, ReadError>,
     ) {
         cx.segments.release(key);
-        cx.segments.indexes.put(cx.partitions, key, index);
         if let Ok(bytes) = &result {
-            self.record_verified(cx, key, bytes);
+            self.record_verified(cx, key, read.offset, bytes);
         }
         let Some(state) = cx.partitions.get(read.partition) else {
             return read_failed(cx.env, &read, ReadError::UnknownPartition);
         };
         // This segment has nothing at or after the offset because compaction left a gap. Try the next segment.
         let is_empty = result.as_ref().is_ok_and(|bytes| bytes.size == 0 && bytes.required_size == 0);
-        let next = state.segments.iter().find(|segment| segment.base > key.base && segment.base < read.limit);
-        match (is_empty, next) {
-            (true, Some(segment)) => self.read_file(cx, FileRead { offset: segment.base.max(read.offset), ..read }),
-            _ => cx.env.events.push(Event::Read { partition: read.partition, request_id: read.request_id, result }),
+        let next = is_empty.then(|| state.base_after(key.base, generation)).flatten().filter(|base| *base < read.limit);
+        match next {
+            Some(base) => self.read_file(cx, FileRead { offset: base.max(read.offset), ..read }),
+            None => cx.env.events.push(Event::Read { partition: read.partition, request_id: read.request_id, result }),
         }
     }
 
     /// Records the batches of a completed read as verified, with a mark at regular intervals.
-    fn record_verified(&mut self, cx: &mut Context<'_>, key: FileKey, read: &ReadBytes) {
+    fn record_verified(&mut self, cx: &mut Context<'_>, key: FileKey, mut offset: Offset, read: &ReadBytes) {
         let mut builder = VerifiedRangeBuilder::default();
         let mut all = None;
         let mut at = 0;
         while let Ok(header) = BatchHeader::parse(&read.bytes()[at..]) {
-            let begin = BatchStart { offset: header.base(), position: read.at + at as u64 };
+            let begin = BatchStart { offset: offset.min(header.base()), position: read.at + at as u64 };
             at += header.size as usize;
+            offset = header.next();
             let end = BatchStart { offset: header.next(), position: read.at + at as u64 };
             builder.add_batch(begin, end, at == read.size, |from, to| self.mark_verified(key, from, to));
             all.get_or_insert(VerifiedRange { from: begin, to: end }).to = end;
@@ -339,7 +358,10 @@ impl ReadPath {
 
     pub fn on_task_done(&mut self, cx: &mut Context<'_>, result: ReadTaskResult) {
         match result {
-            ReadTaskResult::Read { key, read, index, result } => self.read_done(cx, key, read, index, result),
+            ReadTaskResult::Read { key, read, generation, index, result } => {
+                cx.segments.indexes.put(cx.partitions, key, index);
+                self.read_done(cx, key, read, generation, result);
+            }
             ReadTaskResult::Reverified { key, read, verified_ranges } => {
                 cx.segments.release(key);
                 verified_ranges.iter().for_each(|range| self.mark_verified(key, range.from, range.to));
@@ -380,9 +402,9 @@ impl ReadPath {
         self.zero_copy.release(lease)
     }
 
-    /// Recalls the leases on all files of the partition, or on the segment `base`. Returns true if there are any.
-    pub fn recall_regions(&mut self, env: &mut Environment, partition: u32, base: Option<Offset>) -> bool {
-        self.zero_copy.recall_all_of(env, partition, base)
+    /// Recalls the leases on all files of the partition, or on one of them. Returns true if there are any.
+    pub fn recall_regions(&mut self, env: &mut Environment, partition: u32, only: Option<FileKey>) -> bool {
+        self.zero_copy.recall_all_of(env, partition, only)
     }
 
     pub fn has_leased_region(&self, key: FileKey) -> bool {
@@ -426,10 +448,15 @@ fn readable_until(partitions: &Partitions, read: &FileRead) -> Result<Offset, Re
     if !state.replica.is_leader() {
         return Err(ReadError::NotLeader);
     }
-    if offset < state.log_start || offset > state.end {
+    if offset < state.log_start || offset > state.end || is_generation_gone(state, read) {
         return Err(ReadError::OutOfRange { log_start: state.log_start, end: state.end });
     }
     Ok(limit.min(if reader == Reader::Follower { state.end } else { state.high_watermark() }))
+}
+
+/// Whether the read continues a response whose bytes compaction has since replaced and deleted.
+fn is_generation_gone(state: &Partition, read: &FileRead) -> bool {
+    read.generation.is_some_and(|generation| !state.compaction.can_read(generation, read.offset))
 }
 
 fn read_empty(env: &mut Environment, partition: u32, request_id: RequestId, offset: Offset) {

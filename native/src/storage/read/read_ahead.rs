@@ -5,7 +5,7 @@
 //! Read-ahead never reports errors. It stops before the bad data, and the reader then reaches that data through `file_read.rs`,
 //! which reports the error.
 
-use super::batch_verifier::BatchVerifier;
+use super::batch_verifier::{BatchOrder, BatchVerifier};
 use super::file_read::FileRead;
 use super::zero_copy::ZeroCopy;
 use super::{Context, ReadTaskResult};
@@ -94,7 +94,11 @@ impl ReadAheadJobs {
 
     /// Makes a read wait for the in-flight job that starts at this offset. Returns false if there is none.
     pub fn wait_for_job(&mut self, partitions: &Partitions, partition: u32, offset: Offset, waiter: WaitingRead) -> bool {
-        let stream = partitions.key_of(partition, offset).and_then(|key| self.streams.in_flight_for(key, offset));
+        let generation = match waiter {
+            WaitingRead::Read(read) | WaitingRead::ZeroCopyRead(read) => read.generation,
+            WaitingRead::TryRead { .. } => None,
+        };
+        let stream = partitions.key_of(partition, offset, generation).and_then(|key| self.streams.in_flight_for(key, offset));
         self.waiters.extend(stream.map(|stream| (stream, waiter)));
         stream.is_some()
     }
@@ -134,8 +138,8 @@ impl ReadAheadJobs {
             // return different bytes.
             zero_copy.verified.invalidate(stream.key, from.position..until);
             zero_copy.verified.invalidate(stream.key, drop_range.clone());
-            let epochs = cx.partitions.live(stream.key.partition).epochs.clone();
-            let verifier = Arc::new(Mutex::new(BatchVerifier::new(from, until, epochs)));
+            let order = BatchOrder::of(cx.partitions.live(stream.key.partition));
+            let verifier = Arc::new(Mutex::new(BatchVerifier::new(from, until, order)));
             let job = ReadAheadOp {
                 range: from.position.0..until.0,
                 evict: drop_range.start.0..drop_range.end.0,

@@ -12,10 +12,11 @@ use crate::storage::environment::Environment;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
+use crate::storage::log::segment::Segment;
 use crate::storage::segments::index::start_at_timestamp;
 use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
 use crate::storage::segments::written_part;
-use crate::storage::types::{BatchOffsets, FilePosition, Offset, RequestId};
+use crate::storage::types::{BatchOffsets, FilePosition, Generation, Offset, RequestId};
 use crate::storage::{Event, ReadError, TaskResult, TimestampMatch, Waiter};
 
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +31,8 @@ pub struct Search {
     is_until_known: bool,
     /// Segments with a lower base offset have already been searched.
     from: Offset,
+    /// The generation of the log that `from` refers to.
+    generation: Generation,
 }
 
 /// The target of a search within one segment: a record at or after `timestamp`, between `log_start` and `limit`.
@@ -44,7 +47,11 @@ struct SearchTarget {
 pub fn begin(cx: &mut Context<'_>, parked: &mut ParkedRequests, partition: u32, request_id: RequestId, timestamp: i64) {
     let until = cx.partitions.get(partition).map_or(Offset(0), Partition::high_watermark);
     let is_until_known = cx.partitions.get(partition).is_some_and(|state| state.replica.is_high_watermark_known());
-    advance(cx, parked, Search { partition, request_id, timestamp, until, is_until_known, from: Offset(0) });
+    advance(
+        cx,
+        parked,
+        Search { partition, request_id, timestamp, until, is_until_known, from: Offset(0), generation: Generation::APPENDED },
+    );
 }
 
 /// Continues the search in the next segment that may contain a match.
@@ -69,10 +76,13 @@ pub fn advance(cx: &mut Context<'_>, parked: &mut ParkedRequests, search: Search
         parked.park(cx.partitions, search.partition, Parked::Search(search));
         return cx.writeback.expedite(cx.partitions, search.partition);
     }
-    let Some(base) = next_segment(state, &search) else {
+    // A swap may have merged searched segments with others.
+    let from = if search.generation == state.generation() { search.from } else { Offset(0) };
+    let search = Search { from, generation: state.generation(), ..search };
+    let Some(segment) = next_segment(state, &search) else {
         return finish(cx.env, &search, if search.is_until_known { Ok(None) } else { Err(ReadError::OffsetNotAvailable) });
     };
-    let key = FileKey { partition: search.partition, base };
+    let key = FileKey::of(search.partition, segment);
     if let Some(file) = cx.segments.lease_or_open(cx.env, cx.partitions, key, Waiter::Search(search)) {
         scan_segment(cx, search, key, file);
     }
@@ -131,12 +141,12 @@ fn readable_end(state: &Partition) -> Offset {
     state.high_watermark().min(state.written.offset)
 }
 
-fn next_segment(state: &Partition, search: &Search) -> Option<Offset> {
+fn next_segment<'a>(state: &'a Partition, search: &Search) -> Option<&'a Segment> {
     let first = state.segment_of(state.log_start)?;
     let end = readable_end(state);
     let in_range = state.segments[first..].iter().take_while(|segment| segment.base < end);
     let mut candidates = in_range.filter(|segment| segment.size > 0 && segment.max_timestamp >= search.timestamp);
-    candidates.find(|segment| segment.base >= search.from).map(|segment| segment.base)
+    candidates.find(|segment| segment.base >= search.from)
 }
 
 async fn find_in_segment(
@@ -187,7 +197,7 @@ async fn find_batch(
 }
 
 /// The first matching record of the batch. Falls back to the batch's start if its records cannot be decoded or are older
-/// than its header claims. Returns `None` if the log start lies inside the batch and all matching records are below it.
+/// than its header claims. Returns `None` if the matching records are below the log start, or compaction removed them.
 fn find_record(
     bytes: &[u8],
     header: &BatchHeader,
@@ -196,12 +206,15 @@ fn find_record(
     let found = |offset, timestamp| Some(TimestampMatch { offset, timestamp, leader_epoch: header.leader_epoch });
     let base = header.base();
     let fallback = found(base.max(log_start), header.max_timestamp);
-    if header.attributes.is_log_append_time() {
+    if header.records_count == 0 {
+        return None;
+    }
+    if header.attributes.is_log_append_time() && header.has_all_records() {
         return fallback;
     }
     match first_matching_record(bytes, timestamp, log_start) {
         Some(Some((offset, timestamp))) => found(Offset(offset as u64), timestamp),
-        Some(None) if base < log_start => None,
+        Some(None) if base < log_start || !header.has_all_records() => None,
         _ => fallback,
     }
 }

@@ -11,7 +11,7 @@
 //! at the limit, the oldest one is recalled.
 
 use super::file_read::FileRead;
-use super::Context;
+use super::{is_generation_gone, Context};
 use crate::io::{FileSpan, SharedFile};
 use crate::storage::environment::Environment;
 use crate::storage::log::open_files::FileKey;
@@ -157,8 +157,11 @@ impl ZeroCopy {
         if cx.ops.is_running(read.partition) {
             return None;
         }
-        let key = cx.partitions.key_of(read.partition, read.offset)?;
+        let key = cx.partitions.key_of(read.partition, read.offset, read.generation)?;
         let state = cx.partitions.get(read.partition)?;
+        if is_generation_gone(state, read) {
+            return None;
+        }
         let (begin, end) = self.verified.find(key, read.offset, read.limit.min(state.written.offset), read.size_max)?;
         let size = end.position - begin.position;
         if size < SIZE_MIN || !self.open(cx.env, cx.partitions, key) {
@@ -199,7 +202,7 @@ impl ZeroCopy {
             return true;
         }
         let id = partitions.id_of(key.partition);
-        let path = env.paths.log(&id, key.base);
+        let path = env.paths.log(&id, key.name());
         // Ignore the error here. The read falls back to the copying path, which reports it.
         let Some(file) = env.io.open_shared(&path) else { return false };
         self.trim();
@@ -221,9 +224,9 @@ impl ZeroCopy {
         (!self.is_leased(key)).then_some(key)
     }
 
-    /// Recalls the leases on all files of the partition, or on the segment `base`. Returns true if there are any.
-    pub fn recall_all_of(&mut self, env: &mut Environment, partition: u32, base: Option<Offset>) -> bool {
-        let is_affected = |key: &FileKey| key.partition == partition && base.is_none_or(|base| base == key.base);
+    /// Recalls the leases on all files of the partition, or on one of them. Returns true if there are any.
+    pub fn recall_all_of(&mut self, env: &mut Environment, partition: u32, only: Option<FileKey>) -> bool {
+        let is_affected = |key: &FileKey| key.partition == partition && only.is_none_or(|only| only == *key);
         let wanted: Vec<u64> = self.leases.iter().filter(|(_, lease)| is_affected(&lease.key)).map(|(lease, _)| *lease).collect();
         wanted.iter().for_each(|lease| self.recall(env, *lease));
         !wanted.is_empty()
@@ -237,7 +240,7 @@ impl ZeroCopy {
         let counted: usize = self.files.values().map(|open| open.leases).sum();
         assert_eq!(counted, self.leases.len(), "the files' lease counts differ from the leases");
         for Lease { key, .. } in self.leases.values() {
-            let exists = |state: &Partition| state.segments.iter().any(|segment| segment.base == key.base);
+            let exists = |state: &Partition| state.has_file(key.name());
             assert!(partitions.get(key.partition).is_some_and(exists), "{key:?} was removed while a region of it is leased");
         }
     }

@@ -8,7 +8,7 @@ use crate::protocol::records::crc32c::crc32c;
 use crate::storage::journal::direct_append::DirectAppendDescriptor;
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::scan::{ScanError, ScanStart, ScannedWrite, Scanner};
-use crate::storage::log::segment::DataPaths;
+use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::types::fields::{FieldReader, FieldWriter};
 use crate::storage::types::{Offset, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -253,7 +253,7 @@ async fn verify_direct_appends(
     }
     let mut unreadable = Vec::new();
     for ((id, segment), entries) in batches {
-        let file = files.open(&context.paths.log(&id, segment), OpenMode::Read).await?;
+        let file = files.open(&context.paths.log(&id, SegmentName::appended(segment)), OpenMode::Read).await?;
         files.sync(file).await?;
         let are_intact = are_direct_appends_intact(files, file, write, &entries).await;
         files.close(file).await?;

@@ -27,7 +27,7 @@ use crate::storage::journal::superblock::{JournalLocation, Superblock};
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::Partition;
-use crate::storage::log::segment::{base_of_index_name, DataPaths};
+use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::recovery::index_ends::{index_ends, IndexFile};
 use crate::storage::recovery::journal_replay::{journal_identity, replay, ReplayContext, ReplayFailure, ReplayStats};
 use crate::storage::recovery::replay::{Replay, ReplayError};
@@ -387,9 +387,9 @@ impl Recovery<'_> {
 }
 
 fn newest_index(partition: PartitionId, names: &[DirEntry], paths: &DataPaths) -> Option<IndexFile> {
-    let indexes = names.iter().filter_map(|entry| Some((base_of_index_name(&entry.name)?, entry.size)));
-    let (base, size) = indexes.max()?;
-    Some(IndexFile { partition, base, path: paths.index(&partition, base), size })
+    let indexes = names.iter().filter_map(|entry| Some((SegmentName::of_index(&entry.name)?, entry.size)));
+    let (name, size) = indexes.max()?;
+    Some(IndexFile { partition, base: name.base, path: paths.index(&partition, name), size })
 }
 
 fn describe(error: &ReplayError) -> String {

@@ -14,16 +14,17 @@ use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::marker::Marker;
 use crate::storage::journal::direct_append::DirectAppend;
 use crate::storage::journal::entry::{Entry, EntryKind};
+use crate::storage::log::compaction::note_copied_batch;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::log::partition::{producers_at, KnownBoundary, LogPosition, Partition};
 use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
-use crate::storage::log::segment::{base_of_index_name, base_of_log_name, DataPaths, Segment};
+use crate::storage::log::segment::{DataPaths, Segment, SegmentName};
 use crate::storage::partition_files::{release_preallocated, unlink_and_truncate};
 use crate::storage::replica::Replica;
 use crate::storage::segments::walk::{self, SegmentFile};
-use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
-use crate::storage::types::{BatchOffsets, Durability, FilePosition, Offset, PartitionId, Sequence};
+use crate::storage::types::partition_record::{CompactionProgress, PartitionRecord};
+use crate::storage::types::{BatchOffsets, Durability, FilePosition, Generation, Offset, PartitionId, Sequence};
 use crate::storage::ReadError;
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -77,6 +78,7 @@ pub struct Replay {
     pub log_start: Offset,
     pub cursor: LogPosition,
     segments: Vec<Segment>,
+    compaction: CompactionProgress,
     epochs: LeaderEpochs,
     producers: ProducerState,
     /// Batches to write back to back, starting at position `pending_at` of `pending_segment`.
@@ -94,14 +96,14 @@ pub struct Replay {
     high_watermark: Option<Offset>,
     known_boundary: Option<KnownBoundary>,
     /// Current sizes of the segment files on disk.
-    sizes: HashMap<Offset, u64>,
+    sizes: HashMap<SegmentName, u64>,
     /// Segments that have more disk space allocated than they need.
-    overallocated: HashSet<Offset>,
+    overallocated: HashSet<SegmentName>,
     /// Ages of the segment files, if the filesystem reports creation times.
-    ages_ms: HashMap<Offset, i64>,
+    ages_ms: HashMap<SegmentName, i64>,
     /// For each segment, the bytes that exist only in its file: the checkpoint counts on them and no journal entry rewrites
     /// them.
-    trusted: Vec<(Offset, u64)>,
+    trusted: Vec<(SegmentName, u64)>,
     /// Each segment's end offset at the time the next one was rolled. On a follower, the next segment may start after a gap.
     ends: HashMap<Offset, Offset>,
     /// A truncation of a `buffered` partition whose `TruncateDone` entry has not been seen yet.
@@ -125,12 +127,13 @@ impl Replay {
             true => ProducerState::new(record.recovery_point.signed(), PRODUCERS_MAX),
             false => ProducerState::decode(&record.producers, PRODUCERS_MAX).map_err(|_| corrupt("producers"))?,
         };
-        let segments: Vec<Segment> = record.segments.iter().map(segment_of).collect();
+        let segments: Vec<Segment> = record.segments.iter().map(Segment::from_record).collect();
         let last = segments.last().map_or((record.recovery_point, FilePosition::START), |segment| (segment.base, segment.end()));
         let cursor =
             LogPosition { offset: record.recovery_point, sequence: record.last_sequence, segment: last.0, position: last.1 };
         let mut replay = Self::empty(record.id, config, names, wall_ms);
-        replay.trusted = segments.iter().map(|segment| (segment.base, segment.size)).collect();
+        replay.trusted = segments.iter().map(|segment| (segment.name(), segment.size)).collect();
+        replay.compaction = record.compaction;
         replay.durability = record.durability;
         replay.ownership = record.ownership;
         replay.is_fenced = record.is_released;
@@ -146,11 +149,11 @@ impl Replay {
 
     /// Starts a replay for a partition that is in no checkpoint.
     pub fn empty(id: PartitionId, config: LogConfig, names: &[DirEntry], wall_ms: i64) -> Self {
-        let logs = || names.iter().filter_map(|entry| Some((base_of_log_name(&entry.name)?, entry)));
-        let sizes = logs().map(|(base, entry)| (base, entry.size)).collect();
-        let overallocated = logs().filter(|(_, entry)| entry.extra_allocated > SURPLUS_MAX).map(|(base, _)| base).collect();
+        let logs = || names.iter().filter_map(|entry| Some((SegmentName::of_log(&entry.name)?, entry)));
+        let sizes = logs().map(|(name, entry)| (name, entry.size)).collect();
+        let overallocated = logs().filter(|(_, entry)| entry.extra_allocated > SURPLUS_MAX).map(|(name, _)| name).collect();
         let age_ms = |entry: &DirEntry| Some((wall_ms - entry.created_ms?).max(0));
-        let ages_ms = logs().filter_map(|(base, entry)| Some((base, age_ms(entry)?))).collect();
+        let ages_ms = logs().filter_map(|(name, entry)| Some((name, age_ms(entry)?))).collect();
         Self {
             id,
             config,
@@ -160,6 +163,7 @@ impl Replay {
             log_start: Offset(0),
             cursor: LogPosition::default(),
             segments: Vec::new(),
+            compaction: CompactionProgress::default(),
             epochs: LeaderEpochs::new(),
             producers: ProducerState::new(0, PRODUCERS_MAX),
             pending: Vec::new(),
@@ -253,6 +257,7 @@ impl Replay {
         };
         // A marker is never appended directly, so the journal has all of it.
         let marker = Marker::of(&header, slice.bytes());
+        note_copied_batch(&mut self.compaction, &header, self.cursor.offset);
         if entry.begins_segment || self.segments.is_empty() {
             // A truncation may have left an empty segment with this base offset.
             self.segments.retain(|segment| segment.base != entry.offset);
@@ -280,7 +285,7 @@ impl Replay {
     /// written by the same direct append, so they are dropped.
     fn apply_direct_append(&mut self, entry: &Entry, direct_append: &DirectAppend) -> Result<(), ReplayError> {
         let is_next = |segment: &Segment| (segment.base, segment.end()) == (direct_append.segment, direct_append.position);
-        let trusted = self.trusted.iter_mut().find(|(base, _)| *base == direct_append.segment);
+        let trusted = self.trusted.iter_mut().find(|(name, _)| *name == SegmentName::appended(direct_append.segment));
         let Some((_, size)) = trusted.filter(|_| !entry.begins_segment && self.segments.last().is_some_and(is_next)) else {
             return Err(self.corrupt(entry, "is a direct append at an unexpected position"));
         };
@@ -328,14 +333,15 @@ impl Replay {
             return Ok(());
         }
         self.changed_from = self.changed_from.min(self.pending_segment);
-        let file = files.open(&paths.log(&self.id, self.pending_segment), OpenMode::Write).await?;
+        let name = SegmentName::appended(self.pending_segment);
+        let file = files.open(&paths.log(&self.id, name), OpenMode::Write).await?;
         let slices: Vec<RawSlice> = self.pending.iter().map(|(slice, _)| *slice).collect();
         let written = files.bulk_write(file, self.pending_at.0, &slices).await;
         // Start write-back now, while the device is otherwise idle, so that the final sync has less to do.
         let (position, size) = (self.pending_at.0, self.pending_size as u64);
         let _ = files.call(Op::StartWriteback { file, position, size }).await;
         files.close(file).await?;
-        let size = self.sizes.entry(self.pending_segment).or_default();
+        let size = self.sizes.entry(name).or_default();
         *size = (*size).max(self.pending_at.0 + self.pending_size as u64);
         self.clear_pending();
         written
@@ -346,15 +352,15 @@ impl Replay {
         self.pending_size = 0;
     }
 
-    /// The current size of a segment's file.
+    /// The current size of the file of a segment that is appended to.
     fn size_of(&self, segment: Offset) -> u64 {
-        self.sizes.get(&segment).copied().unwrap_or(0)
+        self.sizes.get(&SegmentName::appended(segment)).copied().unwrap_or(0)
     }
 
     /// Whether the checkpoint lists the segment and its file has all the durable bytes. If not, the partition is later
     /// reported as damaged.
     pub fn is_segment_complete(&self, segment: Offset) -> bool {
-        self.trusted.iter().any(|(base, size)| *base == segment && *size <= self.size_of(segment))
+        self.trusted.iter().any(|(name, size)| *name == SegmentName::appended(segment) && *size <= self.size_of(segment))
     }
 
     fn raise_log_start(&mut self, to: Offset) {
@@ -382,15 +388,15 @@ impl Replay {
         }
         let (base, position) = (entry.value, u64::from(entry.size));
         self.changed_from = self.changed_from.min(base);
-        self.trusted.retain(|(segment, _)| *segment <= base);
-        if let Some((_, size)) = self.trusted.iter_mut().find(|(segment, _)| *segment == base) {
+        self.trusted.retain(|(name, _)| name.base <= base);
+        if let Some((_, size)) = self.trusted.iter_mut().find(|(name, _)| name.base == base) {
             *size = (*size).min(position);
         }
         self.segments.retain(|segment| segment.base <= base);
         if let Some(last) = self.segments.last_mut() {
-            last.size = position;
-            last.max_timestamp = entry.timestamp;
+            last.truncate_to(FilePosition(position), entry.timestamp);
         }
+        self.compaction.truncate_to(entry.offset);
         self.cursor = LogPosition { offset: entry.offset, segment: base, position: FilePosition(position), ..self.cursor };
         let _ = self.epochs.truncate_to(entry.offset.signed());
         self.known_boundary = self.known_boundary.filter(|known| known.at.offset <= entry.offset);
@@ -416,7 +422,7 @@ impl Replay {
             let next = self.segments.get(index + 1).map_or(self.cursor.offset, |next| next.base);
             let file = SegmentFile { base: segment.base, size: segment.size, next };
             let wall_ms = self.wall_ms;
-            walk::headers_and_markers(files, &paths.log(&self.id, segment.base), file, |header, marker| {
+            walk::headers_and_markers(files, &paths.log(&self.id, segment.name()), file, |header, marker| {
                 self.producers.replay(header, marker, wall_ms);
                 true
             })
@@ -433,6 +439,7 @@ impl Replay {
         }
         self.segments.clear();
         self.trusted.clear();
+        self.compaction.reset();
         self.log_start = to;
         self.epochs = LeaderEpochs::new();
         self.high_watermark = self.high_watermark.map(|_| to);
@@ -462,8 +469,10 @@ impl Replay {
             self.is_changed = true;
         }
         let _ = self.epochs.drop_below(self.log_start.signed());
+        self.compaction.truncate_to(self.cursor.offset);
         self.check_trusted()?;
-        self.producers.transactions.aborted.forget_below(self.log_start);
+        // The record's producer state may be older than the last swap that the record includes.
+        self.producers.transactions.aborted.forget_below(self.log_start.max(self.compaction.cleaned_to));
         let is_lost = !aborted_files::are_complete(&self.producers.transactions.aborted, names);
         if let Some(inexact_from) = is_lost.then_some(Offset(0)).or(self.inexact_from) {
             self.read_producers(files, paths, inexact_from).await?;
@@ -476,17 +485,17 @@ impl Replay {
     /// Frees preallocated space in sealed segments that no checkpoint trimmed, or that an older version wrote.
     async fn release_preallocated(&self, files: &Files, paths: &DataPaths) -> Result<(), ReplayError> {
         let sealed = self.segments.split_last().map_or(&[][..], |(_, sealed)| sealed);
-        let overallocated = sealed.iter().filter(|segment| self.overallocated.contains(&segment.base));
+        let overallocated = sealed.iter().filter(|segment| self.overallocated.contains(&segment.name()));
         let overallocated: Vec<(PathBuf, u64)> =
-            overallocated.map(|segment| (paths.log(&self.id, segment.base), segment.size)).collect();
+            overallocated.map(|segment| (paths.log(&self.id, segment.name()), segment.size)).collect();
         Ok(release_preallocated(files, &overallocated).await?)
     }
 
     /// Extends a `buffered` partition by the longest contiguous sequence of valid batches below `limit`.
     async fn scan_tail(&mut self, files: &Files, paths: &DataPaths, limit: Offset) -> Result<(), ReplayError> {
         // An empty file is not a gap: a shard may have rolled it and released the partition before the first batch.
-        let filled = self.sizes.iter().filter(|(_, size)| **size > 0);
-        let mut bases: Vec<Offset> = filled.map(|(base, _)| *base).collect();
+        let filled = self.sizes.iter().filter(|(name, size)| **size > 0 && name.generation == Generation::APPENDED);
+        let mut bases: Vec<Offset> = filled.map(|(name, _)| name.base).collect();
         bases.sort_unstable();
         let from = self.cursor.segment;
         for base in bases.into_iter().filter(|base| *base >= from) {
@@ -501,7 +510,7 @@ impl Replay {
                 offset: self.cursor.offset,
                 leader_epoch: self.epochs.latest().map_or(0, |latest| latest.leader_epoch),
             };
-            let found = scan_batches(files, &paths.log(&self.id, base), after, limit).await?;
+            let found = scan_batches(files, &paths.log(&self.id, SegmentName::appended(base)), after, limit).await?;
             if is_new && found.is_empty() {
                 break;
             }
@@ -512,6 +521,7 @@ impl Replay {
                 self.changed_from = self.changed_from.min(base);
             }
             for (header, marker) in found {
+                note_copied_batch(&mut self.compaction, &header, self.cursor.offset);
                 let segment = self.segments.last_mut().expect("the scanned segment must exist");
                 segment.add_batch(u64::from(header.size), header.max_timestamp);
                 self.cursor =
@@ -526,8 +536,8 @@ impl Replay {
     /// Verifies that all data which exists only in the files is still there. Segments below the log start are exempt,
     /// because they may have been deleted after the last checkpoint.
     fn check_trusted(&mut self) -> Result<(), ReplayError> {
-        for (base, size) in std::mem::take(&mut self.trusted) {
-            let found = self.sizes.get(&base).copied();
+        for (name, size) in std::mem::take(&mut self.trusted) {
+            let (base, found) = (name.base, self.sizes.get(&name).copied());
             if found.unwrap_or(0) >= size {
                 continue;
             }
@@ -553,15 +563,15 @@ impl Replay {
         names: &[DirEntry],
         index_end: Option<&IndexEnd>,
     ) -> Result<(), ReplayError> {
-        let is_part = |base: Offset| self.segments.iter().any(|segment| segment.base == base);
-        let logs = self.sizes.keys().filter(|base| !is_part(**base)).map(|base| paths.log(&self.id, *base));
-        let indexes = names.iter().filter_map(|entry| base_of_index_name(&entry.name)).filter(|base| !is_part(*base));
-        let mut unlinks: Vec<PathBuf> = logs.chain(indexes.map(|base| paths.index(&self.id, base))).collect();
+        let kept: HashMap<SegmentName, u64> = self.segments.iter().map(|segment| (segment.name(), segment.size)).collect();
+        let logs = self.sizes.keys().filter(|name| !kept.contains_key(name)).map(|name| paths.log(&self.id, *name));
+        let indexes = names.iter().filter_map(|entry| SegmentName::of_index(&entry.name)).filter(|name| !kept.contains_key(name));
+        let mut unlinks: Vec<PathBuf> = logs.chain(indexes.map(|name| paths.index(&self.id, name))).collect();
         unlinks.sort_unstable();
-        let kept_of = |base: Offset| self.segments.iter().find(|segment| segment.base == base).map_or(0, |segment| segment.size);
-        let found = names.iter().filter_map(|entry| Some((base_of_log_name(&entry.name)?, entry.size)));
-        self.truncated_size = found.map(|(base, size)| size.saturating_sub(kept_of(base))).sum();
-        let is_longer = |segment: &&Segment| self.sizes.get(&segment.base).is_some_and(|size| *size > segment.size);
+        let found = names.iter().filter_map(|entry| Some((SegmentName::of_log(&entry.name)?, entry.size)));
+        let found = found.filter(|(name, _)| kept.contains_key(name) || !name.is_left_by_cleaning(&self.compaction));
+        self.truncated_size = found.map(|(name, size)| size.saturating_sub(kept.get(&name).copied().unwrap_or(0))).sum();
+        let is_longer = |segment: &&Segment| self.sizes.get(&segment.name()).is_some_and(|size| *size > segment.size);
         let longer: Vec<Segment> = self.segments.iter().filter(is_longer).copied().collect();
         self.is_changed |= !unlinks.is_empty() || !longer.is_empty();
         self.is_changed |= self.is_index_past_end(index_end);
@@ -574,10 +584,10 @@ impl Replay {
         // were removed or truncated and then refilled, whose old index file may have reappeared after the crash. Reads
         // rebuild indexes on demand.
         let written = self.segments.iter().filter(|segment| segment.base >= self.changed_from);
-        unlinks.extend(written.map(|segment| paths.index(&self.id, segment.base)));
+        unlinks.extend(written.map(|segment| paths.index(&self.id, segment.name())));
         unlink_and_truncate(files, unlinks, None, None).await?;
         for segment in longer {
-            unlink_and_truncate(files, Vec::new(), Some((paths.log(&self.id, segment.base), segment.size)), None).await?;
+            unlink_and_truncate(files, Vec::new(), Some((paths.log(&self.id, segment.name()), segment.size)), None).await?;
         }
         Ok(())
     }
@@ -594,8 +604,8 @@ impl Replay {
         if !self.is_changed {
             return (Vec::new(), None);
         }
-        let bases = self.segments.iter().map(|segment| segment.base).filter(|base| *base >= self.changed_from);
-        (bases.map(|base| paths.log(&self.id, base)).collect(), Some(paths.partition(&self.id)))
+        let changed = self.segments.iter().filter(|segment| segment.base >= self.changed_from);
+        (changed.map(|segment| paths.log(&self.id, segment.name())).collect(), Some(paths.partition(&self.id)))
     }
 
     pub fn into_partition(mut self, leader_epoch: i32) -> Partition {
@@ -610,8 +620,9 @@ impl Replay {
         partition.log_start = self.log_start;
         partition.end = log_position.offset;
         let ages_ms = &self.ages_ms;
-        self.segments.iter_mut().for_each(|segment| segment.created_ms = -ages_ms.get(&segment.base).copied().unwrap_or(0));
+        self.segments.iter_mut().for_each(|segment| segment.created_ms = -ages_ms.get(&segment.name()).copied().unwrap_or(0));
         partition.segments = self.segments;
+        partition.compaction.progress = self.compaction;
         partition.epochs = self.epochs;
         partition.synced_producers = producers_at(&mut self.producers, log_position.offset);
         partition.producers = self.producers;
@@ -636,16 +647,11 @@ impl Replay {
             log_start: self.log_start,
             recovery_point: self.cursor.offset,
             last_sequence: Sequence(0),
-            segments: segments
-                .map(|segment| SegmentRecord { base: segment.base, size: segment.size, max_timestamp: segment.max_timestamp })
-                .collect(),
+            segments: segments.map(Segment::record).collect(),
             epochs: self.epochs.encode(),
             producers: producers_at(&mut self.producers, self.cursor.offset),
             high_watermark: self.high_watermark,
+            compaction: self.compaction,
         }
     }
-}
-
-fn segment_of(record: &SegmentRecord) -> Segment {
-    Segment { base: record.base, size: record.size, max_timestamp: record.max_timestamp, created_ms: 0 }
 }

@@ -6,6 +6,9 @@ use crate::storage::types::Offset;
 pub struct Follower {
     pub leader: NodeId,
     pub leader_high_watermark: Offset,
+    pub held_by_all: Offset,
+    /// The leader has asked for a reset because this log has missed tombstones.
+    pub must_rebuild: bool,
     leader_log_start: Offset,
     /// The leader's high watermark when it first reported `leader_log_start`.
     log_start_needs: Offset,
@@ -13,7 +16,14 @@ pub struct Follower {
 
 impl Follower {
     pub fn new(leader: NodeId) -> Self {
-        Self { leader, leader_high_watermark: Offset(0), leader_log_start: Offset(0), log_start_needs: Offset(0) }
+        Self {
+            leader,
+            leader_high_watermark: Offset(0),
+            held_by_all: Offset(0),
+            must_rebuild: false,
+            leader_log_start: Offset(0),
+            log_start_needs: Offset(0),
+        }
     }
 
     pub fn on_offsets(&mut self, high_watermark: Offset, log_start: Offset) {

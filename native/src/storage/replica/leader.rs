@@ -25,6 +25,8 @@ struct Progress {
     /// The durable end that the follower reported in its current session, and the broker epoch of that session.
     end: Option<Offset>,
     broker_epoch: u64,
+    /// The durable end that the follower last reported in this leader epoch, in any session.
+    last_end: Option<Offset>,
     /// The log start that the follower last reported.
     log_start: Offset,
     /// `None` while the follower is known to be at the log end.
@@ -73,6 +75,7 @@ impl Leader {
                     node,
                     end: None,
                     broker_epoch: 0,
+                    last_end: None,
                     log_start: Offset(0),
                     target,
                     is_in_isr: false,
@@ -101,6 +104,10 @@ impl Leader {
 
     pub fn followers(&self) -> impl Iterator<Item = (NodeId, Option<Offset>)> + '_ {
         self.followers.iter().map(|follower| (follower.node, follower.end))
+    }
+
+    pub fn last_end_of(&self, node: NodeId) -> Option<Offset> {
+        self.followers.iter().find(|follower| follower.node == node)?.last_end
     }
 
     pub fn isr_count(&self) -> usize {
@@ -134,7 +141,7 @@ impl Leader {
 
     pub fn on_progress(&mut self, (node, broker_epoch): (NodeId, u64), end: Offset, log_end: Offset, now_ms: u64) {
         let Some(follower) = self.follower(node) else { return };
-        (follower.end, follower.broker_epoch) = (Some(end), broker_epoch);
+        (follower.end, follower.last_end, follower.broker_epoch) = (Some(end), Some(end), broker_epoch);
         if follower.target.is_none_or(|target| end >= target.end) {
             follower.target = (end < log_end).then_some(Target { end: log_end, since_ms: now_ms });
         }

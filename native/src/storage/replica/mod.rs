@@ -33,6 +33,8 @@ pub struct RoleAssignment {
     pub partition_epoch: i32,
     pub replicas: Vec<NodeId>,
     pub isr: Vec<NodeId>,
+    /// The eligible leader replicas, which are not in sync but hold every committed record.
+    pub elr: Vec<NodeId>,
     /// Already capped by the number of replicas.
     pub min_in_sync_replicas: usize,
     /// The leader epoch of the last election that may have lost committed records, or -1.
@@ -64,7 +66,11 @@ pub struct ReplicaStatus {
     pub role: Role,
     pub leader_epoch: i32,
     pub offsets: LogOffsets,
-    /// No append is waiting, every batch is durable, and no partition operation is running.
+    /// See `Partition::recoverable_end`. A follower reports no more than this.
+    pub recoverable_end: Offset,
+    /// See `Replica::held_by_all`. It is 0 unless the topic is compacted, so that no other topic has to pass it on.
+    pub held_by_all: Offset,
+    /// No append is waiting, every batch is recoverable, and no partition operation is running.
     pub is_settled: bool,
 }
 
@@ -101,6 +107,8 @@ pub struct Replica {
     leader_epoch: i32,
     partition_epoch: i32,
     unclean_epoch: i32,
+    /// The latest role lists this replica in the ISR or among the eligible leader replicas.
+    is_eligible: bool,
     /// The partition has other replicas.
     is_replicated: bool,
     /// A truncation is running, so the log end is about to move back. A replica that is elected meanwhile commits nothing.
@@ -117,6 +125,7 @@ impl Replica {
             leader_epoch: -1,
             partition_epoch: -1,
             unclean_epoch: -1,
+            is_eligible: false,
             is_replicated,
             is_truncating: false,
         }
@@ -174,9 +183,12 @@ impl Replica {
         self.leader_epoch
     }
 
+    /// Whether the log may never have been compared with a leader's since the last unclean election. `known_epoch` is the last
+    /// epoch in which it is known to have been. A replica that may be elected has caught up since, even if its log is empty and
+    /// it has restarted, so that nothing else shows it.
     #[must_use]
-    pub fn unclean_epoch(&self) -> i32 {
-        self.unclean_epoch
+    pub fn may_predate_unclean_election(&self, known_epoch: Option<i32>) -> bool {
+        !self.is_eligible && known_epoch.unwrap_or(-1) < self.unclean_epoch
     }
 
     #[must_use]
@@ -268,6 +280,7 @@ impl Replica {
         self.leader_epoch = assignment.leader_epoch;
         self.partition_epoch = assignment.partition_epoch;
         self.unclean_epoch = assignment.unclean_epoch;
+        self.is_eligible = assignment.isr.contains(&node) || assignment.elr.contains(&node);
         self.is_replicated = is_replicated;
     }
 
@@ -369,6 +382,32 @@ impl Replica {
         self.is_leader().then(|| self.leader().into_iter().flat_map(Leader::log_starts).fold(log_start, Offset::min))
     }
 
+    /// The offset below which every assigned replica, in sync or not, is known to hold the committed log (rule 41).
+    #[must_use]
+    pub fn held_by_all(&self) -> Offset {
+        let held = match &self.state {
+            State::None => Offset(0),
+            State::Alone => Offset::MAX,
+            State::Leader(leader) => leader.followers().map(|(_, end)| end.unwrap_or(Offset(0))).fold(Offset::MAX, Offset::min),
+            State::Follower(follower) => follower.held_by_all,
+        };
+        held.min(self.high_watermark)
+    }
+
+    /// On a leader: whether this follower, whose log ends at `end`, has been counted in `held_by_all` with all that it has now.
+    #[must_use]
+    pub fn has_counted(&self, node: NodeId, end: Offset) -> bool {
+        self.leader().is_some_and(|leader| leader.last_end_of(node).is_some_and(|last| last <= end))
+    }
+
+    /// On a follower: takes over the leader's `held_by_all`, which may also fall.
+    pub fn on_held_by_all(&mut self, leader_epoch: i32, offset: Offset) {
+        match &mut self.state {
+            State::Follower(follower) if leader_epoch == self.leader_epoch => follower.held_by_all = offset,
+            _ => {}
+        }
+    }
+
     /// Records that a follower's session has ended, so that nothing is known about its log.
     pub fn on_follower_lost(&mut self, node: NodeId, log: LogEnds, now_ms: u64) {
         if let State::Leader(leader) = &mut self.state {
@@ -397,7 +436,15 @@ impl Replica {
     /// watermark, if the log holds one. Only an unclean election after that record was written can have lost it.
     #[must_use]
     pub fn may_truncate_to(&self, to: Offset, last_committed_epoch: Option<i32>) -> bool {
-        to >= self.high_watermark || last_committed_epoch.is_none_or(|written_in| written_in < self.unclean_epoch)
+        let must_rebuild = matches!(&self.state, State::Follower(follower) if follower.must_rebuild);
+        to >= self.high_watermark || must_rebuild || last_committed_epoch.is_none_or(|written_in| written_in < self.unclean_epoch)
+    }
+
+    /// Lets a follower's next truncation drop committed records, because the log has missed tombstones (rule 41).
+    pub fn allow_rebuild(&mut self) {
+        if let State::Follower(follower) = &mut self.state {
+            follower.must_rebuild = true;
+        }
     }
 
     pub fn begin_truncation(&mut self) {

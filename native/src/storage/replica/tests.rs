@@ -26,6 +26,7 @@ impl Harness {
             replicas: vec![1, 2, 3],
             isr: isr.to_vec(),
             min_in_sync_replicas: 2,
+            elr: Vec::new(),
             unclean_epoch: -1,
         };
         let mut harness = Self {

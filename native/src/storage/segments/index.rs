@@ -61,8 +61,8 @@ impl Indexes {
     /// Saves and evicts the active segment's index if it is large. Called for partitions that were idle since their checkpoint.
     pub fn evict_idle(&mut self, env: &mut Environment, partitions: &mut Partitions, partition: u32) {
         const IDLE_ENTRIES_MAX: usize = 256;
-        let Some(base) = partitions.get(partition).and_then(|state| state.active()).map(|segment| segment.base) else { return };
-        let key = FileKey { partition, base };
+        let Some(active) = partitions.get(partition).and_then(|state| state.active()) else { return };
+        let key = FileKey::of(partition, active);
         if self.by_segment.get(&key).is_some_and(|index| index.in_memory_count() > IDLE_ENTRIES_MAX) {
             self.save(env, partitions, key);
         }
@@ -75,7 +75,7 @@ impl Indexes {
         let partitions = &partitions;
         self.by_segment.retain(|key, _| {
             let active = partitions.get(key.partition).and_then(Partition::active);
-            active.is_some_and(|segment| segment.base == key.base)
+            active.is_some_and(|segment| segment.name() == key.name())
         });
     }
 
@@ -109,8 +109,7 @@ impl Indexes {
     /// Stores an index that a task completed, if it covers more than the current one.
     pub fn put(&mut self, partitions: &Partitions, key: FileKey, index: Option<OffsetIndex>) {
         let Some(index) = index else { return };
-        let is_segment_there =
-            partitions.get(key.partition).is_some_and(|state| state.segments.iter().any(|segment| segment.base == key.base));
+        let is_segment_there = partitions.get(key.partition).is_some_and(|state| state.has_file(key.name()));
         let is_longer = self.by_segment.get(&key).is_none_or(|known| known.covered_to() < index.covered_to());
         if is_segment_there && is_longer {
             self.by_segment.insert(key, index);
@@ -118,8 +117,8 @@ impl Indexes {
         }
     }
 
-    pub fn remove(&mut self, partition: u32, base: Offset) {
-        self.by_segment.remove(&FileKey { partition, base });
+    pub fn remove(&mut self, key: FileKey) {
+        self.by_segment.remove(&key);
     }
 
     pub fn remove_partition(&mut self, partition: u32) {
@@ -129,7 +128,7 @@ impl Indexes {
 
 fn index_path(env: &Environment, partitions: &Partitions, key: FileKey) -> PathBuf {
     let id = partitions.id_of(key.partition);
-    env.paths.index(&id, key.base)
+    env.paths.index(&id, key.name())
 }
 
 /// An index lookup for a background task: either a resolved start position, or an index to complete first.

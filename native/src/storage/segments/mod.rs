@@ -84,7 +84,7 @@ impl SegmentCache {
         waiters.push(waiter);
         if waiters.len() == 1 {
             let id = partitions.id_of(key.partition);
-            let path = env.paths.log(&id, key.base);
+            let path = env.paths.log(&id, key.name());
             let files = env.files();
             env.spawn(async move { TaskResult::FileOpened { key, result: files.open(&path, OpenMode::Write).await } });
         }
@@ -132,7 +132,10 @@ impl SegmentCache {
 /// The part of a segment that has been written to its file.
 pub fn written_part(partitions: &Partitions, key: FileKey) -> Option<SegmentFile> {
     let state = partitions.get(key.partition)?;
-    let index = state.segments.iter().position(|segment| segment.base == key.base)?;
+    let Some(index) = state.segments.iter().position(|segment| segment.name() == key.name()) else {
+        let replaced = state.compaction.replaced.iter().find(|replaced| replaced.segment.name() == key.name())?;
+        return Some(SegmentFile { base: key.base, size: replaced.segment.size, next: replaced.next });
+    };
     let segment = &state.segments[index];
     let next = state.segments.get(index + 1).map_or(state.written.offset, |next| next.base.min(state.written.offset));
     let size = match state.written.segment.cmp(&key.base) {

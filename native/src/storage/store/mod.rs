@@ -1,5 +1,6 @@
 //! The store's public API. Each method hands its request to the part that does the work; `tick.rs` drives the parts.
 
+mod cleaning;
 mod replication;
 #[cfg(test)]
 mod tests;
@@ -8,13 +9,14 @@ mod transactions;
 
 use super::append::AppendPath;
 use super::checkpointer::Checkpointer;
+use super::cleaning::Cleaning;
 use super::commit_marker::CommitMarker;
 use super::environment::Environment;
 use super::handover::Handovers;
 use super::partition_ops::retention::{apply_retention, remove_old_segments};
 use super::partition_ops::PartitionOps;
 use super::partitions::Partitions;
-use super::read::file_read::{FileRead, Reader};
+use super::read::file_read::FileRead;
 use super::read::hot::tail;
 use super::read::ReadPath;
 use super::rings::Rings;
@@ -51,6 +53,7 @@ pub struct Store {
     reads: ReadPath,
     checkpointer: Checkpointer,
     ops: PartitionOps,
+    cleaning: Cleaning,
     handovers: Handovers,
     incarnation: u64,
     /// The journal failed after the store had already been taken offline.
@@ -92,6 +95,7 @@ impl Store {
             reads: ReadPath::new(config.read_ahead_stride),
             checkpointer: Checkpointer::new(checkpoints, incarnation, now),
             ops: PartitionOps::default(),
+            cleaning: Cleaning::default(),
             handovers: Handovers::default(),
             incarnation: incarnation.number,
             is_journal_lost: false,
@@ -148,6 +152,13 @@ impl Store {
                 handovers,
             },
         )
+    }
+
+    fn with_cleaning<T>(&mut self, call: impl FnOnce(&mut Cleaning, &mut partition_ops::Context<'_>) -> T) -> T {
+        let mut cleaning = std::mem::take(&mut self.cleaning);
+        let result = self.with_ops(|_, cx| call(&mut cleaning, cx));
+        self.cleaning = cleaning;
+        result
     }
 
     /// The handle that identifies a partition in requests. It is valid until the store is closed or the partition is deleted.
@@ -270,7 +281,7 @@ impl Store {
     /// which needs no allocation, at least one batch is returned. From a file, an oversize first batch is not read and only
     /// its size is reported, because the caller controls the memory budget.
     pub fn read(&mut self, partition: u32, request_id: RequestId, offset: Offset, limit: Offset, size_max: usize) -> ReadOutcome {
-        let read = FileRead { partition, request_id, offset, limit, size_max, reader: Reader::Consumer };
+        let read = FileRead::new(partition, request_id, offset, limit, size_max);
         self.with_reads(|reads, cx| reads.read(cx, read, false))
     }
 
@@ -283,14 +294,15 @@ impl Store {
         limit: Offset,
         size_max: usize,
     ) -> ReadOutcome {
-        let read = FileRead { partition, request_id, offset, limit, size_max, reader: Reader::Consumer };
+        let read = FileRead::new(partition, request_id, offset, limit, size_max);
         self.with_reads(|reads, cx| reads.read(cx, read, true))
     }
 
     /// Finds whole batches from the one that contains `offset` up to `limit`. `may_use_files` means the caller can send from
     /// files. It starts no I/O except read-ahead.
     pub fn try_read(&mut self, partition: u32, offset: Offset, limit: Offset, size_max: usize, may_use_files: bool) -> TryRead {
-        self.with_reads(|reads, cx| reads.try_read(cx, partition, offset, limit, size_max, may_use_files))
+        let read = FileRead::new(partition, RequestId(0), offset, limit, size_max);
+        self.with_reads(|reads, cx| reads.try_read(cx, read, may_use_files))
     }
 
     /// Call this after `try_read` found that I/O is needed. Returns true if a read-ahead job is already loading the data. An
@@ -309,7 +321,7 @@ impl Store {
     pub fn release_region(&mut self, lease: u64) {
         let Some(key) = self.reads.release_region(lease) else { return };
         let first = self.partition(key.partition).and_then(|state| state.segments.first());
-        if first.is_some_and(|first| first.base == key.base) {
+        if first.is_some_and(|first| first.name() == key.name()) {
             self.with_ops(|ops, cx| remove_old_segments(cx, ops, key.partition));
         }
     }

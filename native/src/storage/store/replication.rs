@@ -78,7 +78,7 @@ impl Store {
         let Some(state) = self.partitions.get_mut(partition) else { return };
         let (log, now_ms) = (state.log_ends(), self.env.now.monotonic_ms);
         state.replica.on_follower_progress(leader_epoch, (node, broker_epoch), durable_end, log, now_ms);
-        roles::advance(&mut self.env, state, partition);
+        roles::on_follower_changed(&mut self.env, state, partition);
     }
 
     /// On a leader: records the follower's durable log start, for the low watermark.
@@ -90,7 +90,7 @@ impl Store {
     pub fn on_follower_lost(&mut self, partition: u32, node: NodeId) {
         let Some(state) = self.partitions.get_mut(partition) else { return };
         state.replica.on_follower_lost(node, state.log_ends(), self.env.now.monotonic_ms);
-        roles::advance(&mut self.env, state, partition);
+        roles::on_follower_changed(&mut self.env, state, partition);
     }
 
     /// The batches that `read_for_follower` would find in memory, without starting a read if there are none.
@@ -102,7 +102,7 @@ impl Store {
     /// On a leader: reads whole batches from the one that contains `offset` up to the log end, including those that are not
     /// durable here yet. As with `read`, an oversize first batch is returned from memory but only announced from a file.
     pub fn read_for_follower(&mut self, partition: u32, request_id: RequestId, offset: Offset, size_max: usize) -> FollowerRead {
-        let read = FileRead { partition, request_id, offset, limit: Offset::MAX, size_max, reader: Reader::Follower };
+        let read = FileRead { reader: Reader::Follower, ..FileRead::new(partition, request_id, offset, Offset::MAX, size_max) };
         self.with_reads(|reads, cx| reads.read_for_follower(cx, read))
     }
 
@@ -140,6 +140,16 @@ impl Store {
         partition_op: PartitionOp,
     ) -> Result<(), StoreError> {
         self.with_ops(|ops, cx| ops.try_start(cx, partition, request_id, partition_op))
+    }
+
+    /// On a follower: takes over the offset below which the leader knows that every replica holds the log.
+    pub fn on_held_by_all(&mut self, partition: u32, leader_epoch: i32, offset: Offset) {
+        self.partitions.get_mut(partition).into_iter().for_each(|state| state.replica.on_held_by_all(leader_epoch, offset));
+    }
+
+    /// On a follower that has missed tombstones: allows the reset that must follow, although it drops committed records.
+    pub fn allow_rebuild(&mut self, partition: u32) {
+        self.partitions.get_mut(partition).into_iter().for_each(|state| state.replica.allow_rebuild());
     }
 
     /// The largest batch that this store accepts, whatever the topic's settings.

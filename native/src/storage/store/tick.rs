@@ -6,6 +6,7 @@ use crate::io::{Completion, FileId, IoError, IoResult, Token};
 use crate::storage::append::responses::{ack_duplicates, reject_all_waiting, reject_unconfirmed};
 use crate::storage::append::AppendPath;
 use crate::storage::checkpointer::{Checkpointer, RecordWritten};
+use crate::storage::cleaning::Cleaning;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::Partition;
 use crate::storage::partition_ops::create::created;
@@ -110,6 +111,7 @@ impl Store {
         self.acknowledge();
         self.with_writeback(Writeback::write_segments);
         self.with_ops(PartitionOps::advance);
+        self.with_cleaning(Cleaning::advance);
         self.with_checkpointer(Checkpointer::advance);
         self.commit_marker.write_if_due(&mut self.env, &mut self.journal);
         self.finish_tasks();
@@ -316,6 +318,7 @@ impl Store {
                     self.check_segment_io(result);
                 }
                 self.with_ops(|ops, cx| remove_all_old_segments(cx, ops));
+                self.with_cleaning(Cleaning::on_checkpoint_written);
             }
             Err(error) if error.is_transient() => {
                 self.with_ops(|ops, cx| ops.fail_awaiting_checkpoint(cx, StoreError::Io(error)))
@@ -391,7 +394,8 @@ impl Store {
         // An append can also be deferred between ticks.
         let deferred = self.appends.has_deferred().then_some(self.env.now.monotonic_ms);
         let replicas = roles::deadline_ms(&self.env);
-        [write, commit_marker, checkpoint, deferred, replicas, self.segments.deadline_ms(&self.env)].into_iter().flatten().min()
+        let (files, cleaning) = (self.segments.deadline_ms(&self.env), self.cleaning.deadline_ms());
+        [write, commit_marker, checkpoint, deferred, replicas, files, cleaning].into_iter().flatten().min()
     }
 
     /// Shutdown does not wait for disk space or file descriptors. It fails instead, and the next start replays the journal.

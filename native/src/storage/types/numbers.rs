@@ -73,6 +73,10 @@ number! {
     /// The shard sequence: the number of a journal entry among all entries of its shard in this run.
     Sequence
 }
+number! {
+    /// Identifies a compaction pass and the files that it wrote. It rises with each pass, and is 0 for files that appends wrote.
+    Generation
+}
 distances!(Offset);
 distances!(FilePosition);
 
@@ -115,6 +119,15 @@ impl FilePosition {
     #[must_use]
     pub fn is_aligned(self, unit: u64) -> bool {
         self.0.is_multiple_of(unit)
+    }
+}
+
+impl Generation {
+    pub const APPENDED: Self = Self(0);
+
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self(self.0 + 1)
     }
 }
 

@@ -125,7 +125,7 @@ pub fn plan(
     let (mut writes, mut tags) = (Vec::new(), Vec::new());
     let mut ends = BTreeMap::new();
     for (handle, share) in shares(group).into_iter().filter(|(_, share)| share.size >= size_min) {
-        let key = FileKey { partition: handle, base: share.segments[0] };
+        let key = FileKey::appended(handle, share.segments[0]);
         let Some(state) = partitions.get(handle) else { continue };
         let is_checkpointed = state.is_segment_checkpointed(share.segments[0]);
         let Some((gathered, slices)) = gather(state, &share) else {

@@ -163,7 +163,7 @@ impl Writeback {
             if !is_due || is_busy || state.unwritten.is_empty() {
                 continue;
             }
-            let key = FileKey { partition: handle, base: state.unwritten[0].segment };
+            let key = FileKey::appended(handle, state.unwritten[0].segment);
             state.write_in_flight = true;
             if let Some(file) = cx.segments.lease_or_open(cx.env, cx.partitions, key, Waiter::Write(handle)) {
                 self.submit_write(cx, handle, key, file);

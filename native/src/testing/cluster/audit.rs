@@ -99,7 +99,7 @@ fn settle(world: &mut World, when: &str) -> Result<(), String> {
 fn stored_batches(node: &Node, partition: usize, from: Offset) -> Result<Vec<(BatchHeader, Vec<u8>)>, String> {
     let (paths, mut batches) = (DataPaths::new(&node.harness.data), Vec::new());
     for segment in node.log(partition).into_iter().flat_map(|log| &log.segments).filter(|segment| segment.size > 0) {
-        let file = node.disk.file(&paths.log(&partition_id(partition), segment.base)).ok_or("a segment file is missing")?;
+        let file = node.disk.file(&paths.log(&partition_id(partition), segment.name())).ok_or("a segment file is missing")?;
         for batch in split_batches(&file[..segment.size as usize]) {
             let parsed = batch.and_then(|batch| Ok((validate(batch, &BatchRules::replica())?, batch.to_vec())));
             batches.push(parsed.map_err(|error| format!("node {} stores an invalid batch: {error:?}", node.id))?);

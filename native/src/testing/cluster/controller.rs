@@ -11,8 +11,6 @@ use crate::storage::types::Durability;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionState {
     pub role: RoleAssignment,
-    /// Eligible leader replicas: they left an ISR that was then below its minimum, and have every committed record.
-    pub elr: Vec<NodeId>,
     /// Former candidates of a `buffered` partition that have restarted, and so may have lost records.
     pub last_known_elr: Vec<NodeId>,
     /// Replicas that really lost power since they were last in sync. The real controller cannot know this.
@@ -72,7 +70,7 @@ impl PartitionState {
 
     fn leave_isr(&mut self, node: NodeId) {
         if remove(&mut self.role.isr, node) {
-            self.elr.push(node);
+            self.role.elr.push(node);
         }
         if self.role.leader == node {
             self.set_leader(NO_NODE);
@@ -80,7 +78,7 @@ impl PartitionState {
     }
 
     fn join_isr(&mut self, node: NodeId) {
-        for nodes in [&mut self.elr, &mut self.last_known_elr, &mut self.lost_tails, &mut self.role.isr] {
+        for nodes in [&mut self.role.elr, &mut self.last_known_elr, &mut self.lost_tails, &mut self.role.isr] {
             remove(nodes, node);
         }
         self.role.isr.push(node);
@@ -94,9 +92,9 @@ impl PartitionState {
     fn restart(&mut self, node: NodeId, loss: DiskLoss) {
         self.leave_isr(node);
         if loss == DiskLoss::Everything {
-            remove(&mut self.elr, node);
+            remove(&mut self.role.elr, node);
             remove(&mut self.last_known_elr, node);
-        } else if self.is_buffered && remove(&mut self.elr, node) {
+        } else if self.is_buffered && remove(&mut self.role.elr, node) {
             self.last_known_elr.push(node);
         }
         if loss == DiskLoss::UnsyncedData && !self.lost_tails.contains(&node) {
@@ -126,9 +124,9 @@ impl Controller {
                 replicas: partition.replicas.clone(),
                 isr: partition.replicas.clone(),
                 min_in_sync_replicas: partition.min_in_sync_replicas,
+                elr: Vec::new(),
                 unclean_epoch: -1,
             },
-            elr: Vec::new(),
             last_known_elr: Vec::new(),
             lost_tails: Vec::new(),
             lossy_epoch: -1,
@@ -142,7 +140,7 @@ impl Controller {
         let mut state = self.metadata.partitions[partition].clone();
         edit(&mut state);
         if state.role.leader == NO_NODE {
-            let (in_sync, eligible) = (self.metadata.active_among(&state.role.isr), self.metadata.active_among(&state.elr));
+            let (in_sync, eligible) = (self.metadata.active_among(&state.role.isr), self.metadata.active_among(&state.role.elr));
             let candidates = if in_sync.is_empty() { &eligible } else { &in_sync };
             if !candidates.is_empty() {
                 self.stats.add(if in_sync.is_empty() { "elections from the ELR" } else { "elections from the ISR" }, 1);
@@ -150,7 +148,7 @@ impl Controller {
             }
         }
         if state.role.isr.len() >= state.role.min_in_sync_replicas {
-            state.elr.clear();
+            state.role.elr.clear();
             state.last_known_elr.clear();
         }
         if state != self.metadata.partitions[partition] {
@@ -227,8 +225,8 @@ impl Controller {
 
     /// The replicas whose logs must be compared to elect a leader. Empty unless every candidate has restarted and is back.
     pub fn log_end_candidates(&self, partition: usize) -> &[NodeId] {
-        let PartitionState { role, elr, last_known_elr, .. } = &self.metadata.partitions[partition];
-        let is_awaiting = role.leader == NO_NODE && elr.is_empty();
+        let PartitionState { role, last_known_elr, .. } = &self.metadata.partitions[partition];
+        let is_awaiting = role.leader == NO_NODE && role.elr.is_empty();
         if is_awaiting && self.metadata.active_among(last_known_elr).len() == last_known_elr.len() {
             last_known_elr
         } else {
@@ -257,7 +255,7 @@ impl Controller {
         let node = pick(&mut self.random, &candidates);
         self.stats.add("unclean elections", 1);
         self.change(partition, |state| {
-            state.elr.clear();
+            state.role.elr.clear();
             state.last_known_elr.clear();
             state.elect(node);
             (state.role.unclean_epoch, state.lossy_epoch) = (state.role.leader_epoch, state.role.leader_epoch);

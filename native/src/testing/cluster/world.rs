@@ -247,7 +247,7 @@ impl World {
 
     fn check_candidates(&self) -> Result<(), String> {
         for (partition, (state, model)) in self.controller.metadata.partitions.iter().zip(&self.models).enumerate() {
-            for id in state.role.isr.iter().chain(&state.elr) {
+            for id in state.role.isr.iter().chain(&state.role.elr) {
                 // The controller takes the seats of a node that has lost data away when it registers.
                 let node = &self.nodes[*id as usize - 1];
                 let is_registered = node.process.as_ref().is_some_and(|process| process.broker_epoch.is_some());

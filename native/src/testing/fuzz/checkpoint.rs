@@ -31,8 +31,8 @@ pub fn seeds() -> Vec<Seed> {
         ownership: 1,
         recovery_point: Offset(77),
         segments: vec![
-            SegmentRecord { base: Offset(0), size: 1000, max_timestamp: 5 },
-            SegmentRecord { base: Offset(40), size: 900, max_timestamp: -1 },
+            SegmentRecord { base: Offset(0), size: 1000, max_timestamp: 5, ..SegmentRecord::default() },
+            SegmentRecord { base: Offset(40), size: 900, max_timestamp: -1, ..SegmentRecord::default() },
         ],
         epochs: LeaderEpochs::new().encode(),
         ..PartitionRecord::default()

@@ -21,10 +21,12 @@ pub fn run(mut bytes: &[u8]) {
 
 /// Whatever a follower claims, the leader continues from an offset that it has.
 fn check_continuation(open: &Open) {
-    let leader = LeaderLog { epochs: &history(&[(1, 5), (2, 10), (7, 40)]), log_start: Offset(5), log_end: Offset(50) };
+    let epochs = &history(&[(1, 5), (2, 10), (7, 40)]);
+    let leader =
+        LeaderLog { epochs, log_start: Offset(5), log_end: Offset(50), purged_below: Offset(8), has_counted_follower: false };
     let next = match continuation(&leader, open) {
         Continuation::Stream => open.log_end,
-        Continuation::Reset(start) => start,
+        Continuation::Reset(start) | Continuation::Rebuild(start) => start,
         Continuation::Truncate(to) => {
             assert!((open.log_start..open.log_end).contains(&to));
             to
@@ -58,8 +60,11 @@ pub fn seeds() -> Vec<Seed> {
         predates_unclean_election: false,
         terms: FollowerTerms { batch_size_max: 1 << 20, is_buffered: true, is_paused: false },
     });
-    let offsets = LeaderOffsets { high_watermark: Offset(40), log_start: Offset(5) };
-    let batches = Frame::Batches { header: BatchesHeader { session, base: Offset(5), is_reset: true, offsets }, size: 70 };
+    let offsets = LeaderOffsets { high_watermark: Offset(40), log_start: Offset(5), held_by_all: Offset(9) };
+    let batches = Frame::Batches {
+        header: BatchesHeader { session, base: Offset(5), is_reset: true, is_rebuild: true, offsets },
+        size: 70,
+    };
     let ack = Frame::Ack { session, durable_end: Offset(50), log_start: Offset(5) };
     vec![
         seed("follower", encoded(&[open, Frame::Credit { limit: 1 << 20 }, ack, Frame::Close { session }])),

@@ -14,7 +14,7 @@ use crate::protocol::records::crc32c::crc32c;
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::identity::Identity;
-use crate::storage::log::segment::DataPaths;
+use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::types::fields::FieldReader;
 use crate::storage::types::{Durability, Offset, PartitionId, TopicId};
 use crate::storage::{recover, Catalog, OpenError, OpenOptions};
@@ -49,7 +49,7 @@ fn check(segments: &Segments) {
     let identity = Identity { partition: ID, durability: Durability::Buffered, ownership: 1 };
     disk.put_file(&paths.identity(&ID), &identity.encode());
     for (base, bytes) in segments {
-        disk.put_file(&paths.log(&ID, Offset(*base)), bytes);
+        disk.put_file(&paths.log(&ID, SegmentName::appended(Offset(*base))), bytes);
     }
     match open(&disk) {
         Ok(end) => check_kept(&disk, segments, end),
@@ -84,7 +84,7 @@ fn check_kept(disk: &SimDisk, segments: &Segments, end: u64) {
 }
 
 fn logs(disk: &SimDisk) -> Segments {
-    let name = |path: &Path| crate::storage::log::segment::base_of_log_name(path.file_name()?.to_str()?);
+    let name = |path: &Path| Some(SegmentName::of_log(path.file_name()?.to_str()?)?.base);
     disk.files()
         .into_iter()
         .filter_map(|(path, bytes)| Some((name(&path)?.0, bytes)))

@@ -91,6 +91,12 @@ pub(super) fn check_prefix(bytes: &[u8]) -> Result<u32, BatchError> {
 }
 
 impl BatchHeader {
+    /// False if compaction has removed any of the batch's records.
+    #[must_use]
+    pub fn has_all_records(&self) -> bool {
+        self.records_count > self.last_offset_delta
+    }
+
     /// Parses the header at the start of `bytes`. The rest of the batch need not be present. Checks what all later steps
     /// rely on: the magic is 2, the length covers the header, the record count is not negative, and the last offset is in
     /// range.

@@ -51,10 +51,10 @@ fn assert_link_is_closed(side: Side, bytes: &[u8]) {
 const SESSION: SessionId = SessionId(2);
 
 fn batches_frame(base: u64, is_reset: bool, batch: &[u8]) -> Vec<u8> {
-    let offsets = LeaderOffsets { high_watermark: Offset(1), log_start: Offset(0) };
+    let offsets = LeaderOffsets { high_watermark: Offset(1), log_start: Offset(0), held_by_all: Offset(0) };
     encoded(
         &[Frame::Batches {
-            header: BatchesHeader { session: SESSION, base: Offset(base), is_reset, offsets },
+            header: BatchesHeader { session: SESSION, base: Offset(base), is_reset, is_rebuild: false, offsets },
             size: batch.len(),
         }],
         batch,

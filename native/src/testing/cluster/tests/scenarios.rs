@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::io::IoError;
-use crate::storage::log::segment::DataPaths;
+use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::replica::NO_NODE;
 use crate::testing::cluster::plan::partition_id;
 
@@ -178,7 +178,7 @@ fn a_replica_recovers_when_a_power_cut_undoes_the_deletion_of_only_its_older_seg
     world.kill(3);
     world.start(3).unwrap();
     world.run_for(100).unwrap();
-    let path = DataPaths::new(&world.node(3).harness.data).log(&partition_id(0), Offset(0));
+    let path = DataPaths::new(&world.node(3).harness.data).log(&partition_id(0), SegmentName::appended(Offset(0)));
     let older = world.node(3).disk.file(&path).unwrap();
     world.delete_records(1, 0, Offset(3));
     await_that(&mut world, 1000, "both segments are deleted", |world| world.nodes[2].log(0).unwrap().segments.is_empty());
@@ -219,5 +219,30 @@ fn an_empty_in_sync_replica_keeps_its_log_start_long_after_an_unclean_election()
     world.run_for(500).unwrap();
     assert_eq!((offsets(&world, 2).log_start, offsets(&world, 3).log_start), (Offset(0), Offset(1)));
     world.controller.move_leader(0, 2);
+    assert_eq!(finish(world).count("resets"), 1);
+}
+
+#[test]
+fn an_empty_eligible_replica_keeps_its_log_start_after_a_restart() {
+    let mut world = three_nodes(Durability::Fsync);
+    world.plan.partitions[0].allows_delete_records = true;
+    // An election of the longest log, which lost nothing.
+    world.controller.metadata.partitions[0].role.unclean_epoch = 1;
+    world.controller.move_leader(0, 1);
+    world.run_for(100).unwrap();
+    // Node 2 never learns the new log start. Node 3 is refilled with an empty log that starts there.
+    world.network.cut(1, 2);
+    world.delete_records(1, 0, Offset(1));
+    world.wipe(3);
+    world.start(3).unwrap();
+    world.run_for(500).unwrap();
+    world.kill(3);
+    world.controller.move_leader(0, 2);
+    world.controller.fence(1);
+    world.controller.fence(3);
+    assert_eq!(world.controller.metadata.partitions[0].role.elr, [3]);
+    world.start(3).unwrap();
+    world.run_for(500).unwrap();
+    assert_eq!((offsets(&world, 2).log_start, offsets(&world, 3).log_start), (Offset(0), Offset(1)));
     assert_eq!(finish(world).count("resets"), 1);
 }

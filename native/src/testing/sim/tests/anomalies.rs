@@ -7,6 +7,7 @@ use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
 use crate::protocol::records::batch::HEADER_SIZE;
 use crate::storage::log::config::LogConfig;
+use crate::storage::log::segment::SegmentName;
 use crate::storage::types::Offset;
 use crate::storage::{AppendError, OpenError, PartitionOp, ReadError};
 use crate::testing::sim::harness::small_log;
@@ -271,7 +272,7 @@ fn closed_log_of(count: usize) -> (Fixture, PathBuf) {
         fixture.append(id(1), &batch.finish());
     }
     fixture.close();
-    let index = fixture.paths().index(&id(1), Offset(0));
+    let index = fixture.paths().index(&id(1), SegmentName::appended(Offset(0)));
     (fixture, index)
 }
 

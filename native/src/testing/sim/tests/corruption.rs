@@ -11,6 +11,7 @@ use crate::storage::journal::ab_file::AbFile;
 use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::log::config::LogConfig;
+use crate::storage::log::segment::SegmentName;
 use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::types::Offset;
 use crate::storage::{OpenError, ReadError};
@@ -129,7 +130,7 @@ fn failed_recovery_leaves_the_damaged_segment_unchanged() {
     fixture.checkpoint();
     fixture.append_each(id(1), 4..8, 1000);
     fixture.kill();
-    let (snapshot, segment) = (fixture.disk.snapshot(), fixture.paths().log(&id(1), Offset(0)));
+    let (snapshot, segment) = (fixture.disk.snapshot(), fixture.paths().log(&id(1), SegmentName::appended(Offset(0))));
     for damage in [SimDisk::remove_file, |disk: &SimDisk, path: &Path| disk.set_file_size(path, 1500)] {
         fixture.disk.restore(&snapshot);
         damage(&fixture.disk, &segment);

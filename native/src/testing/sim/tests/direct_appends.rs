@@ -6,6 +6,7 @@ use super::fixture::{batch_of, buffered, id, Fixture, Response};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk};
 use crate::io::IoError;
 use crate::storage::log::config::LogConfig;
+use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{FilePosition, Offset};
 use crate::storage::{AppendError, OfflineCause, OpenError, PartitionOp, ReadError, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log};
@@ -156,7 +157,7 @@ fn recovery_syncs_direct_appends_left_unsynced_by_a_kill() {
         // At this point the journal and the segment may each hold any part of the journal write.
         (0..seed % 3).for_each(|_| _ = fixture.disk.step());
         fixture.kill();
-        let was_unsynced = fixture.disk.has_unsynced(&fixture.paths().log(&id(1), Offset(0)));
+        let was_unsynced = fixture.disk.has_unsynced(&fixture.paths().log(&id(1), SegmentName::appended(Offset(0))));
         fixture.open();
         let found = fixture.contents(id(1));
         assert!(found == [0, 1, 2, 3] || found == [0, 1, 2, 3, 4], "seed {seed}: {found:?}");
@@ -256,7 +257,7 @@ fn damaged_segment_does_not_lose_other_partitions_data_in_the_last_journal_write
     ];
     for (number, damage) in damages.into_iter().enumerate() {
         let mut fixture = without_commit_marker(number as u64);
-        let (snapshot, segment) = (fixture.disk.snapshot(), fixture.paths().log(&id(1), Offset(0)));
+        let (snapshot, segment) = (fixture.disk.snapshot(), fixture.paths().log(&id(1), SegmentName::appended(Offset(0))));
         let whole = fixture.disk.file(&segment).expect("written");
         damage(&fixture.disk, &segment);
         for _ in 0..2 {
@@ -293,7 +294,7 @@ fn last_journal_write_before_going_offline_gets_a_commit_marker() {
         assert!(fixture.run_until(|fixture| fixture.offline.is_some()), "the failure was not detected");
         fixture.advance_ms(50);
         fixture.kill();
-        fixture.disk.flip_bit(&fixture.paths().log(&id(1), Offset(0)), 5 * 4096, 1);
+        fixture.disk.flip_bit(&fixture.paths().log(&id(1), SegmentName::appended(Offset(0))), 5 * 4096, 1);
         fixture.open();
         let read = [2, 3].map(|offset| fixture.read(id(1), offset).map(|bytes| bytes.len()));
         assert!(matches!(read, [Ok(_), Err(ReadError::Corrupt { .. })]), "seed {seed}: {read:?}");

@@ -4,7 +4,7 @@ use super::fixture::{batch_of, contents_of, id};
 use super::real_files::TempDir;
 use crate::io::{open_io, Io, IoChoice, PageCache};
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::segment::DataPaths;
+use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::{Event, StoreConfig};
 use crate::testing::sim::harness::{drive, handles, small_config, Harness, RunningShard};
@@ -56,7 +56,7 @@ fn direct_io_writes_survive_kills_and_clean_shutdowns() {
     }
     let mut harness = harness(&directory);
     let config = LogConfig { batch_size_max: 64 << 10, ..LogConfig::default() };
-    let path = DataPaths::new(&harness.data).log(&id(1), Offset(0));
+    let path = DataPaths::new(&harness.data).log(&id(1), SegmentName::appended(Offset(0)));
     for number in 0..RUNS {
         let mut shard = harness.open().expect("opens");
         if number == 0 {

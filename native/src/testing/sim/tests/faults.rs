@@ -5,6 +5,7 @@ use super::fixture::{batch_of, contents_of, id, Fixture, Response};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::log::segment::SegmentName;
 use crate::storage::types::Offset;
 use crate::storage::{AppendError, OfflineCause, PartitionOp, ReadError, StoreConfig, StoreError};
 use crate::testing::sim::harness::{small_config, small_log};
@@ -94,7 +95,7 @@ fn acked_batches_reach_their_segment_after_a_journal_failure() {
         "the batches were never written to the segment"
     );
     assert_eq!(fixture.response(in_flight), Some(&Response::Rejected(AppendError::Unconfirmed)));
-    let segment = fixture.disk.file(&fixture.paths().log(&id(1), Offset(0))).expect("a segment");
+    let segment = fixture.disk.file(&fixture.paths().log(&id(1), SegmentName::appended(Offset(0)))).expect("a segment");
     assert_eq!(
         contents_of(&segment[..segment.len().min(fixture.partition(id(1)).written.position.0 as usize)]),
         vec![0, 1, 2, 3]
@@ -109,7 +110,8 @@ fn acked_batches_are_synced_after_a_journal_failure() {
     fixture.submit(id(1), &batch_of(4, 1000));
     assert!(fixture.run_until(|fixture| fixture.offline.is_some()));
     fixture.advance_ms(200);
-    let segment = fixture.disk.durable_file(&fixture.paths().log(&id(1), Offset(0))).expect("a durable segment");
+    let segment =
+        fixture.disk.durable_file(&fixture.paths().log(&id(1), SegmentName::appended(Offset(0)))).expect("a durable segment");
     assert_eq!(contents_of(&segment), vec![0, 1, 2, 3]);
 }
 

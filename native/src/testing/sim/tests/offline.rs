@@ -6,6 +6,7 @@ use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{Durability, Offset};
 use crate::storage::{AppendError, OfflineCause, PartitionOp, ReadError, StoreError};
 use crate::testing::sim::harness::small_log;
@@ -181,7 +182,10 @@ fn journal_failure_during_a_checkpoint_leaves_all_acked_batches_durable() {
         assert!(fixture.run_until(|fixture| fixture.offline == Some(OfflineCause::Journal)));
         fixture.advance_ms(300);
         for (number, expected) in [(1, vec![1, 11]), (2, vec![2]), (3, vec![3]), (4, vec![4]), (5, vec![5]), (6, vec![16])] {
-            let segment = fixture.disk.durable_file(&fixture.paths().log(&id(number), Offset(0))).unwrap_or_default();
+            let segment = fixture
+                .disk
+                .durable_file(&fixture.paths().log(&id(number), SegmentName::appended(Offset(0))))
+                .unwrap_or_default();
             let contents = contents_of(&segment);
             // The segment may also contain a batch whose write was in flight.
             assert_eq!(contents[..contents.len().min(expected.len())], expected, "partition {number}, seed {seed}");
@@ -229,7 +233,7 @@ fn reset_waits_for_pending_segment_unlinks() {
         fixture.append(id(1), &batch_of(77, 1000));
         fixture.run_until_idle();
         assert!(
-            fixture.disk.file(&fixture.paths().log(&id(1), Offset(0))).is_some(),
+            fixture.disk.file(&fixture.paths().log(&id(1), SegmentName::appended(Offset(0)))).is_some(),
             "seed {seed}: the new segment was unlinked"
         );
         fixture.checkpoint();

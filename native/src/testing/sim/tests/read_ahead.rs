@@ -5,6 +5,7 @@ use super::fixture::{contents_of, id, Fixture, Response};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
 use crate::storage::log::config::LogConfig;
+use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{FilePosition, Offset, RequestId};
 use crate::storage::{PartitionOp, ReadError, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log};
@@ -73,7 +74,7 @@ fn read_ahead_stops_before_corruption_and_the_reader_gets_its_position() {
     let mut fixture = cold(1, 1);
     let size = fixture.batches(id(1))[0].1.len() as u64;
     fixture.reopen_after_close();
-    let path = fixture.paths().log(&id(1), Offset(0));
+    let path = fixture.paths().log(&id(1), SegmentName::appended(Offset(0)));
     fixture.disk.flip_bit(&path, 30 * size + 500, 3);
     assert_eq!(
         read_through(&mut fixture),

@@ -8,7 +8,7 @@ use crate::io::IoError;
 use crate::ring::layout::SLOT_HEADER_SIZE;
 use crate::ring::OwnedRing;
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::segment::base_of_log_name;
+use crate::storage::log::segment::SegmentName;
 use crate::storage::types::Offset;
 use crate::storage::{PartitionOp, ReadError};
 use crate::testing::sim::harness::small_log;
@@ -16,7 +16,7 @@ use crate::testing::sim::harness::small_log;
 pub fn log_files(fixture: &Fixture) -> Vec<u64> {
     let directory = fixture.paths().partition(&id(1));
     let names = fixture.disk.files().into_keys().filter(|path| path.starts_with(&directory));
-    names.filter_map(|path| base_of_log_name(path.file_name()?.to_str()?)).map(|base| base.0).collect()
+    names.filter_map(|path| SegmentName::of_log(path.file_name()?.to_str()?)).map(|name| name.base.0).collect()
 }
 
 /// Writes twenty 2 KB batches in two segments, the first of which is sealed.

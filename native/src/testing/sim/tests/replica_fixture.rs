@@ -18,6 +18,7 @@ pub fn role(leader: NodeId, leader_epoch: i32) -> RoleAssignment {
         replicas: vec![1, 2, 3],
         isr: vec![1, 2, 3],
         min_in_sync_replicas: 2,
+        elr: Vec::new(),
         unclean_epoch: -1,
     }
 }

@@ -8,6 +8,7 @@ use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::decode::Records;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{FilePosition, Offset};
 use crate::storage::{PartitionOp, ReadError};
 use crate::testing::sim::harness::small_log;
@@ -111,7 +112,7 @@ fn search_skips_batches_that_the_index_shows_to_be_older() {
     const MAGIC: u64 = 16;
     let mut fixture = with_a_batch_a_second();
     fixture.close();
-    fixture.disk.flip_bit(&fixture.paths().log(&id(1), Offset(0)), MAGIC, 3);
+    fixture.disk.flip_bit(&fixture.paths().log(&id(1), SegmentName::appended(Offset(0))), MAGIC, 3);
     fixture.open();
     let late = fixture.request_find(id(1), 8000);
     let Response::Found(found) = fixture.await_response(late) else { panic!("a search") };
@@ -167,7 +168,7 @@ fn stale_index_is_ignored_after_its_batches_are_replaced() {
     };
     let mut lost = with_old_batches(20);
     lost.close();
-    let path = lost.paths().index(&id(1), Offset(0));
+    let path = lost.paths().index(&id(1), SegmentName::appended(Offset(0)));
     let index = lost.disk.file(&path).expect("a sealed segment has an index");
 
     let mut fixture = with_old_batches(4);

@@ -7,6 +7,7 @@ use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::ring::OwnedRing;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::log::segment::SegmentName;
 use crate::storage::types::Offset;
 use crate::storage::StoreConfig;
 use crate::testing::sim::scale::Scale;
@@ -118,7 +119,10 @@ fn index_is_written_through_the_page_cache() {
     }
     let direct_writes = fixture.disk.direct_writes();
     fixture.checkpoint();
-    let index = fixture.disk.file(&fixture.paths().index(&id(2), Offset(0))).expect("an idle partition saves its index");
+    let index = fixture
+        .disk
+        .file(&fixture.paths().index(&id(2), SegmentName::appended(Offset(0))))
+        .expect("an idle partition saves its index");
     assert!(index.len() >= 128 << 10, "{} bytes", index.len());
     assert_eq!(fixture.disk.direct_writes(), direct_writes);
 }

@@ -5,7 +5,7 @@ use super::fixture::{batch_of, contents_of, id};
 use super::real_files::TempDir;
 use crate::io::{open_io, Io, IoChoice, PageCache, SharedFile};
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::segment::DataPaths;
+use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::types::{Durability, Offset, RequestId};
 use crate::storage::{Event, FileRegion, PartitionOp, ReadError, ReadOutcome, StoreConfig, TryRead};
 use crate::testing::sim::harness::{small_config, Harness, RunningShard};
@@ -159,7 +159,7 @@ impl Fixture {
     }
 
     fn path(&self, base: u64) -> PathBuf {
-        DataPaths::new(&self.harness.data).log(&id(1), Offset(base))
+        DataPaths::new(&self.harness.data).log(&id(1), SegmentName::appended(Offset(base)))
     }
 
     fn base_of(&mut self, offset: u64) -> u64 {
@@ -442,7 +442,7 @@ fn frequently_sent_file_stays_open() {
     let paths = DataPaths::new(&fixture.harness.data);
     let file_of = |fixture: &mut Fixture, (number, handle): (u8, u32)| {
         // Under memory pressure the kernel may already have evicted the recent writes.
-        std::fs::read(paths.log(&id(number), Offset(0))).expect("readable");
+        std::fs::read(paths.log(&id(number), SegmentName::appended(Offset(0)))).expect("readable");
         match fixture.shard().store.try_read(handle, Offset(0), Offset::MAX, READ, true) {
             TryRead::InFile { span, .. } => span.file,
             other => panic!("partition {number}: {other:?}"),

@@ -1,0 +1,204 @@
+//! The store's side of log compaction: hands out cleaning plans, swaps their results in and deletes the replaced files. The
+//! cleaner itself runs on another thread and sees only files (durability.md rules 37 to 41).
+//!
+//! ```text
+//!   plan ─► the cleaner writes and syncs files of a new generation ─► swap, in memory ─► both checkpoint copies list the
+//!   new files ─► the replaced files are deleted
+//! ```
+//! A swap changes no offset and no latest value, so it needs no journal entry and holds up no append. After a crash the
+//! checkpoint lists either the old segments or the new ones, and recovery deletes the others.
+
+mod plan;
+mod replaced;
+mod survey;
+
+pub use crate::storage::log::compaction::CompactionConfig;
+pub use crate::storage::types::partition_record::PendingRemoval;
+pub use plan::{CleaningPlan, CleaningResult, DirtyLog, PlannedSegment, Replacement};
+pub(super) use replaced::remove_replaced_now;
+
+use super::log::compaction::ReplacedSegment;
+use super::log::open_files::FileKey;
+use super::log::partition::{LogPosition, Partition};
+use super::log::segment::Segment;
+use super::partition_ops::Context;
+use super::replica::Role;
+use super::types::{FilePosition, Generation, Offset};
+use replaced::{unlink, ReplacedFiles};
+
+#[derive(Default)]
+pub(super) struct Cleaning {
+    /// The generation of the latest plan. One counter serves the shard, so that a pass that outlives its partition cannot
+    /// write to the files of a new replica in the same directory.
+    last_generation: Generation,
+    replaced: ReplacedFiles,
+}
+
+impl Cleaning {
+    /// See `Store::plan_cleaning`.
+    pub fn plan(&mut self, cx: &mut Context<'_>, handle: u32) -> Option<CleaningPlan> {
+        let state = cx.partitions.get_mut(handle).filter(|state| cx.env.offline.is_none() && !state.is_paused)?;
+        let config = config_of(state).filter(|_| state.compaction.planned.is_none())?;
+        let cleanable = survey::cleanable(state, &config, cx.env.now.wall_ms);
+        let end = cleanable.last()?.1;
+        // An empty segment may have no file. The one before it takes over its range.
+        let filled: Vec<&Segment> = cleanable.iter().map(|(segment, _)| segment).filter(|segment| segment.size > 0).collect();
+        let nexts = filled.iter().skip(1).map(|segment| segment.base).chain([end]);
+        let planned = |(segment, next): (&&Segment, Offset)| {
+            let Segment { base, size, max_timestamp, .. } = **segment;
+            PlannedSegment { path: cx.env.paths.log(&state.id, segment.name()), base, next, size, max_timestamp }
+        };
+        let segments = Some(filled.iter().zip(nexts).map(planned).collect::<Vec<_>>()).filter(|segments| !segments.is_empty())?;
+        self.last_generation = self.last_generation.max(state.compaction.progress.generation).next();
+        state.compaction.planned = Some((self.last_generation, state.truncation_count));
+        Some(CleaningPlan {
+            partition: state.id,
+            directory: cx.env.paths.partition(&state.id),
+            generation: self.last_generation,
+            segments,
+            log_start: state.log_start,
+            first_dirty: survey::first_dirty(state),
+            end,
+            removable_below: state.replica.held_by_all(),
+            last_batches: state.producers.last_batches().collect(),
+            aborted: state.producers.transactions.aborted.lookup(cx.env.paths.partition(&state.id), state.log_start, end),
+            config,
+            segment_size_max: state.config.segment_size_max,
+            batch_size_max: cx.appends.batch_size_max,
+            index_interval: state.config.index_interval,
+            wall_ms: cx.env.now.wall_ms,
+        })
+    }
+
+    /// See `Store::swap_cleaned`.
+    pub fn swap(&mut self, cx: &mut Context<'_>, handle: u32, plan: &CleaningPlan, result: &CleaningResult) -> bool {
+        let is_valid = cx.env.offline.is_none() && cx.partitions.get(handle).is_some_and(|state| is_current(state, plan, result));
+        if !is_valid {
+            discard(cx, handle, plan);
+            return false;
+        }
+        check_result(plan, result);
+        let unreferenced_after = cx.checkpointer.count_when_recorded_twice(cx.env);
+        let keep_until_ms = cx.env.now.monotonic_ms.saturating_add(plan.config.file_delete_delay_ms);
+        let state = cx.partitions.live(handle);
+        for replacement in &result.replacements {
+            let replaced = replace(state, replacement, plan.generation).into_iter().map(|(segment, next)| ReplacedSegment {
+                segment,
+                next,
+                replaced_by: plan.generation,
+                unreferenced_after,
+                keep_until_ms,
+            });
+            state.compaction.replaced.extend(replaced);
+        }
+        let rewritten_to = result.replacements.last().map_or(Offset(0), |last| last.next);
+        state.hot.retain(|hot| hot.base >= rewritten_to);
+        state.known_boundary = state.known_boundary.filter(|known| known.at.segment >= rewritten_to);
+        state.compaction.planned = None;
+        state.producers.transactions.aborted.forget_below(result.cleaned_to);
+        let progress = &mut state.compaction.progress;
+        progress.generation = plan.generation;
+        progress.cleaned_to = progress.cleaned_to.max(result.cleaned_to);
+        progress.gaps_below = progress.gaps_below.max(rewritten_to);
+        progress.purged_below = progress.purged_below.max(result.removed_below);
+        progress.next_removal = result.next_removal;
+        cx.checkpointer.note_change();
+        self.replaced.add(handle, keep_until_ms);
+        true
+    }
+
+    /// Deletes the replaced files that are due.
+    pub fn advance(&mut self, cx: &mut Context<'_>) {
+        self.replaced.advance(cx);
+    }
+
+    pub fn on_checkpoint_written(&mut self, cx: &mut Context<'_>) {
+        self.replaced.visit(cx);
+    }
+
+    pub fn deadline_ms(&self) -> Option<u64> {
+        self.replaced.deadline_ms()
+    }
+}
+
+/// The partition's compaction settings, if it may be cleaned.
+fn config_of(state: &Partition) -> Option<CompactionConfig> {
+    state.compaction.config.filter(|_| state.is_resident() && !state.is_quarantined() && state.replica.role() != Role::None)
+}
+
+/// See `Store::dirty_logs`.
+pub(super) fn dirty_logs(cx: &mut Context<'_>) -> Vec<DirtyLog> {
+    let compacted = cx.partitions.iter().filter_map(|(handle, state)| Some((handle, config_of(state)?)));
+    let compacted: Vec<(u32, CompactionConfig)> = compacted.filter(|_| cx.env.offline.is_none()).collect();
+    let now = cx.env.now;
+    let survey = |(handle, config): (u32, CompactionConfig)| {
+        roll_if_old(cx, handle);
+        let state = cx.partitions.live(handle);
+        if state.checkpointed.segment < state.durable.segment {
+            cx.checkpointer.request();
+        }
+        survey::dirty_log(handle, state, &config, now.wall_ms, now.monotonic_ms)
+    };
+    compacted.into_iter().map(survey).collect()
+}
+
+/// Closes the active segment of an idle partition once it has reached its maximum age. In a busy one, the next append does.
+fn roll_if_old(cx: &mut Context<'_>, handle: u32) {
+    let now_ms = cx.env.now.monotonic_ms;
+    let state = cx.partitions.live(handle);
+    let is_old = |active: &&Segment| active.size > 0 && active.age_ms(now_ms) >= state.segment_age_max_ms();
+    let is_at_rest = state.is_idle() && !state.is_paused && state.waiting.is_empty();
+    let Some(key) = state.active().filter(is_old).filter(|_| is_at_rest).map(|active| FileKey::of(handle, active)) else {
+        return;
+    };
+    cx.segments.indexes.save(cx.env, cx.partitions, key);
+    let state = cx.partitions.live(handle);
+    state.segments.push(Segment::new(state.end, now_ms));
+    state.reserved = FilePosition::START;
+    // The positions move on too, so that the next checkpoint no longer ends in the closed segment.
+    for at in [&mut state.appended, &mut state.durable, &mut state.written] {
+        *at = LogPosition { segment: at.offset, position: FilePosition::START, ..*at };
+    }
+}
+
+/// Whether the log is still the one that the plan describes, and every replica still holds what the pass removed for good.
+fn is_current(state: &Partition, plan: &CleaningPlan, result: &CleaningResult) -> bool {
+    let has_segments =
+        state.segments.first().zip(plan.segments.first()).is_some_and(|(first, planned)| first.base <= planned.base);
+    state.compaction.planned == Some((plan.generation, state.truncation_count))
+        && config_of(state).is_some()
+        && !state.replica.is_truncating()
+        && has_segments
+        && result.removed_below <= state.replica.held_by_all()
+}
+
+fn check_result(plan: &CleaningPlan, result: &CleaningResult) {
+    assert!(result.cleaned_to <= plan.end && result.removed_below <= plan.removable_below, "{result:?} exceeds its plan");
+    assert!(result.replacements.is_sorted_by(|a, b| a.next <= b.base), "replacements must ascend without overlapping");
+    for Replacement { base, next, .. } in &result.replacements {
+        let has_base = plan.segments.binary_search_by_key(base, |segment| segment.base).is_ok();
+        let has_next = plan.segments.binary_search_by_key(next, |segment| segment.next).is_ok();
+        assert!(base < next && has_base && has_next, "the replacement of {base}..{next} does not match planned segments");
+    }
+}
+
+/// Puts the replacement into the segment list. Returns the segments that it displaced, each with the following base offset.
+fn replace(state: &mut Partition, replacement: &Replacement, generation: Generation) -> Vec<(Segment, Offset)> {
+    let Replacement { base, next, size, max_timestamp } = *replacement;
+    let [from, until] = [base, next].map(|offset| state.segments.partition_point(|segment| segment.base < offset));
+    let displaced = state.segments[from..=until].windows(2).map(|pair| (pair[0], pair[1].base)).collect();
+    let new = Segment { generation, size, max_timestamp, ..state.segments[from] };
+    state.segments.splice(from..until, (size > 0).then_some(new));
+    displaced
+}
+
+/// See `Store::discard_cleaning`.
+pub(super) fn discard(cx: &mut Context<'_>, handle: u32, plan: &CleaningPlan) {
+    if let Some(state) = cx.partitions.get_mut(handle) {
+        state.compaction.planned.take_if(|(generation, _)| *generation == plan.generation);
+    }
+    if cx.env.offline.is_none() {
+        let outputs = plan.segments.iter().flat_map(|segment| [plan.log_path(segment.base), plan.index_path(segment.base)]);
+        unlink(cx, handle, outputs.collect());
+    }
+}

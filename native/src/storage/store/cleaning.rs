@@ -1,0 +1,73 @@
+//! The store's API for log compaction. `storage/cleaning` holds the rules.
+
+use super::Store;
+use crate::storage::cleaning::{self, CleaningPlan, CleaningResult, CompactionConfig, DirtyLog};
+use crate::storage::read::file_read::FileRead;
+use crate::storage::types::{Generation, Offset, RequestId};
+use crate::storage::{roles, ReadOutcome, StoreError, TryRead};
+use std::ops::Range;
+
+impl Store {
+    /// Applies the topic's committed compaction settings. `None` means that the topic is not compacted.
+    ///
+    /// # Errors
+    /// Fails if the partition does not exist.
+    pub fn configure_compaction(&mut self, partition: u32, config: Option<CompactionConfig>) -> Result<(), StoreError> {
+        let state = self.partitions.get_mut(partition).ok_or(StoreError::UnknownPartition)?;
+        if std::mem::replace(&mut state.compaction.config, config) != config {
+            roles::on_log_changed(&mut self.env, state, partition);
+        }
+        Ok(())
+    }
+
+    /// Describes every compacted partition that has a role. Call it periodically, and tick afterwards: it also closes active
+    /// segments that are too old, and requests the checkpoint that makes closed segments cleanable.
+    pub fn dirty_logs(&mut self) -> Vec<DirtyLog> {
+        self.with_ops(|_, cx| cleaning::dirty_logs(cx))
+    }
+
+    /// Plans a pass over the partition, unless nothing can be cleaned or a pass is running. Every plan must end with
+    /// `swap_cleaned` or `discard_cleaning`, after the cleaner has stopped.
+    pub fn plan_cleaning(&mut self, partition: u32) -> Option<CleaningPlan> {
+        self.with_cleaning(|cleaning, cx| cleaning.plan(cx, partition))
+    }
+
+    /// Makes the cleaner's files part of the log. Returns false, and discards them, if the plan has become stale.
+    pub fn swap_cleaned(&mut self, partition: u32, plan: &CleaningPlan, result: &CleaningResult) -> bool {
+        self.with_cleaning(|cleaning, cx| cleaning.swap(cx, partition, plan, result))
+    }
+
+    /// Deletes whatever files the cleaner has written for the plan.
+    pub fn discard_cleaning(&mut self, partition: u32, plan: &CleaningPlan) {
+        self.with_ops(|_, cx| cleaning::discard(cx, partition, plan));
+    }
+
+    /// Like `read`, for a response that has started and needs the bytes that it began with (rule 18). It fails as out of range
+    /// once the files of that generation are deleted.
+    pub fn reread(
+        &mut self,
+        partition: u32,
+        request_id: RequestId,
+        generation: Generation,
+        range: Range<Offset>,
+        size_max: usize,
+    ) -> ReadOutcome {
+        let read =
+            FileRead { generation: Some(generation), ..FileRead::new(partition, request_id, range.start, range.end, size_max) };
+        self.with_reads(|reads, cx| reads.read(cx, read, false))
+    }
+
+    /// Is to `try_read` what `reread` is to `read`.
+    pub fn try_reread(
+        &mut self,
+        partition: u32,
+        generation: Generation,
+        range: Range<Offset>,
+        size_max: usize,
+        may_use_files: bool,
+    ) -> TryRead {
+        let read =
+            FileRead { generation: Some(generation), ..FileRead::new(partition, RequestId(0), range.start, range.end, size_max) };
+        self.with_reads(|reads, cx| reads.try_read(cx, read, may_use_files))
+    }
+}

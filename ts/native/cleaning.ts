@@ -1,0 +1,44 @@
+import type { BindingStore, CleaningPlan, DirtyLog } from './generated/addon.js';
+
+export type { CleaningPlan, DirtyLog } from './generated/addon.js';
+
+/**
+ * The store's side of log compaction (native/src/storage/cleaning). Runs on the shard's thread. Every call may start work
+ * that needs a tick.
+ */
+export class StoreCleaning {
+  /** Number of swaps so far. No partition's generation changes between them. */
+  swapsCount = 0;
+  readonly #native: BindingStore;
+
+  constructor(native: BindingStore) {
+    this.#native = native;
+  }
+
+  /**
+   * Describes the compacted partitions. Call it periodically: it also closes active segments that are too old, and requests
+   * the checkpoint that makes closed segments cleanable.
+   */
+  dirtyLogs(): readonly DirtyLog[] {
+    return this.#native.dirtyLogs();
+  }
+
+  /**
+   * Plans a pass, unless nothing can be cleaned or the partition already has one. Every plan ends with `swap` or `discard`,
+   * after the cleaner has stopped.
+   */
+  plan(handle: number): CleaningPlan | undefined {
+    return this.#native.planCleaning(handle) ?? undefined;
+  }
+
+  /** Makes the cleaner's files part of the log. Returns false, and deletes them, if the plan has become stale. */
+  swap(planId: number): boolean {
+    const isSwapped = this.#native.endCleaning(planId, true);
+    if (isSwapped) this.swapsCount += 1;
+    return isSwapped;
+  }
+
+  discard(planId: number): void {
+    this.#native.endCleaning(planId, false);
+  }
+}
