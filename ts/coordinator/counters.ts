@@ -9,7 +9,6 @@ export class CoordinatorCounters {
   readonly rebalances: Counter;
   readonly loads: Counter;
   readonly failures: Counter;
-  readonly rewrites: Counter;
 
   constructor(metricsBuffer: MetricsBuffer) {
     const writer = new MetricsWriter(metricsBuffer);
@@ -20,6 +19,5 @@ export class CoordinatorCounters {
     this.rebalances = writer.counter('rebalances');
     this.loads = writer.counter('loads');
     this.failures = writer.counter('failures');
-    this.rewrites = writer.counter('rewrites');
   }
 }

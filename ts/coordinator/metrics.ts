@@ -13,5 +13,4 @@ export const coordinatorMetrics = {
   rebalances: counter('coordinator_rebalances', 'none', 'Group generations started.'),
   loads: counter('coordinator_loads', 'none', 'Completed loads of a __consumer_offsets partition.'),
   failures: counter('coordinator_failures', 'none', 'Failures of a __consumer_offsets partition that caused a reload.'),
-  rewrites: counter('coordinator_rewrites', 'none', 'Rewrites that shortened the log of a __consumer_offsets partition.'),
 } as const;

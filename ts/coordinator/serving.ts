@@ -1,7 +1,7 @@
 import type { Failure } from '../model/errors.js';
-import type { CoordinatorLog } from '../model/group-ports.js';
+import type { CoordinatorLog, LogMarker } from '../model/group-ports.js';
 import type { CommittedOffset, GroupRequest, GroupResponse, ListedGroup, ListRequest } from '../model/group-requests.js';
-import type { Clock } from '../model/ports.js';
+import type { Clock, ProducerIdentity } from '../model/ports.js';
 import { failed } from '../model/result.js';
 import type { CoordinatorCounters } from './counters.js';
 import { matchesFilter, toListedGroup } from './group/describe.js';
@@ -9,12 +9,11 @@ import { canDiscard, type Group, newGroup, nextDeadline, type RequestId, restore
 import { responseForMissingGroup } from './group/missing.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { type GroupEvent, step } from './group/step.js';
-import type { Now } from './group/step-context.js';
+import type { Effects, Now } from './group/step-context.js';
 import { Appender, type AppendNumber } from './log/appender.js';
 import { ClockJumpDetector } from './log/clock-jumps.js';
 import { encodeRecord, type GroupRecord } from './records/record.js';
 import type { Replay } from './replay.js';
-import { Rewrite } from './rewrite.js';
 import type { GroupTopic } from './series-selector.js';
 import type { CoordinatorSettings } from './settings.js';
 
@@ -60,8 +59,9 @@ const stallGraceMs = 200;
 export class Serving {
   readonly #options: ServingOptions;
   readonly #appender: Appender<GroupRecord>;
-  readonly #rewrite: Rewrite;
   readonly #groups = new Map<string, Entry>();
+  /** The groups that have pending offsets. */
+  readonly #inTransactions = new Set<Entry>();
   /** Total memory used by all groups. */
   #size = 0;
   #nextCheckMs = Number.POSITIVE_INFINITY;
@@ -72,19 +72,10 @@ export class Serving {
   readonly #jumps: ClockJumpDetector;
 
   constructor(options: ServingOptions, replay: Replay) {
-    const { log, settings, clock, counters } = options;
+    const { log, settings, clock } = options;
     this.#options = options;
     this.#jumps = new ClockJumpDetector(this.#now());
     this.#appender = new Appender(log, encodeRecord, settings.appendSizeMax, options.onFailure);
-    this.#rewrite = new Rewrite({
-      log,
-      appender: this.#appender,
-      snapshot: () => this.#snapshot(),
-      liveCount: () => this.#liveCount(),
-      loadedCount: replay.count,
-      deadMax: settings.deadRecordsMax,
-      onRewritten: () => counters.rewrites.add(),
-    });
     for (const stored of replay.groups) {
       const group = restoreGroup(stored, clock.monotonicMs());
       this.#groups.set(stored.groupId, { group, appended: 0 });
@@ -149,8 +140,15 @@ export class Serving {
   /** Removes a deleted topic's offsets and calls back once the removal is durable. */
   forgetTopic(deleted: DeletedTopic, done: () => void): void {
     for (const entry of this.#groups.values())
-      if (entry.group.stored.offsets.has(deleted.topic)) this.#step(entry, { kind: 'topic-deleted', ...deleted });
+      if (entry.group.stored.offsets.has(deleted.topic) || this.#inTransactions.has(entry))
+        this.#step(entry, { kind: 'topic-deleted', ...deleted });
     this.#appender.after(this.#appender.appended, done);
+  }
+
+  /** Commits or drops a transaction's pending offsets. The marker is already durable. */
+  applyMarker({ producerId, isCommit }: LogMarker): void {
+    for (const entry of this.#inTransactions)
+      if (entry.group.stored.pending.hasProducer(producerId)) this.#step(entry, { kind: 'marker', producerId, isCommit });
   }
 
   close(): void {
@@ -158,6 +156,7 @@ export class Serving {
     this.#cancelCheck?.();
     this.#cancelSweep?.();
     this.#groups.clear();
+    this.#inTransactions.clear();
   }
 
   /**
@@ -183,16 +182,36 @@ export class Serving {
     const now = this.#now();
     const sizeBefore = sizeOf(group);
     const { generationId } = group;
-    const { records, replies, notes } = step(group, event, now, this.#options.settings.group);
+    const effects = step(group, event, now, this.#options.settings.group);
+    const { records, producer, notes } = effects;
     this.#size += sizeOf(group) - sizeBefore;
     this.#count(records, group.generationId - generationId);
     for (const note of notes) this.#options.onNote(group.groupId, note);
+    if (producer === undefined) this.#append(entry, effects, now);
+    else this.#appendInTransaction(entry, effects, producer, now);
+    if (group.stored.pending.count > 0) this.#inTransactions.add(entry);
+    else this.#inTransactions.delete(entry);
+    if (canDiscard(group)) this.#forget(group);
+    else this.#scheduleCheck(nextDeadline(group));
+  }
+
+  #append(entry: Entry, { records, replies }: Effects, now: Now): void {
     if (records.length > 0) entry.appended = this.#appender.append(records, now.wallMs);
     for (const { requestId, response } of replies)
       this.#appender.after(entry.appended, () => this.#options.onReply(requestId, response));
-    if (canDiscard(group)) this.#forget(group);
-    else this.#scheduleCheck(nextDeadline(group));
-    if (records.length > 0) this.#rewrite.appended(records.length, now.wallMs);
+  }
+
+  /** The log rejects the records if a marker has ended the transaction since the gateway verified it. */
+  #appendInTransaction(entry: Entry, { records, replies }: Effects, producer: ProducerIdentity, now: Now): void {
+    let rejected: GroupResponse | undefined;
+    entry.appended = this.#appender.appendInTransaction(records, now.wallMs, producer, (settled, error) => {
+      if (error !== undefined) rejected ??= failed({ error });
+      // A group that has lost all its pending offsets meanwhile may also have been deleted.
+      if (this.#inTransactions.has(entry))
+        this.#step(entry, { kind: 'settled', records: settled, isStored: error === undefined });
+    });
+    for (const { requestId, response } of replies)
+      this.#appender.after(entry.appended, () => this.#options.onReply(requestId, rejected ?? response));
   }
 
   #forget(group: Group): void {
@@ -248,20 +267,6 @@ export class Serving {
   #now(): Now {
     const { clock } = this.#options;
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
-  }
-
-  /**
-   * Consumed in chunks while groups come and go. Groups created meanwhile need no copy, because their records already
-   * follow the start of the rewrite.
-   */
-  *#snapshot(): Generator<GroupRecord> {
-    for (const { group } of [...this.#groups.values()]) yield* group.stored.snapshot();
-  }
-
-  #liveCount(): number {
-    let count = 0;
-    for (const { group } of this.#groups.values()) count += group.stored.offsetsCount + 1;
-    return count;
   }
 }
 

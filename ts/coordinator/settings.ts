@@ -24,8 +24,6 @@ export interface CoordinatorSettings {
   readonly reloadDelayMsMax: number;
   /** `offsets.retention.check.interval.ms`. */
   readonly sweepIntervalMs: number;
-  /** The log is rewritten when it holds twice the live records plus this many. */
-  readonly deadRecordsMax: number;
 }
 
 export const coordinatorDefaults: CoordinatorSettings = {
@@ -38,5 +36,4 @@ export const coordinatorDefaults: CoordinatorSettings = {
   reloadDelayMs: 1_000,
   reloadDelayMsMax: 60_000,
   sweepIntervalMs: 600_000,
-  deadRecordsMax: 10_000,
 };

@@ -37,6 +37,7 @@ import { gatewayMetricDefinitions } from './metric-definitions.js';
 import { GatewayMetrics } from './metrics.js';
 import { MetricsSampler } from './metrics-sampler.js';
 import { Fetch } from './operations/fetch.js';
+import { GroupOffsets } from './operations/group-offsets.js';
 import { Groups } from './operations/groups.js';
 import { MissingTopics } from './operations/missing-topics.js';
 import type { Operations } from './operations/operations.js';
@@ -179,6 +180,7 @@ export class Gateway implements Deadline {
       routing,
       produce: operations.produce,
       coordinators: operations.transactions.coordinators,
+      groupOffsets: operations.groupOffsets,
       tails: this.#tails,
     });
     this.#connectionPorts = {
@@ -374,6 +376,7 @@ export class Gateway implements Deadline {
       produce,
       fetch: this.#fetch,
       groups,
+      groupOffsets: new GroupOffsets(leaders, { routing, groups, transactions }),
       transactions,
       node,
       clock,

@@ -1,3 +1,4 @@
+import type { GroupOffsetsCall } from '../model/group-offsets.js';
 import type { Failure, ShardPort, SubmitStatus, TransactionMarker } from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import type { TransactionCall } from '../model/transactions.js';
@@ -5,6 +6,7 @@ import type { RoutedPartition } from './routing.js';
 
 /** The calls for transactions that a gateway makes to the node that leads a partition. */
 export type RemoteTransactionCall =
+  | GroupOffsetsCall
   | { readonly method: 'writeMarker'; readonly marker: TransactionMarker }
   /** For the coordinator of a partition of `__transaction_state`. */
   | { readonly method: 'coordinate'; readonly call: TransactionCall }

@@ -1,5 +1,6 @@
 import type { Failure, PartitionDescription, PartitionOffsets, Tail } from '../model/ports.js';
 import { failed, type Result } from '../model/result.js';
+import { hasAdvanced, offsetsOf } from './isolation.js';
 import { remoteShard } from './leaders.js';
 import type { RoutedPartition } from './routing.js';
 
@@ -8,7 +9,7 @@ const logStartRefreshSweeps = 10;
 
 const moved: Failure = { error: 'not-leader' };
 
-/** A listener that is notified when a partition's high watermark advances. */
+/** A listener that is notified when a partition's high watermark or last stable offset advances. */
 export interface TailFollower {
   /**
    * Called once with the partition's current offsets, possibly before `follow` returns. All `onTail` calls continue from
@@ -18,9 +19,9 @@ export interface TailFollower {
   onOpened(ends: Result<PartitionOffsets, Failure>): void;
   onTail(tail: Tail): void;
   /**
-   * The partition's offsets, from a follower that may have newer ones than `onTail` delivered. At most one follower per
-   * partition may define this.
+   * Whether `ends` may be newer than the offsets that `onTail` delivered. At most one follower per partition may say so.
    */
+  readonly isOffsetSource?: boolean;
   readonly ends?: PartitionOffsets | undefined;
 }
 
@@ -42,7 +43,7 @@ class TailWatch {
 
   add(follower: TailFollower): void {
     this.followers.add(follower);
-    if ('ends' in follower) this.#offsetSource = follower;
+    if (follower.isOffsetSource === true) this.#offsetSource = follower;
   }
 
   /** Removes a follower, keeping any newer offsets that it knew. Returns false if it was not following. */
@@ -56,7 +57,7 @@ class TailWatch {
 
   newestEnds(): PartitionOffsets | undefined {
     const ends = this.#offsetSource?.ends;
-    if (ends !== undefined && this.ends !== undefined && ends.highWatermark > this.ends.highWatermark) this.ends = ends;
+    if (ends !== undefined && this.ends !== undefined && hasAdvanced(ends, this.ends)) this.ends = ends;
     return this.ends;
   }
 }
@@ -202,7 +203,7 @@ export class Tails {
     // Ignore tails until `watch` has responded. Such a tail either belongs to an earlier watch or is already covered by the
     // offsets in the response.
     if (watch.isClosed || watch.ends === undefined) return;
-    watch.ends = { logStart: tail.logStart, highWatermark: tail.highWatermark };
+    watch.ends = offsetsOf(tail);
     for (const follower of [...watch.followers]) follower.onTail(tail);
   }
 }

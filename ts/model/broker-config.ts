@@ -368,10 +368,10 @@ export const brokerSettings = {
   'offsets.topic.segment.bytes': {
     kind: 'size',
     value: 'SIZE',
-    default: '100MiB',
+    default: '8MiB',
     min: 2 ** 20,
     max: 2 ** 30,
-    help: 'Segment size of __consumer_offsets. It is applied when the topic is created.',
+    help: 'Segment size of __consumer_offsets. It is applied when the topic is created. The newest segment is not compacted, and a new coordinator reads all of it, so larger segments make a failover slower.',
   },
   'offsets.retention.minutes': {
     kind: 'count',

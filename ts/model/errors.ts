@@ -169,6 +169,12 @@ export const errors = {
     retry: 'never',
     text: 'the transaction cannot continue; abort it and start another',
   },
+  'unstable-offset-commit': {
+    code: 78,
+    kafka: 88,
+    retry: 'later',
+    text: 'a transaction that has not ended yet may change the committed offset',
+  },
 } as const satisfies Readonly<Record<string, ErrorRow>>;
 
 export type ErrorName = keyof typeof errors;

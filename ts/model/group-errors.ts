@@ -14,12 +14,15 @@ export const groupErrors = {
   'rebalance-in-progress': 27,
   'invalid-commit-offset-size': 28,
   'policy-violation': 44,
+  'producer-fenced': 47,
+  'no-transaction': 48,
   'non-empty-group': 68,
   'group-id-not-found': 69,
   'member-id-required': 79,
   'group-max-size-reached': 81,
   'fenced-instance-id': 82,
   'group-subscribed-to-topic': 86,
+  'unstable-offset-commit': 88,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type GroupError = keyof typeof groupErrors;

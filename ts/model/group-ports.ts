@@ -65,8 +65,6 @@ export interface CoordinatorLog {
     done: (result: Result<Offset, Failure>) => void,
     onMarker?: (marker: LogMarker) => void,
   ): void;
-  /** Advances the log start offset. Records below it will not be read again. */
-  trim(to: Offset, done: (result: Result<void, Failure>) => void): void;
   /** Ends the use of the log, so that the partition can be opened again in a later leader epoch. */
   close(): void;
 }

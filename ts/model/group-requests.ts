@@ -1,6 +1,7 @@
 import type { GroupError } from './group-errors.js';
 import type { TopicId } from './ids.js';
 import type { Offset } from './offset.js';
+import type { ProducerIdentity } from './ports.js';
 import type { Result } from './result.js';
 
 // Protocol-independent requests and responses of the group coordinator. Differences between Kafka API versions are expressed
@@ -118,6 +119,8 @@ export interface CommitRequest extends MemberClaim {
   readonly retentionMs?: number | undefined;
   /** True from version 9, where the client understands `group-id-not-found`. */
   readonly supportsGroupIdNotFound: boolean;
+  /** If set, the offsets are pending until this producer's transaction ends. The gateway has verified that transaction. */
+  readonly producer?: ProducerIdentity | undefined;
   readonly topics: readonly {
     readonly topic: string;
     readonly topicId?: TopicId | undefined;
@@ -134,12 +137,10 @@ export interface PartitionOutcomes {
   }[];
 }
 
-/**
- * Transactional offset commits are not supported, so every committed offset is stable and the request needs no
- * `requireStable` flag.
- */
 export interface FetchOffsetsRequest {
   readonly groupId: string;
+  /** Reports a partition as unstable, and withholds its offset, while a transaction may still change it (KIP-447). */
+  readonly requiresStable?: boolean | undefined;
   /** `undefined` fetches all committed offsets of the group. */
   readonly topics:
     | readonly { readonly topic: string; readonly topicId?: TopicId | undefined; readonly partitions: readonly number[] }[]
@@ -150,7 +151,11 @@ export interface FetchedOffsets {
   readonly topics: readonly {
     readonly topic: string;
     readonly topicId: TopicId | undefined;
-    readonly partitions: readonly { readonly partition: number; readonly committed: CommittedOffset | undefined }[];
+    readonly partitions: readonly {
+      readonly partition: number;
+      readonly committed: CommittedOffset | undefined;
+      readonly isUnstable?: boolean;
+    }[];
   }[];
 }
 

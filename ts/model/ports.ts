@@ -120,7 +120,7 @@ export interface PartitionOffsets {
   readonly logStart: Offset;
   readonly highWatermark: Offset;
   /** The last stable offset: every transaction that began below it has ended. At most the high watermark. */
-  readonly lastStable?: Offset | undefined;
+  readonly lastStable: Offset;
 }
 
 /** A committed read ends at the last stable offset, and an uncommitted one at the high watermark. */

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Failure } from '../model/errors.js';
 import type { LogRecord } from '../model/group-ports.js';
 import type { TopicId } from '../model/ids.js';
-import { type Offset, offset } from '../model/offset.js';
+import type { Offset } from '../model/offset.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { BatchHeader } from '../wire/records/header.js';
 import type { InternalStore } from './internal-log.js';
@@ -29,7 +29,6 @@ class Harness {
   );
   readonly appends: { readonly requestId: number; readonly records: number; readonly batch: Uint8Array }[] = [];
   readonly reads: { readonly requestId: number; readonly from: number; readonly limit: number; readonly sizeMax: number }[] = [];
-  readonly trims: { readonly requestId: number; readonly to: number }[] = [];
   readonly results: (readonly [string, Result<Offset, Failure>])[] = [];
   logStart = 0;
   highWatermark = 0;
@@ -49,10 +48,6 @@ class Harness {
     takeRead: (_handle, _requestId, target) => {
       target.set(this.stored);
       return true;
-    },
-    startOperation: (_handle, requestId, _operation, to = 0) => {
-      this.trims.push({ requestId, to });
-      return undefined;
     },
     extent: () => {
       const { logStart, highWatermark, logEnd } = this;
@@ -170,7 +165,7 @@ test('loads from the log start offset, retries with a larger size for a large ba
   expect([names, ends]).toEqual([['b', 'c'], [ok(1)]]);
 });
 
-test('reports failed reads and failed trims', async () => {
+test('reports failed reads', async () => {
   const harness = new Harness();
   harness.advance(9);
   const ends: unknown[] = [];
@@ -185,13 +180,9 @@ test('reports failed reads and failed trims', async () => {
   harness.logs.read(await load(), failed({ code: 'corrupt', message: 'damaged' }));
   harness.stored = new Uint8Array(70);
   harness.logs.read(await load(), ok({ size: 70, next: 9, requiredSize: 0 }));
-  harness.log.trim(offset(5), (end) => ends.push(end));
-  expect(harness.trims).toMatchObject([{ to: 5 }]);
-  expect(harness.logs.controlEnded(harness.trims[0]?.requestId ?? -1, { error: 'overloaded' })).toBe(true);
   expect(ends).toMatchObject([
     { ok: false, error: { error: 'corrupt-log', message: 'damaged' } },
     { ok: false, error: { error: 'corrupt-log' } },
-    { ok: false, error: { error: 'overloaded' } },
   ]);
 });
 
@@ -209,7 +200,7 @@ test('a new leader loads only once its high watermark has reached the end of its
   expect(harness.reads).toMatchObject([{ from: 0, limit: 9 }]);
 });
 
-test('a log neither appends, trims nor loads in a later leader epoch than its own', async () => {
+test('a log neither appends nor loads in a later leader epoch than its own', async () => {
   const harness = new Harness();
   harness.logEnd = 9;
   const ends: unknown[] = [];
@@ -222,11 +213,10 @@ test('a log neither appends, trims nor loads in a later leader epoch than its ow
   harness.partition.leaderEpoch = 3;
   harness.advance(9);
   harness.logs.flush();
-  harness.log.trim(offset(5), (end) => ends.push(end));
   await undefined;
   const notLeader = { ok: false, error: { error: 'not-leader' } };
-  expect([...ends, harness.results[0]?.[1]]).toMatchObject([notLeader, notLeader, notLeader]);
-  expect([harness.appends, harness.trims, harness.reads]).toEqual([[], [], []]);
+  expect([...ends, harness.results[0]?.[1]]).toMatchObject([notLeader, notLeader]);
+  expect([harness.appends, harness.reads]).toEqual([[], []]);
 });
 
 test('a reopened log fails the appends of the closed one, and waits for their outcome before it loads', async () => {
@@ -250,6 +240,5 @@ test('a reopened log fails the appends of the closed one, and waits for their ou
 
 test('ignores events with unknown request ids', () => {
   const { logs } = new Harness();
-  expect(logs.controlEnded(127)).toBe(false);
   expect(logs.read(127, failed({ code: 'io', message: '' }))).toBe(false);
 });

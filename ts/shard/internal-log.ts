@@ -27,7 +27,7 @@ interface Load {
 }
 
 /** The part of the shard's store that internal logs use. */
-export type InternalStore = Pick<LogStore, 'appendInternal' | 'read' | 'takeRead' | 'startOperation' | 'extent'>;
+export type InternalStore = Pick<LogStore, 'appendInternal' | 'read' | 'takeRead' | 'extent'>;
 
 export interface InternalLogPorts {
   readonly store: InternalStore;
@@ -35,7 +35,7 @@ export interface InternalLogPorts {
   readonly wake: () => void;
   /** Allocates the request id for an append, so that its result is routed back to this log. */
   readonly appendRequestId: (log: InternalLog) => number;
-  /** Allocates the request id for any other operation. */
+  /** Allocates the request id for a read. */
   readonly requestId: (log: InternalLog) => number;
   /** Releases such a request id if its operation has ended without an event. */
   readonly forget: (requestId: number) => void;
@@ -57,7 +57,6 @@ export class InternalLog implements CoordinatorLog {
   /** Batches not yet passed to the store. */
   #open: OpenBatch[] = [];
   readonly #inFlight = new Map<number, OpenBatch>();
-  readonly #trims = new Map<number, (result: Result<void, Failure>) => void>();
   /** In-flight appends whose callers have already been failed, but whose results are still to come. */
   readonly #abandoned = new Set<number>();
   #failure: { readonly ok: false; readonly error: Failure } | undefined;
@@ -301,24 +300,5 @@ export class InternalLog implements CoordinatorLog {
     load?.done(result);
     // The tick delivers the markers that were appended during the load.
     this.#ports.wake();
-  }
-
-  trim(to: Offset, done: (result: Result<void, Failure>) => void): void {
-    if (!this.#isLeading) {
-      queueMicrotask(() => done(failed(leadershipEnded)));
-      return;
-    }
-    const { store, requestId: newRequestId, wake } = this.#ports;
-    const requestId = newRequestId(this);
-    this.#trims.set(requestId, done);
-    const failure = store.startOperation(this.#partition.handle, requestId, 'log-start', to);
-    if (failure !== undefined) queueMicrotask(() => this.trimEnded(requestId, { error: 'internal', message: failure.message }));
-    wake();
-  }
-
-  trimEnded(requestId: number, failure?: Failure): void {
-    const done = this.#trims.get(requestId);
-    this.#trims.delete(requestId);
-    done?.(failure === undefined ? ok(undefined) : failed(failure));
   }
 }

@@ -20,7 +20,7 @@ export class InternalLogs {
   readonly #rings: readonly Uint8Array[];
   readonly #logs = new Map<number, InternalLog>();
   readonly #appends = new Map<number, InternalLog>();
-  readonly #others = new Map<number, InternalLog>();
+  readonly #reads = new Map<number, InternalLog>();
 
   constructor(
     store: InternalStore,
@@ -47,8 +47,8 @@ export class InternalLogs {
       wake: this.#wake,
       rings: this.#rings,
       appendRequestId: (log) => remember(this.#appends, internalRequestId(this.#requestIds.next()), log),
-      requestId: (log) => remember(this.#others, this.#requestIds.next(), log),
-      forget: (requestId) => this.#others.delete(requestId),
+      requestId: (log) => remember(this.#reads, this.#requestIds.next(), log),
+      forget: (requestId) => this.#reads.delete(requestId),
     });
     const earlier = this.#logs.get(handle);
     earlier?.close();
@@ -84,15 +84,8 @@ export class InternalLogs {
 
   /** Returns false if the request id does not belong to an internal log. */
   read(requestId: number, result: Result<FileRead, StoreFailure>): boolean {
-    const log = take(this.#others, requestId);
+    const log = take(this.#reads, requestId);
     log?.read(requestId, result);
-    return log !== undefined;
-  }
-
-  /** Returns false if the request id does not belong to an internal log. */
-  controlEnded(requestId: number, failure?: Failure): boolean {
-    const log = take(this.#others, requestId);
-    log?.trimEnded(requestId, failure);
     return log !== undefined;
   }
 }

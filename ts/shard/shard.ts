@@ -32,7 +32,7 @@ import {
 import type { ShardEnd } from '../ring/link/shard-end.js';
 import type { RingSlot } from '../ring/reader.js';
 import { AssignmentHandler } from './assignment-handler.js';
-import { failureOfRejection, failureOfStore } from './failures.js';
+import { failureOfRejection } from './failures.js';
 import { InternalLogs } from './internal-logs.js';
 import { LogStarts } from './log-starts.js';
 import { MetricsSampler } from './metrics-sampler.js';
@@ -351,12 +351,11 @@ export class Shard implements LogEvents {
   }
 
   done(_partition: number, requestId: number): void {
-    if (!this.internalLogs.controlEnded(requestId)) this.assignments.done(requestId);
+    this.assignments.done(requestId);
   }
 
   operationFailed(partition: number, requestId: number, failure: StoreFailure): void {
-    if (!this.internalLogs.controlEnded(requestId, failureOfStore(failure)))
-      this.assignments.failed(partition, requestId, failure);
+    this.assignments.failed(partition, requestId, failure);
   }
 
   read(partition: number, requestId: number, result: Result<FileRead, StoreFailure>): void {

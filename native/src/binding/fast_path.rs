@@ -273,6 +273,7 @@ pub struct BindingFeed {
 pub struct BindingFeedProgress {
     pub next: f64,
     pub high_watermark: f64,
+    pub last_stable: f64,
     pub log_start: f64,
     /// Batch bytes pushed, counted once regardless of the number of subscribers.
     pub size: f64,
@@ -460,6 +461,7 @@ impl BindingFastPath {
             Some(BindingFeedProgress {
                 next: exact(progress.next),
                 high_watermark: exact(progress.high_watermark),
+                last_stable: exact(progress.last_stable),
                 log_start: exact(progress.log_start),
                 size: exact(progress.size as u64),
                 pushes: exact(progress.pushes),

@@ -37,6 +37,7 @@ pub struct Feed {
 pub struct FeedProgress {
     pub next: u64,
     pub high_watermark: u64,
+    pub last_stable: u64,
     pub log_start: u64,
     /// Batch bytes pushed, counted once regardless of the number of subscribers.
     pub size: usize,
@@ -84,9 +85,9 @@ impl Feeds {
     pub fn recall(&mut self, store: &Store, channel: ChannelNumber) -> Option<FeedProgress> {
         let handle = self.handles.remove(&channel)?;
         let DelegatedFeed { feed, progress, .. } = self.delegated.remove(&handle)?;
-        let ends = store.partition(handle).map(|partition| (partition.high_watermark(), partition.log_start));
-        let (high_watermark, log_start) = ends.unwrap_or((Offset(feed.next), Offset(0)));
-        Some(FeedProgress { next: feed.next, high_watermark: high_watermark.0, log_start: log_start.0, ..progress })
+        let ends = store.partition(handle).map(|log| [log.high_watermark().0, log.last_stable().0, log.log_start.0]);
+        let [high_watermark, last_stable, log_start] = ends.unwrap_or([feed.next, feed.next, 0]);
+        Some(FeedProgress { next: feed.next, high_watermark, last_stable, log_start, ..progress })
     }
 
     /// Whether the fast path pushes this partition's batches, so that JavaScript needs no notification when it advances.

@@ -31,11 +31,34 @@ test('the offsets topic is created with the Kafka configs and reported as intern
   expect(topics[0]?.partitions.length).toBe(4);
   expect(broker.operations().routing.view.configsOf(name)).toEqual({
     'cleanup.policy': 'compact',
-    'segment.bytes': '104857600',
+    'delete.retention.ms': '86400000',
+    'segment.bytes': '8388608',
     'max.message.bytes': '16777216',
   });
   expect(broker.operations().routing.topic(name)?.durability).toBe('fsync');
 });
+
+test.each([
+  ['104857600', '8388608'],
+  ['2097152', '2097152'],
+])(
+  'an offsets topic of an earlier release with segments of %s bytes is upgraded to %s, and keeps its offsets',
+  async (before, after) => {
+    const data = await newDirectory();
+    const options = { 'offsets.topic.num.partitions': '1' };
+    const offsetsTopicConfigs = { 'cleanup.policy': 'compact', 'segment.bytes': before, 'max.message.bytes': '1048576' };
+    broker = await Broker.start(data, { options, offsetsTopicConfigs });
+    await broker.controlPlane.commands.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
+    const consumer = new Consumer(broker, 'g', newest);
+    await consumer.fetch('orders', [0]);
+    expect(await consumer.commit('orders', [5])).toEqual([0]);
+    await broker.close();
+    broker = await Broker.start(data, { options });
+    const upgraded = { ...offsetsTopicConfigs, 'segment.bytes': after, 'delete.retention.ms': '86400000' };
+    await expect.poll(() => broker?.operations().routing.view.configsOf(name)).toEqual(upgraded);
+    expect(await new Consumer(broker, 'g', newest).fetch('orders', [0])).toEqual([[0, 5, 1, 'm', 0]]);
+  },
+);
 
 test('rejects produce requests to the offsets topic', async () => {
   const broker = await started();

@@ -41,7 +41,6 @@ const requests = 2_000;
 const concurrency = 64;
 const options: BrokerOptions = {
   options: { 'offsets.topic.num.partitions': '1', 'offsets.topic.segment.bytes': '1MiB' },
-  deadRecordsMax,
 };
 
 async function commitMany(broker: Broker, requests: number, concurrency: number): Promise<void> {

@@ -25,7 +25,6 @@ function createHarness() {
       clock.after(0, () => done(ok(first)));
     },
     load: unused,
-    trim: unused,
     close: unused,
   };
   const responses: GroupResponse[] = [];

@@ -66,8 +66,7 @@ class Harness {
     const partition = this.shard.partition(handle);
     const base = partition.end;
     partition.batches.push({ base, next: base + 1, leaderEpoch: 1, timestampMs: 0, bytes: new Uint8Array(size) });
-    const tail = { logStart: partition.logStart as Offset, highWatermark: partition.end as Offset };
-    partition.watcher?.(tail);
+    partition.watcher?.(partition.ends);
   }
 
   runOne(): void {
@@ -194,7 +193,10 @@ test('a repeated fetch waits without reading, then reads only the partitions tha
   harness.advanceTime(1100);
   expect([harness.shard.pending.length, harness.results[0]?.results]).toEqual([
     0,
-    [1, 2].map((highWatermark) => ({ ok: true, value: { logStart: 0, highWatermark, batches: undefined } })),
+    [1, 2].map((highWatermark) => ({
+      ok: true,
+      value: { logStart: 0, lastStable: highWatermark, highWatermark, batches: undefined },
+    })),
   ]);
   expect(harness.takeEndOffsets()).toEqual([undefined, undefined]);
   // A fetch that does not wait ignores cached offsets.

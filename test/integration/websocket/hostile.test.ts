@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import type { Frame } from '../../../ts/gateway/frame.js';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
+import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import { Transactions } from '../../../ts/gateway/operations/transactions.js';
@@ -109,6 +110,8 @@ class Harness implements Socket {
       allowsZeroCopy: false,
     });
     const nodeCommands = { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) };
+    const groups = new Groups({ routing, commands: cluster, coordinators: [] });
+    const transactions = new Transactions({ leaders, commands: cluster, coordinators: [] });
     this.connection = new Connection(this, {
       operations: {
         routing,
@@ -118,8 +121,9 @@ class Harness implements Socket {
         missing,
         produce,
         fetch: this.fetch,
-        groups: new Groups({ routing, commands: cluster, coordinators: [] }),
-        transactions: new Transactions({ leaders, commands: cluster, coordinators: [] }),
+        groups,
+        groupOffsets: new GroupOffsets(leaders, { routing, groups, transactions }),
+        transactions,
         node,
         clock,
         limits,

@@ -7,7 +7,11 @@ import { ok, type Result } from '../../../ts/model/result.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { routedTopic } from './routed-topic.js';
 
-const endsAt = (end: number): PartitionOffsets => ({ logStart: 0 as Offset, highWatermark: end as Offset });
+const endsAt = (end: number): PartitionOffsets => ({
+  logStart: 0 as Offset,
+  highWatermark: end as Offset,
+  lastStable: end as Offset,
+});
 
 /** A shard that delivers the last tail of an earlier watch after the next watch was requested. */
 class LateTail extends MemoryShard {

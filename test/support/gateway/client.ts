@@ -78,7 +78,7 @@ export class Client {
       const parsed = BatchHeader.parse(batches.subarray(at));
       if (!parsed.ok) throw new Error(parsed.error);
       const batch = batches.subarray(at, at + parsed.value.size);
-      for (const record of iterateRecords(parsed.value, recordsOf(batch, parsed.value))) {
+      for (const record of parsed.value.isControl ? [] : iterateRecords(parsed.value, recordsOf(batch, parsed.value))) {
         if (!record.ok) throw new Error(record.error);
         this.records.push({ partition, offset: record.value.offset, value: Buffer.from(record.value.value ?? []).toString() });
       }

@@ -1,14 +1,15 @@
 import type { Offset } from '../../../ts/model/offset.js';
 import type {
+  AbortedTransaction,
   Appended,
   AppendSubmitStatus,
   Batches,
   Durability,
   Failure,
-  FoundOffset,
   HeldBatches,
   HeldRange,
   HeldRead,
+  Isolation,
   KnownProducer,
   LargerBatch,
   PartitionDescription,
@@ -29,6 +30,8 @@ export interface StoredBatch {
   readonly leaderEpoch: number;
   readonly timestampMs: number;
   readonly bytes: Uint8Array;
+  /** Set for a batch of a transaction. `isCommit` is set for its marker. */
+  readonly transaction?: { readonly producerId: number; readonly isCommit?: boolean } | undefined;
 }
 
 export class MemoryPartition {
@@ -49,7 +52,34 @@ export class MemoryPartition {
   }
 
   get ends(): PartitionOffsets {
-    return { logStart: this.logStart as Offset, highWatermark: this.end as Offset };
+    return { logStart: this.logStart as Offset, highWatermark: this.end as Offset, lastStable: this.lastStable as Offset };
+  }
+
+  get lastStable(): number {
+    return this.#transactions().find(({ marker }) => marker === undefined)?.firstOffset ?? this.end;
+  }
+
+  /** The aborted transactions that overlap the offsets from `from` up to `until`. */
+  abortedWithin(from: number, until: number): readonly AbortedTransaction[] {
+    return this.#transactions()
+      .filter(({ firstOffset, marker }) => marker?.transaction?.isCommit === false && marker.base >= from && firstOffset < until)
+      .map(({ producerId, firstOffset }) => ({ producerId, firstOffset }));
+  }
+
+  isCommitted(from: number, until: number): boolean {
+    return until <= this.lastStable && this.abortedWithin(from, until).length === 0;
+  }
+
+  #transactions(): readonly (AbortedTransaction & { marker?: StoredBatch })[] {
+    const all: (AbortedTransaction & { marker?: StoredBatch })[] = [];
+    for (const batch of this.batches) {
+      if (batch.transaction === undefined) continue;
+      const { producerId, isCommit } = batch.transaction;
+      const open = all.find((each) => each.producerId === producerId && each.marker === undefined);
+      if (open === undefined && isCommit === undefined) all.push({ producerId, firstOffset: batch.base as Offset });
+      else if (open !== undefined && isCommit !== undefined) open.marker = batch;
+    }
+    return all;
   }
 }
 
@@ -109,11 +139,17 @@ export class MemoryShard implements ShardPort {
   }
 
   /** Appends a batch directly, as if another producer had written it. */
-  store(handle: number, records: number, bytes: Uint8Array, timestampMs = 0): StoredBatch {
+  store(
+    handle: number,
+    records: number,
+    bytes: Uint8Array,
+    timestampMs = 0,
+    transaction?: StoredBatch['transaction'],
+  ): StoredBatch {
     const partition = this.partition(handle);
     const base = partition.end;
     const { leaderEpoch } = partition;
-    const batch = { base, next: base + records, leaderEpoch, timestampMs, bytes };
+    const batch = { base, next: base + records, leaderEpoch, timestampMs, bytes, transaction };
     partition.batches.push(batch);
     this.notifyTail(handle);
     return batch;
@@ -129,7 +165,8 @@ export class MemoryShard implements ShardPort {
       partition.notifiedEnd = end;
       if (!partition.tailHasBatches || newBatches.length === 0) return watcher(partition.ends);
       const batches = batchesOf(newBatches);
-      watcher({ ...partition.ends, batches, held: () => heldOf(batches) });
+      const isCommitted = partition.isCommitted(batches.base, batches.next);
+      watcher({ ...partition.ends, batches, isCommitted, held: () => heldOf(batches) });
     });
   }
 
@@ -162,32 +199,35 @@ export class MemoryShard implements ShardPort {
     });
   }
 
-  read(handle: number, offset: Offset, sizeMax: number, done: (result: Result<ReadResult, Failure>) => void): SubmitStatus {
-    return this.#call('read', () => done(this.#read(this.partition(handle), offset, sizeMax)));
+  read(...[handle, offset, sizeMax, done, , isolation]: Parameters<ShardPort['read']>): SubmitStatus {
+    return this.#call('read', () => done(this.#read(this.partition(handle), offset, sizeMax, isolation)));
   }
 
   hold(
     handle: number,
-    { offset, sizeMax }: HeldRange,
+    { offset, sizeMax, isolation }: HeldRange,
     done: (result: Result<HeldRead | LargerBatch, Failure>) => void,
   ): SubmitStatus {
     return this.#call('hold', () => {
-      const read = this.#read(this.partition(handle), offset, sizeMax);
+      const read = this.#read(this.partition(handle), offset, sizeMax, isolation);
       if (!read.ok) return done(read);
-      const { logStart, highWatermark, batches } = read.value;
+      const { batches } = read.value;
       if (batches !== undefined && batches.size > sizeMax) return done(ok({ sizeNeeded: batches.size }));
       const held = batches === undefined ? undefined : heldOf(batches);
-      done(ok({ logStart, highWatermark, batches: held }));
+      done(ok({ ...read.value, batches: held }));
     });
   }
 
-  #read(partition: MemoryPartition, offset: number, sizeMax: number): Result<ReadResult, Failure> {
+  #read(partition: MemoryPartition, offset: number, sizeMax: number, isolation?: Isolation): Result<ReadResult, Failure> {
     if (this.readFailure !== undefined) return failed(this.readFailure);
     if (offset < partition.logStart || offset > partition.end) return failed({ error: 'offset-out-of-range' });
     const taken: StoredBatch[] = [];
+    const isCommitted = isolation === 'read_committed';
+    const end = isCommitted ? partition.lastStable : partition.end;
     let size = 0;
     for (const batch of partition.batches) {
       if (batch.next <= offset) continue;
+      if (batch.base >= end) break;
       if (taken.length > 0 && (batch.base === partition.damaged || size + batch.bytes.length > sizeMax)) break;
       if (batch.base === partition.damaged) {
         return failed({ error: 'corrupt-log', message: `the batch with offset ${batch.base} is damaged` });
@@ -195,13 +235,17 @@ export class MemoryShard implements ShardPort {
       taken.push(batch);
       size += batch.bytes.length;
     }
-    return ok(taken.length === 0 ? partition.ends : { ...partition.ends, batches: batchesOf(taken) });
+    if (taken.length === 0) return ok(partition.ends);
+    const batches = batchesOf(taken);
+    const aborted = isCommitted ? partition.abortedWithin(batches.base, batches.next) : [];
+    return ok({ ...partition.ends, batches, aborted: aborted.length > 0 ? aborted : undefined });
   }
 
-  find(handle: number, timestampMs: number, done: (result: Result<FoundOffset | undefined, Failure>) => void): SubmitStatus {
+  find(...[handle, timestampMs, done, isolation]: Parameters<ShardPort['find']>): SubmitStatus {
     return this.#call('find', () => {
       const found = this.partition(handle).batches.find((batch) => batch.timestampMs >= timestampMs);
-      if (found === undefined) return done(ok(undefined));
+      const isHidden = isolation === 'read_committed' && (found?.base ?? 0) >= this.partition(handle).lastStable;
+      if (found === undefined || isHidden) return done(ok(undefined));
       done(ok({ offset: found.base as Offset, timestampMs: found.timestampMs, leaderEpoch: found.leaderEpoch }));
     });
   }

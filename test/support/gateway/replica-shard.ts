@@ -64,12 +64,13 @@ export class ReplicaShard extends MemoryShard {
     });
   }
 
-  override read(...[handle, offset, sizeMax, done]: ArgumentsOf<'read'>): SubmitStatus {
-    return super.read(handle, offset, sizeMax, (result) => {
+  override read(...[handle, offset, sizeMax, done, ...options]: ArgumentsOf<'read'>): SubmitStatus {
+    const onRead: typeof done = (result) => {
       const { ends } = this.partition(handle);
       const isWithheld = offset > ends.highWatermark && offset <= this.#logEnd(handle);
       this.#ifLeader(handle, done, isWithheld ? ok(ends) : result);
-    });
+    };
+    return super.read(handle, offset, sizeMax, onRead, ...options);
   }
 
   override epochEnd(...[handle, leaderEpoch, done]: ArgumentsOf<'epochEnd'>): SubmitStatus {

@@ -28,7 +28,7 @@ const { DataDirectory } = await import(`${dist}native/log.js`);
  * @typedef {object} BrokerOptions
  * @property {number} [shards]
  * @property {Readonly<Record<string, string>>} [options] options of `millrace start`, without the leading dashes
- * @property {number} [deadRecordsMax] overrides the coordinator setting
+ * @property {Readonly<Record<string, string>>} [offsetsTopicConfigs] replaces the configs with which the offsets topic is created
  */
 
 export class Broker {
@@ -58,7 +58,7 @@ export class Broker {
   #ready;
 
   /** @param {string} data @param {BrokerOptions} options */
-  constructor(data, { shards = 1, options = {}, deadRecordsMax }) {
+  constructor(data, { shards = 1, options = {}, offsetsTopicConfigs }) {
     const read = readBrokerConfig({ options: { 'group.initial.rebalance.delay.ms': '0', journal: '8MiB', ...options, data } });
     if (!read.ok) throw new Error(read.error);
     const config = read.value;
@@ -91,7 +91,7 @@ export class Broker {
         shardsCount: shards,
         partitions: 1,
         topicDefaults,
-        offsetsTopic: offsetsTopicSettings(config),
+        offsetsTopic: { ...offsetsTopicSettings(config), ...(offsetsTopicConfigs && { configs: offsetsTopicConfigs }) },
       }),
       {
         onAssignment: (/** @type {number} */ number, /** @type {any} */ assignment) =>
@@ -108,8 +108,7 @@ export class Broker {
       },
     );
     const viewApplied = new FanIn(shards, (/** @type {number} */ version) => this.controlPlane.viewApplied(version));
-    const settings = coordinatorSettings(config);
-    const coordinators = { ...settings, deadRecordsMax: deadRecordsMax ?? settings.deadRecordsMax };
+    const coordinators = coordinatorSettings(config);
     const facts = { nodeId: 1, autoCreateTopics: true };
     const node = { dataDirectory: config.data, settings: [] };
     const connectionLimiter = createConnectionLimiter(10);
@@ -191,7 +190,7 @@ export class Broker {
     let sum = 0;
     for (const { definitions, memory } of this.#metricsBuffers) {
       const at = Object.keys(definitions).indexOf(name);
-      if ('rewrites' in definitions) sum += new Float64Array(memory)[at] ?? 0;
+      if ('rebalances' in definitions) sum += new Float64Array(memory)[at] ?? 0;
     }
     return sum;
   }

@@ -16,6 +16,7 @@ import { FetchSessions } from '../../../ts/gateway/kafka/fetch-sessions.js';
 import { noSecurity } from '../../../ts/gateway/kafka/no-security.js';
 import type { FinishedResponse, Task } from '../../../ts/gateway/kafka/pipeline.js';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
+import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
@@ -146,15 +147,19 @@ export class KafkaHarness implements Peer {
       logLevel: () => 'info' as const,
       configsOf: () => [],
     };
+    const leaders = localLeaders(routing, deadlines, clock);
+    const groups = new Groups({ routing, commands, coordinators: [] });
+    const transactions = new Transactions({ leaders, commands, coordinators: [] });
     this.operations = {
       routing,
-      leaders: localLeaders(routing, deadlines, clock),
+      leaders,
       commands,
       nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) },
       missing,
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),
-      groups: new Groups({ routing, commands, coordinators: [] }),
-      transactions: new Transactions({ leaders: localLeaders(routing, deadlines, clock), commands, coordinators: [] }),
+      groups,
+      groupOffsets: new GroupOffsets(leaders, { routing, groups, transactions }),
+      transactions,
       fetch: new Fetch({
         tails,
         deadlines,

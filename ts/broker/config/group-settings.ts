@@ -28,7 +28,10 @@ export function coordinatorSettings(config: BrokerConfig, batchSizeMax = config[
   };
 }
 
-/** Settings of `__consumer_offsets`, as Kafka reports them. Old records are removed by rewriting the log, never by age. */
+/**
+ * Settings of `__consumer_offsets`. It has its own `delete.retention.ms`, whatever the cluster's default: a load that has read
+ * a record must still find the tombstone or marker that follows it.
+ */
 export function offsetsTopicSettings(config: BrokerConfig): Omit<NewTopic, 'name'> {
   const replicationFactor = config['offsets.topic.replication.factor'];
   return {
@@ -36,6 +39,7 @@ export function offsetsTopicSettings(config: BrokerConfig): Omit<NewTopic, 'name
     ...(replicationFactor === undefined ? {} : { replicationFactor }),
     configs: {
       'cleanup.policy': 'compact',
+      'delete.retention.ms': '86400000',
       'segment.bytes': String(config['offsets.topic.segment.bytes']),
       'max.message.bytes': String(config['message-size-max']),
     },

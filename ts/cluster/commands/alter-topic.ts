@@ -14,7 +14,7 @@ import {
   unknownConfig,
 } from '../../model/topic-config.js';
 import { settingsOf } from '../../model/topic-settings.js';
-import type { Image } from '../metadata/image.js';
+import type { Image, TopicImage } from '../metadata/image.js';
 import { areSameValues, type Decision } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
 import { topicOfName } from './topic-of-name.js';
@@ -32,13 +32,18 @@ export function alterTopic(image: Image, request: AlterTopic): Decision<{ readon
       error: 'invalid-config',
       message: `Cannot alter ${fixed ?? 'the whole configuration'} of internal topic '${request.name}'.`,
     });
-  const { topicId, configs: current } = topic.value;
-  const changed = changedConfigs(current, request, image.topicDefaults);
+  return changeConfigs(image, topic.value, request);
+}
+
+/** Like `alterTopic`, but may change any config of an internal topic. */
+export function changeConfigs(image: Image, topic: TopicImage, change: ConfigChange): Decision<{ readonly topicId: TopicId }> {
+  const { topicId, configs: current } = topic;
+  const changed = changedConfigs(current, change, image.topicDefaults);
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
   const configs = changed.value;
   if (areSameValues(configs, current)) return ok({ records: [], response: { topicId } });
   const changes = new PartitionChanges(image);
-  changes.reconsider({ ...topic.value, configs });
+  changes.reconsider({ ...topic, configs });
   return ok({
     records: [
       { type: 'topic-configured', topicId, settings: settingsOf(configs, image.topicDefaults) },

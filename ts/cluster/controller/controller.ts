@@ -5,6 +5,7 @@ import { failed, ok, type Result } from '../../model/result.js';
 import type { Failure as LogFailure } from '../../native/failure.js';
 import type { Decision, NodeRun } from '../commands/decision.js';
 import { fenceNodes } from '../commands/node-state.js';
+import { isOffsetsTopicOutdated, upgradeOffsetsTopic } from '../commands/upgrade-offsets-topic.js';
 import type { Image } from '../metadata/image.js';
 import type { ControlLinks } from '../quorum/links.js';
 import { newestMemberOf, nextMemberChange, nextMemberOf, nodeOf } from '../quorum/members.js';
@@ -82,7 +83,10 @@ export class Controller {
     if (!this.#raft.isActiveLeader) return;
     const { links } = this.#ports;
     const { quorumEpoch } = this.#raft.state;
-    if (quorumEpoch !== this.#activeSince.quorumEpoch) this.#activeSince = { quorumEpoch, ticks: links.ticks };
+    if (quorumEpoch !== this.#activeSince.quorumEpoch) {
+      this.#activeSince = { quorumEpoch, ticks: links.ticks };
+      this.#upgradeMetadata();
+    }
     this.#fenceLostNodes();
     const change = nextMemberChange(
       this.#raft.progress(),
@@ -141,6 +145,16 @@ export class Controller {
     if (failure === undefined) return;
     this.#isInFlight = false;
     batch.reject(failureOfProposal(failure));
+  }
+
+  /** If this fails, the next controller tries again. */
+  #upgradeMetadata(): void {
+    const { replica, settings } = this.#ports;
+    if (isOffsetsTopicOutdated(replica.image, settings.offsetsTopic.configs))
+      this.submit(
+        (image) => upgradeOffsetsTopic(image, settings.offsetsTopic.configs),
+        () => undefined,
+      );
   }
 
   #fenceLostNodes(): void {

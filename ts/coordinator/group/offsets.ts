@@ -9,6 +9,7 @@ import type {
 } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
 import { isOffset } from '../../model/offset.js';
+import type { ProducerIdentity } from '../../model/ports.js';
 import type { Group, RequestId } from './group.js';
 import { addSaturating } from './later.js';
 import type { Member } from './members.js';
@@ -32,7 +33,7 @@ export function commit(context: StepContext, requestId: RequestId, request: Comm
     topicId,
     partitions: partitions.map((each) => ({
       partition: each.partition,
-      error: commitOne(context, topic, each, { topicId, retentionMs: request.retentionMs }),
+      error: commitOne(context, topic, each, { topicId, retentionMs: request.retentionMs, producer: request.producer }),
     })),
   }));
   context.respond('commit', requestId, { topics });
@@ -40,22 +41,26 @@ export function commit(context: StepContext, requestId: RequestId, request: Comm
 
 /**
  * Returns the committing member or an error. Returns `undefined` for a commit by a non-member, which is allowed if the
- * group is empty.
+ * group is empty, and in a transaction, whose oldest API versions cannot name a member.
  */
-function committerOf(group: Group, { memberId, instanceId, generationId }: CommitRequest): Member | undefined | GroupError {
+function committerOf(group: Group, request: CommitRequest): Member | undefined | GroupError {
+  const { memberId, instanceId, generationId, producer } = request;
   const { state } = group;
   if (state.name === 'Dead') return 'coordinator-not-available';
   if (generationId < 0 && state.name === 'Empty') return undefined;
+  if (producer !== undefined && generationId < 0 && memberId === '' && instanceId === undefined) return undefined;
   const member = group.members.validate(memberId, instanceId);
   if (typeof member === 'string') return member;
   if (generationId !== group.generationId) return 'illegal-generation';
-  // The member has joined the next generation but does not yet know which partitions it still owns.
-  return state.name === 'CompletingRebalance' ? 'rebalance-in-progress' : member;
+  // The member has joined the next generation but does not yet know which partitions it still owns. A producer
+  // treats this error as fatal, so Kafka accepts its commit.
+  return state.name === 'CompletingRebalance' && producer === undefined ? 'rebalance-in-progress' : member;
 }
 
 interface CommitOptions {
   readonly topicId: TopicId | undefined;
   readonly retentionMs: number | undefined;
+  readonly producer: ProducerIdentity | undefined;
 }
 
 function commitOne(
@@ -64,25 +69,26 @@ function commitOne(
   committed: PartitionCommit,
   options: CommitOptions,
 ): GroupError | undefined {
-  const { group, settings } = context;
+  const { groupId, stored } = context.group;
+  const { offsetMetadataMax, offsetsMax } = context.settings;
   const { partition, metadata, offset } = committed;
-  if (metadata.length > settings.offsetMetadataMax) return 'offset-metadata-too-large';
-  if (offset < 0) {
-    // A negative offset clears the commit. kafkajs resets a group this way, and every client treats a negative offset as none.
+  const { producer } = options;
+  if (metadata.length > offsetMetadataMax) return 'offset-metadata-too-large';
+  // A negative offset clears the commit. kafkajs resets a group this way, and every client treats a negative offset as none.
+  if (offset < 0 && producer === undefined) {
     forgetOffset(context, topic, partition);
     return undefined;
   }
-  if (!isOffset(offset)) return 'offset-out-of-range';
-  const isNew = group.stored.offset(topic, partition) === undefined;
-  if (topic.length > topicLengthMax || (isNew && group.stored.offsetsCount >= settings.offsetsMax))
-    return 'invalid-commit-offset-size';
-  context.record({
-    kind: 'offset',
-    groupId: group.groupId,
-    topic,
-    partition,
-    committed: toStoredOffset(context, { ...committed, offset }, options),
-  });
+  if (offset >= 0 && !isOffset(offset)) return 'offset-out-of-range';
+  const isNew = stored.offset(topic, partition) === undefined;
+  const isFull = isNew
+    ? stored.offsetsCount + stored.pending.count >= offsetsMax
+    : producer !== undefined && stored.pending.count >= offsetsMax;
+  if (topic.length > topicLengthMax || isFull) return 'invalid-commit-offset-size';
+  const value = isOffset(offset) ? toStoredOffset(context, { ...committed, offset }, options) : undefined;
+  const record = { kind: 'offset', groupId, topic, partition, committed: value } as const;
+  if (producer === undefined) context.record(record);
+  else context.recordPending(producer, record);
   return undefined;
 }
 
@@ -103,21 +109,25 @@ function toStoredOffset(
 }
 
 /** Fetches committed offsets. A missing group has no offsets, which is not an error. */
-export function fetchOffsets(stored: StoredGroup | undefined, { topics }: FetchOffsetsRequest): FetchedOffsets {
-  const requested = topics ?? allOf(stored);
+export function fetchOffsets(stored: StoredGroup | undefined, request: FetchOffsetsRequest): FetchedOffsets {
+  const { topics, requiresStable = false } = request;
+  const requested = topics ?? allOf(stored, requiresStable);
   return {
     topics: requested.map(({ topic, topicId, partitions }) => {
-      const found = partitions.map((partition) => ({
-        partition,
-        committed: unlessStale(stored?.offset(topic, partition), topicId),
-      }));
+      const found = partitions.map((partition) =>
+        requiresStable && stored?.pending.has(topic, partition) === true
+          ? { partition, committed: undefined, isUnstable: true }
+          : { partition, committed: unlessStale(stored?.offset(topic, partition), topicId) },
+      );
       return { topic, topicId: topicId ?? found[0]?.committed?.topicId, partitions: found };
     }),
   };
 }
 
-function allOf(stored: StoredGroup | undefined): NonNullable<FetchOffsetsRequest['topics']> {
-  return Array.from(stored?.offsets ?? [], ([topic, offsets]) => ({ topic, partitions: [...offsets.keys()] }));
+/** Unlike Kafka, lists a partition whose first offset is pending. Leaving it out would say that it stably has none. */
+function allOf(stored: StoredGroup | undefined, includesPending: boolean): NonNullable<FetchOffsetsRequest['topics']> {
+  const all = includesPending ? stored?.partitions() : stored?.offsets;
+  return [...(all ?? [])].map(([topic, partitions]) => ({ topic, partitions: [...partitions.keys()] }));
 }
 
 /** Hides an offset that was committed for a deleted topic with the same name. */
@@ -142,9 +152,10 @@ export function deleteOffsets(context: StepContext, requestId: RequestId, { topi
   }
 }
 
+/** Removes the partition's committed offset, and any that a transaction would commit later. */
 export function forgetOffset(context: StepContext, topic: string, partition: number): void {
   const { groupId, stored } = context.group;
-  if (stored.offset(topic, partition) === undefined) return;
+  if (stored.offset(topic, partition) === undefined && !stored.pending.has(topic, partition)) return;
   context.record({ kind: 'offset', groupId, topic, partition, committed: undefined });
 }
 
@@ -160,9 +171,13 @@ export interface DeletedTopic {
  * are matched by topic ID. Some that an earlier release stored have no ID, and are matched by commit time.
  */
 export function forgetTopic(context: StepContext, { topic, topicId, deletedAtMs }: DeletedTopic): void {
-  for (const [partition, committed] of [...(context.group.stored.offsets.get(topic) ?? [])]) {
-    const belongsToDeleted =
-      committed.topicId === undefined ? committed.committedAtMs <= deletedAtMs : committed.topicId === topicId;
-    if (belongsToDeleted) forgetOffset(context, topic, partition);
-  }
+  const { offsets, pending } = context.group.stored;
+  const inTransactions = [...pending.records()].filter((record) => record.topic === topic);
+  const candidates = [...(offsets.get(topic) ?? []), ...inTransactions.map((each) => [each.partition, each.committed] as const)];
+  const belongsToDeleted = (committed: CommittedOffset | undefined) =>
+    committed === undefined ||
+    (committed.topicId === undefined ? committed.committedAtMs <= deletedAtMs : committed.topicId === topicId);
+  // A tombstone would also remove a partition's offsets for the new topic. The old ones beside them are hidden by their ID.
+  const kept = new Set(candidates.filter(([, committed]) => !belongsToDeleted(committed)).map(([partition]) => partition));
+  for (const [partition] of candidates) if (!kept.has(partition)) forgetOffset(context, topic, partition);
 }

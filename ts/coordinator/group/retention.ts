@@ -10,7 +10,7 @@ import { isConsumerGroup, isSubscribed } from './subscription.js';
  * Expires offsets that have been unused for the retention period, and then deletes the group if nothing is left. Offsets in
  * use by members never expire, even for a partition that is quiet for weeks, because its consumer would otherwise restart
  * at the end of the log. Only stable consumer groups reveal their subscriptions. There, offsets of topics that are no
- * longer subscribed expire counting from their last commit.
+ * longer subscribed expire counting from their last commit. A partition with a pending offset is in use.
  */
 export function sweep(context: StepContext): void {
   const { group, now, settings } = context;
@@ -21,10 +21,11 @@ export function sweep(context: StepContext): void {
     if (isSubscribedTo(topic)) continue;
     for (const [partition, committed] of [...partitions]) {
       const expiresAtMs = committed.expiresAtMs ?? retentionStart(committed) + settings.offsetsRetentionMs;
-      if (expiresAtMs <= now.wallMs) forgetOffset(context, topic, partition);
+      if (expiresAtMs <= now.wallMs && !group.stored.pending.has(topic, partition)) forgetOffset(context, topic, partition);
     }
   }
-  if (group.state.name === 'Empty' && group.stored.offsetsCount === 0 && group.pending.count === 0) deleteGroup(context);
+  const hasOffsets = group.stored.offsetsCount > 0 || group.stored.pending.count > 0;
+  if (group.state.name === 'Empty' && !hasOffsets && group.pending.count === 0) deleteGroup(context);
 }
 
 /**
@@ -58,7 +59,8 @@ export function restamp(context: StepContext, { fromMs, toMs, byMs }: ClockJump)
   const isWrong = (stampedMs: number) => stampedMs >= fromMs && stampedMs <= toMs;
   for (const [topic, partitions] of [...stored.offsets]) {
     for (const [partition, committed] of [...partitions]) {
-      if (!isWrong(committed.committedAtMs)) continue;
+      // The corrected record would follow a pending offset in the log, and so undo that transaction's commit.
+      if (!isWrong(committed.committedAtMs) || stored.pending.has(topic, partition)) continue;
       const expiresAtMs = committed.expiresAtMs === undefined ? undefined : addSaturating(committed.expiresAtMs, byMs);
       const restamped = { ...committed, committedAtMs: committed.committedAtMs + byMs, expiresAtMs };
       context.record({ kind: 'offset', groupId, topic, partition, committed: restamped });

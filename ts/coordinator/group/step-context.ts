@@ -1,7 +1,8 @@
 import type { GroupError } from '../../model/group-errors.js';
 import type { GroupOperation, GroupOperations, GroupResponse } from '../../model/group-requests.js';
+import type { ProducerIdentity } from '../../model/ports.js';
 import { failed, ok } from '../../model/result.js';
-import type { GroupRecord } from '../records/record.js';
+import type { GroupRecord, OffsetRecord } from '../records/record.js';
 import { type Group, metadataFor, type RequestId } from './group.js';
 import type { Member } from './members.js';
 import type { GroupSettings } from './settings.js';
@@ -24,6 +25,8 @@ export interface Reply {
  */
 export interface Effects {
   readonly records: readonly GroupRecord[];
+  /** Set if the records belong to this producer's transaction. The log may reject them, and the replies then become errors. */
+  readonly producer: ProducerIdentity | undefined;
   readonly replies: readonly Reply[];
   /** Debug-level notes on what happened to the group and why. */
   readonly notes: readonly string[];
@@ -35,6 +38,7 @@ export class StepContext implements Effects {
   readonly now: Now;
   readonly settings: GroupSettings;
   readonly records: GroupRecord[] = [];
+  producer: ProducerIdentity | undefined;
   readonly replies: Reply[] = [];
   readonly notes: string[] = [];
 
@@ -54,6 +58,13 @@ export class StepContext implements Effects {
 
   record(record: GroupRecord): void {
     this.group.stored.apply(record);
+    this.records.push(record);
+  }
+
+  /** Writes an offset in a transaction. An event writes either such records or others, never both. */
+  recordPending(producer: ProducerIdentity, record: OffsetRecord): void {
+    this.group.stored.pending.add(producer.producerId, record);
+    this.producer = producer;
     this.records.push(record);
   }
 

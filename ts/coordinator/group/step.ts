@@ -1,4 +1,5 @@
 import type { GroupRequest } from '../../model/group-requests.js';
+import type { GroupRecord } from '../records/record.js';
 import { deleteGroup } from './deletion.js';
 import { describeGroup } from './describe.js';
 import { tick } from './expiry.js';
@@ -20,6 +21,9 @@ export type GroupEvent =
   | { readonly kind: 'sweep' }
   | ({ readonly kind: 'clock-jumped' } & ClockJump)
   | ({ readonly kind: 'topic-deleted' } & DeletedTopic)
+  /** The log has stored or rejected these records of a transaction. */
+  | { readonly kind: 'settled'; readonly records: readonly GroupRecord[]; readonly isStored: boolean }
+  | { readonly kind: 'marker'; readonly producerId: number; readonly isCommit: boolean }
   /** Sent once, after a replay. */
   | { readonly kind: 'restored' };
 
@@ -31,8 +35,14 @@ export function step(group: Group, event: GroupEvent, now: Now, settings: GroupS
   else if (event.kind === 'sweep') sweep(context);
   else if (event.kind === 'clock-jumped') restamp(context, event);
   else if (event.kind === 'topic-deleted') forgetTopic(context, event);
+  else if (event.kind === 'settled') settle(group, event.records, event.isStored);
+  else if (event.kind === 'marker') group.stored.endTransaction(event.producerId, event.isCommit);
   else shedIfTooLarge(context);
   return context;
+}
+
+function settle({ stored }: Group, records: readonly GroupRecord[], isStored: boolean): void {
+  for (const record of records) if (record.kind === 'offset') stored.pending.settle(record, isStored);
 }
 
 function handleRequest(context: StepContext, requestId: RequestId, request: GroupRequest, freshId: string): void {

@@ -1,6 +1,7 @@
 import type { CommittedOffset } from '../../model/group-requests.js';
 import type { GroupMetadata } from '../records/group-metadata.js';
-import type { GroupRecord } from '../records/record.js';
+import type { GroupRecord, OffsetRecord } from '../records/record.js';
+import { PendingOffsets } from './pending-offsets.js';
 
 /**
  * The persistent state of a group, which is what survives a crash. A live group changes it only by applying records,
@@ -8,6 +9,7 @@ import type { GroupRecord } from '../records/record.js';
  */
 export class StoredGroup {
   readonly groupId: string;
+  readonly pending = new PendingOffsets();
   #metadata: GroupMetadata | undefined;
   readonly #offsets = new Map<string, Map<number, CommittedOffset>>();
   #offsetsCount = 0;
@@ -31,47 +33,50 @@ export class StoredGroup {
 
   /** Approximate memory use in bytes. */
   get size(): number {
-    return this.#size;
+    return this.#size + this.pending.size;
   }
 
   /** Whether a replay would find nothing of this group. */
   get isEmpty(): boolean {
-    return this.#metadata === undefined && this.#offsetsCount === 0;
+    return this.#metadata === undefined && this.#offsetsCount === 0 && this.pending.count === 0;
   }
 
   offset(topic: string, partition: number): CommittedOffset | undefined {
     return this.#offsets.get(topic)?.get(partition);
   }
 
+  /** Applies a record that belongs to no transaction. */
   apply(record: GroupRecord): void {
     if (record.kind === 'group') this.#setMetadata(record.metadata);
-    else if (record.committed === undefined) this.#delete(record.topic, record.partition);
-    else this.#set(record.topic, record.partition, record.committed);
+    else {
+      this.pending.supersede(record);
+      this.#applyOffset(record);
+    }
   }
 
-  /**
-   * Yields records that rebuild this state. The set of keys is fixed at the start, but each value is read when it is
-   * yielded. The records can therefore be written in chunks between other appends: an entry that changed meanwhile appears
-   * in its newer form, or not at all.
-   */
-  *snapshot(): Generator<GroupRecord> {
-    const { groupId } = this;
-    if (this.#metadata !== undefined) yield { kind: 'group', groupId, metadata: this.#metadata };
-    for (const [topic, partition] of this.#keys()) {
-      const committed = this.offset(topic, partition);
-      if (committed !== undefined) yield { kind: 'offset', groupId, topic, partition, committed };
-    }
+  endTransaction(producerId: number, isCommit: boolean): void {
+    for (const record of this.pending.end(producerId, isCommit)) this.#applyOffset(record);
+  }
+
+  /** The partitions that have a committed or a pending offset, by topic. */
+  partitions(): ReadonlyMap<string, ReadonlySet<number>> {
+    const all = new Map(Array.from(this.#offsets, ([topic, offsets]) => [topic, new Set(offsets.keys())]));
+    for (const { topic, partition } of this.pending.records())
+      all.set(topic, (all.get(topic) ?? new Set<number>()).add(partition));
+    return all;
   }
 
   /** Yields the tombstones that delete this group from the log. */
   *tombstones(): Generator<GroupRecord> {
     const { groupId } = this;
-    for (const [topic, partition] of this.#keys()) yield { kind: 'offset', groupId, topic, partition, committed: undefined };
+    for (const [topic, partitions] of this.partitions())
+      for (const partition of partitions) yield { kind: 'offset', groupId, topic, partition, committed: undefined };
     if (this.#metadata !== undefined) yield { kind: 'group', groupId, metadata: undefined };
   }
 
-  #keys(): readonly (readonly [string, number])[] {
-    return [...this.#offsets].flatMap(([topic, partitions]) => Array.from(partitions.keys(), (key) => [topic, key] as const));
+  #applyOffset({ topic, partition, committed }: OffsetRecord): void {
+    if (committed === undefined) this.#delete(topic, partition);
+    else this.#set(topic, partition, committed);
   }
 
   #setMetadata(metadata: GroupMetadata | undefined): void {

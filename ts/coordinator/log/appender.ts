@@ -1,10 +1,13 @@
 import { assert } from '../../model/assert.js';
 import type { Failure } from '../../model/errors.js';
 import type { CoordinatorLog, LogRecord } from '../../model/group-ports.js';
-import { type Offset, offset } from '../../model/offset.js';
+import type { ProducerIdentity } from '../../model/ports.js';
 
 /** The sequence number of an append. Numbers increase, so "all earlier appends" is a simple comparison. */
 export type AppendNumber = number;
+
+/** Why the log rejected records of a transaction. Other appends are not affected. */
+type TransactionRejection = 'no-transaction' | 'producer-fenced' | 'coordinator-not-available';
 
 /**
  * Appends a coordinator's records to the log, and defers actions until the records are durable. An instance lasts for one load of the
@@ -18,7 +21,6 @@ export class Appender<R> {
   readonly #waiting = new Map<AppendNumber, (() => void)[]>();
   #appended: AppendNumber = 0;
   #durable: AppendNumber = 0;
-  #end = offset(0);
   #isClosed = false;
 
   constructor(
@@ -38,29 +40,51 @@ export class Appender<R> {
     return this.#appended;
   }
 
-  /** The offset after the last durable append. Meaningless until the first append is durable. */
-  get end(): Offset {
-    return this.#end;
-  }
-
-  /** Appends the records after all earlier ones. Once all of them are durable, `onDurable` receives the offset of the first. */
-  append(records: readonly R[], wallMs: number, onDurable?: (first: Offset) => void): AppendNumber {
-    const batches = this.#splitIntoBatches(records.map((record) => this.#encode(record, wallMs)));
-    let first: Offset | undefined;
-    for (const [index, batch] of batches.entries()) {
-      const number = this.#appended + 1;
-      this.#appended = number;
+  /** Appends the records after all earlier ones. */
+  append(records: readonly R[], wallMs: number): AppendNumber {
+    for (const batch of this.#splitIntoBatches(records, wallMs)) {
+      const number = ++this.#appended;
       this.#log.append(batch, (result) => {
         if (this.#isClosed) return;
-        if (!result.ok) {
-          this.#onFailure(result.error);
-          return;
-        }
-        first ??= result.value;
-        this.#end = offset(result.value + batch.length);
-        this.#markDurable(number);
-        if (index === batches.length - 1) onDurable?.(first);
+        if (result.ok) this.#markDurable(number);
+        else this.#onFailure(result.error);
       });
+    }
+    return this.#appended;
+  }
+
+  /**
+   * Like `append`, in a producer's transaction. Calls `onSettled` with the records of each batch, once the batch is durable or
+   * has been rejected. A rejected batch counts as durable for `after`.
+   */
+  appendInTransaction(
+    records: readonly R[],
+    wallMs: number,
+    producer: ProducerIdentity,
+    onSettled: (records: readonly R[], rejection: TransactionRejection | undefined) => void,
+  ): AppendNumber {
+    let next = 0;
+    for (const batch of this.#splitIntoBatches(records, wallMs)) {
+      const number = ++this.#appended;
+      const own = records.slice(next, next + batch.length);
+      next += batch.length;
+      const settle = (rejection?: TransactionRejection) => {
+        onSettled(own, rejection);
+        this.#markDurable(number);
+      };
+      this.#log.append(
+        batch,
+        (result) => {
+          if (this.#isClosed) return;
+          if (result.ok) return settle();
+          const { error } = result.error;
+          if (error === 'no-transaction' || error === 'producer-fenced') settle(error);
+          // The partition has too many open transactions.
+          else if (error === 'overloaded') settle('coordinator-not-available');
+          else this.#onFailure(result.error);
+        },
+        producer,
+      );
     }
     return this.#appended;
   }
@@ -90,10 +114,11 @@ export class Appender<R> {
     for (const release of waiting) release();
   }
 
-  #splitIntoBatches(records: readonly LogRecord[]): readonly (readonly LogRecord[])[] {
+  #splitIntoBatches(records: readonly R[], wallMs: number): readonly (readonly LogRecord[])[] {
     const batches: LogRecord[][] = [];
     let remaining = 0;
-    for (const record of records) {
+    for (const each of records) {
+      const record = this.#encode(each, wallMs);
       const size = record.key.length + (record.value?.length ?? 0);
       if (size > remaining || batches.length === 0) {
         batches.push([]);

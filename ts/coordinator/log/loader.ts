@@ -1,12 +1,17 @@
 import type { Failure } from '../../model/errors.js';
-import type { CoordinatorLog, LogRecord } from '../../model/group-ports.js';
+import type { CoordinatorLog, LogMarker, LogRecord } from '../../model/group-ports.js';
 import type { Clock } from '../../model/ports.js';
 
 /** Why a coordinator is not serving. */
 export type Unavailable = 'coordinator-load-in-progress' | 'coordinator-not-available' | 'not-coordinator';
 
+/** Only a log that transactions write to has markers. */
+interface MarkerListener {
+  applyMarker?(marker: LogMarker): void;
+}
+
 /** Rebuilds a coordinator's state from the records of its log. */
-export interface LogReplay {
+export interface LogReplay extends MarkerListener {
   applyAll(records: readonly LogRecord[]): void;
   /** Describes the first unreadable record, if any. */
   readonly problem: string | undefined;
@@ -50,7 +55,7 @@ const replicationErrors: ReadonlySet<Failure['error']> = new Set([
  * next start, and only the log can tell. If the append failed because this node no longer leads the partition, the error
  * is `not-coordinator` instead.
  */
-export class Loader<R extends LogReplay, S extends { close(): void }> {
+export class Loader<R extends LogReplay, S extends MarkerListener & { close(): void }> {
   readonly #options: LoaderOptions<R, S>;
   #phase: Phase<S> = { name: 'loading' };
   /** The start time of the last backoff. The next field is its duration. */
@@ -108,6 +113,7 @@ export class Loader<R extends LogReplay, S extends { close(): void }> {
         this.#phase = { name: 'serving', serving: serve(replay) };
         onServing?.();
       },
+      (marker) => (isCurrent() ? replay : this.serving)?.applyMarker?.(marker),
     );
   }
 

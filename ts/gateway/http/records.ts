@@ -1,7 +1,8 @@
 import type { Offset } from '../../model/offset.js';
-import type { Failure } from '../../model/ports.js';
+import type { Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { concatBytes } from '../../wire/concat.js';
+import { offsetsOf } from '../isolation.js';
 import type { ListedOffsets } from '../operations/list-offsets.js';
 import { listOffsets } from '../operations/list-offsets.js';
 import { fetchPartition } from '../operations/partition-fetch.js';
@@ -15,6 +16,7 @@ import { badRequest, encodedJson, failure, json } from './responses.js';
 import { type Route, type RouteContext, topicParameter } from './route.js';
 
 const acksNames = ['all', 'leader', 'none'] as const;
+const isolationNames = ['read_committed', 'read_uncommitted'] as const;
 
 const recordSchema = {
   type: 'object',
@@ -186,10 +188,18 @@ export const readRecords: Route = {
       type: 'string',
     },
     { name: 'limit', in: 'query', description: 'Maximum number of records to return', type: 'integer' },
+    {
+      name: 'isolation',
+      in: 'query',
+      description:
+        'read_committed (default) leaves out aborted transactions and ends at lastStable; read_uncommitted ends at highWatermark',
+      type: 'string',
+    },
   ],
   replies: {
     200: {
-      description: 'The records and the next offset to read. A response may have fewer records than the limit, to bound its size',
+      description:
+        'The records and the next offset to read. A response may have fewer records than the limit, or none, before the end',
       schema: {
         type: 'object',
         properties: {
@@ -197,6 +207,7 @@ export const readRecords: Route = {
           next: { type: 'integer' },
           logStart: { type: 'integer' },
           highWatermark: { type: 'integer' },
+          lastStable: { type: 'integer', description: 'The first offset of the oldest open transaction, or else highWatermark' },
         },
       },
     },
@@ -210,11 +221,19 @@ export const readRecords: Route = {
     if (start === undefined)
       return badRequest('from must be an offset, beginning, end, or @ followed by milliseconds since the Unix epoch');
     if (!limit.ok) return badRequest(limit.error);
+    const isolation = isolationNames.find((name) => name === (request.query.get('isolation') ?? 'read_committed'));
+    if (isolation === undefined) return badRequest(`isolation must be one of ${isolationNames.join(', ')}`);
     if (!/^\d{1,9}$/.test(number)) return failure({ error: 'unknown-partition' });
     const partition = Number(number);
-    const found = await firstOffset(context, topic, partition, start);
+    const found = await firstOffset(context, { topic, partition, isolation }, start);
     if (!found.ok) return failure(found.error);
-    return read(context, { topic, partition, offset: found.value, countMax: Math.min(limit.value ?? 100, context.recordsMax) });
+    return read(context, {
+      topic,
+      partition,
+      isolation,
+      offset: found.value,
+      countMax: Math.min(limit.value ?? 100, context.recordsMax),
+    });
   },
 };
 
@@ -233,13 +252,12 @@ function startParameter({ query }: HttpRequest): Start | undefined {
  */
 async function firstOffset(
   { operations }: RouteContext,
-  topic: string,
-  partition: number,
+  { topic, partition, isolation }: Pick<ReadRequest, 'topic' | 'partition' | 'isolation'>,
   start: Start,
 ): Promise<Result<Offset, Failure>> {
   if (start.at === 'offset') return ok(start.offset);
   const listed = await new Promise<Result<ListedOffsets, Failure>>((resolve) => {
-    listOffsets(operations.leaders, { topic, partitions: [partition], at: start }, resolve);
+    listOffsets(operations.leaders, { topic, partitions: [partition], at: start, isolation }, resolve);
   });
   if (!listed.ok) return listed;
   const [first] = listed.value.offsets;
@@ -250,36 +268,35 @@ async function firstOffset(
 interface ReadRequest {
   readonly topic: string;
   readonly partition: number;
+  readonly isolation: Isolation;
   readonly offset: Offset;
   readonly countMax: number;
 }
 
-interface FetchedBytes {
+interface FetchedBytes extends PartitionOffsets {
   readonly bytes: Uint8Array<ArrayBuffer>;
-  readonly logStart: Offset;
-  readonly highWatermark: Offset;
 }
 
-async function read(context: RouteContext, { topic, partition, offset, countMax }: ReadRequest): Promise<HttpResponse> {
+async function read(context: RouteContext, { countMax, ...from }: ReadRequest): Promise<HttpResponse> {
   const { sizeMax } = context;
-  const request = { topic, partition, offset, sizeMax, sizeMin: 0, waitMs: 0, topicId: undefined, leaderEpoch: undefined };
+  const request = { ...from, sizeMax, sizeMin: 0, waitMs: 0, topicId: undefined, leaderEpoch: undefined };
   const fetched = await new Promise<Result<FetchedBytes, Failure>>((resolve) => {
     fetchPartition(context.operations, request, (result) => {
       if (!result.ok) return resolve(result);
-      const { batches, divergence, logStart, highWatermark } = result.value;
+      const { batches, divergence } = result.value;
       if (divergence !== undefined) {
         return resolve(
           failed({ error: 'offset-out-of-range', message: `offset out of range: the log starts at offset ${divergence.offset}` }),
         );
       }
       // Copy the batches, because they are in shard memory that is valid only during this callback.
-      resolve(ok({ bytes: concatBytes(batches?.parts ?? []), logStart, highWatermark }));
+      resolve(ok({ bytes: concatBytes(batches?.parts ?? []), ...offsetsOf(result.value) }));
     });
   });
   if (!fetched.ok) return failure(fetched.error);
-  const { bytes, logStart, highWatermark } = fetched.value;
-  const decoded = await context.records.decode(bytes, offset, { countMax, sizeMax });
+  const { bytes, logStart, highWatermark, lastStable } = fetched.value;
+  const decoded = await context.records.decode(bytes, from.offset, { countMax, sizeMax });
   if (!decoded.ok) return failure(decoded.error);
-  const offsets = `,"next":${decoded.value.next},"logStart":${logStart},"highWatermark":${highWatermark}}\n`;
+  const offsets = `,"next":${decoded.value.next},"logStart":${logStart},"highWatermark":${highWatermark},"lastStable":${lastStable}}\n`;
   return encodedJson(200, Buffer.concat([Buffer.from('{"records":'), decoded.value.json, Buffer.from(offsets)]));
 }

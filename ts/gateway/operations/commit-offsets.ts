@@ -1,35 +1,92 @@
+import type { ErrorName, Failure } from '../../model/errors.js';
 import type { CommitRequest, PartitionCommit } from '../../model/group-requests.js';
+import { offsetsTopic } from '../../model/internal-topics.js';
 import { offsetMax } from '../../model/offset.js';
-import { ok } from '../../model/result.js';
+import { ok, type Result } from '../../model/result.js';
 import type { Routing } from '../routing.js';
 import type { Groups } from './groups.js';
 import type { NamedTopic } from './named-topic.js';
 import { type PartitionError, PartitionRequests } from './partition-requests.js';
+import type { Transactions } from './transactions.js';
+import type { Claim } from './verifier.js';
 
-export interface CommitOffsets extends Omit<CommitRequest, 'topics'> {
+export interface CommitOffsets extends Omit<CommitRequest, 'topics' | 'producer'> {
   readonly topics: readonly (NamedTopic & { readonly partitions: readonly PartitionCommit[] })[];
+  /** If set, the offsets take effect when this transaction commits. */
+  readonly transaction?: Claim | undefined;
+}
+
+export interface CommitPorts {
+  readonly routing: Routing;
+  readonly groups: Groups;
+  readonly transactions: Pick<Transactions, 'verify'>;
 }
 
 /**
- * Commits a group's offsets. Each partition succeeds or fails independently. Offsets for partitions that do not exist are
- * rejected, because a topic created later under that name would otherwise be consumed from the middle. `done` receives the
- * outcomes in request order.
+ * Commits the offsets of a group that this node coordinates. Each partition succeeds or fails independently. Offsets for
+ * partitions that do not exist are rejected, because a topic created later under that name would otherwise be consumed from
+ * the middle. `done` receives the outcomes in request order.
  */
 export function commitOffsets(
-  { routing, groups }: { readonly routing: Routing; readonly groups: Groups },
-  { topics, ...member }: CommitOffsets,
+  ports: CommitPorts,
+  { topics, transaction, ...member }: CommitOffsets,
   done: (outcomes: readonly (readonly PartitionError[])[]) => void,
 ): void {
-  const requests = new PartitionRequests(routing, topics, rejectClampedOffset);
+  const requests = new PartitionRequests(ports.routing, topics, rejectClampedOffset);
   if (requests.accepted.length === 0) {
     done(requests.outcomes(ok({ topics: [] })));
     return;
   }
   const accepted = requests.accepted.map(({ topic, partitions }) => ({ topic: topic.name, topicId: topic.topicId, partitions }));
-  groups.send('commit', { ...member, topics: accepted }, (response) => done(requests.outcomes(response)));
+  const producer = transaction && { producerId: transaction.producerId, producerEpoch: transaction.producerEpoch };
+  const send = () =>
+    ports.groups.send('commit', { ...member, topics: accepted, producer }, (response) => done(requests.outcomes(response)));
+  if (transaction === undefined) send();
+  else verify(ports, member.groupId, transaction, (error) => (error === undefined ? send() : done(requests.rejected(error))));
 }
 
 /** The decoder clamps larger values to `offsetMax`. That is not the offset the client sent, and no log contains it. */
 function rejectClampedOffset({ offset }: PartitionCommit): PartitionError {
   return offset >= offsetMax ? 'offset-out-of-range' : undefined;
+}
+
+/** Has the group's partition of the offsets topic verified like any other that the transaction writes to. */
+function verify(
+  { routing, groups, transactions }: CommitPorts,
+  groupId: string,
+  claim: Claim,
+  done: (error: PartitionError) => void,
+): void {
+  if (groupId === '' || claim.producerId < 0 || claim.producerEpoch < 0) {
+    done(groupId === '' ? 'invalid-group-id' : 'invalid-producer-id-mapping');
+    return;
+  }
+  groups.prepare(() => {
+    const route = groups.routeOf(groupId);
+    if (route === undefined) return done('coordinator-not-available');
+    if (route.leader !== routing.view.nodeId) return done('not-coordinator');
+    const isQueued = groups.verifications.add(`${claim.producerId} ${groupId}`, (next) =>
+      transactions.verify({ ...claim, topic: offsetsTopic, partition: route.partition }, (verified) => {
+        done(errorOf(verified));
+        next();
+      }),
+    );
+    if (!isQueued) done('coordinator-not-available');
+  });
+}
+
+const finalErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'producer-fenced',
+  'no-transaction',
+  'transaction-abortable',
+  'invalid-producer-id-mapping',
+  'invalid-request',
+]);
+
+/** Every other failure ends by itself, and becomes an error that all clients retry. */
+function errorOf(verified: Result<undefined, Failure>): PartitionError {
+  if (verified.ok) return undefined;
+  const { error } = verified.error;
+  if (finalErrors.has(error)) return error;
+  return error === 'not-leader' ? 'not-coordinator' : 'coordinator-not-available';
 }

@@ -10,6 +10,7 @@ import type {
 } from '../../model/ports.js';
 import { ok, type Result } from '../../model/result.js';
 import type { Deadline } from '../deadlines.js';
+import { offsetsOf, visibleEndOf } from '../isolation.js';
 import { EntryFollower, type OnArrived } from './entry-follower.js';
 import {
   type FetchEntry,
@@ -34,7 +35,7 @@ const freeFractionMin = 1 / 16;
  * One fetch in progress. It makes passes over all entries, each pass starting from scratch, until one
  * yields enough bytes or the wait time is over.
  *
- * An entry is skipped if its log is known to end at its fetch offset. For watched partitions that is known from `Tails`,
+ * An entry is skipped if it is known to have nothing to read at its fetch offset. For watched partitions that is known from `Tails`,
  * and for others from an earlier read or describe call.
  */
 export class DelayedFetch implements Deadline {
@@ -109,7 +110,13 @@ export class DelayedFetch implements Deadline {
 
   /** Whether the entry is known to have no data. False if unknown. */
   #isEmpty(index: number): boolean {
-    return this.#ends[index]?.highWatermark === this.#request.entries[index]?.offset;
+    const ends = this.#ends[index];
+    const { offset } = this.#request.entries[index] as FetchEntry;
+    return ends !== undefined && this.#visibleEnd(ends) <= offset && offset <= ends.highWatermark;
+  }
+
+  #visibleEnd(ends: PartitionOffsets): Offset {
+    return visibleEndOf(ends, this.#request.isolation);
   }
 
   /**
@@ -155,11 +162,13 @@ export class DelayedFetch implements Deadline {
   }
 
   #read(index: number, { routed, offset }: FetchEntry, size: number): void {
+    const { isBorrowed, isolation } = this.#request;
+    const { handle } = routed.route;
     routed.calls.call<HeldRead | LargerBatch>(
       (port, done) =>
-        this.#request.isBorrowed
-          ? port.read(routed.route.handle, offset, size, (result) => done(result.ok ? ok(asChunks(result.value)) : result))
-          : port.hold(routed.route.handle, { offset, sizeMax: size, allowFileRegion: this.#ports.allowsZeroCopy }, done),
+        isBorrowed
+          ? port.read(handle, offset, size, (result) => done(result.ok ? ok(asChunks(result.value)) : result), false, isolation)
+          : port.hold(handle, { offset, sizeMax: size, allowFileRegion: this.#ports.allowsZeroCopy, isolation }, done),
       (result) => {
         if (!result.ok) this.#results[index] = result;
         else if ('sizeNeeded' in result.value) this.#oversized.push({ index, size: result.value.sizeNeeded });
@@ -187,22 +196,23 @@ export class DelayedFetch implements Deadline {
 
   // For a followed partition, this may overwrite newer offsets from a tail. That is harmless: the partition was read because
   // it has data, so it still counts as non-empty.
-  #updateOffsets(index: number, { logStart, highWatermark }: PartitionOffsets): void {
-    this.#ends[index] = { logStart, highWatermark };
+  #updateOffsets(index: number, ends: PartitionOffsets): void {
+    this.#ends[index] = offsetsOf(ends);
   }
 
-  #addToResponse({ batches, logStart, highWatermark }: HeldRead): FetchedPartition {
+  #addToResponse(read: HeldRead): FetchedPartition {
+    const { batches } = read;
     // A first batch served from ring memory may be larger than the requested size.
     const fits = batches !== undefined && (this.#foundSize === 0 || this.#foundSize + batches.size <= this.#request.sizeMax);
     if (fits) {
       this.#foundSize += batches.size;
       // Respond regardless of `sizeMin`, because the rest of this partition can only come with the next request.
-      this.#isFull ||= batches.next < highWatermark;
+      this.#isFull ||= batches.next < this.#visibleEnd(read);
     } else {
       this.#isFull ||= batches !== undefined;
       releaseChunks(batches?.chunks);
     }
-    return { logStart, highWatermark, batches: fits ? batches : undefined };
+    return fits ? read : withoutBatches(read);
   }
 
   #onCallDone(): void {
@@ -284,9 +294,9 @@ export class DelayedFetch implements Deadline {
     if (this.#waiting.size >= waitingMax) return false;
     this.#waiting.add(this);
     this.#tick = deadlines.add(this.#request.waitMs, this);
-    const { entries } = this.#request;
+    const { entries, isolation } = this.#request;
     const onArrived: OnArrived = (index, size, ends, held) => this.#onArrived(index, size, ends, held);
-    const followers = entries.map((entry, index) => new EntryFollower(index, this.#endOf(index, entry), onArrived));
+    const followers = entries.map((entry, index) => new EntryFollower(index, this.#endOf(index, entry), isolation, onArrived));
     this.#followers = followers;
     for (const follower of followers) tails.follow((entries[follower.index] as FetchEntry).routed, follower);
     return true;
@@ -295,7 +305,7 @@ export class DelayedFetch implements Deadline {
   /** The offset up to which the entry's log has been seen. */
   #endOf(index: number, { offset }: FetchEntry): Offset {
     const result = this.#results[index];
-    return result?.ok === true ? result.value.highWatermark : offset;
+    return result?.ok === true ? this.#visibleEnd(result.value) : offset;
   }
 
   #onArrived(index: number, size: number, ends: PartitionOffsets | undefined, held: Tail['held']): void {
@@ -306,7 +316,7 @@ export class DelayedFetch implements Deadline {
       const batches = held?.();
       if (ends !== undefined && batches?.base === this.#request.entries[index]?.offset) {
         this.#releaseResults();
-        this.#results[index] = ok({ logStart: ends.logStart, highWatermark: ends.highWatermark, batches });
+        this.#results[index] = ok({ ...ends, batches });
         this.#respond();
         return;
       }
@@ -387,10 +397,7 @@ export class DelayedFetch implements Deadline {
 
   /** Returns a result for every entry. Entries that were not read get an empty one. */
   #allResults(): readonly Result<FetchedPartition, Failure>[] {
-    return this.#request.entries.map((_, index) => {
-      const { logStart, highWatermark } = this.#ends[index] ?? none;
-      return this.#results[index] ?? ok({ logStart, highWatermark, batches: undefined });
-    });
+    return this.#request.entries.map((_, index) => this.#results[index] ?? ok(withoutBatches(this.#ends[index] ?? none)));
   }
 
   #respond(results = this.#allResults()): void {
@@ -407,19 +414,19 @@ export class DelayedFetch implements Deadline {
   }
 }
 
-function asChunks({ logStart, highWatermark, batches }: ReadResult): HeldRead {
-  if (batches === undefined) return { logStart, highWatermark, batches };
+function asChunks({ logStart, highWatermark, lastStable, batches, aborted }: ReadResult): HeldRead {
+  if (batches === undefined) return { logStart, highWatermark, lastStable, batches };
   const { parts, size, base, next, leaderEpoch } = batches;
   const chunks = parts.map((part) => ({ size: part.length, isOwn: false, bytes: () => part }));
-  return { logStart, highWatermark, batches: { size, base, next, leaderEpoch, chunks } };
+  return { logStart, highWatermark, lastStable, aborted, batches: { size, base, next, leaderEpoch, chunks } };
 }
 
-function withoutBatches({ logStart, highWatermark }: PartitionOffsets): FetchedPartition {
-  return { logStart, highWatermark, batches: undefined };
+function withoutBatches({ logStart, highWatermark, lastStable }: PartitionOffsets): FetchedPartition {
+  return { logStart, highWatermark, lastStable, batches: undefined };
 }
 
 function hasBatches(result: Result<FetchedPartition, Failure> | undefined): boolean {
   return result?.ok === true && result.value.batches !== undefined;
 }
 
-const none: PartitionOffsets = { logStart: 0 as Offset, highWatermark: 0 as Offset };
+const none: PartitionOffsets = { logStart: 0 as Offset, highWatermark: 0 as Offset, lastStable: 0 as Offset };

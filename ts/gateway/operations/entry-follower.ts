@@ -1,6 +1,7 @@
 import type { Offset } from '../../model/offset.js';
-import type { Failure, PartitionOffsets, Tail } from '../../model/ports.js';
+import type { Failure, Isolation, PartitionOffsets, Tail } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
+import { offsetsOf, visibleEndOf } from '../isolation.js';
 import type { TailFollower } from '../tails.js';
 
 /**
@@ -9,28 +10,44 @@ import type { TailFollower } from '../tails.js';
  */
 export type OnArrived = (index: number, size: number, ends: PartitionOffsets | undefined, held: Tail['held']) => void;
 
-/** Watches one partition (an entry) of a delayed fetch, and notifies the fetch when its high watermark moves. */
+/** Watches one partition (an entry) of a delayed fetch, and notifies the fetch when its offsets move. */
 export class EntryFollower implements TailFollower {
   readonly index: number;
+  /** The fetch knows of everything that it may read below this offset. */
   #seen: Offset;
+  readonly #isolation: Isolation | undefined;
   readonly #onArrived: OnArrived;
 
-  constructor(index: number, seen: Offset, onArrived: OnArrived) {
+  constructor(index: number, seen: Offset, isolation: Isolation | undefined, onArrived: OnArrived) {
     this.index = index;
     this.#seen = seen;
+    this.#isolation = isolation;
     this.#onArrived = onArrived;
   }
 
   onOpened(ends: Result<PartitionOffsets, Failure>): void {
     // Make the fetch read again, to pick up data that arrived before the watch began, or to report the failure.
     if (!ends.ok) this.#onArrived(this.index, Number.POSITIVE_INFINITY, undefined, undefined);
-    else if (ends.value.highWatermark > this.#seen) this.#onArrived(this.index, Number.POSITIVE_INFINITY, ends.value, undefined);
+    else if (visibleEndOf(ends.value, this.#isolation) > this.#seen)
+      this.#onArrived(this.index, Number.POSITIVE_INFINITY, ends.value, undefined);
   }
 
-  onTail({ logStart, highWatermark, batches, held }: Tail): void {
+  onTail(tail: Tail): void {
+    const end = visibleEndOf(tail, this.#isolation);
     // A truncation must also wake the fetch.
-    const size = highWatermark < this.#seen ? Number.POSITIVE_INFINITY : (batches?.size ?? Number.POSITIVE_INFINITY);
-    this.#seen = highWatermark;
-    this.#onArrived(this.index, size, { logStart, highWatermark }, batches === undefined ? undefined : held);
+    const isTruncated = tail.highWatermark < this.#seen;
+    if (end <= this.#seen && !isTruncated) {
+      this.#onArrived(this.index, 0, offsetsOf(tail), undefined);
+      return;
+    }
+    const size = isTruncated ? undefined : this.#sizeOf(tail);
+    this.#seen = end;
+    this.#onArrived(this.index, size ?? Number.POSITIVE_INFINITY, offsetsOf(tail), size === undefined ? undefined : tail.held);
+  }
+
+  /** The size of what became readable, if that is exactly the tail's batches. A marker also reveals earlier batches. */
+  #sizeOf({ batches, isCommitted }: Tail): number | undefined {
+    if (batches === undefined || this.#isolation !== 'read_committed') return batches?.size;
+    return isCommitted === true && batches.base <= this.#seen ? batches.size : undefined;
   }
 }

@@ -49,12 +49,12 @@ function findDivergence({ routed, offset, lastEpoch = -1 }: FetchEntry, done: (f
       (port, callback) => port.describe(routed.route.handle, callback),
       (result) => {
         if (!result.ok) return done(result);
-        const { logStart, highWatermark } = result.value;
+        const { logStart, highWatermark, lastStable } = result.value;
         // An offset below the log start is out of range, regardless of the divergence.
         done(
           offset < logStart
             ? failed({ error: 'offset-out-of-range' })
-            : ok({ logStart, highWatermark, batches: undefined, divergence }),
+            : ok({ logStart, highWatermark, lastStable, batches: undefined, divergence }),
         );
       },
     );

@@ -8,6 +8,7 @@ import type { PartitionError } from './partition-requests.js';
 
 export interface FetchOffsets {
   readonly groupId: string;
+  readonly requiresStable?: boolean | undefined;
   /** `undefined` means all topics with committed offsets. */
   readonly topics: readonly (NamedTopic & { readonly partitions: readonly number[] })[] | undefined;
 }
@@ -29,11 +30,11 @@ export interface FetchedTopic {
  */
 export function fetchOffsets(
   { routing, groups }: { readonly routing: Routing; readonly groups: Groups },
-  { groupId, topics }: FetchOffsets,
+  { groupId, topics, requiresStable }: FetchOffsets,
   done: (result: Result<readonly FetchedTopic[], GroupRejection>) => void,
 ): void {
   if (topics === undefined) {
-    groups.send('fetchOffsets', { groupId, topics }, (response) =>
+    groups.send('fetchOffsets', { groupId, topics, requiresStable }, (response) =>
       done(response.ok ? ok(forExistingTopics(routing, response.value)) : response),
     );
     return;
@@ -43,7 +44,7 @@ export function fetchOffsets(
   const requested = topics.flatMap(({ name, partitions }, index) =>
     isUnknownId(index) ? [] : [{ topic: known[index]?.name ?? name, topicId: known[index]?.topicId, partitions }],
   );
-  groups.send('fetchOffsets', { groupId, topics: requested }, (response) => {
+  groups.send('fetchOffsets', { groupId, topics: requested, requiresStable }, (response) => {
     if (!response.ok) {
       done(response);
       return;
@@ -63,7 +64,11 @@ function unknownIdResult(requested: NamedTopic & { readonly partitions: readonly
 }
 
 function found({ name, topicId }: NamedTopic, fetched: FetchedOffsets['topics'][number] | undefined): FetchedTopic {
-  return { name, topicId, partitions: (fetched?.partitions ?? []).map((each) => ({ ...each, error: undefined })) };
+  return { name, topicId, partitions: (fetched?.partitions ?? []).map(withError) };
+}
+
+function withError({ partition, committed, isUnstable }: FetchedOffsets['topics'][number]['partitions'][number]) {
+  return { partition, committed, error: isUnstable === true ? ('unstable-offset-commit' as const) : undefined };
 }
 
 /** Filters out offsets of topics that no longer exist. A recently deleted topic may still have stored offsets. */
@@ -72,7 +77,7 @@ function forExistingTopics({ view }: Routing, { topics }: FetchedOffsets): reado
     const topic = view.topic(name);
     if (topic === undefined) return [];
     const own = partitions.filter(({ committed }) => committed?.topicId === undefined || committed.topicId === topic.topicId);
-    const kept = own.map((each) => ({ ...each, error: undefined }));
+    const kept = own.map(withError);
     return kept.length === 0 ? [] : [{ name, topicId: topic.topicId, partitions: kept }];
   });
 }

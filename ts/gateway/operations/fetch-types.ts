@@ -1,5 +1,5 @@
 import type { Offset } from '../../model/offset.js';
-import type { Failure, HeldBatches, HeldChunk, PartitionOffsets } from '../../model/ports.js';
+import type { Failure, HeldChunk, HeldRead, Isolation } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 import type { MemoryBudget } from '../../ring/memory-budget.js';
 import type { Deadlines } from '../deadlines.js';
@@ -23,6 +23,8 @@ export interface FetchRequest {
   /** The fetch waits until this many bytes are available. */
   readonly sizeMin: number;
   readonly waitMs: number;
+  /** Defaults to `read_uncommitted`. */
+  readonly isolation?: Isolation | undefined;
   /**
    * Set by a caller that copies the batches before its callback returns. They are then borrowed from the shard's reply and
    * need no fetch memory. Only for a single entry, because a reply does not outlive its own callback.
@@ -30,9 +32,8 @@ export interface FetchRequest {
   readonly isBorrowed?: boolean;
 }
 
-export interface FetchedPartition extends PartitionOffsets {
-  /** `undefined` if there is no data, or no space left in the response. */
-  readonly batches: HeldBatches | undefined;
+/** `batches` is `undefined` if there is no data, or no space left in the response. */
+export interface FetchedPartition extends HeldRead {
   /** Set if `lastEpoch` has diverged from the log: the last epoch they share and its end offset. Nothing was read. */
   readonly divergence?: EpochEnd;
 }

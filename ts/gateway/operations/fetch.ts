@@ -12,6 +12,8 @@ import {
   reservedSizeOf,
 } from './fetch-types.js';
 
+type BatchRange = Pick<HeldBatches, 'base' | 'next' | 'size'>;
+
 /** The fetch operation for all protocols. Reads partitions concurrently and waits if too little data is available. */
 export class Fetch {
   readonly ports: FetchPorts;
@@ -26,14 +28,11 @@ export class Fetch {
    * Re-reads exactly the same batches after some were evicted from ring memory. Passes `undefined` if they no longer exist,
    * in which case a partly sent response cannot be completed (durability.md rule 18).
    */
-  reread(
-    routed: RoutedPartition,
-    { base, size }: Pick<HeldBatches, 'base' | 'size'>,
-    done: (reread: RereadChunks | undefined) => void,
-  ): void {
+  reread(routed: RoutedPartition, range: BatchRange, done: (reread: RereadChunks | undefined) => void): void {
     const { memory } = this.ports;
+    const { size } = range;
     memory.reserve(size, () =>
-      holdAll(routed, base, size, (chunks) => {
+      holdAll(routed, range, (chunks) => {
         const reservedSize = reservedSizeOf(chunks);
         memory.release(size - reservedSize);
         const release = () => {
@@ -87,12 +86,11 @@ export class Fetch {
 
 /**
  * Reads exactly `size` bytes from `base`, using several reads if necessary. Passes `undefined` if the log no longer has
- * those batches there.
+ * those batches there. Compaction removes some of them, and the same number of bytes then ends at another offset.
  */
 function holdAll(
   routed: RoutedPartition,
-  base: Offset,
-  size: number,
+  { base, next, size }: BatchRange,
   done: (chunks: readonly HeldChunk[] | undefined) => void,
 ): void {
   const { calls, route } = routed;
@@ -103,7 +101,8 @@ function holdAll(
       (port, callback) => port.hold(route.handle, { offset: from, sizeMax: left, allowFileRegion: false }, callback),
       (result) => {
         const batches = result.ok && 'batches' in result.value ? result.value.batches : undefined;
-        if (batches?.base !== from || batches.size > left) {
+        const startsRight = batches !== undefined && (from === base ? batches.base === base : batches.base >= from);
+        if (!startsRight || batches.size > left || (batches.size === left) !== (batches.next === next)) {
           releaseChunks(batches?.chunks);
           releaseChunks(chunks);
           done(undefined);

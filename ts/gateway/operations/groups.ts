@@ -15,6 +15,7 @@ import type { ClusterCommands, PartitionRoute } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { Routing } from '../routing.js';
 import { InternalTopic } from './internal-topic.js';
+import { SerialTasks } from './serial-tasks.js';
 
 export interface GroupsOptions {
   readonly routing: Routing;
@@ -23,6 +24,7 @@ export interface GroupsOptions {
   readonly coordinators: readonly GroupCoordinator[];
 }
 
+const verificationsMax = 64;
 const notAvailable: GroupRejection = { error: 'coordinator-not-available' };
 const notCoordinator: GroupRejection = { error: 'not-coordinator' };
 
@@ -31,6 +33,8 @@ const notCoordinator: GroupRejection = { error: 'not-coordinator' };
  * offsets topic. That topic is created on the first group request.
  */
 export class Groups implements GroupCoordinator {
+  /** Verifies one producer's commits for a group in turn. A slow verification would otherwise let its offset replace a later one. */
+  readonly verifications = new SerialTasks(verificationsMax);
   readonly #routing: Routing;
   readonly #topic: InternalTopic;
   readonly #coordinators: readonly GroupCoordinator[];

@@ -1,6 +1,6 @@
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, FoundOffset, PartitionDescription } from '../../model/ports.js';
+import type { Failure, FoundOffset, Isolation, PartitionDescription } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Leaders } from '../leaders.js';
 import { findStartWithin, type Start, type StartLookup } from './start.js';
@@ -23,7 +23,7 @@ export interface ListedOffsets {
  */
 export function listOffsets(
   leaders: Leaders,
-  request: { readonly topic: string; readonly partitions: readonly number[]; readonly at: Start },
+  request: { readonly topic: string; readonly partitions: readonly number[]; readonly at: Start; readonly isolation?: Isolation },
   done: (result: Result<ListedOffsets, Failure>) => void,
 ): void {
   const topic = leaders.routing.topic(request.topic);
@@ -49,11 +49,12 @@ export function listOffsets(
     done(ok({ topicId: topic.topicId, offsets }));
     return;
   }
+  const { at: start, isolation } = request;
   const startedMs = leaders.clock.monotonicMs();
   for (const [index, partition] of wanted.entries()) {
     leaders.withLeader<ListedOffset>(
       { topic: topic.name, partition },
-      (routed, onListed) => listOne({ routed, start: request.at, hasCaughtUp: leaders.hasCaughtUp(startedMs) }, onListed),
+      (routed, onListed) => listOne({ routed, start, isolation, hasCaughtUp: leaders.hasCaughtUp(startedMs) }, onListed),
       (result) => onResult(index, partition, result),
     );
   }
@@ -83,7 +84,7 @@ function findPosition(
 }
 
 /**
- * If no record is that recent, returns the high watermark from before the search, because records appended since then may
+ * If no record is that recent, returns the end from before the search, because records appended since then may
  * match.
  */
 function findByTimestamp(
@@ -94,7 +95,7 @@ function findByTimestamp(
 ): void {
   const { calls, route } = lookup.routed;
   calls.call<FoundOffset | undefined>(
-    (port, callback) => port.find(route.handle, timestampMs, callback),
+    (port, callback) => port.find(route.handle, timestampMs, callback, lookup.isolation),
     (found) => {
       if (!found.ok) done(found);
       else if (found.value !== undefined) done(ok(found.value));

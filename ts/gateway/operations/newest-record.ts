@@ -1,4 +1,4 @@
-import type { Failure, FoundOffset } from '../../model/ports.js';
+import type { Failure, FoundOffset, Isolation } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { RoutedPartition } from '../routing.js';
 
@@ -8,7 +8,7 @@ type Done = (result: Result<FoundOffset | undefined, Failure>) => void;
  * Finds the first record with the largest timestamp, or `undefined` if the log is empty. The log can only find the first
  * record at or after a given time, so this does a binary search over timestamps, which takes at most about 50 lookups.
  */
-export function newestRecord(routed: RoutedPartition, done: Done): void {
+export function newestRecord(routed: RoutedPartition, isolation: Isolation, done: Done): void {
   const search = (best: FoundOffset | undefined, from: number, until: number) => {
     if (from >= until) {
       done(ok(best));
@@ -16,7 +16,7 @@ export function newestRecord(routed: RoutedPartition, done: Done): void {
     }
     const middle = best === undefined ? from : from + Math.floor((until - from) / 2);
     routed.calls.call<FoundOffset | undefined>(
-      (port, callback) => port.find(routed.route.handle, middle, callback),
+      (port, callback) => port.find(routed.route.handle, middle, callback, isolation),
       (found) => {
         if (!found.ok) done(failed(found.error));
         else if (found.value !== undefined) search(found.value, Math.max(found.value.timestampMs, middle) + 1, until);

@@ -3,6 +3,7 @@ import type { Leaders } from '../leaders.js';
 import type { Routing } from '../routing.js';
 import type { SessionLimits } from '../websocket/session.js';
 import type { Fetch } from './fetch.js';
+import type { GroupOffsets } from './group-offsets.js';
 import type { Groups } from './groups.js';
 import type { MissingTopics } from './missing-topics.js';
 import type { Produce } from './produce.js';
@@ -18,6 +19,7 @@ export interface Operations {
   readonly produce: Produce;
   readonly fetch: Fetch;
   readonly groups: Groups;
+  readonly groupOffsets: GroupOffsets;
   readonly transactions: Transactions;
   readonly node: NodeView;
   readonly clock: Clock;

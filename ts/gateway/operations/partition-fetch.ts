@@ -5,8 +5,10 @@ import { assert } from '../../model/assert.js';
 import type { Offset } from '../../model/offset.js';
 import type { Batches, Failure, HeldBatches, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { offsetsOf } from '../isolation.js';
 import { leaderWaitMs } from '../leader-waits.js';
 import type { RoutedPartition } from '../routing.js';
+import { withoutAborted } from './aborted-batches.js';
 import type { FetchRequest } from './fetch-types.js';
 import type { Operations } from './operations.js';
 import {
@@ -18,14 +20,14 @@ import {
   type StartLookup,
 } from './start.js';
 
-export interface PartitionFetchRequest extends Position, Pick<FetchRequest, 'sizeMax' | 'sizeMin' | 'waitMs'> {
+export interface PartitionFetchRequest extends Position, Pick<FetchRequest, 'sizeMax' | 'sizeMin' | 'waitMs' | 'isolation'> {
   readonly topic: string;
   readonly partition: number;
 }
 
 export interface Fetched extends PartitionOffsets {
   readonly routed: RoutedPartition;
-  /** Valid only while `done` runs. */
+  /** Valid only while `done` runs. In a committed read, the batches of aborted transactions are empty. */
   readonly batches: Batches | undefined;
   readonly divergence: Divergence | undefined;
 }
@@ -53,7 +55,7 @@ function fetchFrom(
   request: PartitionFetchRequest,
   done: Done,
 ): void {
-  const { topicId, offset, leaderEpoch, sizeMax, sizeMin, waitMs } = request;
+  const { topicId, offset, leaderEpoch, sizeMax, sizeMin, waitMs, isolation } = request;
   // Only a position, which has a topic id, comes from an earlier response. A bare offset beyond the end fails at once.
   const checkView = (end: number) =>
     hasCaughtUp || (topicId === undefined && leaderEpoch === undefined) ? undefined : checkViewIsCurrent(routed, request, end);
@@ -63,22 +65,23 @@ function fetchFrom(
       (port, callback) => port.describe(routed.route.handle, callback),
       (result) => {
         if (!result.ok) return done(result);
-        const { logStart, highWatermark } = result.value;
+        const { logStart } = result.value;
         // An offset above the log end is an error: there is no position to resume at.
         if (kind === 'offset-out-of-range' && offset >= logStart)
           return done(failed(checkView(readableEndOf(routed, result.value)) ?? { error: 'offset-out-of-range' }));
         const divergence = { kind, requested: offset, offset: Math.max(common, logStart) as Offset };
-        done(ok({ routed, logStart, highWatermark, batches: undefined, divergence }));
+        done(ok({ ...offsetsOf(result.value), routed, batches: undefined, divergence }));
       },
     );
 
   const read = () => {
     const entries = [{ routed, offset, sizeMax }];
-    fetch.start({ entries, sizeMax, sizeMin, waitMs, isBorrowed: true }, ({ results: [result], release }) => {
+    fetch.start({ entries, sizeMax, sizeMin, waitMs, isolation, isBorrowed: true }, ({ results: [result], release }) => {
       assert(result !== undefined, () => 'a fetch has no result for its partition');
       // The position was checked against the log of the earlier leader epoch only.
       if (!leaders.isCurrent(routed)) done(failed({ error: 'not-leader' }));
-      else if (result.ok) done(ok({ ...result.value, routed, batches: borrow(result.value.batches), divergence: undefined }));
+      else if (result.ok)
+        done(withoutAborted({ ...result.value, routed, batches: borrow(result.value.batches), divergence: undefined }));
       else if (result.error.error === 'offset-out-of-range') reportDivergence('offset-out-of-range');
       else done(result);
       release();

@@ -36,16 +36,17 @@ export class PartitionRequests<P extends { readonly partition: number }> {
     this.accepted = accepted;
   }
 
+  /** Returns the outcomes if the accepted partitions never reached the coordinator. */
+  rejected(reason: PartitionError): readonly (readonly PartitionError[])[] {
+    return this.#errors.map((errors) => errors.map((error) => (error === 'accepted' ? reason : error)));
+  }
+
   /** Returns the outcomes, indexed by the topic's and partition's positions in the request. */
   outcomes(response: GroupResponse<'commit' | 'deleteOffsets'>): readonly (readonly PartitionError[])[] {
-    const coordinatorOutcomes = response.ok ? outcomesIn(response.value) : undefined;
-    const groupError = response.ok ? undefined : response.error.error;
+    if (!response.ok) return this.rejected(response.error.error);
+    const coordinatorOutcomes = outcomesIn(response.value);
     let next = 0;
-    return this.#errors.map((errors) =>
-      errors.map((error) =>
-        error === 'accepted' ? (coordinatorOutcomes === undefined ? groupError : coordinatorOutcomes[next++]) : error,
-      ),
-    );
+    return this.#errors.map((errors) => errors.map((error) => (error === 'accepted' ? coordinatorOutcomes[next++] : error)));
   }
 }
 

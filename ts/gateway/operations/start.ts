@@ -1,7 +1,8 @@
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, FoundOffset, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
+import type { Failure, FoundOffset, Isolation, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { offsetsOf, visibleEndOf } from '../isolation.js';
 import type { RoutedPartition } from '../routing.js';
 
 /** A consumer's position. `offset` is the next offset to read. */
@@ -49,6 +50,8 @@ type KnownLog = PartitionOffsets & Pick<PartitionDescription, 'logEnd' | 'isHigh
 export interface StartLookup {
   readonly routed: RoutedPartition;
   readonly start: Start;
+  /** For a committed reader, the end is the last stable offset, and a search by time stops there. */
+  readonly isolation?: Isolation | undefined;
   /** Whether this node's view includes every change of leader that the client can have seen. See `checkViewIsCurrent`. */
   readonly hasCaughtUp: boolean;
 }
@@ -64,8 +67,7 @@ export function findStart(lookup: StartLookup, ends: PartitionOffsets, done: Don
   const { routed, start } = lookup;
   const needsEnd = (start.at === 'end' || start.at === 'timestamp') && routed.route.replicas.length > 1;
   if (!needsEnd && offsetIn(start) <= ends.highWatermark) {
-    const { logStart, highWatermark } = ends;
-    findStartWithin(lookup, { logStart, highWatermark, logEnd: highWatermark, isHighWatermarkKnown: true }, done);
+    findStartWithin(lookup, { ...offsetsOf(ends), logEnd: ends.highWatermark, isHighWatermarkKnown: true }, done);
     return;
   }
   routed.calls.call<PartitionDescription>(
@@ -87,8 +89,10 @@ export function readableEndOf({ route }: RoutedPartition, log: KnownLog): Offset
 
 /** Like `findStart`, for a caller that has just described the partition. */
 export function findStartWithin(lookup: StartLookup, log: KnownLog, done: Done): void {
-  const { routed, start } = lookup;
-  const atEnd = log.isHighWatermarkKnown ? startAt(log.highWatermark) : failed<Failure>({ error: 'offset-not-available' });
+  const { routed, start, isolation } = lookup;
+  const atEnd = log.isHighWatermarkKnown
+    ? startAt(visibleEndOf(log, isolation))
+    : failed<Failure>({ error: 'offset-not-available' });
   switch (start.at) {
     case 'beginning': {
       done(startAt(log.logStart));
@@ -104,7 +108,7 @@ export function findStartWithin(lookup: StartLookup, log: KnownLog, done: Done):
     }
     case 'timestamp': {
       routed.calls.call<FoundOffset | undefined>(
-        (port, callback) => port.find(routed.route.handle, start.timestampMs, callback),
+        (port, callback) => port.find(routed.route.handle, start.timestampMs, callback, isolation),
         (found) => {
           if (!found.ok) done(found);
           else done(found.value === undefined ? atEnd : startAt(found.value.offset));

@@ -15,9 +15,10 @@
 import { errors, type Failure } from '../../model/errors.js';
 import { isTopicId, type TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Batches, PartitionOffsets, TransactionContext } from '../../model/ports.js';
+import type { Batches, Isolation, ReadResult, Tail, TransactionContext } from '../../model/ports.js';
 import { isCount, isRecord, isText } from '../../peer/json.js';
 import type { RemoteTransactionCall } from '../remote-calls.js';
+import { offsetCalls } from './offset-calls.js';
 import { isCoordinatorCall, isMarker, isTransactionContext, isTransactionResult } from './transaction-calls.js';
 
 export type Header = Readonly<Record<string, unknown>>;
@@ -34,8 +35,8 @@ export type Method =
   | RemoteTransactionCall
   | { readonly method: 'append'; readonly transaction?: TransactionContext | undefined }
   | { readonly method: 'describe' | 'producers' | 'watch' }
-  | { readonly method: 'read'; readonly offset: Offset; readonly sizeMax: number }
-  | { readonly method: 'find'; readonly timestampMs: number }
+  | { readonly method: 'read'; readonly offset: Offset; readonly sizeMax: number; readonly isolation?: Isolation | undefined }
+  | { readonly method: 'find'; readonly timestampMs: number; readonly isolation?: Isolation | undefined }
   | { readonly method: 'epochEnd'; readonly epoch: number }
   | { readonly method: 'raiseLogStart'; readonly to?: Offset | undefined };
 
@@ -56,7 +57,7 @@ export interface Window {
 }
 
 /** A `ReadResult` or `Tail`, whose batches follow the header. */
-export interface ReadHeader extends PartitionOffsets {
+export interface ReadHeader extends Omit<ReadResult, 'batches'>, Pick<Tail, 'isCommitted'> {
   readonly batches?: Pick<Batches, 'base' | 'next' | 'leaderEpoch'> | undefined;
 }
 
@@ -68,8 +69,8 @@ export type ToGateway =
 
 /** The most bytes that a `read` call may ask for. */
 export const readSizeMax = 1 << 20;
-/** The most bytes that a frame holds apart from its batches. The list of a partition's producers is the longest header. */
-export const headerSizeMax = 1 << 20;
+/** The most bytes that a frame holds apart from its batches. The longest header lists the aborted transactions of a read. */
+export const headerSizeMax = 2 << 20;
 
 const hasCounts = (value: unknown, ...names: readonly string[]): value is Header =>
   isRecord(value) && names.every((name) => isCount(value[name]));
@@ -88,7 +89,8 @@ function isTarget(value: unknown): boolean {
 }
 
 function isMethod(header: Header): boolean {
-  const { method, sizeMax, to } = header;
+  const { method, sizeMax, to, isolation = 'read_uncommitted' } = header;
+  if (isolation !== 'read_uncommitted' && isolation !== 'read_committed') return false;
   switch (method) {
     case 'append':
       return header['transaction'] === undefined || isTransactionContext(header['transaction']);
@@ -96,6 +98,9 @@ function isMethod(header: Header): boolean {
       return isMarker(header['marker']);
     case 'coordinate':
       return isCoordinatorCall(header['call']);
+    case 'commitOffsets':
+    case 'fetchOffsets':
+      return offsetCalls[method].request(header['request']);
     case 'openTransactions':
     case 'describe':
     case 'producers':
@@ -129,6 +134,9 @@ export function isResultOf(call: Method, value: unknown, batchesSize: number): b
     case 'coordinate':
     case 'openTransactions':
       return isTransactionResult(call, value);
+    case 'commitOffsets':
+    case 'fetchOffsets':
+      return offsetCalls[call.method].result(value);
     case 'append':
       return hasCounts(value, 'base', 'next', 'logStart') && hasNumbers(value, 'leaderEpoch', 'timestampMs') && isStored(value);
     case 'read':
@@ -143,7 +151,9 @@ export function isResultOf(call: Method, value: unknown, batchesSize: number): b
     case 'raiseLogStart':
       return isCount(value);
     case 'producers':
-      return isListOf(value, (each) => hasNumbers(each, 'producerId', 'producerEpoch', 'lastSequence', 'timestampMs'));
+      return isListOf(value, (each) =>
+        hasNumbers(each, 'producerId', 'producerEpoch', 'lastSequence', 'timestampMs', 'coordinatorEpoch'),
+      );
   }
 }
 
@@ -152,15 +162,18 @@ function isStored({ durability, isDuplicate }: Header): boolean {
 }
 
 function isReadHeader(value: unknown, batchesSize: number): boolean {
-  if (!hasCounts(value, 'logStart', 'highWatermark')) return false;
-  const { batches } = value;
+  if (!hasCounts(value, 'logStart', 'highWatermark', 'lastStable')) return false;
+  const { batches, aborted = [], isCommitted = false } = value;
+  if (typeof isCommitted !== 'boolean' || !isListOf(aborted, (each) => hasCounts(each, 'producerId', 'firstOffset')))
+    return false;
   if (batches === undefined) return batchesSize === 0;
   if (batchesSize === 0 || !hasCounts(batches, 'base', 'next') || !hasNumbers(batches, 'leaderEpoch')) return false;
   return (batches['base'] as number) < (batches['next'] as number);
 }
 
 function isDescription(value: unknown): boolean {
-  if (!hasCounts(value, 'logStart', 'highWatermark', 'logEnd', 'leaderEpoch', 'size', 'segmentsCount')) return false;
+  if (!hasCounts(value, 'logStart', 'highWatermark', 'lastStable', 'logEnd', 'leaderEpoch', 'size', 'segmentsCount'))
+    return false;
   const { replication } = value;
   if (replication === undefined) return true;
   return isRecord(replication) && isListOf(replication['followers'], (each) => hasCounts(each, 'nodeId', 'end'));

@@ -7,6 +7,7 @@ import type {
   HeldBatches,
   HeldRange,
   HeldRead,
+  Isolation,
   KnownProducer,
   LargerBatch,
   PartitionDescription,
@@ -19,6 +20,7 @@ import type {
 import { failed, ok, type Result } from '../../model/result.js';
 import { BytesChunk } from '../../ring/link/held.js';
 import type { Deadlines } from '../deadlines.js';
+import { offsetsOf } from '../isolation.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
 import type { RemoteShardPort, RemoteTransactionCall } from '../remote-calls.js';
 import {
@@ -151,22 +153,30 @@ export class RemoteShard implements RemoteShardPort {
     return reject(done, { error: 'batch-too-large', message });
   }
 
-  read(handle: number, offset: Offset, wantedSize: number, done: Done<ReadResult>): SubmitStatus {
+  read(
+    handle: number,
+    offset: Offset,
+    wantedSize: number,
+    done: Done<ReadResult>,
+    _allowFileRegion?: boolean,
+    isolation?: Isolation,
+  ): SubmitStatus {
     const sizeMax = Math.max(1, Math.min(wantedSize, readSizeMax));
-    return this.#call(handle, { method: 'read', offset, sizeMax }, done, sizeMax);
+    return this.#call(handle, { method: 'read', offset, sizeMax, isolation }, done, sizeMax);
   }
 
-  hold(handle: number, { offset, sizeMax }: HeldRange, done: Done<HeldRead | LargerBatch>): SubmitStatus {
-    return this.read(handle, offset, sizeMax, (result) => {
+  hold(handle: number, { offset, sizeMax, isolation }: HeldRange, done: Done<HeldRead | LargerBatch>): SubmitStatus {
+    const onRead: Done<ReadResult> = (result) => {
       if (!result.ok) return done(result);
-      const { logStart, highWatermark, batches } = result.value;
+      const { batches } = result.value;
       if (batches !== undefined && batches.size > sizeMax) return done(ok({ sizeNeeded: batches.size }));
-      done(ok({ logStart, highWatermark, batches: heldOf(batches) }));
-    });
+      done(ok({ ...result.value, batches: heldOf(batches) }));
+    };
+    return this.read(handle, offset, sizeMax, onRead, false, isolation);
   }
 
-  find(handle: number, timestampMs: number, done: Done<FoundOffset | undefined>): SubmitStatus {
-    return this.#call(handle, { method: 'find', timestampMs }, done);
+  find(handle: number, timestampMs: number, done: Done<FoundOffset | undefined>, isolation?: Isolation): SubmitStatus {
+    return this.#call(handle, { method: 'find', timestampMs, isolation }, done);
   }
 
   epochEnd(handle: number, epoch: number, done: Done<EpochEnd>): SubmitStatus {
@@ -272,15 +282,16 @@ function reject(done: Done<never>, failure: Failure): SubmitStatus {
   return 'accepted';
 }
 
-function withBatches({ logStart, highWatermark, batches }: ReadHeader, bytes: Uint8Array): ReadResult {
-  if (batches === undefined) return { logStart, highWatermark };
+function withBatches(header: ReadHeader, bytes: Uint8Array): ReadResult {
+  const { batches, aborted } = header;
+  if (batches === undefined) return offsetsOf(header);
   const { base, next, leaderEpoch } = batches;
-  return { logStart, highWatermark, batches: { parts: [bytes], size: bytes.length, base, next, leaderEpoch } };
+  return { ...offsetsOf(header), batches: { parts: [bytes], size: bytes.length, base, next, leaderEpoch }, aborted };
 }
 
 function tailOf(header: ReadHeader, bytes: Uint8Array): Tail {
-  const { logStart, highWatermark, batches } = withBatches(header, bytes);
-  return { logStart, highWatermark, batches, held: () => heldOf(batches) };
+  const { batches } = withBatches(header, bytes);
+  return { ...offsetsOf(header), batches, isCommitted: header.isCommitted, held: () => heldOf(batches) };
 }
 
 function heldOf(batches: ReadResult['batches']): HeldBatches | undefined {

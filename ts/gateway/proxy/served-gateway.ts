@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import type { Failure, ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { LeaderWaits } from '../leader-waits.js';
+import type { GroupOffsets } from '../operations/group-offsets.js';
 import { listOpenHere, writeMarker } from '../operations/partition-transactions.js';
 import type { Produce } from '../operations/produce.js';
 import type { TransactionRouting } from '../operations/transaction-routing.js';
@@ -15,6 +16,7 @@ export interface ServedGatewayPorts extends ChannelPorts {
   readonly routing: Routing;
   readonly produce: Produce;
   readonly coordinators: TransactionRouting;
+  readonly groupOffsets: GroupOffsets;
   readonly tails: Tails;
   /** Calls for a leader epoch that this node has not reached yet. */
   readonly waits: LeaderWaits;
@@ -147,14 +149,15 @@ export class ServedGateway {
     else if (call.method === 'writeMarker') writeMarker(routed, call.marker, respond);
     else if (call.method === 'coordinate') this.#ports.coordinators.send(call.call, respond);
     else if (call.method === 'openTransactions') listOpenHere(this.#ports.routing, respond);
-    else if (call.method === 'find') forward((port, done) => port.find(handle, call.timestampMs, done));
+    else if (call.method === 'commitOffsets' || call.method === 'fetchOffsets') this.#ports.groupOffsets.serve(call, respond);
+    else if (call.method === 'find') forward((port, done) => port.find(handle, call.timestampMs, done, call.isolation));
     else if (call.method === 'epochEnd') forward((port, done) => port.epochEnd(handle, call.epoch, done));
     else if (call.method === 'describe') forward((port, done) => port.describe(handle, done));
     else if (call.method === 'raiseLogStart') forward((port, done) => port.raiseLogStart(handle, call.to, done));
     else if (call.method === 'producers') forward((port, done) => port.producers(handle, done));
     else if (call.method === 'read') {
       routed.calls.call<ReadResult>(
-        (port, done) => port.read(handle, call.offset, call.sizeMax, done),
+        (port, done) => port.read(handle, call.offset, call.sizeMax, done, false, call.isolation),
         (result) => this.#onRead(call, result),
       );
     }

@@ -1,5 +1,6 @@
 import type { Failure, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
+import { hasAdvanced, offsetsOf } from '../isolation.js';
 import type { RoutedPartition } from '../routing.js';
 import type { TailFollower, Tails } from '../tails.js';
 import type { Channel } from './channel.js';
@@ -66,19 +67,19 @@ export class ServedWatches {
     for (const watch of [...this.#byId.values()]) this.#forget(watch);
   }
 
-  #onOpened(watch: Watch, { logStart, highWatermark }: PartitionOffsets): void {
+  #onOpened(watch: Watch, ends: PartitionOffsets): void {
     const { respond } = watch;
     watch.respond = undefined;
-    watch.known = { logStart, highWatermark };
+    watch.known = offsetsOf(ends);
     respond?.({ ok: true, value: watch.known });
   }
 
   #onTail(watch: Watch, tail: Tail): void {
-    const { logStart, highWatermark, batches } = tail;
+    const { batches } = tail;
     // The watch may have opened with offsets from the fast path, which runs ahead of the tails.
-    if (watch.known === undefined || highWatermark <= watch.known.highWatermark) return;
+    if (watch.known === undefined || !hasAdvanced(tail, watch.known)) return;
     const isNext = batches?.base === watch.known.highWatermark;
-    watch.known = { logStart, highWatermark };
+    watch.known = offsetsOf(tail);
     const { id, known } = watch;
     if (this.#postponed.has(watch) || this.#channel.unsentSize > this.#unsentSizeMax) this.#postponed.add(watch);
     else if (isNext && batches.size <= readSizeMax) this.#send({ kind: 'tail', id, value: readHeaderOf(tail) }, batches.parts);
@@ -108,8 +109,9 @@ function keyOf({ route }: RoutedPartition): string {
   return `${route.topicId}/${route.partition}`;
 }
 
-export function readHeaderOf({ logStart, highWatermark, batches }: ReadResult): ReadHeader {
-  if (batches === undefined) return { logStart, highWatermark };
+export function readHeaderOf(read: ReadResult & Pick<Tail, 'isCommitted'>): ReadHeader {
+  const { batches, aborted, isCommitted } = read;
+  if (batches === undefined) return offsetsOf(read);
   const { base, next, leaderEpoch } = batches;
-  return { logStart, highWatermark, batches: { base, next, leaderEpoch } };
+  return { ...offsetsOf(read), batches: { base, next, leaderEpoch }, aborted, isCommitted };
 }

@@ -1,8 +1,10 @@
 import type { Offset } from '../../model/offset.js';
-import type { Batches, Failure, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
+import type { Batches, Failure, Isolation, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 import type { Frame } from '../frame.js';
+import { offsetsOf, visibleEndOf } from '../isolation.js';
 import { remoteShard } from '../leaders.js';
+import { hasAborted, withoutAborted } from '../operations/aborted-batches.js';
 import type { RoutedPartition } from '../routing.js';
 import type { TailFollower } from '../tails.js';
 import type { Flow } from './backpressure.js';
@@ -19,6 +21,8 @@ export interface FeedMember extends LiveReader {
   onLeftLive(next: Offset): void;
   /** Called when the log was truncated to `highWatermark`. */
   onTruncated(highWatermark: Offset): void;
+  /** Called when a shared feed finds a transaction. A committed reader must leave the feed before this returns. */
+  onTransactionFound(): void;
   sendLive(frame: Frame): void;
   advance(): void;
   fail(failure: Failure): void;
@@ -77,9 +81,14 @@ const delegatedPushesMin = 8;
  * tail with batches at `next`          ─► publish them
  * tail without batches, or too large   ─► read from `next`, then publish
  * ```
+ *
+ * A partition has up to two feeds. The shared one is `read_uncommitted`. It also serves committed readers, and may be
+ * delegated to native code, until it finds a transaction that is open or aborted. Before it publishes or skips anything of
+ * that transaction, those readers move to the `read_committed` feed, which follows the last stable offset.
  */
 export class Feed implements TailFollower {
   readonly routed: RoutedPartition;
+  readonly isolation: Isolation;
   readonly channel: number;
   readonly #ports: FeedPorts;
   readonly #live = new LiveSet<FeedMember>();
@@ -101,11 +110,19 @@ export class Feed implements TailFollower {
   /** Why the feed failed to open, or ended. Kept for readers that attach after the others were notified. */
   failure: Failure | undefined;
   isClosed = false;
+  /** Whether this is the shared feed and can no longer serve committed readers. */
+  hasTransactions = false;
 
-  constructor(routed: RoutedPartition, channel: number, ports: FeedPorts) {
+  constructor(routed: RoutedPartition, isolation: Isolation, channel: number, ports: FeedPorts) {
     this.routed = routed;
+    this.isolation = isolation;
     this.channel = channel;
     this.#ports = ports;
+  }
+
+  /** Native code sees new batches before their tails arrive. Only the shared feed is ever delegated. */
+  get isOffsetSource(): boolean {
+    return this.isolation === 'read_uncommitted';
   }
 
   /** The partition's offsets, or `undefined` until the feed has opened. */
@@ -165,27 +182,39 @@ export class Feed implements TailFollower {
       return;
     }
     this.#ends = result.value;
-    this.#next = result.value.highWatermark;
+    this.#next = visibleEndOf(result.value, this.isolation);
+    // A committed feed may open with the offsets at which the shared feed was recalled.
+    if (this.isolation === 'read_committed') this.#recalledAt = this.#next;
+    if (hasOpenTransaction(result.value)) this.#onTransactionFound();
     for (const reader of [...this.#members]) reader.onOpened();
   }
 
   onTail(tail: Tail): void {
     // While the feed is delegated, native code sees new batches itself and requests a recall if it cannot publish them.
     if (this.isClosed || this.#isDelegated) return;
-    const { batches, highWatermark, logStart } = tail;
+    const { batches, highWatermark, isCommitted = false } = tail;
     if (highWatermark < this.#next && (this.#next === this.#recalledAt || this.#isInCluster)) return;
-    this.#ends = { highWatermark, logStart };
+    this.#ends = offsetsOf(tail);
+    if (hasOpenTransaction(tail) || (batches !== undefined && !isCommitted)) this.#onTransactionFound();
     if (highWatermark < this.#next) {
-      this.#onTruncated(highWatermark);
+      this.#onTruncated(tail);
       return;
     }
     this.#scheduleFlush();
-    if (this.#live.count === 0) this.#skipTo(highWatermark);
-    else if (this.#isReading || highWatermark === this.#next) return;
-    else if (batches !== undefined && batches.base === this.#next && batches.size <= this.#ports.frameSizeMax) {
+    const end = visibleEndOf(tail, this.isolation);
+    const isVisible = isCommitted || this.isolation === 'read_uncommitted';
+    if (this.#live.count === 0) this.#skipTo(end);
+    else if (this.#isReading || end <= this.#next) return;
+    else if (isVisible && batches?.base === this.#next && batches.size <= this.#ports.frameSizeMax) {
       this.#publish(batches);
       this.#readBacklog();
     } else this.#readBacklog();
+  }
+
+  #onTransactionFound(): void {
+    if (this.hasTransactions || this.isolation === 'read_committed') return;
+    this.hasTransactions = true;
+    for (const reader of [...this.#members]) reader.onTransactionFound();
   }
 
   /**
@@ -202,11 +231,11 @@ export class Feed implements TailFollower {
     this.#isDelegated = false;
     const progress = this.#ports.delegate?.recall(this.channel);
     if (progress === undefined) return;
-    const { next, highWatermark, logStart, size, pushes, deliveries } = progress;
+    const { next, size, pushes, deliveries } = progress;
     this.#live.onPublished(size);
     this.#next = next;
     this.#recalledAt = next;
-    this.#ends = { highWatermark, logStart };
+    this.#ends = offsetsOf(progress);
     if (pushes === 0) return;
     this.#pushSize = size / pushes;
     this.#ports.countPublished(size, deliveries, pushes);
@@ -237,6 +266,8 @@ export class Feed implements TailFollower {
     const { delegate } = this.#ports;
     if (delegate === undefined || this.#live.count === 0 || this.#ahead.size > 0) return;
     if (this.#isReading || this.#next !== this.#ends?.highWatermark) return;
+    // Native code stops at every batch that is not committed yet.
+    if (this.hasTransactions || this.isolation === 'read_committed') return;
     // With so many readers that each gets only a small grant, the feed would be recalled after every push.
     const sizeMin = 2 * delegate.sizeMin;
     const size = this.#live.grantAhead(sizeMin);
@@ -254,7 +285,7 @@ export class Feed implements TailFollower {
     for (const reader of [...this.#members]) reader.fail(failure);
   }
 
-  /** Moves the feed to `next` without publishing. Readers that return later catch up by reading. */
+  /** Moves the feed up to `next` without publishing. Readers that return later catch up by reading. */
   // A read in flight must be dropped. Consider this sequence:
   // 1. The last live reader leaves while a read is in flight.
   // 2. A tail arrives and, with no live readers, the feed skips to its end.
@@ -262,7 +293,7 @@ export class Feed implements TailFollower {
   // 4. The read completes. Publishing it would send that reader old batches and move the feed backwards.
   #skipTo(next: Offset): void {
     this.#dropRead();
-    this.#next = next;
+    this.#next = Math.max(this.#next, next) as Offset;
     this.#wakeAhead();
   }
 
@@ -306,26 +337,37 @@ export class Feed implements TailFollower {
 
   /** Reads and publishes the stored batches that have not been published yet, one read at a time. */
   #readBacklog(): void {
-    if (this.#isReading || this.isClosed || this.#ends === undefined || this.#next >= this.#ends.highWatermark) return;
+    // The offsets may have come from a recall, which cannot move readers itself.
+    if (this.#ends !== undefined && hasOpenTransaction(this.#ends)) this.#onTransactionFound();
+    if (this.#isReading || this.isClosed || this.#next >= this.#end) return;
     if (this.#live.count === 0) {
-      this.#skipTo(this.#ends.highWatermark);
+      this.#skipTo(this.#end);
       return;
     }
+    // Only a committed read tells the shared feed of an aborted transaction.
+    const isolation = this.hasTransactions ? 'read_uncommitted' : 'read_committed';
     this.#isReading = true;
     const number = ++this.#readNumber;
     const { calls, route } = this.routed;
     calls.call<ReadResult>(
-      (port, done) => port.read(route.handle, this.#next, this.#ports.frameSizeMax, done),
-      (result) => this.#onRead(number, result),
+      (port, done) => port.read(route.handle, this.#next, this.#ports.frameSizeMax, done, false, isolation),
+      (result) => this.#onRead(number, isolation, result),
     );
   }
 
-  #onRead(number: number, result: Result<ReadResult, Failure>): void {
+  /** The offset up to which the feed may publish. */
+  get #end(): Offset {
+    return this.#ends === undefined ? this.#next : visibleEndOf(this.#ends, this.isolation);
+  }
+
+  #onRead(number: number, isolation: Isolation, result: Result<ReadResult, Failure>): void {
+    if (result.ok && (hasAborted(result.value) || hasOpenTransaction(result.value))) this.#onTransactionFound();
     if (number !== this.#readNumber || this.isClosed) return;
     this.#isReading = false;
-    const read = result.ok && result.value.logStart <= this.#next ? result.value : undefined;
+    const visible = result.ok && this.isolation === 'read_committed' ? withoutAborted(result.value) : result;
+    const read = visible.ok && visible.value.logStart <= this.#next ? visible.value : undefined;
     if (read === undefined) this.#removeAllLive();
-    else if (read.batches === undefined) this.#skipTo(Math.max(this.#next, read.highWatermark) as Offset);
+    else if (read.batches === undefined) this.#skipTo(visibleEndOf(read, isolation));
     else this.#publish(read.batches);
     this.#readBacklog();
     this.#scheduleFlush();
@@ -336,18 +378,22 @@ export class Feed implements TailFollower {
     const from = this.#next;
     const leaving = [...this.#live.readers];
     for (const reader of leaving) this.leave(reader);
-    this.#skipTo(this.#ends?.highWatermark ?? from);
+    this.#skipTo(this.#end);
     for (const reader of leaving) reader.onLeftLive(from);
   }
 
-  #onTruncated(highWatermark: Offset): void {
+  #onTruncated(ends: PartitionOffsets): void {
     const from = this.#next;
     this.#dropRead();
     const live = [...this.#live.readers];
     for (const reader of live) this.leave(reader);
-    this.#next = highWatermark;
+    this.#next = visibleEndOf(ends, this.isolation);
     for (const reader of live) reader.onLeftLive(from);
-    for (const reader of [...this.#members]) reader.onTruncated(highWatermark);
+    for (const reader of [...this.#members]) reader.onTruncated(ends.highWatermark);
     this.#wakeAhead();
   }
+}
+
+function hasOpenTransaction({ lastStable, highWatermark }: PartitionOffsets): boolean {
+  return lastStable < highWatermark;
 }

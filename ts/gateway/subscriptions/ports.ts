@@ -1,6 +1,6 @@
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Batches, Failure, PartitionOffsets } from '../../model/ports.js';
+import type { Batches, Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
 import type { Deadlines } from '../deadlines.js';
 import type { Frame } from '../frame.js';
 import type { Leaders } from '../leaders.js';
@@ -18,8 +18,8 @@ export interface SubscriptionsPorts {
   readonly deadlines: Deadlines;
   readonly frameSizeMax: number;
   frame(routed: RoutedPartition, batches: Batches, ends: PartitionOffsets): Frame;
-  /** Returns the partition's feed, opening it if necessary. A reader that attaches to the feed must `release` it. */
-  acquire(routed: RoutedPartition): Feed;
+  /** Returns a feed of the partition, opening it if necessary. A reader that attaches to the feed must `release` it. */
+  acquire(routed: RoutedPartition, isolation: Isolation): Feed;
   release(feed: Feed): void;
   /** Counts bytes sent to a subscriber by a catch-up read. */
   countCaughtUp(size: number): void;

@@ -2,13 +2,15 @@ import { assert } from '../../model/assert.js';
 import { errorRow } from '../../model/errors.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, PartitionDescription, PartitionOffsets, ReadResult, TopicRoute } from '../../model/ports.js';
+import type { Failure, Isolation, PartitionDescription, PartitionOffsets, ReadResult, TopicRoute } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadline } from '../deadlines.js';
 import type { Frame } from '../frame.js';
+import { visibleEndOf } from '../isolation.js';
 import { isLeaderFailure } from '../leader-waits.js';
 import { mustWait, waitKeyOf } from '../leaders.js';
+import { hasAborted, withoutAborted } from '../operations/aborted-batches.js';
 import type { Divergence, ResolvedStart, Start } from '../operations/start.js';
 import { findStart, readableEndOf } from '../operations/start.js';
 import type { CatchUpReader, Flow } from './backpressure.js';
@@ -53,6 +55,7 @@ const frameFactorMax = 3;
 /** The interface through which readers call their subscription. */
 export interface ReaderOwner {
   readonly flow: Flow;
+  readonly isolation: Isolation;
   /** Bytes of credit not yet granted to a reader. Negative after a batch larger than the remaining credit. */
   credit: number;
   /** Set when a reader found no credit, so that readers are woken when credit is returned. */
@@ -80,6 +83,8 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   readonly partition: number;
   #topic: Pick<TopicRoute, 'name' | 'topicId'>;
   #attachedFeed: Feed | undefined;
+  /** A committed reader uses the shared feed until that finds a transaction. */
+  #feedIsolation: Isolation = 'read_uncommitted';
   readonly #ports: SubscriptionsPorts;
   #state: State = 'waiting-for-leader';
   #leaderWait: CancelHandle | undefined;
@@ -102,6 +107,8 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   sizeMin = 0;
   #readNumber = 0;
   #refreshes = 0;
+  /** Whether the last read had aborted batches. Those must be emptied, so they cannot be sent from their file. */
+  #hadAborted = false;
   liveIndex = -1;
 
   constructor(subscription: ReaderOwner, topic: TopicRoute, partition: number, start: Start, ports: SubscriptionsPorts) {
@@ -146,7 +153,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   open(): void {
     if (this.#state !== 'waiting-for-leader') return;
     const found = this.#ports.leaders.find(this.#topic.name, this.partition);
-    if (found.ok) this.#attach(this.#ports.acquire(found.value));
+    if (found.ok) this.#attach(this.#ports.acquire(found.value, this.#feedIsolation));
     else this.fail(found.error);
   }
 
@@ -154,7 +161,17 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#attachedFeed = feed;
     this.#state = 'starting';
     feed.attach(this);
+    if (feed.hasTransactions) this.onTransactionFound();
     this.onOpened();
+  }
+
+  onTransactionFound(): void {
+    if (this.subscription.isolation === this.#attachedFeed?.isolation || this.#attachedFeed === undefined) return;
+    this.#feedIsolation = 'read_committed';
+    // The new feed opens first, so that the partition stays watched.
+    const feed = this.#ports.acquire(this.#feed.routed, this.#feedIsolation);
+    this.#suspend();
+    this.#attach(feed);
   }
 
   /** Called once the feed knows the partition's offsets, so that the start offset can be resolved. */
@@ -169,7 +186,8 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (start === undefined || this.#isResolvingStart || ends === undefined) return;
     this.#isResolvingStart = true;
     const number = this.#readNumber;
-    findStart({ routed, start, hasCaughtUp: this.#ports.leaders.hasCaughtUp(this.#createdMs) }, ends, (result) => {
+    const hasCaughtUp = this.#ports.leaders.hasCaughtUp(this.#createdMs);
+    findStart({ routed, start, isolation: this.subscription.isolation, hasCaughtUp }, ends, (result) => {
       if (number !== this.#readNumber) return;
       this.#isResolvingStart = false;
       if (result.ok) this.#onStart(start, result.value);
@@ -293,14 +311,16 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.subscription.credit -= sizeMax;
     const number = ++this.#readNumber;
     const { calls, route } = this.#feed.routed;
-    const { canSendFile } = this.flow.socket;
+    const allowsFile = this.flow.socket.canSendFile && !this.#hadAborted;
     calls.call<ReadResult>(
-      (port, done) => port.read(route.handle, this.#next, sizeMax, done, canSendFile),
+      (port, done) => port.read(route.handle, this.#next, sizeMax, done, allowsFile, this.subscription.isolation),
       (result) => this.#onRead(number, result),
     );
   }
 
-  #onRead(number: number, result: Result<ReadResult, Failure>): void {
+  #onRead(number: number, read: Result<ReadResult, Failure>): void {
+    const result = read.ok && read.value.batches?.file === undefined ? withoutAborted(read.value) : read;
+    this.#hadAborted = read.ok && hasAborted(read.value);
     const isWanted = this.#state === 'reading' && number === this.#readNumber;
     if (!isWanted && result.ok) result.value.batches?.file?.release?.();
     if (isWanted) {
@@ -322,15 +342,20 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   #deliver(result: ReadResult): void {
     this.#refreshes = 0;
     this.#leaderEpoch = this.#feed.routed.route.leaderEpoch;
-    const { batches, logStart, highWatermark } = result;
+    const { batches, logStart } = result;
     if (logStart > this.#next) {
       batches?.file?.release?.();
       this.#moveTo({ kind: 'offset-out-of-range', requested: this.#next, offset: logStart });
       return;
     }
     if (batches === undefined) {
-      // There are no batches between the reader's offset and the high watermark.
-      this.#next = Math.max(this.#next, highWatermark) as Offset;
+      // There are no batches between the reader's offset and the end.
+      this.#next = Math.max(this.#next, visibleEndOf(result, this.subscription.isolation)) as Offset;
+      return;
+    }
+    if (hasAborted(result)) {
+      // The batches are in a file. The next read brings them into memory.
+      batches.file?.release?.();
       return;
     }
     if (!this.#ports.sendBudget.tryExtendRead(this.flow, batches.size + frameOverhead)) {
@@ -447,10 +472,8 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
 
   #waitForLeader(failure: Failure): void {
     const { leaders } = this.#ports;
-    const { name, topicId } = this.#topic;
-    this.#next = this.next;
-    this.#start ??= { at: 'position', position: { topicId, offset: this.#next, leaderEpoch: this.#leaderEpoch } };
-    this.#leaveFeed('waiting-for-leader');
+    const { name } = this.#topic;
+    this.#suspend();
     const resume = () => {
       if (mustWait(leaders.find(name, this.partition))) return false;
       this.#leaderWait = undefined;
@@ -459,6 +482,14 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     };
     this.#leaderWait = leaders.reads.add(waitKeyOf(name, this.partition), { resume });
     this.subscription.onWaitingForLeader(failure);
+  }
+
+  /** Leaves the feed, to start again from the same position on another. */
+  #suspend(): void {
+    const { topicId } = this.#topic;
+    this.#next = this.next;
+    this.#start ??= { at: 'position', position: { topicId, offset: this.#next, leaderEpoch: this.#leaderEpoch } };
+    this.#leaveFeed('waiting-for-leader');
   }
 
   /** The state changes first, because returning credit wakes all of the subscription's readers. */

@@ -1,7 +1,7 @@
 import { retryOf } from '../../model/errors.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, PartitionOffsets, TopicRoute } from '../../model/ports.js';
+import type { Failure, Isolation, PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Deadline } from '../deadlines.js';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
@@ -24,6 +24,8 @@ export interface SubscribeRequest {
   readonly start: Start;
   readonly credit: number;
   readonly includesNew: boolean;
+  /** Defaults to `read_uncommitted`. */
+  readonly isolation?: Isolation | undefined;
 }
 
 export interface Subscribed {
@@ -59,6 +61,7 @@ export interface SubscriptionOwner {
 export class Subscription implements ReaderOwner, Deadline {
   readonly id: number;
   readonly name: string;
+  readonly isolation: Isolation;
   credit: number;
   isStarted = false;
   isStarved = false;
@@ -82,6 +85,7 @@ export class Subscription implements ReaderOwner, Deadline {
   constructor(request: SubscribeRequest, topic: TopicRoute, owner: SubscriptionOwner) {
     this.id = request.id;
     this.name = topic.name;
+    this.isolation = request.isolation ?? 'read_uncommitted';
     this.credit = Math.min(request.credit, owner.creditMax);
     this.#owner = owner;
     this.#topicId = topic.topicId;
@@ -239,8 +243,8 @@ export class Subscription implements ReaderOwner, Deadline {
       .filter((reader) => this.#added?.has(reader) !== true)
       .map((reader) => {
         const offset = this.#givenOffsetOf(reader) ?? reader.next;
-        const { logStart = 0 as Offset, highWatermark = offset } = reader.ends ?? {};
-        return { partition: reader.partition, offset, logStart, highWatermark };
+        const { logStart = 0 as Offset, highWatermark = offset, lastStable = offset } = reader.ends ?? {};
+        return { partition: reader.partition, offset, logStart, highWatermark, lastStable };
       });
     done?.(ok({ topicId: this.#topicId, partitions }));
     for (const { reader, divergence } of this.#pendingDivergences ?? []) this.#emit(reader.partition, divergence);

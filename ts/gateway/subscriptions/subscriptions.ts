@@ -1,4 +1,4 @@
-import type { Batches, Failure, PartitionOffsets } from '../../model/ports.js';
+import type { Batches, Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { Deadlines } from '../deadlines.js';
 import type { Frame } from '../frame.js';
@@ -89,12 +89,12 @@ export class Subscriptions implements SubscriptionsPorts {
     this.#options.countCaughtUp(size);
   }
 
-  acquire(routed: RoutedPartition): Feed {
-    const key = keyOf(routed);
+  acquire(routed: RoutedPartition, isolation: Isolation): Feed {
+    const key = keyOf(routed, isolation);
     const existing = this.#feeds.get(key);
     if (existing !== undefined) return existing;
     // Channel numbers are never reused, so a publish cannot reach the subscribers of another feed.
-    const feed = new Feed(routed, ++this.#channels, this.#options.feeds);
+    const feed = new Feed(routed, isolation, ++this.#channels, this.#options.feeds);
     this.#feeds.set(key, feed);
     this.#byChannel.set(feed.channel, feed);
     this.#options.tails.follow(routed, feed);
@@ -104,7 +104,7 @@ export class Subscriptions implements SubscriptionsPorts {
   release(feed: Feed): void {
     if (feed.membersCount > 0 || feed.isClosed) return;
     feed.isClosed = true;
-    this.#feeds.delete(keyOf(feed.routed));
+    this.#feeds.delete(keyOf(feed.routed, feed.isolation));
     this.#byChannel.delete(feed.channel);
     this.#options.tails.unfollow(feed.routed, feed);
   }
@@ -131,8 +131,8 @@ export class Subscriptions implements SubscriptionsPorts {
   }
 }
 
-function keyOf({ topic, route }: RoutedPartition): string {
-  return `${topic.topicId}/${route.shard}/${route.handle}`;
+function keyOf({ topic, route }: RoutedPartition, isolation: Isolation): string {
+  return `${topic.topicId}/${route.shard}/${route.handle}/${isolation}`;
 }
 
 /** Receives the events of a connection's subscriptions. */

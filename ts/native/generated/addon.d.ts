@@ -863,6 +863,7 @@ export interface FastPathCounters {
 export interface FeedProgress {
   readonly next: number
   readonly highWatermark: number
+  readonly lastStable: number
   readonly logStart: number
   /** Batch bytes pushed, counted once regardless of the number of subscribers. */
   readonly size: number

@@ -181,6 +181,7 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'not-coordinator': UnavailableError,
   'coordinator-load-in-progress': UnavailableError,
   'concurrent-transactions': UnavailableError,
+  'unstable-offset-commit': UnavailableError,
   'invalid-producer-id-mapping': ProducerStateError,
   'invalid-transaction-timeout': InvalidArgumentError,
   'transactional-id-not-found': InvalidArgumentError,

@@ -23,6 +23,7 @@ import { addPartitionsToTxn } from './schema/24-add-partitions-to-txn.js';
 import { addOffsetsToTxn } from './schema/25-add-offsets-to-txn.js';
 import { endTxn } from './schema/26-end-txn.js';
 import { writeTxnMarkers } from './schema/27-write-txn-markers.js';
+import { txnOffsetCommit } from './schema/28-txn-offset-commit.js';
 import { describeAcls } from './schema/29-describe-acls.js';
 import { createAcls } from './schema/30-create-acls.js';
 import { deleteAcls } from './schema/31-delete-acls.js';
@@ -70,6 +71,7 @@ export const apis = [
   addOffsetsToTxn,
   endTxn,
   writeTxnMarkers,
+  txnOffsetCommit,
   describeAcls,
   createAcls,
   deleteAcls,

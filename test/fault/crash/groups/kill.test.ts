@@ -13,15 +13,12 @@ removeDirectoriesAfterwards();
 
 const committing = fileURLToPath(new URL('workers/committing.mjs', import.meta.url));
 
-/** Low enough that a rewrite of the log is almost always in progress. */
-const deadRecordsMax = 300;
-
 /** The last acknowledged offset, by writer and partition. */
 type Acked = Map<string, number>;
 
 /** Runs a broker process and kills it as soon as it has acknowledged `commits` offset commits. */
 async function runUntilKilled(data: string, first: number, commits: number, acked: Acked): Promise<void> {
-  const child = spawn(process.execPath, [committing, data, String(first), String(deadRecordsMax)], {
+  const child = spawn(process.execPath, [committing, data, String(first)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   let lines: string[] = [];
@@ -56,7 +53,7 @@ test('a broker killed during offset commits and log rewrites keeps every acknowl
   for (const [round, commits] of [500, 1500, 700, 1100].entries()) {
     const first = round * 1_000_000;
     await runUntilKilled(data, first, commits, acked);
-    const broker = await Broker.start(data, { options: { journal: '2MiB' }, deadRecordsMax });
+    const broker = await Broker.start(data, { options: { journal: '2MiB' } });
     for (let writer = 0; writer < 8; writer++) {
       const offsets = await fetchOffsets(broker, `writer-${writer}`);
       for (let partition = 0; partition < 4; partition++) {

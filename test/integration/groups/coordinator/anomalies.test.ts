@@ -55,15 +55,16 @@ test('consumer skips to the end: a partition idle beyond retention keeps its off
   expect(offsetIn(quiet)).toBe(5);
 });
 
-test('leader epoch ignored: the committed leader epoch survives a restart and a log rewrite', async () => {
-  const harness = await loadedHarness({ deadRecordsMax: 50 });
+test('leader epoch ignored: the committed leader epoch survives a restart and compaction', async () => {
+  const harness = await loadedHarness();
   const topics = [{ topic: 'orders', partitions: [{ partition: 0, offset: 5, leaderEpoch: 3, metadata: '' }] }];
   harness.send('commit', { groupId: 'g', memberId: '', generationId: -1, supportsGroupIdNotFound: true, topics });
   for (let count = 0; count < 100; count++) {
     harness.commit('h', count);
     harness.log.settle();
   }
-  expect(harness.log.logStart).toBeGreaterThan(0);
+  harness.log.compact();
+  expect(harness.log.removedCount).toBe(99);
   harness.restart();
   await flushMicrotasks();
   const pending = harness.fetch('g');
@@ -88,10 +89,11 @@ test('ack before disk: every acknowledged commit survives a power loss at any mo
   }
 });
 
-test('deleted offsets return: a rewrite that started before the deletion does not restore them', async () => {
-  const harness = await loadedHarness({ deadRecordsMax: 0 });
+test('deleted offsets return: compaction before and after the deletion does not restore them', async () => {
+  const harness = await loadedHarness();
   for (let partition = 0; partition < 600; partition++) harness.commit('g', 1, partition);
   harness.log.settle(500);
+  harness.log.compact();
   for (const partition of [1, 599])
     harness.send('deleteOffsets', { groupId: 'g', topics: [{ topic: 'orders', partitions: [partition] }] });
   for (let count = 0; count < 2_000; count++) {
@@ -99,8 +101,9 @@ test('deleted offsets return: a rewrite that started before the deletion does no
     harness.log.settle(2);
   }
   harness.log.settle();
-  expect(harness.log.logStart).toBeGreaterThan(0);
-  expect(toPlainState(harness.log.replay())).toEqual(toPlainState(harness.log.replay(0)));
+  harness.log.compact();
+  expect(harness.log.records.length - harness.log.removedCount).toBe(598);
+  expect(toPlainState(harness.log.replay())).toEqual(toPlainState(harness.log.replay(harness.log.history)));
   harness.restart();
   await flushMicrotasks();
   const all = harness.send('fetchOffsets', { groupId: 'g', topics: undefined });

@@ -1,22 +1,34 @@
 import { Replay } from '../../../../ts/coordinator/replay.js';
 import type { Failure } from '../../../../ts/model/errors.js';
-import type { CoordinatorLog, LogRecord } from '../../../../ts/model/group-ports.js';
+import type { CoordinatorLog, LogMarker, LogRecord } from '../../../../ts/model/group-ports.js';
 import { type Offset, offset } from '../../../../ts/model/offset.js';
+import type { ProducerIdentity } from '../../../../ts/model/ports.js';
 import { failed, ok, type Result } from '../../../../ts/model/result.js';
 
 interface Append {
   readonly records: readonly LogRecord[];
   readonly done: (result: Result<Offset, Failure>) => void;
+  readonly producerId?: number | undefined;
+  /** Set instead of records. */
+  readonly marker?: Pick<LogMarker, 'producerId' | 'isCommit'>;
 }
+
+type Entry = LogRecord | LogMarker;
+const isMarker = (entry: Entry): entry is LogMarker => 'isCommit' in entry;
 
 const injected: Failure = { error: 'storage-failed', message: 'injected failure' };
 const failure = failed(injected);
 
 /** An in-memory log whose disk the test controls. Appends become durable, fail or are lost when the test says so. */
 export class MemoryLog implements CoordinatorLog {
-  /** All durable records, including those below the log start offset. */
+  /** All durable records, including those that compaction has removed. */
   readonly records: LogRecord[] = [];
-  logStart = 0;
+  /** The producers whose transactional appends are accepted. A marker ends that. */
+  readonly verified = new Set<number>();
+  /** The markers that follow the first so many records. */
+  readonly #markers = new Map<number, LogMarker[]>();
+  readonly #removed = new Set<Entry>();
+  #onMarker: ((marker: LogMarker) => void) | undefined;
   appends = 0;
   isLoadHeld = false;
   isClosed = false;
@@ -24,26 +36,30 @@ export class MemoryLog implements CoordinatorLog {
   #held: (() => void)[] = [];
   #isBroken = false;
 
-  append(records: readonly LogRecord[], done: Append['done']): void {
+  append(records: readonly LogRecord[], done: Append['done'], transaction?: ProducerIdentity): void {
     this.appends += 1;
     if (this.#isBroken) queueMicrotask(() => done(failure));
-    else this.#pending.push({ records, done });
+    else this.#pending.push({ records, done, producerId: transaction?.producerId });
   }
 
-  load(onChunk: (records: readonly LogRecord[]) => void, done: (result: Result<Offset, Failure>) => void): void {
+  /** Adds a marker to the pending appends, by default after all of them. */
+  mark(producerId: number, isCommit: boolean, index = this.#pending.length): void {
+    this.#pending.splice(index, 0, { records: [], done: () => undefined, marker: { producerId, isCommit } });
+  }
+
+  load(...[onChunk, done, onMarker]: Parameters<CoordinatorLog['load']>): void {
+    this.#onMarker = undefined;
     const run = () => {
       this.#isBroken = false;
-      for (let at = this.logStart; at < this.records.length; at += 7)
-        onChunk(this.records.slice(at, Math.min(at + 7, this.records.length)));
-      done(ok(offset(this.logStart)));
+      for (const entry of this.#entries()) {
+        if (isMarker(entry)) onMarker?.(entry);
+        else onChunk([entry]);
+      }
+      this.#onMarker = onMarker;
+      done(ok(offset(0)));
     };
     if (this.isLoadHeld) this.#held.push(run);
     else queueMicrotask(run);
-  }
-
-  trim(to: Offset, done: (result: Result<void, Failure>) => void): void {
-    this.logStart = to;
-    queueMicrotask(() => done(ok(undefined)));
   }
 
   close(): void {
@@ -64,8 +80,9 @@ export class MemoryLog implements CoordinatorLog {
     for (let left = count; left > 0; left--) {
       const append = this.#pending.shift();
       if (append === undefined) return;
-      const base = this.#store(append);
-      append.done(ok(base));
+      const result = this.#store(append);
+      if (append.marker !== undefined) this.#onMarker?.({ ...append.marker, producerEpoch: 0, offset: offset(0) });
+      append.done(result);
     }
   }
 
@@ -83,16 +100,59 @@ export class MemoryLog implements CoordinatorLog {
     this.#isBroken = false;
   }
 
-  replay(from = this.logStart): Replay {
+  /** The number of records and markers that compaction has removed. */
+  get removedCount(): number {
+    return this.#removed.size;
+  }
+
+  /** Keeps only the last committed record of each key below the last stable offset, and the markers that those need. */
+  compact(): void {
+    const entries = this.#entries();
+    const markerOf = ({ producerId }: LogRecord, at: number) =>
+      entries.find((each, index): each is LogMarker => index > at && isMarker(each) && each.producerId === producerId);
+    const latest = new Map<string, readonly [LogRecord, LogMarker | undefined]>();
+    const stable: Entry[] = [];
+    for (const [at, entry] of entries.entries()) {
+      if (!isMarker(entry)) {
+        const marker = entry.producerId === undefined ? undefined : markerOf(entry, at);
+        if (entry.producerId !== undefined && marker === undefined) break;
+        if (marker?.isCommit !== false) latest.set(entry.key.join(), [entry, marker]);
+      }
+      stable.push(entry);
+    }
+    const kept = new Set([...latest.values()].filter(([{ value }]) => value !== undefined).flat());
+    for (const entry of stable) if (!kept.has(entry)) this.#removed.add(entry);
+  }
+
+  /** Replays the log, by default as compaction has left it. */
+  replay(entries = this.#entries()): Replay {
     const replay = new Replay();
-    replay.applyAll(this.records.slice(from));
+    for (const entry of entries) {
+      if (isMarker(entry)) replay.applyMarker(entry);
+      else replay.applyAll([entry]);
+    }
     return replay;
   }
 
-  #store({ records }: Append): Offset {
+  /** Everything that was ever stored, in order. */
+  get history(): readonly Entry[] {
+    const markersAfter = (count: number) => this.#markers.get(count) ?? [];
+    return [...markersAfter(0), ...this.records.flatMap((record, index) => [record, ...markersAfter(index + 1)])];
+  }
+
+  #entries(): readonly Entry[] {
+    return this.history.filter((entry) => !this.#removed.has(entry));
+  }
+
+  #store({ records, producerId, marker }: Append): Result<Offset, Failure> {
     const base = offset(this.records.length);
-    this.records.push(...records);
-    return base;
+    if (marker !== undefined) {
+      this.verified.delete(marker.producerId);
+      this.#markers.set(base, [...(this.#markers.get(base) ?? []), { ...marker, producerEpoch: 0, offset: base }]);
+    } else if (producerId === undefined) this.records.push(...records);
+    else if (this.verified.has(producerId)) this.records.push(...records.map((record) => ({ ...record, producerId })));
+    else return failed({ error: 'no-transaction' });
+    return ok(base);
   }
 }
 

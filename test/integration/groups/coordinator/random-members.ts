@@ -24,7 +24,6 @@ const settings = {
   group: { ...coordinatorDefaults.group, initialRebalanceDelayMs: 1_000 },
   // Disable expiry, because a deleted group restarts at generation zero and this model does not cover that.
   sweepIntervalMs: 1e12,
-  deadRecordsMax: 20,
 };
 const slots = 4;
 
@@ -285,9 +284,10 @@ export class RandomMembers {
       await flushMicrotasks();
     }
     this.#check(this.#waiting === 0, `${this.#waiting} requests never got a response`);
+    this.log.compact();
     this.#check(
-      same(toPlainState(this.log.replay()), toPlainState(this.log.replay(0))),
-      'the trimmed log replays to a different state',
+      same(toPlainState(this.log.replay()), toPlainState(this.log.replay(this.log.history))),
+      'the compacted log replays to a different state',
     );
     await this.#compare();
   }

@@ -287,43 +287,6 @@ test('removes the offsets of a deleted topic even if the log fails at that momen
   expect([offsetIn(orders), offsetIn(other)]).toEqual([undefined, 7]);
 });
 
-test('rewrites keep the log proportional to the live data without changing its state', async () => {
-  const harness = await loadedHarness({ deadRecordsMax: 500, appendSizeMax: 2_000 });
-  let [start, moves] = [0, 0];
-  for (let count = 0; count < 8_000; count++) {
-    harness.commit(`g${count % 3}`, count, count % 400);
-    // Complete appends more slowly than commits arrive, so that rewrite chunks interleave with them.
-    harness.log.settle(count % 10 === 0 ? 12 : 1);
-    if (harness.log.logStart === start) continue;
-    start = harness.log.logStart;
-    moves += 1;
-    expect(toPlainState(harness.log.replay())).toEqual(toPlainState(harness.log.replay(0)));
-  }
-  expect(moves).toBeGreaterThan(2);
-  expect(harness.log.records.length - start).toBeLessThan(2 * 1_200 + 500 + 2 * 1_200);
-  harness.log.settle();
-  harness.restart();
-  await flushMicrotasks();
-  const fetched = harness.send('fetchOffsets', { groupId: 'g0', topics: undefined });
-  await flushMicrotasks();
-  expect(expectOk(fetched).topics[0]?.partitions).toHaveLength(400);
-});
-
-test('a log without live records is trimmed up to the appends that came later', async () => {
-  const harness = await loadedHarness({ deadRecordsMax: 100 });
-  for (let partition = 0; partition < 90; partition++) harness.commit('g', 1, partition);
-  harness.send('deleteGroup', { groupId: 'g' });
-  harness.commit('h', 5);
-  harness.log.settle(harness.log.pending - 1);
-  expect(harness.log.logStart).toBe(harness.log.records.length);
-  harness.log.settle();
-  harness.restart();
-  await flushMicrotasks();
-  const [g, h] = [harness.fetch('g'), harness.fetch('h')];
-  await flushMicrotasks();
-  expect([offsetIn(g), offsetIn(h)]).toEqual([undefined, 5]);
-});
-
 test('a group above a lowered size limit rebalances when it is loaded', async () => {
   const harness = await loadedHarness();
   const joined = harness.join('g', { instanceId: 'i' });

@@ -1,5 +1,5 @@
 import type { Offset } from '../../../model/offset.js';
-import type { ClusterView } from '../../../model/ports.js';
+import type { ClusterView, Isolation } from '../../../model/ports.js';
 import { effectiveConfig } from '../../../model/topic-config.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
@@ -9,7 +9,7 @@ import type { FetchEntry, FetchResult } from '../../operations/fetch-types.js';
 import type { RoutedPartition, Routing } from '../../routing.js';
 import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse } from '../fetch-session.js';
 import { spanOf } from '../outbox.js';
-import { apiHandler, codeOf, consumerCodeOf, type RequestContext } from './handler.js';
+import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';
 import { findLed, LeaderHints } from './leadership.js';
 import { resolveTopicName } from './topics.js';
 
@@ -27,15 +27,17 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       return noop;
     }
     const plan = planOf(context, fetchContext.value.topics, version);
+    const isolation = isolationOf(request.isolationLevel);
     const hasErrors = plan.hasRejections;
     const fetchRequest = {
       entries: plan.entries,
+      isolation,
       sizeMax: Math.max(request.maxBytes, 1),
       sizeMin: hasErrors || plan.entries.length === 0 ? 0 : request.minBytes,
       waitMs: plan.entries.length === 0 || hasErrors ? 0 : Math.min(request.maxWaitMs, waitMsMax),
     };
     return fetch.start(fetchRequest, ({ results, release }) => {
-      const { responses, nodeEndpoints } = withLeaderHints(context, plan.mapResults(results), version);
+      const { responses, nodeEndpoints } = withLeaderHints(context, plan.mapResults(results, isolation), version);
       respond({ ...fetchContext.value.buildResponse(responses, clock.monotonicMs()), nodeEndpoints }, release);
     });
   });
@@ -97,12 +99,12 @@ function planOf({ operations: { routing, fetch } }: RequestContext, topics: read
       return { code };
     });
   });
-  const mapResults = (results: FetchResult['results']): readonly TopicResponse[] =>
+  const mapResults = (results: FetchResult['results'], isolation: Isolation): readonly TopicResponse[] =>
     topics.map(({ topic, topicId, partitions }, at) => ({
       topic,
       topicId,
       partitions: partitions.map((partition, index) =>
-        partitionResponse({ routing, fetch, entries, results }, partition, sources[at]?.[index]),
+        partitionResponse({ routing, fetch, entries, results, isolation }, partition, sources[at]?.[index]),
       ),
     }));
   return { entries, hasRejections, mapResults };
@@ -113,10 +115,11 @@ interface Outcome {
   readonly fetch: Fetch;
   readonly entries: readonly FetchEntry[];
   readonly results: FetchResult['results'];
+  readonly isolation: Isolation;
 }
 
 function partitionResponse(
-  { routing, fetch, entries, results }: Outcome,
+  { routing, fetch, entries, results, isolation }: Outcome,
   { partition: partitionIndex, currentLeaderEpoch }: PartitionRequest,
   source: ResponseSource | undefined,
 ): PartitionResponse {
@@ -126,16 +129,15 @@ function partitionResponse(
   if (movedCode !== 0) return empty(partitionIndex, movedCode);
   const result = results[source.entry];
   if (result === undefined || !result.ok) return empty(partitionIndex, result === undefined ? -1 : consumerCodeOf(result.error));
-  const { logStart, highWatermark, batches, divergence } = result.value;
+  const { logStart, highWatermark, lastStable, batches, aborted = [], divergence } = result.value;
   return {
     partitionIndex,
     errorCode: 0,
     highWatermark,
-    // Without transactions, the last stable offset equals the high watermark.
-    lastStableOffset: highWatermark,
+    lastStableOffset: lastStable,
     logStartOffset: logStart,
     divergingEpoch: divergence && { epoch: divergence.leaderEpoch, endOffset: divergence.end },
-    abortedTransactions: null,
+    abortedTransactions: isolation === 'read_committed' ? aborted : null,
     records: batches === undefined || routed === undefined ? none : spanOf(fetch, routed, batches),
   };
 }

@@ -1,12 +1,13 @@
-import type { Failure, FoundOffset, PartitionDescription } from '../../../model/ports.js';
+import type { Failure, FoundOffset, Isolation, PartitionDescription } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
 import { listOffsets } from '../../../wire/kafka/schema/02-list-offsets.js';
+import { visibleEndOf } from '../../isolation.js';
 import { newestRecord } from '../../operations/newest-record.js';
 import type { RoutedPartition } from '../../routing.js';
 import { eachPartition } from './each-partition.js';
-import { apiHandler, codeOf, consumerCodeOf, type RequestContext } from './handler.js';
+import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';
 import { findLed } from './leadership.js';
 
 type Request = Decoded<typeof listOffsets.request.fields>;
@@ -31,12 +32,13 @@ const minVersions: ReadonlyMap<number, number> = new Map([
   [earliestNotUploaded, 11],
 ]);
 
-export const listOffsetsHandler = apiHandler(listOffsets, (context, { topics }, respond, version) => {
+export const listOffsetsHandler = apiHandler(listOffsets, (context, { topics, isolationLevel }, respond, version) => {
+  const isolation = isolationOf(isolationLevel);
   eachPartition(
     topics,
     ({ name }, partition, report: Report) => {
       const reportForVersion: Report = (response) => report(forVersion(response, version));
-      if (isSupported(partition.timestamp, version)) find(context, name, partition, reportForVersion);
+      if (isSupported(partition.timestamp, version)) find(context, name, partition, isolation, reportForVersion);
       else reportForVersion(errorResponse(partition.partitionIndex, codeOf({ error: 'unsupported-version' })));
     },
     (responses) => respond({ topics: topics.map(({ name }, index) => ({ name, partitions: responses[index] ?? [] })) }),
@@ -54,7 +56,13 @@ function isSupported(timestamp: number, version: number): boolean {
   return timestamp >= 0 || version >= (minVersions.get(timestamp) ?? Number.POSITIVE_INFINITY);
 }
 
-function find({ operations }: RequestContext, topic: string, partition: PartitionRequest, report: Report): void {
+function find(
+  { operations }: RequestContext,
+  topic: string,
+  partition: PartitionRequest,
+  isolation: Isolation,
+  report: Report,
+): void {
   const { partitionIndex, currentLeaderEpoch, timestamp } = partition;
   const found = findLed(operations.routing, topic, partitionIndex, currentLeaderEpoch);
   if (!found.ok) {
@@ -63,9 +71,9 @@ function find({ operations }: RequestContext, topic: string, partition: Partitio
   }
   const routed = found.value;
   if (tieredQueries.has(timestamp)) report({ partitionIndex, errorCode: 0 });
-  else if (timestamp === maxTimestamp) newestRecord(routed, (result) => report(foundResponse(partitionIndex, result)));
-  else if (timestamp >= 0) findByTime(routed, timestamp, (result) => report(foundResponse(partitionIndex, result)));
-  else describe(routed, (result) => report(boundaryResponse(partition, result)));
+  else if (timestamp === maxTimestamp) newestRecord(routed, isolation, (result) => report(foundResponse(partitionIndex, result)));
+  else if (timestamp >= 0) findByTime(routed, timestamp, isolation, (result) => report(foundResponse(partitionIndex, result)));
+  else describe(routed, (result) => report(boundaryResponse(partition, isolation, result)));
 }
 
 /** Tiered storage queries. They return no offset, because nothing is or will be uploaded. */
@@ -74,9 +82,10 @@ const tieredQueries: ReadonlySet<number> = new Set([latestTiered, earliestNotUpl
 function findByTime(
   { calls, route }: RoutedPartition,
   timestampMs: number,
+  isolation: Isolation,
   done: (found: Result<FoundOffset | undefined, Failure>) => void,
 ) {
-  calls.call<FoundOffset | undefined>((port, respond) => port.find(route.handle, timestampMs, respond), done);
+  calls.call<FoundOffset | undefined>((port, respond) => port.find(route.handle, timestampMs, respond, isolation), done);
 }
 
 function describe({ calls, route }: RoutedPartition, done: (result: Result<PartitionDescription, Failure>) => void): void {
@@ -95,12 +104,18 @@ function foundResponse(partitionIndex: number, result: Result<FoundOffset | unde
 
 function boundaryResponse(
   { partitionIndex, timestamp }: PartitionRequest,
+  isolation: Isolation,
   result: Result<PartitionDescription, Failure>,
 ): PartitionResponse {
   if (!result.ok) return errorResponse(partitionIndex, lookupCodeOf(result.error));
-  const { logStart, highWatermark, leaderEpoch, isHighWatermarkKnown } = result.value;
+  const { logStart, leaderEpoch, isHighWatermarkKnown } = result.value;
   if (timestamp === latest && !isHighWatermarkKnown) return errorResponse(partitionIndex, kafkaErrors.OFFSET_NOT_AVAILABLE.code);
-  return { partitionIndex, errorCode: 0, offset: timestamp === latest ? highWatermark : logStart, leaderEpoch };
+  return {
+    partitionIndex,
+    errorCode: 0,
+    offset: timestamp === latest ? visibleEndOf(result.value, isolation) : logStart,
+    leaderEpoch,
+  };
 }
 
 function lookupCodeOf(failure: Failure): number {

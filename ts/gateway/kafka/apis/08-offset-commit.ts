@@ -1,6 +1,6 @@
 import { offsetCommit } from '../../../wire/kafka/schema/08-offset-commit.js';
 import { commitOffsets } from '../../operations/commit-offsets.js';
-import { groupCode, orUndefined, topicForResponse, topicFromRequest } from './group-codes.js';
+import { groupCode, orUndefined, partitionCommitOf, topicForResponse, topicFromRequest } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
 /** The last version with a retention time. From version 9, clients understand the error for a group that does not exist. */
@@ -11,12 +11,7 @@ const topicIdsFrom = 10;
 export const offsetCommitHandler = apiHandler(offsetCommit, ({ operations }, request, respond, version) => {
   const topics = request.topics.map((topic) => ({
     ...topicFromRequest(topic, version, topicIdsFrom),
-    partitions: topic.partitions.map(({ partitionIndex, committedOffset, committedLeaderEpoch, committedMetadata }) => ({
-      partition: partitionIndex,
-      offset: committedOffset,
-      leaderEpoch: committedLeaderEpoch < 0 ? undefined : committedLeaderEpoch,
-      metadata: committedMetadata ?? '',
-    })),
+    partitions: topic.partitions.map(partitionCommitOf),
   }));
   const hasRetention = version <= retentionUpTo && request.retentionTimeMs >= 0;
   const commit = {

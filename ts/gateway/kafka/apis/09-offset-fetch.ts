@@ -12,8 +12,8 @@ import { groupCode, topicForResponse, topicFromRequest } from './group-codes.js'
 import { apiHandler } from './handler.js';
 import { findDuplicates } from './outcome.js';
 
-// Without transactions every committed offset is stable, so `requireStable` has no effect. The member id and epoch belong to
-// the newer consumer group protocol and are ignored, because any client may fetch a classic group's offsets.
+// The member id and epoch belong to the newer consumer group protocol and are ignored, because any client may fetch a classic
+// group's offsets.
 
 const groupErrorFrom = 2;
 const groupsFrom = 8;
@@ -29,7 +29,11 @@ export const offsetFetchHandler = apiHandler(offsetFetch, ({ operations }, reque
     return;
   }
   // Versions 0 and 1 have no null topic list, so they cannot request all topics.
-  const requested = { groupId: request.groupId, topics: topicsIn(request.topics, version) };
+  const requested = {
+    groupId: request.groupId,
+    topics: topicsIn(request.topics, version),
+    requiresStable: request.requireStable,
+  };
   fetchOffsets(operations, requested, (fetched) => {
     const { topics, errorCode } = groupResponse(fetched);
     const fitsGroupErrorCode = errorCode === 0 || version >= groupErrorFrom;
@@ -41,7 +45,7 @@ const duplicateGroup = { topics: [], errorCode: kafkaErrors.INVALID_REQUEST.code
 
 function fetchGroups(
   operations: Operations,
-  { groups }: Request,
+  { groups, requireStable }: Request,
   version: number,
   done: (groups: readonly GroupResponse[]) => void,
 ): void {
@@ -49,7 +53,7 @@ function fetchGroups(
   mapBounded<Request['groups'][number], GroupResponse>(
     distinct(groups, ({ groupId }) => groupId),
     ({ groupId, topics }, report) => {
-      const requested = { groupId, topics: topicsIn(topics, version) };
+      const requested = { groupId, topics: topicsIn(topics, version), requiresStable: requireStable };
       if (duplicates.has(groupId)) report({ groupId, ...duplicateGroup });
       else fetchOffsets(operations, requested, (fetched) => report({ groupId, ...groupResponse(fetched) }));
     },

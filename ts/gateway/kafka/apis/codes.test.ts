@@ -62,6 +62,7 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'invalid-transaction-timeout': 'INVALID_TRANSACTION_TIMEOUT',
   'transactional-id-not-found': 'TRANSACTIONAL_ID_NOT_FOUND',
   'transaction-abortable': 'TRANSACTION_ABORTABLE',
+  'unstable-offset-commit': 'UNSTABLE_OFFSET_COMMIT',
 };
 
 test.each(Object.entries(expected))('%s maps to %s', (error, name) => {

@@ -1,5 +1,6 @@
 import { errors } from '../../../model/errors.js';
 import { groupErrors } from '../../../model/group-errors.js';
+import type { PartitionCommit } from '../../../model/group-requests.js';
 import type { TopicId } from '../../../model/ids.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import type { NamedTopic } from '../../operations/named-topic.js';
@@ -28,6 +29,19 @@ export function topicForResponse({ name, topicId = noTopicId }: NamedTopic): {
   readonly topicId: TopicId;
 } {
   return { name, topicId };
+}
+
+interface RequestedCommit {
+  readonly partitionIndex: number;
+  readonly committedOffset: number;
+  readonly committedLeaderEpoch: number;
+  readonly committedMetadata: string | null;
+}
+
+export function partitionCommitOf(requested: RequestedCommit): PartitionCommit {
+  const { partitionIndex: partition, committedOffset: offset, committedLeaderEpoch, committedMetadata } = requested;
+  const leaderEpoch = committedLeaderEpoch < 0 ? undefined : committedLeaderEpoch;
+  return { partition, offset, leaderEpoch, metadata: committedMetadata ?? '' };
 }
 
 /** Formats a client host as Kafka does, with the leading slash of Java's `InetAddress`. */

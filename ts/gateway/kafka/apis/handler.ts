@@ -1,4 +1,5 @@
 import { errorRow, type Failure } from '../../../model/errors.js';
+import type { Isolation } from '../../../model/ports.js';
 import type { Api } from '../../../wire/kafka/api.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { Decoded, Encodable, Fields } from '../../../wire/kafka/field.js';
@@ -97,3 +98,8 @@ export function messageOf({ error, message }: Failure): string {
  * to 32 KiB.
  */
 const textMax = 1000;
+
+/** Kafka defines 0 and 1. Any other level gets the one that reveals less. */
+export function isolationOf(level: number): Isolation {
+  return level === 0 ? 'read_uncommitted' : 'read_committed';
+}

@@ -22,6 +22,7 @@ import { addPartitionsToTxnHandler } from './24-add-partitions-to-txn.js';
 import { addOffsetsToTxnHandler } from './25-add-offsets-to-txn.js';
 import { endTxnHandler } from './26-end-txn.js';
 import { writeTxnMarkersHandler } from './27-write-txn-markers.js';
+import { txnOffsetCommitHandler } from './28-txn-offset-commit.js';
 import { describeAclsHandler } from './29-describe-acls.js';
 import { createAclsHandler } from './30-create-acls.js';
 import { deleteAclsHandler } from './31-delete-acls.js';
@@ -78,6 +79,7 @@ const others: readonly ApiHandler[] = [
   describeTransactionsHandler,
   listTransactionsHandler,
   offsetCommitHandler,
+  txnOffsetCommitHandler,
   offsetFetchHandler,
   findCoordinatorHandler,
   joinGroupHandler,

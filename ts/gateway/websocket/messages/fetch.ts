@@ -4,6 +4,7 @@ import type { FetchRequest, FetchResponse } from '../../../wire/proto/generated/
 import type { Draft } from '../../../wire/proto/messages.js';
 import { type Fetched, fetchPartition } from '../../operations/partition-fetch.js';
 import type { MessageHandler } from './handler.js';
+import { isolationOf } from './starts.js';
 
 const waitMsMax = 60_000;
 
@@ -22,6 +23,7 @@ export const fetch: MessageHandler<'fetch'> = (context, requestId, body) => {
     waitMs: Math.min(body.maxWaitMs, waitMsMax),
     topicId,
     leaderEpoch: body.leaderEpoch ?? undefined,
+    isolation: isolationOf(body.isolation),
   };
   fetchPartition(operations, request, (result) => {
     if (result.ok) context.respondWithBatches(requestId, replyTo(body, result.value), result.value.batches);
@@ -31,13 +33,14 @@ export const fetch: MessageHandler<'fetch'> = (context, requestId, body) => {
 
 function replyTo(
   { offset }: FetchRequest,
-  { routed, logStart, highWatermark, batches, divergence }: Fetched,
+  { routed, logStart, highWatermark, lastStable, batches, divergence }: Fetched,
 ): Draft<FetchResponse> {
   const topicId = topicIdBytes(routed.topic.topicId);
   const reply = {
     topicId,
     logStartOffset: logStart,
     highWatermark,
+    lastStableOffset: lastStable,
     nextOffset: batches?.next ?? divergence?.offset ?? offset,
     leaderEpoch: batches?.leaderEpoch ?? routed.route.leaderEpoch,
   };

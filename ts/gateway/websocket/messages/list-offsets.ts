@@ -2,12 +2,12 @@ import { topicIdBytes } from '../../../model/ids.js';
 import { listOffsets as listOffsetsOperation } from '../../operations/list-offsets.js';
 import { wireError } from './failure.js';
 import type { MessageHandler } from './handler.js';
-import { startOf } from './starts.js';
+import { isolationOf, startOf } from './starts.js';
 
-export const listOffsets: MessageHandler<'listOffsets'> = (context, requestId, { topic, partitions, at }) => {
+export const listOffsets: MessageHandler<'listOffsets'> = (context, requestId, { topic, partitions, at, isolation }) => {
   const start = startOf(at);
   if (!start.ok) return context.fail(requestId, start.error);
-  const request = { topic, partitions, at: start.value ?? ({ at: 'end' } as const) };
+  const request = { topic, partitions, at: start.value ?? ({ at: 'end' } as const), isolation: isolationOf(isolation) };
   listOffsetsOperation(context.operations.leaders, request, (result) => {
     if (!result.ok) return context.fail(requestId, result.error);
     const offsets = result.value.offsets.map(({ partition, result: each }) =>

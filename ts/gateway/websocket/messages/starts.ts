@@ -1,7 +1,8 @@
 import { topicIdOf } from '../../../model/ids.js';
 import type { Offset } from '../../../model/offset.js';
-import type { Failure } from '../../../model/ports.js';
+import type { Failure, Isolation } from '../../../model/ports.js';
 import { failed, ok, type Result } from '../../../model/result.js';
+import { isolationNameOf } from '../../../wire/proto/enums.js';
 import type { StartAt } from '../../../wire/proto/generated/messages.js';
 import type { Start } from '../../operations/start.js';
 
@@ -26,4 +27,9 @@ export function startOf(wire: StartAt | null): Result<Start | undefined, Failure
     default:
       return failed({ error: 'invalid-request', message: 'unknown kind of start position' });
   }
+}
+
+/** A level that a later protocol version adds gets the one that reveals less. */
+export function isolationOf(wire: number): Isolation {
+  return isolationNameOf(wire) ?? 'read_committed';
 }

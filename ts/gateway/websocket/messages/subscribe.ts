@@ -5,7 +5,7 @@ import type { SubscribeResponse, SubscribeRequest as WireRequest } from '../../.
 import type { Draft } from '../../../wire/proto/messages.js';
 import type { Subscribed, SubscribeRequest } from '../../subscriptions/subscription.js';
 import type { MessageHandler } from './handler.js';
-import { startOf } from './starts.js';
+import { isolationOf, startOf } from './starts.js';
 
 export const subscribe: MessageHandler<'subscribe'> = (context, requestId, body) => {
   const request = requestOf(body);
@@ -32,6 +32,7 @@ function requestOf(body: WireRequest): Result<SubscribeRequest, Failure> {
     start: start.value ?? { at: 'end' },
     credit: body.credit,
     includesNew: body.includeNewPartitions,
+    isolation: isolationOf(body.isolation),
   });
 }
 
@@ -39,11 +40,12 @@ function wireReply(subscriptionId: number, { topicId, partitions }: Subscribed):
   return {
     subscriptionId,
     topicId: topicIdBytes(topicId),
-    partitions: partitions.map(({ partition, offset, logStart, highWatermark }) => ({
+    partitions: partitions.map(({ partition, offset, logStart, highWatermark, lastStable }) => ({
       partition,
       offset,
       logStartOffset: logStart,
       highWatermark,
+      lastStableOffset: lastStable,
     })),
   };
 }

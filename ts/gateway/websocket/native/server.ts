@@ -200,8 +200,9 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   recall(channel: number): DelegationProgress | undefined {
     const progress = this.#options.fastPath?.fastPath.recallFeed(channel);
     if (progress === undefined) return undefined;
-    const { next, highWatermark, logStart } = progress;
-    return { ...progress, next: offset(next), highWatermark: offset(highWatermark), logStart: offset(logStart) };
+    const { next, highWatermark, lastStable, logStart } = progress;
+    const ends = { highWatermark: offset(highWatermark), lastStable: offset(lastStable), logStart: offset(logStart) };
+    return { ...progress, ...ends, next: offset(next) };
   }
 
   #onBuffered(number: number, bufferedSize: number): void {

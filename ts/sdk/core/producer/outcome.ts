@@ -74,6 +74,7 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'invalid-transaction-timeout': 'not-stored',
   'transactional-id-not-found': 'not-stored',
   'transaction-abortable': 'not-stored',
+  'unstable-offset-commit': 'not-stored',
 };
 
 export function outcomeOf(result: ProduceResult): Outcome {

@@ -4258,6 +4258,7 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[75] = "ERROR_CODE_INVALID_TRANSACTION_TIMEOUT"] = 75;
             values[valuesById[76] = "ERROR_CODE_TRANSACTIONAL_ID_NOT_FOUND"] = 76;
             values[valuesById[77] = "ERROR_CODE_TRANSACTION_ABORTABLE"] = 77;
+            values[valuesById[78] = "ERROR_CODE_UNSTABLE_OFFSET_COMMIT"] = 78;
             return values;
         })();
 

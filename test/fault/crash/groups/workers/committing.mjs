@@ -1,4 +1,4 @@
-// A broker that commits offsets until it is killed. Arguments: the data directory, the first offset and `deadRecordsMax`.
+// A broker that commits offsets until it is killed. Arguments: the data directory and the first offset.
 // Each writer has one commit in flight. When it is acknowledged, the line "writer partition offset" is written before
 // anything else happens.
 
@@ -11,9 +11,9 @@ const { offsetCommit } = await import(`${dist}wire/kafka/schema/08-offset-commit
 const { encodeRequest } = await import(`${dist}wire/kafka/frames.js`);
 const { Reader } = await import(`${dist}wire/kafka/reader.js`);
 
-const [data = '', first = '0', deadRecordsMax = '1'] = process.argv.slice(2);
+const [data = '', first = '0'] = process.argv.slice(2);
 const options = { 'offsets.topic.num.partitions': '2', 'offsets.topic.segment.bytes': '1MiB', journal: '2MiB' };
-const broker = await Broker.start(data, { options, deadRecordsMax: Number(deadRecordsMax) });
+const broker = await Broker.start(data, { options });
 await broker.controlPlane.commands.createTopic({ name: 'orders', partitions: 4, configs: {} }, false);
 
 /** @param {string} groupId @param {number} partition @param {number} offset @returns {Promise<number>} */

@@ -1,0 +1,45 @@
+import type { Offset } from '../../../ts/model/offset.js';
+import { BatchPlan } from '../../../ts/wire/records/build.js';
+import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { attributeBits, BatchHeader, hasValidCrc, recordsOf } from '../../../ts/wire/records/header.js';
+import { iterateRecords } from '../../../ts/wire/records/iterate.js';
+import type { MemoryShard, StoredBatch } from './memory-shard.js';
+
+/** Stores a real batch, whose records have the base offset as their timestamp. A marker's one record has the value `marker`. */
+export function storeValues(
+  shard: MemoryShard,
+  handle: number,
+  values: readonly string[],
+  transaction?: StoredBatch['transaction'],
+): StoredBatch {
+  const { end, leaderEpoch } = shard.partition(handle);
+  const plan = new BatchPlan(values.map((value) => ({ timestamp: end, key: null, value: Buffer.from(value) })));
+  const bytes = new Uint8Array(plan.size);
+  const control = transaction?.isCommit === undefined ? 0 : attributeBits.control;
+  const producer = transaction && {
+    attributes: attributeBits.transactional | control,
+    producerId: BigInt(transaction.producerId),
+    producerEpoch: 0,
+  };
+  plan.write(bytes, crc32c, { baseOffset: end as Offset, leaderEpoch, ...producer });
+  return shard.store(handle, values.length, bytes, end, transaction);
+}
+
+export function storeMarker(shard: MemoryShard, handle: number, producerId: number, isCommit: boolean): StoredBatch {
+  return storeValues(shard, handle, ['marker'], { producerId, isCommit });
+}
+
+/** The records in whole batches, apart from markers, as a client decodes them. Throws if a batch is invalid. */
+export function recordsIn(batches: Uint8Array): readonly { readonly offset: number; readonly value: string }[] {
+  const records: { offset: number; value: string }[] = [];
+  for (let rest = batches; rest.length > 0; ) {
+    const header = BatchHeader.parse(rest);
+    if (!header.ok || !hasValidCrc(rest, header.value, crc32c)) throw new Error('invalid batch');
+    for (const record of header.value.isControl ? [] : iterateRecords(header.value, recordsOf(rest, header.value))) {
+      if (!record.ok) throw new Error(record.error);
+      records.push({ offset: record.value.offset, value: Buffer.from(record.value.value ?? []).toString() });
+    }
+    rest = rest.subarray(header.value.size);
+  }
+  return records;
+}

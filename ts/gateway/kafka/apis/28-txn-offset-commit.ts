@@ -1,0 +1,43 @@
+import { txnOffsetCommit } from '../../../wire/kafka/schema/28-txn-offset-commit.js';
+import { commitOffsets } from '../../operations/commit-offsets.js';
+import type { PartitionError } from '../../operations/partition-requests.js';
+import { groupCode, orUndefined, partitionCommitOf } from './group-codes.js';
+import { apiHandler } from './handler.js';
+
+const loadingFrom = 2;
+const abortableFrom = 4;
+const newFlowFrom = 5;
+
+export const txnOffsetCommitHandler = apiHandler(txnOffsetCommit, ({ operations }, request, respond, version) => {
+  const { groupId, memberId, generationId, transactionalId, producerId, producerEpoch } = request;
+  const topics = request.topics.map(({ name, partitions }) => ({
+    name,
+    topicId: undefined,
+    partitions: partitions.map(partitionCommitOf),
+  }));
+  const commit = {
+    groupId,
+    memberId,
+    instanceId: orUndefined(request.groupInstanceId),
+    generationId,
+    supportsGroupIdNotFound: false,
+    transaction: { transactionalId, producerId, producerEpoch, transactionVersion: version >= newFlowFrom ? 2 : 0 },
+    topics,
+  } as const;
+  commitOffsets(operations, commit, (outcomes) =>
+    respond({
+      topics: topics.map(({ name, partitions }, at) => ({
+        name,
+        partitions: partitions.map(({ partition }, index) => {
+          return { partitionIndex: partition, errorCode: groupCode(forVersion(outcomes[at]?.[index], version)) };
+        }),
+      })),
+    }),
+  );
+});
+
+/** Replaces the errors that the client's version does not know. */
+function forVersion(error: PartitionError, version: number): PartitionError {
+  if (error === 'coordinator-load-in-progress' && version < loadingFrom) return 'coordinator-not-available';
+  return error === 'transaction-abortable' && version < abortableFrom ? 'no-transaction' : error;
+}
