@@ -4,6 +4,7 @@ export type Tab = (typeof tabs)[number];
 export type Route =
   | { readonly view: 'topics' }
   | { readonly view: 'topic'; readonly topic: string; readonly tab: Tab }
+  | { readonly view: 'transactions' }
   | { readonly view: 'cluster' }
   | { readonly view: 'node' }
   | { readonly view: 'not-found' };
@@ -13,7 +14,7 @@ export function routeOf(hash: string): Route {
   const [first = '', name = '', tab = 'records', ...more] = hash.replace(/^#?\/?/, '').split('/');
   if (more.length > 0) return { view: 'not-found' };
   if (first === '' || (first === 'topics' && name === '')) return { view: 'topics' };
-  if ((first === 'node' || first === 'cluster') && name === '') return { view: first };
+  if ((first === 'node' || first === 'cluster' || first === 'transactions') && name === '') return { view: first };
   const topic = decoded(name);
   if (first !== 'topics' || topic === undefined || !isTab(tab)) return { view: 'not-found' };
   return { view: 'topic', topic, tab };

@@ -10,6 +10,7 @@ import { findCoordinator } from '../../../ts/wire/kafka/schema/10-find-coordinat
 import { batchOf } from '../../support/gateway/test-gateway.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { holdOpen, smallInternalTopics } from '../../support/transactions.js';
 import { launch } from './chromium.js';
 import {
   type ConsolePage,
@@ -34,7 +35,7 @@ let page: Page;
 
 beforeAll(async () => {
   data = mkdtempSync(join(tmpdir(), 'millrace-browser-'));
-  [browser, node] = await Promise.all([launch(), startNode(data)]);
+  [browser, node] = await Promise.all([launch(), startNode(data, smallInternalTopics)]);
   client = await connect(node.gateway);
 });
 
@@ -444,4 +445,26 @@ test('resumes without gaps or duplicates after the node is killed under load and
   await page.getByText('Showing 150 of 150 received').waitFor();
   const last = (await offsetsOf(page)).slice(-10);
   expect(last).toEqual(['140', '141', '142', '143', '144', '145', '146', '147', '148', '149']);
+});
+
+test('the transactions page shows what a transaction holds back and aborts it, and the record list then skips its records', async () => {
+  await client.admin.createTopic('invoices', { partitions: 1 });
+  await client.producer().send({ topic: 'invoices', value: 'kept' });
+  const lost = { topic: 'invoices', value: 'lost' };
+  await holdOpen(client.producer({ transactionalId: 'billing' }), [lost, lost]);
+  await page.getByRole('link', { name: 'Transactions' }).click();
+  const row = page.getByRole('table', { name: 'Open transactions' }).getByRole('row').filter({ hasText: 'billing' });
+  await expect
+    .poll(() => row.allInnerTexts().then(String))
+    .toMatch(/Ongoing\s+\d+ s\s+1 min\s+\d+\s+2\s+invoices-0 2 from offset 1/);
+  await row.getByRole('button', { name: 'Abort billing' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Abort', exact: true }).click();
+  await page.getByRole('heading', { name: 'No open transactions' }).waitFor();
+
+  await page.goto(`${node.url}/#/topics/invoices/records`);
+  await waitUntilLive(page);
+  await jumpTo(page, 'Beginning');
+  await rowOf(page, 'kept').waitFor();
+  await waitUntilLive(page);
+  expect(await offsetsOf(page)).toEqual(['0']);
 });

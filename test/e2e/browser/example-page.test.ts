@@ -6,13 +6,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect } from '../../../ts/sdk/node/index.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
+import { smallInternalTopics } from '../../support/transactions.js';
 import { launch } from './chromium.js';
 
 // Tests examples/page, served by a web server other than the node.
 
-const page = new URL('../../../examples/page/index.html', import.meta.url);
-const server = createServer((_, reply) => reply.setHeader('content-type', 'text/html').end(readFileSync(page)));
+const pageAt = (url = '') =>
+  new URL(`../../../examples/page/${url.startsWith('/dashboard') ? 'dashboard' : 'index'}.html`, import.meta.url);
+const server = createServer(({ url }, reply) => reply.setHeader('content-type', 'text/html').end(readFileSync(pageAt(url))));
 const data = mkdtempSync(join(tmpdir(), 'millrace-page-'));
 let browser: Browser;
 let origin: string;
@@ -63,4 +66,36 @@ test('the example page connects two browsers across a node restart, and is rejec
     .getByRole('status')
     .filter({ hasText: `--origins ${origin}` })
     .waitFor();
+});
+
+test('the dashboard shows the latest committed value of each key, live and across a node restart', async () => {
+  const options = ['--origins', origin, ...smallInternalTopics];
+  const node = await startNode(join(data, 'c'), options);
+  const page = await (await browser.newContext()).newPage();
+  await page.goto(`${origin}/dashboard.html?gateway=${node.gateway}`);
+  const status = (name: string) => page.getByRole('status').filter({ hasText: name }).waitFor();
+  const expectRows = (...rows: string[]) => expect.poll(() => page.locator('tbody tr').allInnerTexts()).toEqual(rows);
+  await status('live');
+  const client = await connect(node.gateway, { reconnect: { maxMs: 100 } });
+  const producer = client.producer();
+  await Promise.all(['apples', 'pears'].map((key) => producer.send({ topic: 'stock', key, value: '1' })));
+  await expectRows('apples\t1', 'pears\t1');
+
+  await node.kill('SIGKILL');
+  await status('stale');
+  await startNode(join(data, 'c'), [...options, '--gateway', node.gateway]);
+  await producer.send({ topic: 'stock', key: 'pears', value: null });
+  // The browser's SDK commits one transaction and aborts another, which leaves a marker at the end of the partition.
+  await page.evaluate(`(async () => {
+    const { connect } = await import('${node.url}/sdk.js');
+    const producer = (await connect('${node.gateway}')).producer({ transactionalId: 'page' });
+    await producer.transaction((tx) => tx.send({ topic: 'stock', key: 'apples', value: '2' }));
+    await producer.transaction((tx) => tx.send({ topic: 'stock', key: 'apples', value: '3' }).then(() => Promise.reject())).catch(() => {});
+  })()`);
+  await status('live');
+  await expectRows('apples\t2');
+  await page.reload();
+  await status('live');
+  await expectRows('apples\t2');
+  await client.close();
 });

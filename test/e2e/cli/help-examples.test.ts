@@ -3,10 +3,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
 import { registry } from '../../../ts/cli/registry.js';
+import { connect } from '../../../ts/sdk/node/index.js';
 import { freePort, installCommandWrapper } from '../../support/cli/command-wrapper.js';
 import { runHelpExample } from '../../support/cli/help-example.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
+import { smallInternalTopics } from '../../support/transactions.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -19,6 +21,10 @@ const withNode = [
   'topic alter',
   'produce',
   'consume',
+  'table',
+  'txn list',
+  'txn describe',
+  'txn abort',
   'cluster status',
   'cluster elect-leaders',
   'cluster connections',
@@ -42,7 +48,10 @@ test('the example in every --help runs successfully', { timeout: 120_000 }, asyn
   for (const name of ['before.json', 'after.json']) copyFileSync(results, join(directory, name));
   const port = await freePort();
   installCommandWrapper(join(directory, 'bin'), port);
-  const node = await startNode(join(directory, 'data'), ['--gateway', `127.0.0.1:${port}`]);
+  const node = await startNode(join(directory, 'data'), ['--gateway', `127.0.0.1:${port}`, ...smallInternalTopics]);
+  const client = await connect(node.gateway);
+  await client.producer({ transactionalId: 'billing' }).initTransactions();
+  await client.close();
   for (const commandName of withNode) await runHelpExample(commandName, directory);
   expect(await node.kill('SIGTERM')).toBe(0);
   for (const commandName of withoutNode) await runHelpExample(commandName, directory);

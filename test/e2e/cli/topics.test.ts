@@ -33,13 +33,14 @@ test('creates, lists, describes, alters and deletes a topic', async () => {
     replicas: [1],
     inSyncReplicas: [1],
     logStartOffset: 0,
+    lastStableOffset: 0,
     highWatermark: 0,
   });
   expect(topic.configs).toContainEqual(expect.objectContaining({ name: 'retention.ms', value: '86400000', source: 'topic' }));
 
   const page = await cli.out(['topic', 'describe', 'orders']);
   expect(page).toContain(`topic orders, id ${topic.topicId}, durability fsync`);
-  expect(page).toMatch(/partition +leader +epoch +replicas +isr +log start +high watermark +segments +size/);
+  expect(page).toMatch(/partition +leader +epoch +replicas +isr +log start +high watermark +last stable +segments +size/);
   expect(page).toMatch(/retention\.ms +86400000 +topic/);
   expect(page).not.toContain('segment.bytes');
   expect(await cli.out(['topic', 'describe', 'orders', '--all'])).toContain('segment.bytes');
@@ -61,8 +62,8 @@ test('--tsv prints tab-separated rows without a header, with sizes in bytes', as
   expect(linesOf(await cli.out(['topic', 'list', '--tsv']))).toEqual(['plain\t2\t1\tfsync\thealthy']);
   const rows = linesOf(await cli.out(['topic', 'describe', 'plain', '--tsv'])).map((line) => line.split('\t'));
   expect(rows.map((row) => [row[0], row.length, row.at(-1)])).toEqual([
-    ['0', 9, '0'],
-    ['1', 9, '0'],
+    ['0', 10, '0'],
+    ['1', 10, '0'],
   ]);
   const [node = ''] = linesOf(await cli.out(['cluster', 'status', '--tsv']));
   expect(node.split('\t')).toMatchObject([

@@ -2,12 +2,14 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { transformSync } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../../ts/sdk/node/index.js';
+import { type Client, connect, text } from '../../../ts/sdk/node/index.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { smallInternalTopics } from '../../support/transactions.js';
 
 // Runs every program in examples/ as a reader would, in the order of its README. The example page is tested in test/e2e/browser.
 
@@ -31,7 +33,7 @@ beforeAll(async () => {
   folder = join(await newDirectory(), 'examples');
   for (const name of shipped()) cpSync(join(examples, name), join(folder, name), { recursive: true });
   installClient();
-  node = await startNode(join(folder, 'data'), ['--num-partitions', '2']);
+  node = await startNode(join(folder, 'data'), ['--num-partitions', '2', ...smallInternalTopics]);
   await produceQuickStartRecords();
 });
 
@@ -56,8 +58,8 @@ function start(command: string, ...args: readonly string[]) {
   const child = spawn(command, args, { cwd: folder, env: { ...process.env, GATEWAY: node.gateway } });
   let output = '';
   for (const stream of [child.stdout, child.stderr]) {
-    stream.setEncoding('utf8').on('data', (text: string) => {
-      output += text;
+    stream.setEncoding('utf8').on('data', (chunk: string) => {
+      output += chunk;
     });
   }
   const ended = once(child, 'close').then(([status]) => ({ status: status as number | null, output }));
@@ -78,10 +80,10 @@ async function run(command: string, ...args: readonly string[]): Promise<string>
 const example = (...args: readonly string[]) => run(process.execPath, ...args);
 
 test('the examples README lists every example', () => {
-  const text = readFileSync(join(examples, 'README.md'), 'utf8');
+  const readme = readFileSync(join(examples, 'README.md'), 'utf8');
   const files = shipped().filter((name) => !/^(README\.md|package\.json)$/.test(name));
   expect(files.length).toBeGreaterThan(5);
-  for (const name of files) expect(text, name).toContain(name);
+  for (const name of files) expect(readme, name).toContain(name);
 });
 
 test('the produce, consume and replay examples work together', async () => {
@@ -126,6 +128,79 @@ test('the resume example counts each order once across Ctrl-C and kill -9', asyn
   await client.close();
 });
 
+/** Replaces the orders with `count` new ones, numbered from 0, in one partition and one batch each. */
+async function placeOrders(client: Client, count: number): Promise<readonly number[]> {
+  await client.admin.deleteTopic('shop-orders');
+  await client.admin.createTopic('shop-orders', { partitions: 1 });
+  const producer = client.producer({ maxBatchSize: 256 });
+  const numbers = Array.from({ length: count }, (_, number) => number);
+  await Promise.all(
+    numbers.map((number) => producer.send({ topic: 'shop-orders', value: JSON.stringify({ number, sum: 1 }).padEnd(256) })),
+  );
+  return numbers;
+}
+
+/** The first number in each record of a topic, sorted. */
+async function orderNumbersIn(client: Client, topic: string): Promise<readonly number[]> {
+  const numbers = [];
+  for (const partition of [0, 1]) {
+    for await (const { value } of client.read({ topic, partition, valueDeserializer: text.deserialize }))
+      numbers.push(Number(/\d+/.exec(value ?? '')));
+  }
+  return numbers.sort((a, b) => a - b);
+}
+
+async function runUntil(file: string, pattern: RegExp, signal: NodeJS.Signals): Promise<void> {
+  const { child, ended, waitForOutput } = start(process.execPath, file);
+  await waitForOutput(pattern);
+  child.kill(signal);
+  await ended;
+}
+
+test('across kill -9, the at-most-once example repeats no order and the at-least-once example loses none', async () => {
+  const client = await connect(node.gateway);
+  const orders = await placeOrders(client, 60);
+  const files = ['at-most-once.mjs', 'at-least-once.mjs'];
+  await Promise.all(files.map((file) => runUntil(file, /order 5$/m, 'SIGKILL')));
+  await client.producer().send({ topic: 'shop-orders', value: '{"number":60}' });
+  await Promise.all(files.map((file) => runUntil(file, /order 60$/m, 'SIGINT')));
+  const notified = await orderNumbersIn(client, 'shop-notifications');
+  expect(notified).toEqual([...new Set(notified)]);
+  expect(notified.length).toBeGreaterThanOrEqual(60);
+  const shipped = await orderNumbersIn(client, 'shop-shipments');
+  expect([...new Set(shipped)]).toEqual([...orders, 60]);
+  expect(shipped.length).toBeLessThanOrEqual(62);
+  await client.close();
+});
+
+test('the exactly-once example writes one invoice per order, although it is killed inside a transaction', async () => {
+  const client = await connect(node.gateway);
+  const orders = [...(await placeOrders(client, 10))];
+  const producer = client.producer();
+  const order = () =>
+    producer.send({ topic: 'shop-orders', value: JSON.stringify({ number: orders.push(orders.length) - 1, sum: 1 }) });
+  const isOpen = async () => (await client.admin.describeTransaction('billing')).state === 'Ongoing';
+  for (let openCount = 0; openCount < 2; ) {
+    await order();
+    const { child, ended, waitForOutput } = start(process.execPath, 'exactly-once.mjs');
+    await waitForOutput(/invoiced/);
+    // Freeze the program again and again, each time with work to do, until it is caught with a transaction open.
+    do {
+      child.kill('SIGCONT');
+      await order();
+      await setTimeout(orders.length % 3);
+      child.kill('SIGSTOP');
+    } while (!(await isOpen()));
+    child.kill('SIGKILL');
+    await ended;
+    if (await isOpen()) openCount++;
+  }
+  await order();
+  await runUntil('exactly-once.mjs', new RegExp(`up to ${orders.at(-1)}$`, 'm'), 'SIGINT');
+  expect(await orderNumbersIn(client, 'shop-invoices')).toEqual(orders);
+  await client.close();
+});
+
 test('the typed example prints its reading', async () => {
   // Strips the types, as Node 22.18 does. They are checked with the rest of the repository.
   const { code } = transformSync(readFileSync(join(folder, 'typed.ts'), 'utf8'), { loader: 'ts', format: 'esm' });
@@ -140,7 +215,7 @@ test('the REST example creates, writes, reads and deletes a topic', async () => 
   expect(JSON.parse(created ?? '')).toMatchObject({ name: 'visits' });
   expect(JSON.parse(stored ?? '')).toMatchObject({ results: [{ offset: 0 }, { offset: 1, durability: 'fsync' }] });
   expect(JSON.parse(file ?? '')).toMatchObject({ results: [{ partition: 1, offset: 0 }] });
-  const keys = (text = '') => (JSON.parse(text) as { records: { key: { text: string } }[] }).records.map(({ key }) => key.text);
+  const keys = (body = '') => (JSON.parse(body) as { records: { key: { text: string } }[] }).records.map(({ key }) => key.text);
   expect([keys(all), keys(second), keys(first)]).toEqual([['ann', 'ben'], ['ben'], ['ann']]);
   expect(ready).toBe('ready');
   expect(described).toContain('3600000');

@@ -75,7 +75,7 @@ export class ModelPartition {
   }
 
   #checkSequence(header: BatchHeader, count: number): ProducerBatch | 'gap' | undefined {
-    const known = this.#producers.get(`${header.producerId}`);
+    const known = this.#producers.get(`${header.producerId} ${header.producerEpoch}`);
     const last = known?.at(-1);
     if (known === undefined || last === undefined) return undefined;
     const original = known.find((one) => one.sequence === header.baseSequence && one.count === count);
@@ -84,7 +84,7 @@ export class ModelPartition {
   }
 
   #remember(header: BatchHeader, batch: ProducerBatch): void {
-    const id = `${header.producerId}`;
+    const id = `${header.producerId} ${header.producerEpoch}`;
     this.#producers.set(id, [...(this.#producers.get(id) ?? []), batch].slice(-5));
   }
 }
@@ -95,6 +95,7 @@ export class ModelTopic {
   readonly topicId: TopicId;
   readonly topicIdBytes = new Uint8Array(16);
   readonly partitions: ModelPartition[] = [];
+  readonly configs: { readonly name: string; readonly value: string }[] = [];
 
   constructor(partitions: number) {
     new DataView(this.topicIdBytes.buffer).setUint32(12, ++topicsCount);

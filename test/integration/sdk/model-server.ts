@@ -52,6 +52,8 @@ export class ModelServer {
   /** Like `breaksAfter`, but the connection is dropped before the message is processed. */
   breaksBefore: () => boolean = () => false;
   onMessage: (size: number) => void = () => undefined;
+  /** Called for each admin or transaction request. It may return the response. */
+  intercept: (message: ClientMessage) => Draft<ServerMessage> | undefined = () => undefined;
   readonly #connections = new Set<ModelConnection>();
   #producers = 0;
   #isPushDue = false;
@@ -148,6 +150,8 @@ export class ModelServer {
 
   administer(message: ClientMessage): Draft<ServerMessage> {
     this.requests.push(message.body);
+    const intercepted = this.intercept(message);
+    if (intercepted !== undefined) return intercepted;
     switch (message.body) {
       case 'metadata':
         return { metadata: this.#metadata(message.metadata.topics, message.metadata.createMissing) };
@@ -176,7 +180,7 @@ export class ModelServer {
           logStartOffset: logStart,
           highWatermark: end,
         }));
-        const configs = [{ name: 'retention.ms', value: '604800000' }];
+        const configs = [{ name: 'retention.ms', value: '604800000' }, ...topic.configs];
         return { describeTopic: { topic: description(message.describeTopic.name, topic), configs, usage } };
       }
       case 'describeCluster':

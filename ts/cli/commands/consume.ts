@@ -1,5 +1,5 @@
 import type { ExitReason } from '../../model/exit-codes.js';
-import type { Client, Consumer, ConsumerEvent, RawBatch, TopicDescription } from '../../sdk/node/index.js';
+import type { Client, Consumer, ConsumerEvent, Isolation, RawBatch, TopicDescription } from '../../sdk/node/index.js';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { Progress } from '../client/progress.js';
@@ -22,6 +22,12 @@ const options = {
   partition: { kind: 'count', short: 'p', value: 'N', help: 'read only this partition (default: all)' },
   max: { kind: 'count', short: 'n', value: 'N', help: 'exit after N records' },
   'idle-exit': { kind: 'text', value: 'SECONDS', help: 'exit once caught up and no record has arrived for this long' },
+  isolation: {
+    kind: 'choice',
+    choices: ['read_committed', 'read_uncommitted'],
+    default: 'read_committed',
+    help: 'read_uncommitted also prints the records of open and aborted transactions',
+  },
   group: { kind: 'text', value: 'G', help: 'not supported yet; use a Kafka client to consume in a group' },
   json: {
     kind: 'flag',
@@ -38,6 +44,7 @@ interface ConsumeSettings {
   readonly partition: number | undefined;
   readonly max: number;
   readonly idleMs: number | undefined;
+  readonly isolation: Isolation;
   readonly json: boolean;
 }
 
@@ -58,8 +65,8 @@ function parseSettings(flags: Options): ConsumeSettings {
       '--group is not supported yet; use --from to set the start position, or a Kafka client such as kafka-console-consumer --group',
     );
   }
-  const { partition, json, max = Number.POSITIVE_INFINITY } = flags;
-  return { from: parseFrom(flags.from), partition, max, idleMs: parseIdleMs(flags['idle-exit']), json };
+  const { partition, isolation, json, max = Number.POSITIVE_INFINITY } = flags;
+  return { from: parseFrom(flags.from), partition, max, idleMs: parseIdleMs(flags['idle-exit']), isolation, json };
 }
 
 function parseIdleMs(text: string | undefined): number | undefined {
@@ -71,15 +78,16 @@ function parseIdleMs(text: string | undefined): number | undefined {
 
 async function consume(client: Client, name: string, settings: ConsumeSettings, terminal: Terminal): Promise<ExitReason> {
   const topic = await existingTopic(client, name);
-  const { from, partition, max } = settings;
+  const { from, partition, max, isolation } = settings;
   const chosen = partition === undefined ? [] : [checkedPartition(topic, partition)];
   if (max === 0) return 'done';
   const total = terminal.isStderrTty && !terminal.isStdoutTty ? await expectedRecordCount(client, topic, settings) : undefined;
-  const lastRecords = isLast(from) ? await offsetRanges(client, name, from, chosen) : [];
+  const lastRecords = isLast(from) ? await offsetRanges(client, name, from, chosen, isolation) : [];
   const events = new EventPrinter(terminal);
-  const tracker: ConsumeTracker = new ConsumeTracker(max, settings.idleMs, () => isAtEnd(client, consumer, name, partition));
+  const tracker: ConsumeTracker = new ConsumeTracker(max, settings.idleMs, () => isAtEnd(client, consumer, name, settings));
   const consumer = client.consumer({
     topics: [{ topic: name, from: isLast(from) ? 'end' : from, ...(chosen.length > 0 && { partitions: chosen }) }],
+    isolation,
     maxBufferedBytes: 8 << 20,
     signal: tracker.signal,
     onEvent: (event) => events.print(event),
@@ -110,8 +118,13 @@ async function consume(client: Client, name: string, settings: ConsumeSettings, 
 }
 
 /** Whether the consumer has reached the end offset of every partition it reads. */
-async function isAtEnd(client: Client, consumer: Consumer, topic: string, partition: number | undefined): Promise<boolean> {
-  const ends = await client.admin.listOffsets(topic, 'end', partition === undefined ? [] : [partition]);
+async function isAtEnd(
+  client: Client,
+  consumer: Consumer,
+  topic: string,
+  { partition, isolation }: ConsumeSettings,
+): Promise<boolean> {
+  const ends = await client.admin.listOffsets(topic, 'end', partition === undefined ? [] : [partition], { isolation });
   return ends.every((end) => (consumer.position(topic, end.partition)?.offset ?? end.offset) >= end.offset);
 }
 
@@ -137,10 +150,10 @@ async function printAll(
 async function expectedRecordCount(
   client: Client,
   topic: TopicDescription,
-  { from, partition, max }: ConsumeSettings,
+  { from, partition, max, isolation }: ConsumeSettings,
 ): Promise<number | undefined> {
   if (max < Number.POSITIVE_INFINITY) return max;
-  const ranges = await offsetRanges(client, topic.name, from, partition === undefined ? [] : [partition]);
+  const ranges = await offsetRanges(client, topic.name, from, partition === undefined ? [] : [partition], isolation);
   const total = ranges.reduce((sum, { start, end }) => sum + Math.max(0, end - start), 0);
   return total > 0 ? total : undefined;
 }

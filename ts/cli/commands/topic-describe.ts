@@ -46,7 +46,18 @@ function formatTopic(topic: TopicDetails, isAll: boolean): string {
 }
 
 function partitionTable(topic: TopicDetails): string {
-  const heading = ['partition', 'leader', 'epoch', 'replicas', 'isr', 'log start', 'high watermark', 'segments', 'size'];
+  const heading = [
+    'partition',
+    'leader',
+    'epoch',
+    'replicas',
+    'isr',
+    'log start',
+    'high watermark',
+    'last stable',
+    'segments',
+    'size',
+  ];
   return columns(hasReplicationColumns(topic) ? [...heading, 'follower lag', 'health'] : heading, partitionRows(topic, sizeText));
 }
 
@@ -63,8 +74,8 @@ function partitionRows(topic: TopicDetails, formatSize: (size: number) => string
     const usage = usages.get(partition);
     const assignment = [partition, nodeIdText(leaderId), leaderEpoch, replicas.join(','), inSyncReplicas.join(',') || '-'];
     const log = usage
-      ? [usage.logStartOffset, usage.highWatermark, usage.segments, formatSize(usage.size)]
-      : ['-', '-', '-', '-'];
+      ? [usage.logStartOffset, usage.highWatermark, usage.lastStableOffset, usage.segments, formatSize(usage.size)]
+      : ['-', '-', '-', '-', '-'];
     return [...assignment, ...log, ...(hasReplicationColumns(topic) ? [lagText(description, usage), health] : [])];
   });
 }

@@ -1,5 +1,5 @@
 import { parseCount } from '../../model/quantities.js';
-import type { Client, StartPosition } from '../../sdk/node/index.js';
+import type { Client, Isolation, StartPosition } from '../../sdk/node/index.js';
 import { UsageError } from '../usage-error.js';
 
 const forms = 'beginning, end, an offset, -N, @MILLISECONDS or @ISO8601';
@@ -42,10 +42,11 @@ export async function offsetRanges(
   topic: string,
   from: From,
   partitions: readonly number[],
+  isolation: Isolation,
 ): Promise<readonly OffsetRange[]> {
   const [starts, ends] = await Promise.all([
-    client.admin.listOffsets(topic, isLast(from) ? 'beginning' : from, partitions),
-    client.admin.listOffsets(topic, 'end', partitions),
+    client.admin.listOffsets(topic, isLast(from) ? 'beginning' : from, partitions, { isolation }),
+    client.admin.listOffsets(topic, 'end', partitions, { isolation }),
   ]);
   const startOf = new Map(starts.map(({ partition, offset }) => [partition, offset]));
   // A partition with an error is left out. The consumer reports the error when it subscribes.

@@ -40,6 +40,6 @@ function jsonHeaders(headers: readonly JsonHeader[]): string {
   return `[${rows.map(({ name, value }) => `{"name":${name},"value":${value}}`).join(',')}]`;
 }
 
-function jsonNullableBytes(bytes: Uint8Array | null): string {
+export function jsonNullableBytes(bytes: Uint8Array | null): string {
   return bytes === null ? 'null' : jsonBytes(bytes, 0, bytes.length);
 }

@@ -1,5 +1,5 @@
 import { batch, type ReadonlySignal, signal } from '@preact/signals';
-import type { Client, Consumer, ConsumerEvent, RawBatch } from '../../sdk/browser/index.js';
+import type { Client, Consumer, ConsumerEvent, RawBatch, Skip } from '../../sdk/browser/index.js';
 import { eventText } from '../tail/event-text.js';
 import { type Filter, parseFilter } from '../tail/filter.js';
 import type { From } from '../tail/jump.js';
@@ -158,6 +158,7 @@ export class Tail {
       topics: [{ topic: this.topic, from: places.from, ...(partitions === undefined ? {} : { partitions }) }],
       maxBufferedBytes: bufferSizeMax,
       onEvent: (event) => this.#handleEvent(generation, event),
+      onSkip: (skip) => this.#handleSkip(generation, skip),
     });
     this.#consumer = consumer;
     await consumer.ready();
@@ -277,6 +278,13 @@ export class Tail {
     const nextOffset = offsetSkippedTo(event);
     if (nextOffset !== undefined) this.#dispatch({ type: 'batch', partition: event.partition, nextOffset, shown: 0 });
     this.#scheduleRender();
+  }
+
+  /** A partition can end with a transaction marker, or with records that were aborted or compacted away. */
+  #handleSkip(generation: number, { partition, nextOffset, highWatermark }: Skip): void {
+    if (generation !== this.#generation) return;
+    this.#behind.set(partition, Math.max(0, highWatermark - nextOffset));
+    this.#dispatch({ type: 'batch', partition, nextOffset, shown: 0 });
   }
 
   #scheduleIndicatorRefresh(): void {

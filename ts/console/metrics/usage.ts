@@ -5,6 +5,7 @@ export interface PartitionUsage {
   readonly partition: number;
   readonly logStartOffset: number;
   readonly highWatermark: number;
+  readonly lastStableOffset?: number;
   readonly size: number;
   readonly segments: number;
 }
@@ -32,9 +33,10 @@ export function usageOf(before: Usage | undefined, topicId: string, partitions: 
   // Ignore the previous snapshot if the topic was recreated.
   const previous = before?.topicId === topicId ? before : undefined;
   const earlier = new Map(previous?.partitions.map((row) => [row.partition, row]));
-  const rows = partitions.map(({ partition, logStartOffset, highWatermark, size, segments }) => {
+  const rows = partitions.map((row) => {
+    const { partition, logStartOffset, highWatermark } = row;
     const recordRate = rateBetween(sampleOf(previous, earlier.get(partition)?.highWatermark), { atMs, value: highWatermark });
-    return { partition, logStartOffset, highWatermark, size, segments, records: highWatermark - logStartOffset, recordRate };
+    return { ...row, records: highWatermark - logStartOffset, recordRate };
   });
   const size = sum(rows.map((row) => row.size));
   // A partition is missing from a snapshot while it has no leader.

@@ -8,6 +8,7 @@ import { NodeView } from './node-view.js';
 import { Shortcuts } from './shortcuts-list.js';
 import { TopicView } from './topic-view.js';
 import { TopicsView } from './topics-view.js';
+import { TransactionsView } from './transactions-view.js';
 
 /** Elements in which key presses enter text or select options. */
 const textInputSelector = 'input, textarea, select, [contenteditable], dialog';
@@ -51,6 +52,8 @@ function View() {
       return <TopicsView />;
     case 'topic':
       return <TopicView key={route.topic} topic={route.topic} tab={route.tab} />;
+    case 'transactions':
+      return <TransactionsView />;
     case 'cluster':
       return <ClusterView />;
     case 'node':

@@ -26,6 +26,9 @@ export function Header() {
         <a href="#/topics" aria-current={ariaCurrent(view === 'topics' || view === 'topic')}>
           Topics
         </a>
+        <a href="#/transactions" aria-current={ariaCurrent(view === 'transactions')}>
+          Transactions
+        </a>
         <a href="#/cluster" aria-current={ariaCurrent(view === 'cluster')}>
           Cluster
         </a>

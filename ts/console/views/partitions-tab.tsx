@@ -47,7 +47,7 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
               <Headings names={['Partition']} isNumber />
               {showsReplication && <Headings names={[...replicationHeadings, 'Follower lag']} />}
               <Headings
-                names={['Log start', 'High watermark', 'Records', 'Records/s', 'Size', 'Segments', 'Leader epoch']}
+                names={['Log start', 'High watermark', 'Last stable', 'Records', 'Records/s', 'Size', 'Segments', 'Leader epoch']}
                 isNumber
               />
             </tr>
@@ -97,6 +97,7 @@ function UsageCells({ row }: { readonly row: UsageRow | undefined }) {
     <>
       <td class="number">{count(row?.logStartOffset ?? unknown)}</td>
       <td class="number">{count(row?.highWatermark ?? unknown)}</td>
+      <td class="number">{count(row?.lastStableOffset ?? unknown)}</td>
       <td class="number">{count(row?.records ?? unknown)}</td>
       <td class="number">{recordRate(row?.recordRate)}</td>
       <td class="number">{size(row?.size ?? unknown)}</td>

@@ -17,6 +17,8 @@ import { securityHeaders, text } from './responses.js';
 import type { Route, RouteContext } from './route.js';
 import { staticFile } from './static.js';
 import { alterTopic, createTopic, deleteTopic, getTopic, listTopics } from './topics.js';
+import { transactionRoutes } from './transactions.js';
+import { writeTransaction } from './write-transaction.js';
 
 export interface HttpOptions {
   readonly operations: Operations;
@@ -46,7 +48,16 @@ export class HttpHandler {
     const openapi = openapiRoute(() => openapiDocument(this.routes, ports.node.version));
     const topics = [listTopics, createTopic, getTopic, alterTopic, deleteTopic];
     const nodeRoutes = [healthz, readyz, metrics, openapi, node, listConnections, getLogLevel, setLogLevel];
-    this.routes = [...nodeRoutes, getCluster, electLeaders, ...topics, produceRecords, readRecords];
+    this.routes = [
+      ...nodeRoutes,
+      getCluster,
+      electLeaders,
+      ...topics,
+      produceRecords,
+      readRecords,
+      writeTransaction,
+      ...transactionRoutes,
+    ];
     this.#context = {
       operations,
       producer: new RestProducer(operations),

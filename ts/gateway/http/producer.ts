@@ -1,5 +1,7 @@
 import { failed } from '../../model/result.js';
+import type { TransactionalProducer } from '../../model/transactions.js';
 import type { NewRecord } from '../../wire/records/build.js';
+import { attributeBits } from '../../wire/records/header.js';
 import { leaderWaitMs } from '../leader-waits.js';
 import { mustWait } from '../leaders.js';
 import type { Operations } from '../operations/operations.js';
@@ -12,6 +14,8 @@ export interface RestWrite {
   readonly acks: Acks;
   /** At most one for each partition. */
   readonly batches: readonly { readonly partition: number; readonly records: readonly NewRecord[] }[];
+  /** The transaction that the batches belong to. They must be its first in their partitions. */
+  readonly transaction?: TransactionalProducer;
 }
 
 const timeoutMs = 30_000;
@@ -30,35 +34,41 @@ export class RestProducer {
   }
 
   /** Resolves with one result for each batch. */
-  async produce({ topic, acks, batches }: RestWrite): Promise<readonly ProduceResult[]> {
+  async produce(write: RestWrite): Promise<readonly ProduceResult[]> {
+    const { topic, acks, batches, transaction } = write;
     const { routing, clock } = this.#operations;
     const isReplicated = (routing.topic(topic)?.partitions[0]?.replicas.length ?? 1) > 1;
-    const identity = isReplicated && acks !== 'none' ? await this.#ids.acquire() : undefined;
+    const borrowed = isReplicated && acks !== 'none' && transaction === undefined ? await this.#ids.acquire() : undefined;
+    const identity = transaction ?? borrowed;
     const options = identity && {
       producerId: BigInt(identity.producerId),
       producerEpoch: identity.producerEpoch,
       baseSequence: 0,
+      attributes: transaction === undefined ? 0 : attributeBits.transactional,
     };
     const entries = batches.map(({ partition, records }) => ({ topic, partition, batch: batchOf(records, options) }));
-    const retry = { acks, isIdempotent: identity !== undefined, endMs: clock.monotonicMs() + leaderWaitMs };
-    const first = await new Promise<readonly ProduceResult[]>((resolve) => this.#start(acks, entries, resolve));
+    const retry = { write, isIdempotent: identity !== undefined, endMs: clock.monotonicMs() + leaderWaitMs };
+    const first = await new Promise<readonly ProduceResult[]>((resolve) => this.#start(write, entries, resolve));
     const results = await Promise.all(first.map((result, index) => this.#settle(entries[index] as ProduceEntry, result, retry)));
-    if (identity !== undefined) this.#ids.release(identity);
+    if (borrowed !== undefined) this.#ids.release(borrowed);
     return results;
   }
 
-  #start(acks: Acks, entries: readonly ProduceEntry[], done: (results: readonly ProduceResult[]) => void): void {
-    this.#operations.produce.start(
-      { acks, timeoutMs, minDurability: undefined, createsTopics: true, forwards: true, entries },
-      done,
-    );
+  #start(
+    { acks, transaction }: RestWrite,
+    entries: readonly ProduceEntry[],
+    done: (results: readonly ProduceResult[]) => void,
+  ): void {
+    const request = { acks, timeoutMs, minDurability: undefined, createsTopics: true, forwards: true, entries };
+    const context = transaction && ({ transactionalId: transaction.transactionalId, transactionVersion: 2 } as const);
+    this.#operations.produce.start(context === undefined ? request : { ...request, transaction: context }, done);
   }
 
   /** Sends the batch again for as long as only a change of leader is in the way, but not after `endMs`. */
   async #settle(
     entry: ProduceEntry,
     first: ProduceResult,
-    { acks, isIdempotent, endMs }: { readonly acks: Acks; readonly isIdempotent: boolean; readonly endMs: number },
+    { write, isIdempotent, endMs }: { readonly write: RestWrite; readonly isIdempotent: boolean; readonly endMs: number },
   ): Promise<ProduceResult> {
     const { leaders, clock } = this.#operations;
     let uncertain: ProduceResult | undefined;
@@ -71,7 +81,7 @@ export class RestProducer {
     const last = await new Promise<ProduceResult>((resolve) =>
       leaders.withLeader<StoredBatch | undefined>(
         { topic: entry.topic, partition: entry.partition, waitMs: endMs - clock.monotonicMs() },
-        (_, done) => this.#start(acks, [entry], ([result]) => done(asRetriable(result as ProduceResult))),
+        (_, done) => this.#start(write, [entry], ([result]) => done(asRetriable(result as ProduceResult))),
         resolve,
       ),
     );

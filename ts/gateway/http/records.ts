@@ -18,7 +18,7 @@ import { type Route, type RouteContext, topicParameter } from './route.js';
 const acksNames = ['all', 'leader', 'none'] as const;
 const isolationNames = ['read_committed', 'read_uncommitted'] as const;
 
-const recordSchema = {
+export const recordSchema = {
   type: 'object',
   properties: {
     key: { description: 'A string or any JSON value. Defaults to null' },
@@ -102,7 +102,7 @@ function integerParameter({ query }: HttpRequest, name: string): Result<number |
 }
 
 /** Returns the topic's partition count. A missing topic is auto-created, as for any other producer. */
-async function partitionCountOf({ operations }: RouteContext, topic: string): Promise<Result<number, Failure>> {
+export async function partitionCountOf({ operations }: RouteContext, topic: string): Promise<Result<number, Failure>> {
   if (operations.missing.isMissing(topic)) {
     const created = await new Promise<Failure | undefined>((resolve) => {
       const rejection = operations.missing.ensure(topic, resolve);

@@ -23,7 +23,7 @@ const summarySchema = objectOf({ ...topicFields, partitions: integer });
 const partitionSchema = {
   ...objectOf({
     ...partitionStatusFields,
-    ...integers('logStart', 'highWatermark', 'size', 'segments'),
+    ...integers('logStart', 'lastStable', 'highWatermark', 'size', 'segments'),
     followers: arrayOf(objectOf(integers('nodeId', 'lag'))),
   }),
   description: 'Offsets, sizes and followers are absent if the partition has no leader, or if its leader did not respond',

@@ -6,7 +6,8 @@ import type { RoutedPartition } from '../routing.js';
 import type { Operations } from './operations.js';
 
 /** A partition's log, as its leader reports it. */
-interface PartitionUsage extends Pick<PartitionDescription, 'logStart' | 'highWatermark' | 'size' | 'segmentsCount'> {
+interface PartitionUsage
+  extends Pick<PartitionDescription, 'logStart' | 'lastStable' | 'highWatermark' | 'size' | 'segmentsCount'> {
   /** How many offsets each follower is behind the leader's log end. Followers that have not reported to it are omitted. */
   readonly followers: readonly { readonly nodeId: number; readonly lag: number }[];
 }
@@ -69,7 +70,14 @@ function describePartition(
   calls.call((port, callback) => port.describe(route.handle, callback), done);
 }
 
-function usageOf({ logStart, highWatermark, size, segmentsCount, replication }: PartitionDescription): PartitionUsage {
+function usageOf({
+  logStart,
+  lastStable,
+  highWatermark,
+  size,
+  segmentsCount,
+  replication,
+}: PartitionDescription): PartitionUsage {
   const followers = replication?.followers.map(({ nodeId, end }) => ({ nodeId, lag: Math.max(0, replication.logEnd - end) }));
-  return { logStart, highWatermark, size, segmentsCount, followers: followers ?? [] };
+  return { logStart, lastStable, highWatermark, size, segmentsCount, followers: followers ?? [] };
 }

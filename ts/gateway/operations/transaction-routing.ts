@@ -34,6 +34,11 @@ const transientErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'unknown-partition',
 ]);
 
+/** The rejection of a repeated commit says nothing about the first attempt, which may have succeeded before the producer was fenced. */
+const commitInDoubt: Failure = { error: 'timed-out', message: 'an earlier attempt to commit may or may not have succeeded' };
+
+const isCommit = (call: TransactionCall) => call.operation === 'end' && call.request.isCommit;
+
 /** Routes calls to transaction coordinators. An ID is coordinated by the shard that leads its partition of the topic. */
 export class TransactionRouting {
   readonly topic: InternalTopic;
@@ -61,13 +66,14 @@ export class TransactionRouting {
   forward(call: TransactionCall, done: Done): void {
     const { clock } = this.#leaders;
     const endMs = clock.monotonicMs() + leaderWaitMs;
-    const attempt = (delayMs: number) =>
+    const attempt = (delayMs: number, isRetry: boolean) =>
       this.#sendAnywhere(call, (response) => {
-        if (response.ok || !isWorthRetrying(call, response.error)) return done(response);
+        if (response.ok) return done(response);
+        if (!isWorthRetrying(call, response.error)) return done(isRetry && isCommit(call) ? failed(commitInDoubt) : response);
         if (clock.monotonicMs() + delayMs > endMs || this.#leaders.isDraining) return done(failed(afterRetries(response.error)));
-        clock.after(delayMs, () => attempt(Math.min(2 * delayMs, retryDelayMs.max)));
+        clock.after(delayMs, () => attempt(Math.min(2 * delayMs, retryDelayMs.max), true));
       });
-    attempt(retryDelayMs.min);
+    attempt(retryDelayMs.min, false);
   }
 
   #sendAnywhere(call: TransactionCall, done: Done): void {

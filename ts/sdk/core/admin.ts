@@ -1,3 +1,4 @@
+import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
 import type { ClientMessage } from '../../wire/proto/generated/messages.js';
 import type { Draft } from '../../wire/proto/messages.js';
 import {
@@ -11,10 +12,13 @@ import {
   objectOf,
   oneOf,
   partitionNumbers,
+  required,
   rule,
   type Shape,
 } from './arguments.js';
 import type { Body, Reply } from './connection/connection.js';
+import { type IsolationOption, isolationShape, wireIsolation } from './consumer/isolation.js';
+import type { Positions } from './consumer/positions.js';
 import { type StartPosition, startAt } from './consumer/start.js';
 import { type Context, withRetries } from './context.js';
 import {
@@ -26,8 +30,11 @@ import {
   type TopicDetails,
   topicDetailsOf,
   topicOf,
+  transactionOf,
 } from './descriptions.js';
 import { connectionLost, fromWireError, MillraceError } from './errors.js';
+import { fetchStableOffsets } from './transaction/offsets.js';
+import { aName } from './transaction/options.js';
 
 export interface ListedOffset {
   readonly partition: number;
@@ -85,8 +92,14 @@ const electionShape: Shape<ElectionOptions> = {
   partitions: arrayOf('{ topic, partition }', rule('', isTopicPartition)),
 };
 
+const hangingShape: Shape<HangingTransaction> = {
+  topic: required(aString),
+  partition: required(aCount),
+  firstOffset: required(aCount),
+};
+
 /**
- * Admin client for topics, offsets and cluster metadata. Read-only requests are retried. Requests that change something are
+ * Admin client for topics, offsets, transactions and cluster metadata. Read-only requests are retried. Requests that change something are
  * not, because the first attempt may have succeeded, unless a node that is shutting down has refused to start them.
  */
 export class Admin {
@@ -206,10 +219,16 @@ export class Admin {
   }
 
   /** Resolves `from` to an offset in each of the given partitions, or in all partitions if none are given. */
-  async listOffsets(topic: string, from: StartPosition, partitions: readonly number[] = []): Promise<readonly ListedOffset[]> {
+  async listOffsets(
+    topic: string,
+    from: StartPosition,
+    partitions: readonly number[] = [],
+    options: IsolationOption = {},
+  ): Promise<readonly ListedOffset[]> {
     checkTopicName('listOffsets', topic);
     checkArgument('listOffsets', 'partitions', partitions, partitionNumbers);
-    const body = { listOffsets: { topic, partitions, at: startAt(from) } };
+    checkOptions('listOffsets', options, isolationShape);
+    const body = { listOffsets: { topic, partitions, at: startAt(from), isolation: wireIsolation(options) } };
     const { connection } = this.#context;
     const { offsets } = await this.#queryTopic(topic, async (ms) => {
       const reply = await connection.call(body, 'listOffsets', ms);
@@ -224,6 +243,36 @@ export class Admin {
       timestamp: timestampMs ?? undefined,
       error: error === null ? undefined : fromWireError(error),
     }));
+  }
+
+  /** Returns a consumer group's committed offsets. Waits for any open transaction that has offsets of the group. */
+  async fetchOffsets(groupId: string): Promise<Positions> {
+    checkArgument('fetchOffsets', 'groupId', groupId, aName);
+    return fetchStableOffsets(this.#context, this.#timeoutMs, groupId);
+  }
+
+  /** Lists the cluster's open transactions, oldest first. `includeIdle` adds the transactional ids that have none. */
+  async listTransactions(options: { readonly includeIdle?: boolean } = {}): Promise<readonly TransactionStatus[]> {
+    checkOptions('listTransactions', options, { includeIdle: aBoolean });
+    const reply = await this.#query((ms) => this.#context.connection.call({ listTransactions: options }, 'listTransactions', ms));
+    return reply.transactions.map(transactionOf);
+  }
+
+  async describeTransaction(transactionalId: string): Promise<TransactionStatus> {
+    checkArgument('describeTransaction', 'transactionalId', transactionalId, aName);
+    const body = { describeTransaction: { transactionalId } };
+    return transactionOf((await this.#query((ms) => this.#context.connection.call(body, 'describeTransaction', ms))).transaction);
+  }
+
+  /**
+   * Aborts the open transaction of a transactional id, or a hanging transaction in one partition. Resolves to false if the id has
+   * no open transaction.
+   */
+  async abortTransaction(target: string | HangingTransaction): Promise<boolean> {
+    if (typeof target === 'object') checkOptions('abortTransaction', target, hangingShape);
+    else checkArgument('abortTransaction', 'transactionalId', target, aName);
+    const abortTransaction = typeof target === 'object' ? { hanging: target } : { transactionalId: target };
+    return (await this.#change({ abortTransaction }, 'abortTransaction')).isAborted;
   }
 
   /** Describes the node that this client is connected to. */

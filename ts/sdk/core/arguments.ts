@@ -82,7 +82,6 @@ const useAddress = "pass the gateway addresses (not the Kafka ports) as the firs
 const unsupported: ReadonlyMap<string, string> = new Map([
   ['messages', 'pass one record per call, as { topic, key, value }, and the producer batches them'],
   ['groupId', 'consumer groups are not in this SDK yet: save consumer.resumeToken(), or use a Kafka client'],
-  ['transactionalId', 'transactions are not in this SDK yet'],
   ['fromBeginning', "use from: 'beginning'"],
   ['autoOffsetReset', "use from: 'beginning' or from: 'end'"],
   ['eachMessage', 'iterate instead: for await (const record of consumer)'],
@@ -98,6 +97,10 @@ const counterparts: ReadonlyMap<string, readonly string[]> = new Map([
   ['connectionTimeout', ['connectTimeoutMs']],
   ['timeout', ['requestTimeoutMs', 'maxWaitMs']],
   ['retry', ['reconnect', 'deliveryTimeoutMs']],
+  ['transactionTimeout', ['transactionTimeoutMs']],
+  ['isolationLevel', ['isolation']],
+  ['readUncommitted', ['isolation']],
+  ['consumerGroupId', ['groupId']],
   ['batchSize', ['maxBatchSize']],
   ['bufferMemory', ['maxBufferedBytes']],
   ['enableIdempotence', ['idempotent']],

@@ -32,6 +32,10 @@ import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
 import { RecentTopics } from './recent-topics.js';
 import type { Bytes } from './serde.js';
+import type { TableKey, TableOptions } from './table/options.js';
+import { Table } from './table/table.js';
+import type { TransactionalProducerOptions } from './transaction/options.js';
+import { TransactionalProducer } from './transaction/transactional-producer.js';
 
 /** The gateways of one or more nodes of a cluster: an array, or one string with commas between them. */
 export type GatewayAddresses = string | readonly string[];
@@ -175,18 +179,34 @@ export class Client {
     }
   }
 
-  producer<Key = Bytes, Value = Bytes>(options: ProducerOptions<Key, Value> = {}): Producer<Key, Value> {
-    const producer: Producer<Key, Value> = new Producer(this.#context, options, () => this.#producers.delete(producer));
+  producer<Key = Bytes, Value = Bytes>(options: TransactionalProducerOptions<Key, Value>): TransactionalProducer<Key, Value>;
+  producer<Key = Bytes, Value = Bytes>(options?: ProducerOptions<Key, Value>): Producer<Key, Value>;
+  producer<Key, Value>(options: ProducerOptions<Key, Value> | TransactionalProducerOptions<Key, Value> = {}) {
+    const onClosed = (): void => void this.#producers.delete(producer);
+    const producer = isTransactional(options)
+      ? new TransactionalProducer(this.#context, options, onClosed)
+      : new Producer(this.#context, options, onClosed);
     this.#producers.add(producer);
     return producer;
   }
 
   consumer<Key = Uint8Array | null, Value = Uint8Array | null>(options: ConsumerOptions<Key, Value>): Consumer<Key, Value> {
-    const consumer: Consumer<Key, Value> = new Consumer(this.#context, this.#connectionPool, options, () =>
-      this.#consumers.delete(consumer),
-    );
+    const consumer: Consumer<Key, Value> = new Consumer(this.#context, this.#connectionPool, options, {
+      onClosed: () => this.#consumers.delete(consumer),
+    });
     this.#consumers.add(consumer);
     return consumer;
+  }
+
+  /** Opens a live view of the latest value of each key of a topic. Await its `ready()` before reading it. */
+  table<Key extends TableKey = string, Value = Uint8Array>(
+    topic: string,
+    options: TableOptions<Key, Value> = {},
+  ): Table<Key, Value> {
+    const ports = { context: this.#context, connectionPool: this.#connectionPool, admin: this.admin };
+    const table: Table<Key, Value> = new Table(topic, options, ports, () => this.#consumers.delete(table));
+    this.#consumers.add(table);
+    return table;
   }
 
   /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */
@@ -202,11 +222,11 @@ export class Client {
     options: RangeOptions<Key, Value>,
   ): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
     checkRangeOptions(options);
-    const { topic, partition } = options;
+    const { topic, partition, isolation } = options;
     return readRange(options, {
       fetch: (one) => this.fetch(one),
       offsetOf: async (from) => {
-        const [found] = await this.admin.listOffsets(topic, from, [partition]);
+        const [found] = await this.admin.listOffsets(topic, from, [partition], { isolation });
         if (found === undefined)
           throw new ProtocolError('unexpected-reply', `the response contains no offset for ${topic}-${partition}`);
         if (found.error !== undefined) throw found.error;
@@ -238,6 +258,10 @@ export class Client {
     this.#removeWakeListener();
     this.#connectionPool.close();
   }
+}
+
+function isTransactional<Key, Value>(options: ProducerOptions<Key, Value>): options is TransactionalProducerOptions<Key, Value> {
+  return isPlainObject(options) && Object.keys(options).some((name) => name.startsWith('transaction'));
 }
 
 const anAddressList = rule('a string or an array of strings', (value) => aString.test(value) || arrayOf('', aString).test(value));

@@ -6,6 +6,7 @@
 import type { ClusterStatus, NodeStatus, PartitionHealth, PartitionStatus, QuorumStatus } from '../../model/cluster-status.js';
 import { worstHealth } from '../../model/cluster-status.js';
 import { topicIdOf } from '../../model/ids.js';
+import type { TransactionStatus } from '../../model/transaction-status.js';
 import {
   type AckedDurability,
   type ConfigSourceName,
@@ -60,6 +61,8 @@ export interface PartitionUsage {
   readonly partition: number;
   readonly logStartOffset: number;
   readonly highWatermark: number;
+  /** Where the oldest open transaction begins, or else the high watermark. Committed readers stop here. */
+  readonly lastStableOffset: number;
   readonly size: number;
   readonly segments: number;
   /** How many offsets each follower is behind the leader's log end. Followers that have not reported to it are omitted. */
@@ -103,9 +106,9 @@ export function topicDetailsOf({ topic, configs, usage }: wire.DescribeTopicResp
     configs: configs.map(({ name, value, source, documentation, isReadOnly }) => {
       return { name, value, source: configSourceNameOf(source), documentation, isReadOnly };
     }),
-    usage: usage.map(({ partition, logStartOffset, highWatermark, size, segments, followers }) => {
+    usage: usage.map(({ partition, logStartOffset, highWatermark, lastStableOffset, size, segments, followers }) => {
       const lags = followers.map(({ nodeId, lag }) => ({ nodeId, lag }));
-      return { partition, logStartOffset, highWatermark, size, segments, followers: lags };
+      return { partition, logStartOffset, highWatermark, lastStableOffset, size, segments, followers: lags };
     }),
   };
 }
@@ -150,5 +153,20 @@ function quorumOf({ epoch, commitIndex, members }: wire.QuorumStatus): QuorumSta
     epoch,
     commitIndex,
     members: members.map(({ nodeId, isVoter, lag, silentMs }) => ({ nodeId, isVoter, lag, silentMs: silentMs ?? undefined })),
+  };
+}
+
+export function transactionOf(status: wire.TransactionStatus | null): TransactionStatus {
+  if (status === null) throw new ProtocolError('unexpected-reply', 'the response contains no transaction');
+  return {
+    transactionalId: status.transactionalId ?? undefined,
+    producerId: status.producerId,
+    producerEpoch: status.producerEpoch,
+    state: status.state as TransactionStatus['state'],
+    timeoutMs: status.timeoutMs ?? undefined,
+    ageMs: status.ageMs ?? undefined,
+    partitions: status.partitions.map(({ topic, partition, firstOffset, heldBack }) => {
+      return { topic, partition, firstOffset: firstOffset ?? undefined, heldBack };
+    }),
   };
 }

@@ -14,6 +14,8 @@ type LocalCode =
   | 'delivery-uncertain'
   | 'invalid-argument'
   | 'topic-deleted'
+  | 'transaction-aborted'
+  | 'transaction-outcome-unknown'
   | 'unexpected-reply';
 
 export type ErrorCode = ErrorName | LocalCode | 'unknown-error';
@@ -88,7 +90,25 @@ export class BatchRejectedError extends MillraceError {
 
 /** The server has lost this producer's state, or another producer has fenced it. */
 export class ProducerStateError extends MillraceError {
-  override readonly name = 'ProducerStateError';
+  override readonly name: string = 'ProducerStateError';
+}
+
+/**
+ * A newer producer uses the same transactional id, or an operator aborted the transaction. Nothing of it was committed, and this
+ * producer must stop.
+ */
+export class ProducerFencedError extends ProducerStateError {
+  override readonly name = 'ProducerFencedError';
+}
+
+/** A transaction was aborted because of `cause`, such as a failed send or a timeout. The producer can begin another. */
+export class TransactionAbortedError extends MillraceError {
+  override readonly name = 'TransactionAbortedError';
+}
+
+/** The commit was requested but not confirmed. Either all or none of the transaction is committed. */
+export class TransactionOutcomeUnknownError extends MillraceError {
+  override readonly name = 'TransactionOutcomeUnknownError';
 }
 
 /** The records were sent, but the client can no longer determine whether they were stored. */
@@ -156,7 +176,7 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'invalid-timestamp': BatchRejectedError,
   'out-of-order-sequence': ProducerStateError,
   'unknown-producer': ProducerStateError,
-  'producer-fenced': ProducerStateError,
+  'producer-fenced': ProducerFencedError,
   'duplicate-sequence': ProducerStateError,
   'invalid-batch': BatchRejectedError,
   'unsupported-compression': BatchRejectedError,
@@ -253,6 +273,33 @@ export const timedOut = (what: string, timeoutMs: number) =>
 export function deliveryUncertain({ reason }: MillraceError): DeliveryUncertainError {
   const message = `the records were sent but may or may not have been stored: ${reason}`;
   return new DeliveryUncertainError('delivery-uncertain', message, false, 'check whether they were stored before resending them');
+}
+
+/** It is retriable unless the same transaction would fail again, as it would with a record that is too large. */
+export function transactionAborted(cause: unknown): TransactionAbortedError {
+  const { reason, retriable, code } = toMillraceError(cause);
+  const isTransient = retriable || transientInTransaction.includes(code);
+  return Object.assign(
+    new TransactionAbortedError('transaction-aborted', `the transaction was aborted: ${reason}`, isTransient),
+    { cause },
+  );
+}
+
+/** Errors that are final for a batch, but do not affect the next transaction. A producer that really is fenced learns it when it aborts. */
+const transientInTransaction: readonly ErrorCode[] = [
+  'delivery-uncertain',
+  'out-of-order-sequence',
+  'unknown-producer',
+  'producer-fenced',
+  'no-transaction',
+  'invalid-producer-id-mapping',
+  'transaction-abortable',
+];
+
+export function outcomeUnknown(cause: MillraceError): TransactionOutcomeUnknownError {
+  const message = `the transaction may or may not have been committed: ${cause.reason}`;
+  const hint = 'do not simply repeat it; resume from the committed offsets';
+  return Object.assign(new TransactionOutcomeUnknownError('transaction-outcome-unknown', message, false, hint), { cause });
 }
 
 /** Picks which of two failures to report: the first, unless only the second is a `DeliveryUncertainError`. */

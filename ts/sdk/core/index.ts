@@ -2,6 +2,8 @@
 
 export type { NodeStatus, PartitionHealth, QuorumStatus } from '../../model/cluster-status.js';
 export type { ErrorName } from '../../model/errors.js';
+export type { Isolation } from '../../model/ports.js';
+export type { HangingTransaction, TransactionPartition, TransactionStatus } from '../../model/transaction-status.js';
 export type { AckedDurability, Acks } from '../../wire/proto/enums.js';
 export { BatchWriter, recordSizeMax as maxRecordSize } from '../../wire/records/batch-writer.js';
 export type { CompressionName } from '../../wire/records/header.js';
@@ -12,7 +14,7 @@ export type { Admin, ElectionOptions, ElectionResult, ListedOffset, NewTopic } f
 export type { Client, ConnectOptions, GatewayAddresses } from './client.js';
 export type { ConsumerBatch, ConsumerHeader, ConsumerRecord, RawBatch } from './consumer/batch.js';
 export type { Consumer } from './consumer/consumer.js';
-export type { ConsumerEvent } from './consumer/events.js';
+export type { ConsumerEvent, Skip } from './consumer/events.js';
 export type { FetchOptions, FetchResult } from './consumer/fetch.js';
 export type { ConsumerOptions, TopicSelection } from './consumer/options.js';
 export type { Position, Positions } from './consumer/positions.js';
@@ -39,11 +41,14 @@ export {
   LimitExceededError,
   MillraceError,
   OffsetOutOfRangeError,
+  ProducerFencedError,
   ProducerStateError,
   ProtocolError,
   ServerError,
   StorageError,
   TimeoutError,
+  TransactionAbortedError,
+  TransactionOutcomeUnknownError,
   UnavailableError,
   UnknownTopicError,
 } from './errors.js';
@@ -54,4 +59,11 @@ export type { Partitioner } from './producer/partitioner.js';
 export type { Producer } from './producer/producer.js';
 export type { ProducerRecord, RecordMetadata } from './producer/record.js';
 export { type Bytes, type Deserializer, json, type Serializer, text } from './serde.js';
+export type { TableChange } from './table/entries.js';
+export type { TableKey, TableOptions } from './table/options.js';
+export type { Table, TableEvents, TableStatus } from './table/table.js';
+export type { ConsumedOffsets, GroupOffset } from './transaction/offsets.js';
+export type { TransactionalProducerOptions } from './transaction/options.js';
+export type { Transaction } from './transaction/transaction.js';
+export type { TransactionalProducer } from './transaction/transactional-producer.js';
 export { version } from './version.js';

@@ -134,9 +134,10 @@ export class BatchWriter {
 }
 
 /** Writes the producer fields (-1 if `producer` is omitted) and then the CRC. The batch must not be a control batch. */
-export function stampBatch(batch: Uint8Array, crc32c: Crc32c, producer?: ProducerSequence): void {
+export function stampBatch(batch: Uint8Array, crc32c: Crc32c, producer?: ProducerSequence, isTransactional = false): void {
   const view = new DataView(batch.buffer, batch.byteOffset, batch.byteLength);
   assert((view.getInt16(layout.attributes) & attributeBits.control) === 0, 'a producer cannot stamp a control batch');
+  if (isTransactional) view.setInt16(layout.attributes, view.getInt16(layout.attributes) | attributeBits.transactional);
   view.setBigInt64(layout.producerId, BigInt(producer?.producerId ?? -1));
   view.setInt16(layout.producerEpoch, producer?.producerEpoch ?? -1);
   view.setInt32(layout.baseSequence, producer?.baseSequence ?? -1);

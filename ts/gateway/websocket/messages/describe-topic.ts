@@ -9,7 +9,15 @@ export const describeTopic: MessageHandler<'describeTopic'> = (context, requestI
     const { topic } = result.value;
     const usage = topic.partitions.flatMap(({ partition }) => {
       const found = result.value.usage.get(partition);
-      return found === undefined ? [] : { ...found, partition, logStartOffset: found.logStart, segments: found.segmentsCount };
+      return found === undefined
+        ? []
+        : {
+            ...found,
+            partition,
+            logStartOffset: found.logStart,
+            lastStableOffset: found.lastStable,
+            segments: found.segmentsCount,
+          };
     });
     const configs = context.operations.node
       .configsOf(name)

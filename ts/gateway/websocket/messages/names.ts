@@ -21,6 +21,13 @@ const names: { readonly [Name in RequestName]: Name } = {
   describeNode: 'describeNode',
   describeCluster: 'describeCluster',
   electLeaders: 'electLeaders',
+  initTransactions: 'initTransactions',
+  sendOffsets: 'sendOffsets',
+  endTransaction: 'endTransaction',
+  fetchOffsets: 'fetchOffsets',
+  listTransactions: 'listTransactions',
+  describeTransaction: 'describeTransaction',
+  abortTransaction: 'abortTransaction',
 };
 
 /** Kept separate from the handlers, so that the cluster thread can allocate the request counters without loading them. */

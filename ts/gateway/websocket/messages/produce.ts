@@ -22,10 +22,18 @@ export const produce: MessageHandler<'produce'> = (context, requestId, body) => 
   if (body.entries.length > entriesMax) {
     return context.fail(requestId, { error: 'limit-exceeded', message: `a request may contain at most ${entriesMax} batches` });
   }
+  const { transactionalId } = body;
+  if (transactionalId !== '' && acks !== 'all') {
+    return context.fail(requestId, {
+      error: 'invalid-request',
+      message: 'the batches of a transaction must be sent with ACKS_ALL',
+    });
+  }
   const timeoutMs = Math.min(body.timeoutMs || timeoutMsDefault, timeoutMsMax);
   const minDurability = durability === 'none' ? undefined : durability;
   const request = { acks, timeoutMs, minDurability, createsTopics: true, forwards: true, entries: body.entries };
-  context.operations.produce.start(request, (results) => {
+  const transaction = { transactionalId, transactionVersion: 2 } as const;
+  context.operations.produce.start(transactionalId === '' ? request : { ...request, transaction }, (results) => {
     context.respond(requestId, { produce: { results: results.map(wireResult) } });
   });
 };

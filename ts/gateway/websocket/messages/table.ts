@@ -10,6 +10,7 @@ import { describeNode } from './describe-node.js';
 import { describeTopic } from './describe-topic.js';
 import { electLeaders } from './elect-leaders.js';
 import { fetch } from './fetch.js';
+import { fetchOffsets, sendOffsets } from './group-offsets.js';
 import type { MessageContext, MessageHandler } from './handler.js';
 import { listOffsets } from './list-offsets.js';
 import { metadata } from './metadata.js';
@@ -17,6 +18,7 @@ import type { RequestName } from './names.js';
 import { ping } from './ping.js';
 import { produce } from './produce.js';
 import { subscribe } from './subscribe.js';
+import { abortTransaction, describeTransaction, endTransaction, initTransactions, listTransactions } from './transactions.js';
 import { unsubscribe } from './unsubscribe.js';
 
 const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
@@ -37,6 +39,13 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   describeNode,
   describeCluster,
   electLeaders,
+  initTransactions,
+  sendOffsets,
+  endTransaction,
+  fetchOffsets,
+  listTransactions,
+  describeTransaction,
+  abortTransaction,
 };
 
 export function dispatchRequest(context: MessageContext, message: ClientMessage & { readonly body: RequestName }): void {

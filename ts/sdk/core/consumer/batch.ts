@@ -89,6 +89,11 @@ export function checkCrc(batch: Uint8Array, header: BatchHeader, topicPartition:
   if (!hasValidCrc(batch, header, context.crc32c)) throw corruptBatchError(topicPartition, header.baseOffset, 'CRC mismatch');
 }
 
+/** Whether a batch is a transaction marker, was aborted, or was emptied by compaction. An empty batch may still name a codec. */
+export function hasNoRecords({ isControl, recordsCount }: BatchHeader): boolean {
+  return isControl || recordsCount === 0;
+}
+
 /** Returns the batch's uncompressed record bytes: directly if it is not compressed, otherwise as a promise. */
 export function decompressRecords(
   batch: Uint8Array,

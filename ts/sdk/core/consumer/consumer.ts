@@ -25,6 +25,12 @@ import { TopicReader } from './topic-reader.js';
 
 const windowMin = 64 * 1024;
 
+/** The client or table that created a consumer. */
+interface ConsumerOwner {
+  onClosed?(): void;
+  onConnectionLost?(): void;
+}
+
 /**
  * Consumes topics. Use `for await` on the consumer to read records, or on `batches()` to read batches.
  *
@@ -36,7 +42,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #connectionPool: ConnectionPool;
   #lease: ConnectionLease;
   readonly #settings: ConsumerSettings;
-  readonly #onClosed: () => void;
+  readonly #owner: ConsumerOwner;
   readonly #inbox = new Inbox();
   #stopListening: () => void;
   #readers: TopicReader[] = [];
@@ -51,10 +57,10 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #current: DecodedBatch | undefined;
   #read: () => BatchRecord | undefined = () => undefined;
 
-  constructor(context: Context, connectionPool: ConnectionPool, options: ConsumerOptions<Key, Value>, onClosed: () => void) {
+  constructor(context: Context, connectionPool: ConnectionPool, options: ConsumerOptions<Key, Value>, owner: ConsumerOwner) {
     this.#context = context;
     this.#connectionPool = connectionPool;
-    this.#onClosed = onClosed;
+    this.#owner = owner;
     this.#settings = consumerSettings(options);
     const selections = selectionsOf(options.topics, options.from, options.resumeToken);
     this.#lease = connectionPool.acquire(topicsOf(selections));
@@ -166,7 +172,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#onClosed();
+    this.#owner.onClosed?.();
     this.#removeAbortListener();
     this.#stopListening();
     this.#discardBuffered();
@@ -285,7 +291,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
         this.#pushReader = undefined;
         pushReader.release();
       } else {
-        const current = await pushReader.next();
+        const current = await pushReader.next(this.#settings.onSkip);
         // The consumer may have been closed or reassigned during decompression.
         if (current !== undefined && this.#pushReader === pushReader) return current;
       }
@@ -313,7 +319,10 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     const context = { ...this.#context, connection };
     const window = Math.max(windowMin, Math.floor(this.#settings.maxBufferedBytes / selections.length));
     const newId = () => nextSubscriptionId(connection);
-    this.#readers = selections.map((selection) => new TopicReader(selection, window, context, this.#inbox, newId));
+    const { isolation } = this.#settings;
+    this.#readers = selections.map(
+      (selection) => new TopicReader({ ...selection, isolation }, window, context, this.#inbox, newId),
+    );
     this.#isStarted = false;
   }
 
@@ -322,6 +331,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       onOpen: () => this.#sync(),
       onLost: () => {
         for (const reader of this.#readers) reader.handleConnectionLost();
+        this.#owner.onConnectionLost?.();
       },
       onPush: (push) => this.#handlePush(push),
       onEvent: (event) => this.#handleEvent(event),

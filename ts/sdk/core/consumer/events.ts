@@ -5,6 +5,12 @@ interface PartitionEvent {
   readonly partition: number;
 }
 
+/** A partition's position has moved to `nextOffset` without a record. */
+export interface Skip extends PartitionEvent {
+  readonly nextOffset: number;
+  readonly highWatermark: number;
+}
+
 /** A change that affects a consumer. Events are delivered in order with the partition's records. */
 export type ConsumerEvent =
   /** The records from `requestedOffset` up to `offset` were removed by retention or deletion. */

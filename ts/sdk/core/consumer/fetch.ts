@@ -16,11 +16,12 @@ import {
 import { type Context, withRetries } from '../context.js';
 import { CorruptDataError, invalidArgument, ProtocolError } from '../errors.js';
 import { type Deserializer, defaultDeserializer } from '../serde.js';
-import { type ConsumerRecord, checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from './batch.js';
+import { type ConsumerRecord, checkCrc, decompressRecords, hasNoRecords, parseBatchHeader, StoredRecords } from './batch.js';
 import type { ConsumerEvent } from './events.js';
+import { type IsolationOption, isolationShape, wireIsolation } from './isolation.js';
 import { checkPosition, isPosition, type Position } from './positions.js';
 
-export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null> {
+export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null> extends IsolationOption {
   readonly topic: string;
   readonly partition: number;
   /**
@@ -49,6 +50,8 @@ export interface FetchResult<Key = Uint8Array | null, Value = Uint8Array | null>
   readonly next: Position;
   readonly logStartOffset: number;
   readonly highWatermark: number;
+  /** Where the oldest open transaction begins, or else the high watermark. */
+  readonly lastStableOffset: number;
   /** Set if the requested position is not in the log. `records` is then empty, and `next` is the position to resume from. */
   readonly event: Extract<ConsumerEvent, { readonly type: 'offset-out-of-range' | 'truncated' | 'topic-recreated' }> | undefined;
 }
@@ -61,6 +64,7 @@ export const partitionReadShape = {
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
   signal: aSignal,
+  ...isolationShape,
 };
 
 const fetchShape: Shape<FetchOptions> = {
@@ -93,6 +97,7 @@ export async function fetchOnce<Key, Value>(
     maxWaitMs: waitMs,
     leaderEpoch: position.leaderEpoch,
     topicId: position.topicId === undefined ? new Uint8Array(0) : topicIdBytes(position.topicId),
+    isolation: wireIsolation(options),
   };
   signal?.throwIfAborted();
   const promise = withRetries(context, timeoutMs + waitMs, (ms) => {
@@ -133,7 +138,7 @@ class FetchDecoder<Key, Value> {
   }
 
   async decode(): Promise<FetchResult<Key, Value>> {
-    const { logStartOffset, highWatermark, nextOffset: offset, leaderEpoch } = this.#reply;
+    const { logStartOffset, highWatermark, lastStableOffset, nextOffset: offset, leaderEpoch } = this.#reply;
     const topicId = this.#topicId;
     const event = this.#event();
     if (event !== undefined || this.#reply.batches.length === 0) {
@@ -141,13 +146,20 @@ class FetchDecoder<Key, Value> {
       // diverged.
       const at = this.#options.offset;
       const epoch = event === undefined && typeof at === 'object' ? at.leaderEpoch : undefined;
-      return { records: [], next: { topicId, offset, leaderEpoch: epoch }, logStartOffset, highWatermark, event };
+      return {
+        records: [],
+        next: { topicId, offset, leaderEpoch: epoch },
+        logStartOffset,
+        highWatermark,
+        lastStableOffset,
+        event,
+      };
     }
     const batches = await this.#batches();
     const last = batches.at(-1);
     const next = last === undefined ? { topicId, offset, leaderEpoch } : { topicId, ...last.end };
     const records = { [Symbol.iterator]: () => this.#recordsOf(batches) };
-    return { records, next, logStartOffset, highWatermark, event };
+    return { records, next, logStartOffset, highWatermark, lastStableOffset, event };
   }
 
   /** Decodes batches up to the first corrupt one. The corruption is thrown only if it is in the first batch. */
@@ -164,7 +176,9 @@ class FetchDecoder<Key, Value> {
         rest = rest.subarray(header.size);
         checkCrc(batch, header, topicPartition, this.#context);
         const end = { offset: header.lastOffset + 1, leaderEpoch: header.leaderEpoch };
-        const recordBytes = header.isControl ? undefined : await decompressRecords(batch, header, topicPartition, this.#context);
+        const recordBytes = hasNoRecords(header)
+          ? undefined
+          : await decompressRecords(batch, header, topicPartition, this.#context);
         size += recordBytes?.length ?? 0;
         const from = this.#from;
         const records = recordBytes && new StoredRecords(header, recordBytes, from, Number.POSITIVE_INFINITY, topicPartition);

@@ -16,7 +16,8 @@ import {
 } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
 import { type Deserializer, defaultDeserializer } from '../serde.js';
-import type { ConsumerEvent } from './events.js';
+import type { ConsumerEvent, Skip } from './events.js';
+import { type IsolationOption, isolationShape } from './isolation.js';
 import { decodeToken, type Position } from './positions.js';
 import { type StartPosition, startAt } from './start.js';
 
@@ -28,7 +29,7 @@ export interface TopicSelection {
   readonly from?: StartPosition;
 }
 
-export interface ConsumerOptions<Key, Value> {
+export interface ConsumerOptions<Key, Value> extends IsolationOption {
   readonly topics: readonly (string | TopicSelection)[];
   /** Start position for topics that do not set their own. Default: `end` (new records only). */
   readonly from?: StartPosition;
@@ -39,6 +40,11 @@ export interface ConsumerOptions<Key, Value> {
   /** Maximum bytes of unread records to buffer before the server stops pushing. Default: 4 MiB. */
   readonly maxBufferedBytes?: number;
   readonly onEvent?: (event: ConsumerEvent) => void;
+  /**
+   * Called when a position moves past offsets that have no records for the application: transaction markers, aborted records, or
+   * records that compaction removed. Code that waits to reach an offset needs it, because a partition can end with such offsets.
+   */
+  readonly onSkip?: (skip: Skip) => void;
   /** Aborting closes the consumer without an error. */
   readonly signal?: AbortSignal;
 }
@@ -54,6 +60,8 @@ const consumerShape: Shape<ConsumerOptions<unknown, unknown>> = {
   valueDeserializer: aFunction,
   maxBufferedBytes: aNumber,
   onEvent: aFunction,
+  onSkip: aFunction,
+  ...isolationShape,
   signal: aSignal,
 };
 
@@ -70,11 +78,12 @@ export interface Selection {
   readonly positions: ReadonlyMap<number, Position | StartPosition>;
 }
 
-export interface ConsumerSettings {
+export interface ConsumerSettings extends IsolationOption {
   readonly key: Deserializer<unknown>;
   readonly value: Deserializer<unknown>;
   readonly maxBufferedBytes: number;
   readonly onEvent: (event: ConsumerEvent) => void;
+  readonly onSkip: ((skip: Skip) => void) | undefined;
 }
 
 export function consumerSettings<Key, Value>(options: ConsumerOptions<Key, Value>): ConsumerSettings {
@@ -84,6 +93,8 @@ export function consumerSettings<Key, Value>(options: ConsumerOptions<Key, Value
     value: options.valueDeserializer ?? defaultDeserializer,
     maxBufferedBytes: checkRange('maxBufferedBytes', options.maxBufferedBytes ?? 4 * 1024 * 1024, 1, 2 ** 31),
     onEvent: options.onEvent ?? (() => undefined),
+    onSkip: options.onSkip,
+    isolation: options.isolation,
   };
 }
 

@@ -27,7 +27,7 @@ export function isPosition(at: Position | StartPosition): at is Position {
   return typeof at === 'object' && at !== null && 'topicId' in at;
 }
 
-const positionShape: Shape<Position> = {
+export const positionShape: Shape<Position> = {
   topicId: required(rule('a topic id', (value) => typeof value === 'string' && isTopicId(value))),
   offset: required(aCount),
   leaderEpoch: aNumber,

@@ -2,7 +2,8 @@ import { topicIdOf } from '../../../model/ids.js';
 import type { BatchHeader } from '../../../wire/records/header.js';
 import type { Context } from '../context.js';
 import { CorruptDataError } from '../errors.js';
-import { checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from './batch.js';
+import { checkCrc, decompressRecords, hasNoRecords, parseBatchHeader, StoredRecords } from './batch.js';
+import type { Skip } from './events.js';
 import type { InboxItem } from './inbox.js';
 import type { PartitionReader } from './partition-reader.js';
 import type { Position } from './positions.js';
@@ -47,7 +48,7 @@ export class PushReader {
    * Reads the next batch. Returns undefined if it has no records in the requested range. After an error, the next call
    * skips the batch if it is corrupt and retries it otherwise.
    */
-  async next(): Promise<DecodedBatch | undefined> {
+  async next(onSkip: ((skip: Skip) => void) | undefined): Promise<DecodedBatch | undefined> {
     const { partition, push, generation, limit } = this.#item;
     const header = this.#nextHeader();
     const bytes = this.#rest.subarray(0, header.size);
@@ -59,11 +60,17 @@ export class PushReader {
     if (topicId === undefined || header.lastOffset < from || header.baseOffset >= limit) return undefined;
     checkCrc(bytes, header, partition, this.#context);
     const end: Position = { topicId, offset: Math.min(header.lastOffset + 1, limit), leaderEpoch: header.leaderEpoch };
-    const records = header.isControl ? undefined : await this.#records(bytes, header, from);
+    const records = hasNoRecords(header) ? undefined : await this.#records(bytes, header, from);
     // The partition may have been moved by a seek during decompression.
     if (this.#isStale) return undefined;
     if (records?.isEmpty === false) return { partition, generation, records, end, highWatermark: push.highWatermark };
     partition.delivered = end;
+    onSkip?.({
+      topic: partition.topic,
+      partition: partition.partition,
+      nextOffset: end.offset,
+      highWatermark: push.highWatermark,
+    });
     return undefined;
   }
 

@@ -5,6 +5,7 @@ import { type Context, retryDelayMs, sleep } from '../context.js';
 import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
 import type { Inbox } from './inbox.js';
+import { type IsolationOption, wireIsolation } from './isolation.js';
 import type { Selection } from './options.js';
 import { PartitionReader } from './partition-reader.js';
 import { PausedPartitions } from './pauses.js';
@@ -20,7 +21,7 @@ const retryTimeoutMs = 15_000;
  */
 export class TopicReader {
   readonly partitions = new Map<number, PartitionReader>();
-  readonly selection: Selection;
+  readonly selection: Selection & IsolationOption;
   /** Flow-control window: the maximum bytes of this topic that may be buffered unread. */
   readonly window: number;
   /** The server's limit on the credit of one subscription. */
@@ -55,7 +56,13 @@ export class TopicReader {
   #consumedSize = 0;
   #bufferedSize = 0;
 
-  constructor(selection: Selection, window: number, context: Context, inbox: Inbox, newSubscriptionId: () => number) {
+  constructor(
+    selection: Selection & IsolationOption,
+    window: number,
+    context: Context,
+    inbox: Inbox,
+    newSubscriptionId: () => number,
+  ) {
     this.selection = selection;
     this.window = window;
     this.#context = context;
@@ -249,6 +256,7 @@ export class TopicReader {
       start: startAt(this.#defaultStart),
       credit: isPositionLookup ? 0 : Math.max(1, this.#effectiveWindow - this.#bufferedSize),
       includeNewPartitions: isAll,
+      isolation: wireIsolation(this.selection),
     };
     const generations = new Map(wanted.map(({ partition, generation }) => [partition, generation]));
     await this.#context.connection

@@ -2,7 +2,7 @@ import { acks, durabilities } from '../../../wire/proto/enums.js';
 import type { Limits, ProduceResponse } from '../../../wire/proto/generated/messages.js';
 import { backoffMs } from '../backoff.js';
 import { type Context, retryDelayMs } from '../context.js';
-import { MillraceError, ProtocolError, toMillraceError } from '../errors.js';
+import { errorForName, MillraceError, ProtocolError, toMillraceError } from '../errors.js';
 import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { type Outcome, outcomeOf, outcomeOfError } from './outcome.js';
@@ -13,6 +13,13 @@ interface RequestBatch {
   readonly queue: PartitionQueue;
   readonly entry: Entry<OpenBatch>;
   readonly bytes: Uint8Array;
+}
+
+/** The transaction that a producer's batches belong to. It changes only while none of them is unsettled. */
+export interface TransactionScope {
+  readonly transactionalId: string;
+  /** A new object for every transaction. */
+  identity(): ProducerIdentity;
 }
 
 /** Large enough to amortize per-request overhead, and small enough that requests do not delay each other. */
@@ -34,6 +41,7 @@ export class ProduceDispatcher {
   readonly #settings: ProducerSettings;
   readonly #onSettled: (queue: PartitionQueue, settled: readonly Settled<OpenBatch>[]) => void;
   readonly #onUnknownTopic: (topic: string) => void;
+  readonly #transaction: TransactionScope | undefined;
   /** Partitions that have unsettled batches. */
   readonly #active = new Set<PartitionQueue>();
   /** The active partitions that have batches waiting to be sent, in round-robin order. */
@@ -50,7 +58,9 @@ export class ProduceDispatcher {
     settings: ProducerSettings,
     onSettled: (queue: PartitionQueue, settled: readonly Settled<OpenBatch>[]) => void,
     onUnknownTopic: (topic: string) => void,
+    transaction: TransactionScope | undefined,
   ) {
+    this.#transaction = transaction;
     this.#context = context;
     this.#settings = settings;
     this.#onSettled = onSettled;
@@ -129,7 +139,8 @@ export class ProduceDispatcher {
     let notBefore = Number.POSITIVE_INFINITY;
     for (const queue of this.#waiting) {
       const { sender } = queue;
-      if (sender.needsIdentity) this.#requestIdentity(queue);
+      if (this.#transaction !== undefined) queue.joinTransaction(this.#transaction.identity());
+      else if (sender.needsIdentity) this.#requestIdentity(queue);
       if (sender.notBefore > now) notBefore = Math.min(notBefore, sender.notBefore);
       const next = sender.next(now)?.bytes;
       if (next === undefined) continue;
@@ -174,6 +185,7 @@ export class ProduceDispatcher {
       acks: acks[this.#settings.acks],
       timeoutMs: this.#settings.requestTimeoutMs,
       minDurability: durabilities[this.#settings.minDurability],
+      transactionalId: this.#transaction?.transactionalId,
       entries: sent.map(({ queue: { topic, partition }, bytes }) => ({ topic, partition, batch: bytes })),
     };
     const onResponse = (handle: () => void) => {
@@ -233,7 +245,10 @@ export class ProduceDispatcher {
       observe('producer.retry', { topic: queue.topic, partition: queue.partition, reason: outcome.error.code });
       if (refreshCodes.has(outcome.error.code)) this.#onUnknownTopic(queue.topic);
     }
-    this.#onSettled(queue, queue.sender.handleResponse(entry, outcome, retryAt));
+    // A transaction cannot continue under another producer id, so a sequence error that a retry cannot fix is final.
+    const settled = queue.sender.handleResponse(entry, outcome, retryAt);
+    const isStuck = this.#transaction !== undefined && queue.sender.needsIdentity;
+    this.#onSettled(queue, isStuck ? [...settled, ...queue.sender.failAll(errorForName('out-of-order-sequence'))] : settled);
     this.#updateMembership(queue);
   }
 

@@ -66,7 +66,7 @@ export interface ProducerOptions<Key = Bytes, Value = Bytes> extends ProducerCal
   readonly minDurability?: Exclude<AckedDurability, 'none'>;
 }
 
-const shape: Shape<ProducerOptions> = {
+export const producerShape: Shape<ProducerOptions> = {
   lingerMs: aNumber,
   maxBatchSize: aNumber,
   maxBufferedBytes: aNumber,
@@ -101,7 +101,7 @@ export interface ProducerSettings {
 }
 
 export function producerSettings<Key, Value>(options: ProducerOptions<Key, Value>): ProducerSettings {
-  checkOptions('producer', options, shape);
+  checkOptions('producer', options, producerShape);
   const acks = typeof options.acks === 'number' ? acksByNumber[options.acks] : (options.acks ?? 'all');
   if (acks === 'none' && options.idempotent === true) throw invalidArgument("idempotent cannot be enabled when acks is 'none'");
   const deliveryTimeoutMs = checkRange('deliveryTimeoutMs', options.deliveryTimeoutMs ?? 120_000, 1, timerMsMax);

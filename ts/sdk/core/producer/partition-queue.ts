@@ -4,7 +4,7 @@ import type { Context } from '../context.js';
 import { MillraceError, toMillraceError } from '../errors.js';
 import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
-import { deduplicationWindow, type Entry, PartitionSender, type Settled } from './partition-sender.js';
+import { deduplicationWindow, type Entry, PartitionSender, type ProducerIdentity, type Settled } from './partition-sender.js';
 
 /** The batches of one partition: the open batch, those being compressed, and those handed to the sender. */
 export class PartitionQueue {
@@ -20,6 +20,8 @@ export class PartitionQueue {
   /** Resolves once all closed batches have been handed to the sender, in order. */
   #compressionTail: Promise<void> | undefined;
   #compressing: OpenBatch[] = [];
+  /** The identity of the last transaction that wrote to this partition. */
+  #transactionIdentity: ProducerIdentity | undefined;
 
   constructor(topic: string, partition: number, context: Context, settings: ProducerSettings) {
     this.topic = topic;
@@ -70,12 +72,19 @@ export class PartitionQueue {
     this.sender.push(batch);
   }
 
+  /** Restarts the sequence numbers if `identity` belongs to a new transaction. */
+  joinTransaction(identity: ProducerIdentity): void {
+    if (this.#transactionIdentity === identity) return;
+    this.#transactionIdentity = identity;
+    this.sender.setIdentity(identity);
+  }
+
   /** Stamps the batch with the producer id and sequence assigned by the sender, and returns its bytes. */
   stampedBytes({ batch, identity, sequence }: Entry<OpenBatch>): Uint8Array {
     const { bytes } = batch;
     if (bytes === undefined) throw new MillraceError('unknown-error', 'a batch was sent before it was closed');
     const sequenced = identity === undefined || sequence === undefined ? undefined : { ...identity, baseSequence: sequence };
-    stampBatch(bytes, this.#context.crc32c, sequenced);
+    stampBatch(bytes, this.#context.crc32c, sequenced, this.#transactionIdentity !== undefined);
     return bytes;
   }
 

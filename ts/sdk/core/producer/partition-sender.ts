@@ -125,7 +125,7 @@ export class PartitionSender<Batch extends SentBatch> {
   }
 
   setIdentity(identity: ProducerIdentity): void {
-    assert(this.#identity === undefined, 'the sender already has a producer id');
+    assert(this.#entries[0]?.sequence === undefined, 'a batch of the previous producer id is unsettled');
     this.#identity = identity;
     this.#nextSequence = 0;
     this.#isKnownToLog = false;

@@ -2,6 +2,7 @@ import { durabilityNameOf } from '../../../wire/proto/enums.js';
 import type { ProduceResult } from '../../../wire/proto/generated/messages.js';
 import { type BatchWriter, recordSizeMax } from '../../../wire/records/batch-writer.js';
 import { checkArgument, checkTopicName, rule } from '../arguments.js';
+import { invokeCallback } from '../callbacks.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import type { Context } from '../context.js';
 import {
@@ -16,7 +17,7 @@ import {
   toMillraceError,
 } from '../errors.js';
 import type { Bytes } from '../serde.js';
-import { ProduceDispatcher } from './dispatch.js';
+import { ProduceDispatcher, type TransactionScope } from './dispatch.js';
 import { Linger } from './linger.js';
 import { type BatchMetadata, OpenBatch } from './open-batch.js';
 import { type ProducerCallbacks, type ProducerOptions, type ProducerSettings, producerSettings } from './options.js';
@@ -71,7 +72,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   #terminalError: MillraceError | undefined;
   #cancelExpiry: (() => void) | undefined;
 
-  constructor(context: Context, options: ProducerOptions<Key, Value>, onClosed: () => void) {
+  constructor(context: Context, options: ProducerOptions<Key, Value>, onClosed: () => void, transaction?: TransactionScope) {
     this.#context = context;
     this.#onClosed = onClosed;
     this.#settings = producerSettings(options);
@@ -87,6 +88,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
           .get(topic)
           ?.refresh()
           .catch(() => undefined),
+      transaction,
     );
     this.#stopListening = context.connection.listen({
       onOpen: () => this.#dispatch.scheduleSend(),
@@ -121,6 +123,13 @@ export class Producer<Key = Bytes, Value = Bytes> {
     const waiting = this.#enqueue(record, false);
     if (waiting !== undefined) return markHandled(waiting);
     return this.#isFull ? this.#waitForSpace() : undefined;
+  }
+
+  /** Transactions need a producer that was created with a `transactionalId`. */
+  transaction(_: never): never {
+    throw invalidArgument(
+      "transaction: create the producer with a transactional id: client.producer({ transactionalId: 'name' })",
+    );
   }
 
   /** Returns a topic's partition count, creating the topic if the server allows auto-creation. The result is cached. */
@@ -509,20 +518,6 @@ function markHandled(result: Promise<unknown>): Promise<void> {
   const accepted = result.then(() => undefined);
   accepted.catch(() => undefined);
   return accepted;
-}
-
-/**
- * Calls an application callback. If it throws, the error is rethrown as an uncaught exception in a microtask, after the
- * producer has finished its current work.
- */
-function invokeCallback<T>(callback: ((argument: T) => void) | undefined, argument: T): void {
-  try {
-    callback?.(argument);
-  } catch (error) {
-    queueMicrotask(() => {
-      throw error;
-    });
-  }
 }
 
 function unsentAtClose(waitedMs: number, why: string): ConnectionError {

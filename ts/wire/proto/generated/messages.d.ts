@@ -78,6 +78,25 @@ export declare const millrace: {
     readonly ListOffsetsRequest: Codec<ListOffsetsRequest>;
     readonly ListOffsetsResponse: Codec<ListOffsetsResponse>;
     readonly ListedOffset: Codec<ListedOffset>;
+    readonly ProducerIdentity: Codec<ProducerIdentity>;
+    readonly InitTransactionsRequest: Codec<InitTransactionsRequest>;
+    readonly InitTransactionsResponse: Codec<InitTransactionsResponse>;
+    readonly GroupOffset: Codec<GroupOffset>;
+    readonly SendOffsetsRequest: Codec<SendOffsetsRequest>;
+    readonly SendOffsetsResponse: Codec<SendOffsetsResponse>;
+    readonly EndTransactionRequest: Codec<EndTransactionRequest>;
+    readonly EndTransactionResponse: Codec<EndTransactionResponse>;
+    readonly FetchOffsetsRequest: Codec<FetchOffsetsRequest>;
+    readonly FetchOffsetsResponse: Codec<FetchOffsetsResponse>;
+    readonly ListTransactionsRequest: Codec<ListTransactionsRequest>;
+    readonly ListTransactionsResponse: Codec<ListTransactionsResponse>;
+    readonly DescribeTransactionRequest: Codec<DescribeTransactionRequest>;
+    readonly DescribeTransactionResponse: Codec<DescribeTransactionResponse>;
+    readonly TransactionStatus: Codec<TransactionStatus>;
+    readonly TransactionPartition: Codec<TransactionPartition>;
+    readonly AbortTransactionRequest: Codec<AbortTransactionRequest>;
+    readonly HangingTransaction: Codec<HangingTransaction>;
+    readonly AbortTransactionResponse: Codec<AbortTransactionResponse>;
     readonly PartitionHealth: { readonly PARTITION_HEALTH_HEALTHY: 0; readonly PARTITION_HEALTH_UNDER_REPLICATED: 1; readonly PARTITION_HEALTH_UNDER_MIN_ISR: 2; readonly PARTITION_HEALTH_OFFLINE: 3 };
     readonly ConfigSource: { readonly CONFIG_SOURCE_DEFAULT: 0; readonly CONFIG_SOURCE_NODE: 1; readonly CONFIG_SOURCE_TOPIC: 2 };
     readonly Durability: { readonly DURABILITY_UNSPECIFIED: 0; readonly DURABILITY_BUFFERED: 1; readonly DURABILITY_FSYNC: 2 };
@@ -111,6 +130,13 @@ export type ClientMessage = {
   | { readonly body: 'describeNode'; readonly describeNode: DescribeNodeRequest }
   | { readonly body: 'describeCluster'; readonly describeCluster: DescribeClusterRequest }
   | { readonly body: 'electLeaders'; readonly electLeaders: ElectLeadersRequest }
+  | { readonly body: 'initTransactions'; readonly initTransactions: InitTransactionsRequest }
+  | { readonly body: 'sendOffsets'; readonly sendOffsets: SendOffsetsRequest }
+  | { readonly body: 'endTransaction'; readonly endTransaction: EndTransactionRequest }
+  | { readonly body: 'fetchOffsets'; readonly fetchOffsets: FetchOffsetsRequest }
+  | { readonly body: 'listTransactions'; readonly listTransactions: ListTransactionsRequest }
+  | { readonly body: 'describeTransaction'; readonly describeTransaction: DescribeTransactionRequest }
+  | { readonly body: 'abortTransaction'; readonly abortTransaction: AbortTransactionRequest }
   | { readonly body?: undefined }
 );
 
@@ -139,6 +165,13 @@ export type ServerMessage = {
   | { readonly body: 'describeNode'; readonly describeNode: DescribeNodeResponse }
   | { readonly body: 'describeCluster'; readonly describeCluster: DescribeClusterResponse }
   | { readonly body: 'electLeaders'; readonly electLeaders: ElectLeadersResponse }
+  | { readonly body: 'initTransactions'; readonly initTransactions: InitTransactionsResponse }
+  | { readonly body: 'sendOffsets'; readonly sendOffsets: SendOffsetsResponse }
+  | { readonly body: 'endTransaction'; readonly endTransaction: EndTransactionResponse }
+  | { readonly body: 'fetchOffsets'; readonly fetchOffsets: FetchOffsetsResponse }
+  | { readonly body: 'listTransactions'; readonly listTransactions: ListTransactionsResponse }
+  | { readonly body: 'describeTransaction'; readonly describeTransaction: DescribeTransactionResponse }
+  | { readonly body: 'abortTransaction'; readonly abortTransaction: AbortTransactionResponse }
   | { readonly body?: undefined }
 );
 
@@ -668,4 +701,120 @@ export interface ListedOffset {
   /** Timestamp of the matching record, for a lookup by timestamp. */
   readonly timestampMs: number | null;
   readonly leaderEpoch: number;
+}
+
+export interface ProducerIdentity {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+}
+
+/** Fences every earlier producer with this transactional id, and aborts its open transaction. */
+export interface InitTransactionsRequest {
+  readonly transactionalId: string;
+  /** The coordinator aborts a transaction that is open for longer than this. */
+  readonly timeoutMs: number;
+  /** Set by a producer that recovers after its transaction timed out. The request then fails with PRODUCER_FENCED if another producer has taken over, instead of fencing that one. */
+  readonly current: ProducerIdentity | null;
+}
+
+export interface InitTransactionsResponse {
+  /** The identity for the first transaction. Sequence numbers start at 0. */
+  readonly producer: ProducerIdentity | null;
+}
+
+export interface GroupOffset {
+  readonly topic: string;
+  readonly partition: number;
+  /** The next offset that the group reads. */
+  readonly position: Position | null;
+}
+
+/** Adds a consumer group's offsets to the transaction. They take effect if it commits. */
+export interface SendOffsetsRequest {
+  readonly transactionalId: string;
+  readonly producer: ProducerIdentity | null;
+  readonly groupId: string;
+  readonly offsets: readonly GroupOffset[];
+}
+
+export interface SendOffsetsResponse {}
+
+/** Commit only after every batch and offset of the transaction has been acknowledged. A transaction without any cannot be committed. */
+export interface EndTransactionRequest {
+  readonly transactionalId: string;
+  readonly producer: ProducerIdentity | null;
+  /** False aborts. */
+  readonly isCommit: boolean;
+}
+
+export interface EndTransactionResponse {
+  /** The identity for the next transaction. Sequence numbers start at 0 again. */
+  readonly producer: ProducerIdentity | null;
+}
+
+/** Fails with UNSTABLE_OFFSET_COMMIT while an open transaction has offsets of this group. */
+export interface FetchOffsetsRequest {
+  readonly groupId: string;
+}
+
+export interface FetchOffsetsResponse {
+  readonly offsets: readonly GroupOffset[];
+}
+
+export interface ListTransactionsRequest {
+  /** Also lists the transactional ids that have no open transaction. */
+  readonly includeIdle: boolean;
+}
+
+export interface ListTransactionsResponse {
+  /** The open transactions come first, oldest first. */
+  readonly transactions: readonly TransactionStatus[];
+}
+
+export interface DescribeTransactionRequest {
+  readonly transactionalId: string;
+}
+
+export interface DescribeTransactionResponse {
+  readonly transaction: TransactionStatus | null;
+}
+
+export interface TransactionStatus {
+  /** Absent if no coordinator knows the producer. */
+  readonly transactionalId: string | null;
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  /** The coordinator's state under Kafka's name: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort. A transaction that is open in a partition is Hanging if no coordinator will end it, and Unknown if its coordinator did not respond. */
+  readonly state: string;
+  readonly timeoutMs: number | null;
+  /** Time since the transaction began. Absent unless it is open. */
+  readonly ageMs: number | null;
+  readonly partitions: readonly TransactionPartition[];
+}
+
+export interface TransactionPartition {
+  readonly topic: string;
+  readonly partition: number;
+  /** The transaction's first offset in the partition, which committed readers cannot pass. Absent if it has no records there, or if the partition's leader did not respond. */
+  readonly firstOffset: number | null;
+  /** The number of offsets from `first_offset` to the high watermark. */
+  readonly heldBack: number;
+}
+
+export type AbortTransactionRequest = {} & (
+  | { readonly target: 'transactionalId'; readonly transactionalId: string }
+  | { readonly target: 'hanging'; readonly hanging: HangingTransaction }
+  | { readonly target?: undefined }
+);
+
+/** The request is rejected if a coordinator still tracks the transaction, because aborting only one partition of it would break its atomicity. */
+export interface HangingTransaction {
+  readonly topic: string;
+  readonly partition: number;
+  readonly firstOffset: number;
+}
+
+export interface AbortTransactionResponse {
+  /** False if the transactional id had no open transaction. */
+  readonly isAborted: boolean;
 }

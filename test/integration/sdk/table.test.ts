@@ -1,0 +1,230 @@
+import { setImmediate } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { systemClock } from '../../../ts/sdk/core/clock.js';
+import { json, type Skip, type TableChange, type TableStatus, text } from '../../../ts/sdk/core/index.js';
+import { attributeBits } from '../../../ts/wire/records/header.js';
+import { type KeptRecord, storeBatch, storeMarker } from './compacted-batches.js';
+import { connectToModel, until } from './model-client.js';
+import type { ModelPartition } from './model-log.js';
+import { ModelServer } from './model-server.js';
+
+const hourMs = 3_600_000;
+const asText = { keyDeserializer: text.deserialize, valueDeserializer: text.deserialize };
+
+/** A topic `t` that keeps tombstones for an hour, and a client whose wall clock and long timers the test controls. */
+async function setUp(partitions = 1) {
+  const server = new ModelServer();
+  server.create('t', partitions).configs.push({ name: 'delete.retention.ms', value: String(hourMs) });
+  let skippedMs = 0;
+  const periodic = new Set<() => void>();
+  const after = (delayMs: number, callback: () => void) => {
+    if (delayMs < 300_000) return systemClock.after(delayMs, callback);
+    periodic.add(callback);
+    return () => void periodic.delete(callback);
+  };
+  const { client } = await connectToModel(server, {}, { ...systemClock, after, wallMs: () => Date.now() + skippedMs });
+  const partition = (index = 0) => server.topic('t').partitions[index] as ModelPartition;
+  const append = (key: string | null, value: string | null, more: Partial<KeptRecord> = {}, to = partition()) => {
+    storeBatch(to, [to.end, to.end + 1], [{ offset: to.end, key, value, ...more }]);
+    server.pushSoon();
+  };
+  const open = () => {
+    const table = client.table<string, string | null>('t', { valueDeserializer: text.deserialize });
+    const changes: TableChange<string, string | null>[] = [];
+    const statuses: TableStatus[] = [];
+    table.on('change', (change) => changes.push(change));
+    table.on('status', (status) => statuses.push(status));
+    return { table, changes, statuses };
+  };
+  const skip = (ms: number) => {
+    skippedMs += ms;
+  };
+  const runPeriodicCheck = () => {
+    for (const callback of [...periodic]) callback();
+  };
+  return { server, client, partition, append, open, skip, runPeriodicCheck };
+}
+
+/** Missing records, a gap, a batch with a delete horizon, a marker, and last an empty batch that still names a codec. */
+function storeCompactedLog(partition: ModelPartition): void {
+  storeBatch(partition, [3, 10], [{ offset: 5, key: 'a', value: '1' }]);
+  const withHorizon = { attributes: attributeBits.deleteHorizon, firstTimestamp: 1_800_000_000_000 };
+  const records = [
+    { offset: 21, key: 'b', value: '2', timestamp: 7 },
+    { offset: 23, key: 'c', value: null, timestamp: 8 },
+  ];
+  storeBatch(partition, [20, 25], records, withHorizon);
+  storeMarker(partition, 25);
+  storeBatch(partition, [30, 40], [], { attributes: 1, firstTimestamp: -1 });
+}
+
+test('consumers and reads return exactly the surviving records of a compacted log, and reach its end', async () => {
+  const { client, partition } = await setUp();
+  storeCompactedLog(partition());
+  const expected = [
+    { offset: 5, key: 'a', value: '1', timestamp: 1000 },
+    { offset: 21, key: 'b', value: '2', timestamp: 7 },
+    { offset: 23, key: 'c', value: null, timestamp: 8 },
+  ];
+  const skips: Skip[] = [];
+  const onSkip = (skip: Skip) => skips.push(skip) === 2 && void consumer.close();
+  const consumer = client.consumer({ topics: ['t'], from: 'beginning', ...asText, onSkip });
+  const [consumed, read]: [unknown[], unknown[]] = [[], []];
+  for await (const record of consumer) consumed.push(record);
+  for await (const record of client.read({ topic: 't', partition: 0, maxBytes: 1, ...asText })) read.push(record);
+  expect(consumed).toMatchObject(expected);
+  expect(read).toMatchObject(expected);
+  expect(skips.map(({ nextOffset }) => nextOffset)).toEqual([26, 40]);
+  expect((await client.fetch({ topic: 't', partition: 0, offset: 24 })).next.offset).toBe(40);
+});
+
+test('a table catches up on partitions that are empty, trimmed to nothing, or end with a marker or an empty batch', async () => {
+  const { partition, append, open } = await setUp(4);
+  storeCompactedLog(partition(0));
+  partition(1).trim(17);
+  append('d', '4', {}, partition(2));
+  storeMarker(partition(2), 1);
+  const { table, changes, statuses } = open();
+  await table.ready();
+  expect(Object.fromEntries(table)).toEqual({ a: '1', b: '2', d: '4' });
+  expect(changes).toHaveLength(3);
+  expect(statuses).toEqual(['live']);
+});
+
+test('a table shows no history while it loads, and then reports each change', async () => {
+  const { append, open } = await setUp();
+  for (let index = 0; index < 500; index++) append('a', String(index));
+  const { table, changes } = open();
+  await table.ready();
+  append('a', 'new');
+  append(null, 'no key');
+  append('never set', null);
+  append('a', null);
+  await table.ready();
+  expect(changes).toEqual([
+    { key: 'a', value: '499', previous: undefined },
+    { key: 'a', value: 'new', previous: '499' },
+    { key: 'a', value: undefined, previous: 'new' },
+  ]);
+  expect([table.size, table.has('a')]).toEqual([0, false]);
+});
+
+test('each of many overlapping ready calls resolves with the write before it', async () => {
+  const { append, open } = await setUp();
+  const { table } = open();
+  const results: boolean[] = [];
+  for (let index = 0; results.length < 30; index++) {
+    append(`k${index}`, 'v');
+    table.ready().then(
+      () => results.push(table.has(`k${index}`)),
+      () => undefined,
+    );
+    await setImmediate();
+  }
+  expect(results).not.toContain(false);
+});
+
+test('after partitions are added, the later record of a key wins in whichever order the partitions arrive', async () => {
+  const { server, partition, append, open } = await setUp(1);
+  const live = open();
+  await live.table.ready();
+  server.grow('t', 2);
+  append('moved', 'new', { timestamp: 2 }, partition(0));
+  append('deleted', null, { timestamp: 2 }, partition(0));
+  append('added', 'yes', {}, partition(1));
+  append('moved', 'old', { timestamp: 1 }, partition(1));
+  await live.table.ready();
+  expect(Object.fromEntries(live.table)).toEqual({ moved: 'new', added: 'yes' });
+  append('deleted', 'old', { timestamp: 1 }, partition(1));
+  const { table } = open();
+  await table.ready();
+  expect(Object.fromEntries(table)).toEqual({ moved: 'new', added: 'yes' });
+});
+
+/** Compaction has removed key `gone` and its tombstone, which the table never received. */
+function compactAwayTombstone(partition: ModelPartition): void {
+  partition.batches.shift();
+  storeBatch(partition, [3, 4], [{ offset: 3, key: 'new', value: '3' }]);
+}
+
+test.each([
+  ['less than delete.retention.ms continues from its position', hourMs / 2, ['gone', 'kept', 'new']],
+  ['longer than delete.retention.ms rebuilds, and reports only the differences', hourMs, ['kept', 'new']],
+])('a table that was disconnected for %s', async (_, awayMs, keys) => {
+  const { server, partition, append, open, skip } = await setUp();
+  append('gone', '1');
+  append('kept', '2');
+  const { table, changes, statuses } = open();
+  await table.ready();
+  server.isUp = false;
+  server.dropAllConnections();
+  await until(() => table.status === 'stale');
+  expect(table.get('gone')).toBe('1');
+  compactAwayTombstone(partition());
+  skip(awayMs);
+  server.isUp = true;
+  await until(() => table.status === 'live');
+  expect([...table.keys()]).toEqual(keys);
+  expect(changes.slice(2).map(({ key }) => key)).toEqual(keys.includes('gone') ? ['new'] : ['new', 'gone']);
+  expect(statuses).toEqual(['live', 'stale', 'live']);
+  expect(server.connectionsCount).toBe(1);
+});
+
+test('a table rebuilds after its process was suspended on an unbroken connection, but not while its checks are on time', async () => {
+  const { server, partition, append, open, skip, runPeriodicCheck } = await setUp();
+  append('gone', '1');
+  append('kept', '2');
+  const { table, statuses } = open();
+  for (let round = 0; round < 5; round++) {
+    await table.ready();
+    skip(hourMs / 3);
+  }
+  expect(statuses).toEqual(['live']);
+  compactAwayTombstone(partition());
+  skip(hourMs);
+  server.pushSoon();
+  runPeriodicCheck();
+  await until(() => statuses.length === 3);
+  expect([...table.keys()]).toEqual(['kept', 'new']);
+});
+
+test.each(['truncated', 'trimmed', 'recreated'] as const)('a table rebuilds when its topic was %s', async (what) => {
+  const { server, partition, append, open } = await setUp();
+  append('a', '1');
+  append('b', '2');
+  const { table } = open();
+  await table.ready();
+  server.dropAllConnections();
+  if (what === 'truncated') partition().truncate(0);
+  if (what === 'trimmed') partition().trim(5);
+  if (what === 'recreated') server.create('t', 1);
+  append('c', '3');
+  await until(() => table.has('c') && table.status === 'live');
+  expect([...table]).toEqual([['c', '3']]);
+});
+
+test('a value that cannot be deserialized is reported and removes its key, and the table continues', async () => {
+  const { client, append } = await setUp();
+  append('a', '1');
+  append('a', '{');
+  append('b', '2');
+  const table = client.table('t', { valueDeserializer: json.deserialize<number> });
+  const errors: unknown[] = [];
+  table.on('error', (error) => errors.push(error));
+  await table.ready();
+  expect([...table]).toEqual([['b', 2]]);
+  expect(errors).toMatchObject([{ code: 'corrupt-data' }]);
+});
+
+test('ready rejects if the topic is missing, is deleted, or the table is closed', async () => {
+  const { server, client, open } = await setUp();
+  await expect(client.table('missing').ready()).rejects.toMatchObject({ code: 'unknown-topic' });
+  await expect(client.table('t', { signal: AbortSignal.abort() }).ready()).rejects.toMatchObject({ code: 'closed' });
+  const { table } = open();
+  await table.ready();
+  const failure = new Promise((resolve) => table.on('error', resolve));
+  server.replace('t');
+  expect(await failure).toMatchObject({ code: 'topic-deleted' });
+  expect(table.status).toBe('closed');
+  await expect(table.ready()).rejects.toMatchObject({ code: 'topic-deleted' });
+});

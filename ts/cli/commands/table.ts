@@ -1,0 +1,44 @@
+import type { Table } from '../../sdk/node/index.js';
+import { clientOptions } from '../client/bootstrap.js';
+import { withClient } from '../client/client-session.js';
+import { existingTopic } from '../client/topics.js';
+import { defineCommand, type Terminal } from '../command.js';
+import { jsonNullableBytes } from '../consume/json-lines.js';
+import { Output } from '../consume/output.js';
+
+/** Keys are held as Latin-1 strings, which keep any bytes and sort like them. */
+const keyDeserializer = (bytes: Uint8Array | null) => bytes && Buffer.from(bytes).toString('latin1');
+const tab = Buffer.from('\t');
+
+export const command = defineCommand({
+  summary: 'Print the latest committed value of each key of a topic, sorted by key; they must fit in memory',
+  example: 'millrace table orders',
+  positionals: [{ name: 'TOPIC', help: 'topic name' }],
+  options: {
+    json: { kind: 'flag', short: 'j', help: 'print one JSON object per key, instead of the key, a tab and the value' },
+    ...clientOptions,
+  },
+  run({ options, positionals: [topic = ''] }, terminal) {
+    return withClient(options.bootstrap, terminal, async (client) => {
+      await existingTopic(client, topic);
+      const table = client.table<string>(topic, { keyDeserializer });
+      await table.ready();
+      await table.close();
+      if (table.size === 0) terminal.error(`millrace: no key of ${topic} has a value\n`);
+      await print(table, options.json, terminal);
+      return 'done';
+    });
+  },
+});
+
+async function print(table: Table, isJson: boolean, terminal: Terminal): Promise<void> {
+  const output = new Output(terminal);
+  for (const [name, value] of [...table].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    const key = Buffer.from(name, 'latin1');
+    if (isJson) output.text(`{"key":${jsonNullableBytes(key)},"value":${jsonNullableBytes(value)}}\n`);
+    else output.line(Buffer.concat([key, tab, value]), 0, key.length + tab.length + value.length);
+    await output.backpressure();
+  }
+  output.flush();
+  await output.backpressure();
+}

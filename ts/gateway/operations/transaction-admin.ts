@@ -1,0 +1,110 @@
+import type { Failure } from '../../model/errors.js';
+import type { Offset } from '../../model/offset.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
+import type {
+  ListedTransaction,
+  OpenPartitionTransaction,
+  TransactionDescription,
+  TransactionFilter,
+  TransactionOperation,
+  TransactionRequest,
+  TransactionResponse,
+} from '../../model/transactions.js';
+import { mapBoundedAsync } from './map-bounded.js';
+import type { Operations } from './operations.js';
+import { byAge, joinTransactions, openStates, stillOpen, untrackedStatuses } from './transaction-join.js';
+
+// The operator's view of transactions, for the WebSocket and REST handlers. Any node serves it for the whole cluster.
+
+type Ports = Pick<Operations, 'transactions' | 'clock'>;
+type Outcome<T> = Promise<Result<T, Failure>>;
+
+/** Sends a request to the transaction's coordinator, on whichever node that is. */
+export function askCoordinator<V extends Exclude<TransactionOperation, 'list'>>(
+  { transactions }: Pick<Ports, 'transactions'>,
+  operation: V,
+  request: TransactionRequest<V>,
+): Promise<TransactionResponse<V>> {
+  return new Promise((resolve) => transactions.forward(operation, request, resolve));
+}
+
+const listOpen = ({ transactions }: Ports): Outcome<readonly OpenPartitionTransaction[]> =>
+  new Promise((resolve) => transactions.listOpen(resolve));
+
+const listAll = ({ transactions }: Ports, filter: TransactionFilter): Outcome<readonly ListedTransaction[]> =>
+  new Promise((resolve) => transactions.listAll(filter, resolve));
+
+/**
+ * Lists the open transactions, and with `includeIdle` also the ids that have none. If a coordinator does not respond, what is open
+ * in the partitions is still listed, because that is when operators need it.
+ */
+export async function listTransactions(ports: Ports, includeIdle: boolean): Outcome<readonly TransactionStatus[]> {
+  const open = await listOpen(ports);
+  if (!open.ok) return open;
+  const listed = await listAll(ports, includeIdle ? {} : { states: openStates });
+  if (!listed.ok && (includeIdle || open.value.length === 0)) return listed;
+  const results = await mapBoundedAsync(listed.ok ? listed.value : [], (each) => withPartitions(ports, each));
+  const described = results.flatMap((result) => (result.ok ? result.value : []));
+  const { statuses, untracked } = joinTransactions(described, open.value, ports.clock.wallMs());
+  const others = await classify(ports, untracked, listed.ok && described.length === results.length);
+  if (!others.ok) return others;
+  return ok([...statuses.filter(({ ageMs }) => includeIdle || ageMs !== undefined), ...others.value].sort(byAge));
+}
+
+async function withPartitions(ports: Ports, listed: ListedTransaction): Outcome<TransactionDescription> {
+  const { transactionalId, state } = listed;
+  return openStates.includes(state) ? askCoordinator(ports, 'describe', { transactionalId }) : ok({ ...listed, partitions: [] });
+}
+
+/**
+ * A part that was open before the coordinators were asked, and that none of them tracked, may simply have ended in between. It is
+ * hanging only if it is still open afterwards.
+ */
+async function classify(
+  ports: Ports,
+  untracked: readonly OpenPartitionTransaction[],
+  haveAllResponded: boolean,
+): Outcome<readonly TransactionStatus[]> {
+  if (untracked.length === 0) return ok([]);
+  const later = await listOpen(ports);
+  if (!later.ok) return later;
+  const parts = stillOpen(untracked, later.value);
+  if (parts.length === 0) return ok([]);
+  const owners = haveAllResponded ? await listAll(ports, { producerIds: parts.map(({ producerId }) => producerId) }) : undefined;
+  const state = haveAllResponded ? 'Hanging' : 'Unknown';
+  return ok(untrackedStatuses(parts, owners?.ok ? owners.value : [], state, ports.clock.wallMs()));
+}
+
+export async function describeTransaction(ports: Ports, transactionalId: string): Outcome<TransactionStatus> {
+  const [described, open] = await Promise.all([askCoordinator(ports, 'describe', { transactionalId }), listOpen(ports)]);
+  if (!described.ok) return described;
+  const { statuses } = joinTransactions([described.value], open.ok ? open.value : [], ports.clock.wallMs());
+  return ok(statuses[0] as TransactionStatus);
+}
+
+/** Resolves with false if the transactional id has no open transaction. */
+export function abortTransaction(ports: Ports, target: string | HangingTransaction): Outcome<boolean> {
+  return typeof target === 'string' ? askCoordinator(ports, 'abort', { transactionalId: target }) : abortHanging(ports, target);
+}
+
+/** Only a hanging transaction is aborted. Its coordinator could still commit any other in its remaining partitions. */
+async function abortHanging(ports: Ports, { topic, partition, firstOffset }: HangingTransaction): Outcome<boolean> {
+  const listed = await listTransactions(ports, false);
+  if (!listed.ok) return listed;
+  const found = listed.value.find(({ partitions }) =>
+    partitions.some((each) => each.topic === topic && each.partition === partition && each.firstOffset === firstOffset),
+  );
+  const place = `offset ${firstOffset} of ${topic}-${partition}`;
+  if (found === undefined) return failed({ error: 'no-transaction', message: `no open transaction begins at ${place}` });
+  if (found.state === 'Unknown') {
+    const message = `cannot tell whether the transaction at ${place} is hanging, because a coordinator did not respond`;
+    return failed({ error: 'coordinator-not-available', message });
+  }
+  if (found.state !== 'Hanging') {
+    const message = `the transaction at ${place} is not hanging; abort it by its transactional id, '${found.transactionalId}'`;
+    return failed({ error: 'invalid-request', message });
+  }
+  const request = { topic, partition, firstOffset: firstOffset as Offset };
+  return new Promise((resolve) => ports.transactions.abortHanging(request, (result) => resolve(result.ok ? ok(true) : result)));
+}

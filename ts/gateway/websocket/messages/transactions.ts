@@ -1,0 +1,49 @@
+import type { Failure } from '../../../model/errors.js';
+import type { ProducerIdentity } from '../../../model/ports.js';
+import * as admin from '../../operations/transaction-admin.js';
+import type { MessageHandler } from './handler.js';
+
+export const missingProducer: Failure = { error: 'invalid-request', message: 'the request has no producer' };
+
+/** A decoded message keeps zero values on its prototype, where they would be lost on the way to another thread or node. */
+export const identityOf = ({ producerId, producerEpoch }: ProducerIdentity): ProducerIdentity => ({ producerId, producerEpoch });
+
+export const initTransactions: MessageHandler<'initTransactions'> = async (context, requestId, body) => {
+  const { transactionalId, timeoutMs, current } = body;
+  const request = { transactionalId, timeoutMs, ...(current && { current: identityOf(current) }) };
+  const result = await admin.askCoordinator(context.operations, 'init', request);
+  if (result.ok) context.respond(requestId, { initTransactions: { producer: result.value } });
+  else context.fail(requestId, result.error);
+};
+
+export const endTransaction: MessageHandler<'endTransaction'> = async (context, requestId, body) => {
+  const { transactionalId, producer, isCommit } = body;
+  if (producer === null) return context.fail(requestId, missingProducer);
+  const request = { transactionalId, ...identityOf(producer), isCommit, transactionVersion: 2, waitsForMarkers: true } as const;
+  const result = await admin.askCoordinator(context.operations, 'end', request);
+  if (result.ok) context.respond(requestId, { endTransaction: { producer: result.value } });
+  else context.fail(requestId, result.error);
+};
+
+export const listTransactions: MessageHandler<'listTransactions'> = async (context, requestId, { includeIdle }) => {
+  const result = await admin.listTransactions(context.operations, includeIdle);
+  if (result.ok) context.respond(requestId, { listTransactions: { transactions: result.value } });
+  else context.fail(requestId, result.error);
+};
+
+export const describeTransaction: MessageHandler<'describeTransaction'> = async (context, requestId, { transactionalId }) => {
+  const result = await admin.describeTransaction(context.operations, transactionalId);
+  if (result.ok) context.respond(requestId, { describeTransaction: { transaction: result.value } });
+  else context.fail(requestId, result.error);
+};
+
+export const abortTransaction: MessageHandler<'abortTransaction'> = async (context, requestId, body) => {
+  if (body.target === undefined)
+    return context.fail(requestId, { error: 'invalid-request', message: 'the request has no target' });
+  const result = await admin.abortTransaction(
+    context.operations,
+    body.target === 'hanging' ? body.hanging : body.transactionalId,
+  );
+  if (result.ok) context.respond(requestId, { abortTransaction: { isAborted: result.value } });
+  else context.fail(requestId, result.error);
+};

@@ -1,0 +1,192 @@
+import type { Admin } from '../admin.js';
+import type { ConsumerRecord } from '../consumer/batch.js';
+import type { ConnectionPool } from '../consumer/connection-pool.js';
+import { Consumer } from '../consumer/consumer.js';
+import type { ConsumerEvent } from '../consumer/events.js';
+import { type Context, sleep } from '../context.js';
+import { MillraceError, UnknownTopicError } from '../errors.js';
+
+export interface ScanPorts {
+  readonly context: Context;
+  readonly connectionPool: ConnectionPool;
+  readonly admin: Admin;
+}
+
+export interface ScanListener {
+  onRecord(record: ConsumerRecord): void;
+  onCheckStarted(): void;
+  /** Everything that was readable at the last `onCheckStarted` has been read. */
+  onCaughtUp(): void;
+  onConnectionLost(): void;
+  /** The records read so far may no longer add up to the topic's contents. The scan has stopped. */
+  onInvalid(): void;
+  /** The scan has stopped, and a new one would fail too. */
+  onFailed(error: unknown): void;
+}
+
+const retryMs = 500;
+/**
+ * On an unbroken connection, a shorter `delete.retention.ms` counts as this much. A table would otherwise poll and rebuild without
+ * pause.
+ */
+const connectedRetentionMsMin = 5_000;
+const checkIntervalMsMax = 600_000;
+
+/** Events after which the topic lacks records that were read, or has lost some that were not. */
+const invalidatingEvents: readonly ConsumerEvent['type'][] = [
+  'offset-out-of-range',
+  'truncated',
+  'topic-recreated',
+  'partition-removed',
+];
+
+/**
+ * Reads a topic's committed records from the beginning, and reports when it has caught up or may have missed a tombstone.
+ *
+ * A check looks up the last stable offsets and waits until they are reached. A tombstone beyond them is committed after the check
+ * began, so compaction keeps it until at least `delete.retention.ms` after that. No tombstone is missed, therefore, if each check
+ * completes within that time of the start of the one before. Checks run after a reconnect, and also periodically, because a
+ * suspended process or a partition without a leader stops the records without breaking the connection.
+ */
+export class TopicScan {
+  readonly #topic: string;
+  readonly #ports: ScanPorts;
+  readonly #listener: ScanListener;
+  readonly #consumer: Consumer;
+  #isClosed = false;
+  #disconnectsCount = 0;
+  /** Whether `check` was called after the current check began. */
+  #needsAnotherCheck = false;
+  #isLookingUp = false;
+  /** The check that is waiting for its offsets, with the partitions that have not reached them yet. */
+  #pending: { readonly startedMs: number; readonly topicId: string; readonly ends: Map<number, number> } | undefined;
+  /** When the last completed check began, or else the scan. This is wall-clock time, which keeps running during a suspend. */
+  #verifiedMs: number;
+  #hasCaughtUp = false;
+  #wasDisconnected = false;
+  #retentionMs = Number.POSITIVE_INFINITY;
+  #cancelTimer: () => void = () => undefined;
+
+  constructor(topic: string, ports: ScanPorts, listener: ScanListener) {
+    this.#topic = topic;
+    this.#ports = ports;
+    this.#listener = listener;
+    this.#verifiedMs = ports.context.clock.wallMs();
+    this.#consumer = new Consumer(
+      ports.context,
+      ports.connectionPool,
+      { topics: [topic], from: 'beginning', onEvent: (event) => this.#handleEvent(event), onSkip: () => this.#advance() },
+      { onConnectionLost: () => this.#handleConnectionLost() },
+    );
+    void this.#read();
+    this.check();
+  }
+
+  /** Starts a check, or another after the current one. Restarting that would let frequent calls keep it from ever completing. */
+  check(): void {
+    this.#needsAnotherCheck = true;
+    this.#cancelTimer();
+    if (!this.#isLookingUp && this.#pending === undefined) void this.#lookUpEnds();
+  }
+
+  close(): Promise<void> {
+    this.#isClosed = true;
+    this.#pending = undefined;
+    this.#cancelTimer();
+    return this.#consumer.close();
+  }
+
+  async #lookUpEnds(): Promise<void> {
+    const { admin, context } = this.#ports;
+    this.#isLookingUp = true;
+    // Calls in the same task share a check.
+    await Promise.resolve();
+    while (!this.#isClosed && this.#pending === undefined) {
+      const [disconnectsCount, startedMs] = [this.#disconnectsCount, context.clock.wallMs()];
+      this.#needsAnotherCheck = false;
+      this.#listener.onCheckStarted();
+      try {
+        const [{ topicId, configs }, ends] = await Promise.all([
+          admin.describeTopic(this.#topic),
+          admin.listOffsets(this.#topic, 'end'),
+        ]);
+        for (const { error } of ends) if (error !== undefined) throw error;
+        await this.#consumer.ready();
+        // A position moves a few microtasks before its records reach the listener. Between tasks the two agree.
+        await sleep(context.clock, 0);
+        const retentionMs = configs.find(({ name }) => name === 'delete.retention.ms')?.value;
+        this.#retentionMs = Number(retentionMs ?? Number.POSITIVE_INFINITY);
+        if (disconnectsCount === this.#disconnectsCount && !this.#isClosed)
+          this.#pending = { startedMs, topicId, ends: new Map(ends.map(({ partition, offset }) => [partition, offset])) };
+      } catch (error) {
+        await this.#pauseOrFail(error);
+      }
+    }
+    this.#isLookingUp = false;
+    this.#advance();
+  }
+
+  async #read(): Promise<void> {
+    while (!this.#isClosed) {
+      try {
+        for await (const { records } of this.#consumer.batches()) {
+          for (const record of records) if (!this.#isClosed) this.#listener.onRecord(record);
+          this.#advance();
+        }
+        return;
+      } catch (error) {
+        await this.#pauseOrFail(error);
+      }
+    }
+  }
+
+  async #pauseOrFail(error: unknown): Promise<void> {
+    if (this.#isClosed) return;
+    if (error instanceof MillraceError && error.retriable) return sleep(this.#ports.context.clock, retryMs);
+    this.#listener.onFailed(error);
+  }
+
+  /** Completes the pending check if every partition has reached its offset. */
+  #advance(): void {
+    if (this.#pending === undefined) return;
+    const { ends, topicId, startedMs } = this.#pending;
+    for (const [partition, end] of ends) {
+      const position = this.#consumer.position(this.#topic, partition);
+      if (position === undefined) return;
+      if (position.topicId !== topicId) this.#listener.onInvalid();
+      if (position.topicId !== topicId || position.offset < end) return;
+      ends.delete(partition);
+    }
+    this.#pending = undefined;
+    const { clock } = this.#ports.context;
+    const connectedMs = Math.max(this.#retentionMs, connectedRetentionMsMin);
+    // A first pass that is merely slow is accepted, because a second one would be no faster.
+    const undisturbedMs = this.#hasCaughtUp ? connectedMs : Number.POSITIVE_INFINITY;
+    if (clock.wallMs() - this.#verifiedMs >= (this.#wasDisconnected ? this.#retentionMs : undisturbedMs)) {
+      this.#listener.onInvalid();
+      return;
+    }
+    // After a slow first pass, the next check must not fail for the same reason.
+    this.#verifiedMs = this.#hasCaughtUp ? startedMs : Math.max(startedMs, clock.wallMs() - connectedMs / 3);
+    this.#hasCaughtUp = true;
+    this.#wasDisconnected = false;
+    this.#cancelTimer = clock.after(Math.min(connectedMs / 3, checkIntervalMsMax), () => this.check());
+    if (this.#needsAnotherCheck) this.check();
+    this.#listener.onCaughtUp();
+  }
+
+  #handleConnectionLost(): void {
+    this.#wasDisconnected = true;
+    this.#disconnectsCount++;
+    this.#pending = undefined;
+    this.check();
+    this.#listener.onConnectionLost();
+  }
+
+  #handleEvent({ type }: ConsumerEvent): void {
+    if (type === 'topic-deleted')
+      this.#listener.onFailed(new UnknownTopicError('topic-deleted', `topic '${this.#topic}' was deleted`));
+    else if (invalidatingEvents.includes(type)) this.#listener.onInvalid();
+    else this.#advance();
+  }
+}

@@ -1,0 +1,227 @@
+import { aFunction, checkArgument, checkOptions, checkTopicName, oneOf } from '../arguments.js';
+import { invokeCallback, throwUncaught } from '../callbacks.js';
+import type { ConsumerRecord } from '../consumer/batch.js';
+import { closedError, invalidArgument } from '../errors.js';
+import { type Deserializer, text } from '../serde.js';
+import { changesBetween, type Entries, supersedes, type TableChange } from './entries.js';
+import { type TableKey, type TableOptions, tableShape } from './options.js';
+import { type ScanPorts, TopicScan } from './scan.js';
+
+/**
+ * A table is `loading`, and empty, until it has caught up for the first time. It is `stale` while it reconnects or rebuilds, and
+ * keeps its contents meanwhile.
+ */
+export type TableStatus = 'loading' | 'live' | 'stale' | 'closed';
+
+export interface TableEvents<Key, Value> {
+  /** A key was set or deleted. When the table has loaded, there is one event for each of its keys. */
+  readonly change: TableChange<Key, Value>;
+  readonly status: TableStatus;
+  /**
+   * A deserializer threw and its record was left out, or the table failed and is now closed. Without a listener, the error rejects
+   * the pending `ready` calls. If there are none either, it is thrown as an uncaught exception.
+   */
+  readonly error: unknown;
+}
+
+/** A view on a batch would keep the whole batch in memory. */
+const copyBytes: Deserializer<unknown> = (bytes) => bytes && new Uint8Array(bytes);
+
+/** The latest committed value of each key of a topic, kept up to date. Read it like a Map. */
+export class Table<Key extends TableKey = string, Value = Uint8Array> {
+  readonly topic: string;
+  readonly #ports: ScanPorts;
+  readonly #key: Deserializer<Key | null>;
+  readonly #value: Deserializer<Value>;
+  readonly #onClosed: () => void;
+  readonly #listeners: { readonly [Name in keyof TableEvents<Key, Value>]: Set<(event: TableEvents<Key, Value>[Name]) => void> } =
+    {
+      change: new Set(),
+      status: new Set(),
+      error: new Set(),
+    };
+  #entries: Entries<Key, Value> = new Map();
+  /** The entries of a scan that has not caught up yet. They include tombstones, which may hide a record of another partition. */
+  #building: Entries<Key, Value> | undefined;
+  #scan: TopicScan | undefined;
+  #status: TableStatus = 'loading';
+  #closeError: unknown;
+  readonly #waiters: { resolve(): void; reject(error: unknown): void }[] = [];
+  /** How many of the waiters were there when the current check began. */
+  #coveredCount = 0;
+
+  /** Internal. Use `Client.table`. */
+  constructor(topic: string, options: TableOptions<Key, Value>, ports: ScanPorts, onClosed: () => void) {
+    checkTopicName('table', topic);
+    checkOptions('table', options, tableShape);
+    this.topic = topic;
+    this.#ports = ports;
+    this.#key = options.keyDeserializer ?? (text.deserialize as Deserializer<Key | null>);
+    this.#value = options.valueDeserializer ?? (copyBytes as Deserializer<Value>);
+    const { signal } = options;
+    const close = () => void this.close();
+    this.#onClosed = () => {
+      signal?.removeEventListener('abort', close);
+      onClosed();
+    };
+    this.#startScan();
+    signal?.addEventListener('abort', close);
+    if (signal?.aborted) queueMicrotask(close);
+  }
+
+  get status(): TableStatus {
+    return this.#status;
+  }
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  get(key: Key): Value | undefined {
+    return this.#entries.get(key)?.value;
+  }
+
+  has(key: Key): boolean {
+    return this.#entries.has(key);
+  }
+
+  keys(): IterableIterator<Key> {
+    return this.#entries.keys();
+  }
+
+  *values(): IterableIterator<Value> {
+    for (const [, value] of this) yield value;
+  }
+
+  *[Symbol.iterator](): IterableIterator<[Key, Value]> {
+    for (const [key, { value }] of this.#entries) yield [key, value as Value];
+  }
+
+  /**
+   * Resolves once the table reflects every record that was readable when this was called. Call it again after a write to read that
+   * write. It waits for as long as the cluster or a partition is unavailable.
+   */
+  ready(): Promise<void> {
+    if (this.#status === 'closed') return Promise.reject(this.#closeError);
+    this.#scan?.check();
+    return new Promise((resolve, reject) => this.#waiters.push({ resolve, reject }));
+  }
+
+  /** Adds a listener, and returns a function that removes it. */
+  on<Name extends keyof TableEvents<Key, Value>>(
+    name: Name,
+    listener: (event: TableEvents<Key, Value>[Name]) => void,
+  ): () => void {
+    checkArgument('on', 'the event', name, oneOf(...Object.keys(this.#listeners)));
+    checkArgument('on', 'the listener', listener, aFunction);
+    this.#listeners[name].add(listener);
+    return () => this.#listeners[name].delete(listener);
+  }
+
+  /** Stops updating. The contents stay readable. */
+  close(): Promise<void> {
+    return this.#close(closedError('the table'));
+  }
+
+  async #close(error: unknown): Promise<void> {
+    if (this.#status === 'closed') return;
+    this.#closeError = error;
+    this.#onClosed();
+    const closing = this.#scan?.close();
+    this.#rejectWaiters(error);
+    this.#setStatus('closed');
+    await closing;
+  }
+
+  #startScan(): void {
+    this.#building = new Map();
+    this.#scan = new TopicScan(this.topic, this.#ports, {
+      onRecord: (record) => this.#apply(record),
+      onCheckStarted: () => {
+        this.#coveredCount = this.#waiters.length;
+      },
+      onCaughtUp: () => this.#handleCaughtUp(),
+      onConnectionLost: () => this.#markStale(),
+      onInvalid: () => void this.#rebuild().catch((error: unknown) => this.#fail(error)),
+      onFailed: (error) => this.#fail(error),
+    });
+  }
+
+  async #rebuild(): Promise<void> {
+    const closing = this.#scan?.close();
+    this.#markStale();
+    // Once the old subscription has ended, the new one can use the same connection.
+    await closing;
+    if (this.#status !== 'closed') this.#startScan();
+  }
+
+  #apply(record: ConsumerRecord): void {
+    const key = this.#decode(record.key, this.#key);
+    if (key === undefined || key === null) return;
+    if (typeof key === 'object') {
+      this.#fail(invalidArgument('table: keyDeserializer must return a string or another primitive, not an object'));
+      return;
+    }
+    const { partition, offset, timestamp } = record;
+    const entries = this.#building ?? this.#entries;
+    const known = entries.get(key);
+    // A value that cannot be decoded deletes its key, as a table that starts after compaction would not have the key either.
+    const entry = { value: this.#decode(record.value, this.#value), partition, offset, timestamp };
+    if (!supersedes(entry, known)) return;
+    if (entry.value !== undefined || entries === this.#building) entries.set(key, entry);
+    else if (!entries.delete(key)) return;
+    if (entries === this.#entries) this.#emit('change', { key, value: entry.value, previous: known?.value });
+  }
+
+  #decode<T>(bytes: Uint8Array | null, deserialize: Deserializer<T>): T | undefined {
+    try {
+      return bytes === null ? undefined : deserialize(bytes, this.topic);
+    } catch (error) {
+      this.#report(error);
+      return undefined;
+    }
+  }
+
+  #handleCaughtUp(): void {
+    const [before, built] = [this.#entries, this.#building];
+    const waiters = this.#waiters.splice(0, this.#coveredCount);
+    if (built !== undefined) {
+      for (const [key, { value }] of built) if (value === undefined) built.delete(key);
+      this.#entries = built;
+      this.#building = undefined;
+      if (this.#listeners.change.size > 0) for (const change of changesBetween(before, built)) this.#emit('change', change);
+    }
+    this.#setStatus('live');
+    for (const { resolve } of waiters) resolve();
+  }
+
+  #markStale(): void {
+    if (this.#status === 'live') this.#setStatus('stale');
+  }
+
+  #setStatus(status: TableStatus): void {
+    if (this.#status === status || this.#status === 'closed') return;
+    this.#status = status;
+    this.#emit('status', status);
+  }
+
+  #fail(error: unknown): void {
+    this.#report(error);
+    void this.#close(error);
+  }
+
+  #report(error: unknown): void {
+    if (this.#listeners.error.size > 0) this.#emit('error', error);
+    else if (this.#waiters.length === 0) throwUncaught(error);
+    else this.#rejectWaiters(error);
+  }
+
+  #rejectWaiters(error: unknown): void {
+    this.#coveredCount = 0;
+    for (const { reject } of this.#waiters.splice(0)) reject(error);
+  }
+
+  #emit<Name extends keyof TableEvents<Key, Value>>(name: Name, event: TableEvents<Key, Value>[Name]): void {
+    for (const listener of this.#listeners[name]) invokeCallback(listener, event);
+  }
+}
