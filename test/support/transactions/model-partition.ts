@@ -1,5 +1,6 @@
+import type { RoutedPartition } from '../../../ts/gateway/routing.js';
 import type { Failure } from '../../../ts/model/errors.js';
-import type { ProducerIdentity, TransactionMarker } from '../../../ts/model/ports.js';
+import type { ProducerIdentity, TransactionMarker, TransactionPort } from '../../../ts/model/ports.js';
 import { failed, ok, type Result } from '../../../ts/model/result.js';
 
 export interface ModelRecord {
@@ -13,6 +14,8 @@ interface Producer {
   open: ModelRecord[];
   verification: { readonly producerEpoch: number; readonly guard: number; isConfirmed: boolean } | undefined;
 }
+
+export const topic = 'data';
 
 const fenced = failed<Failure>({ error: 'producer-fenced' });
 
@@ -90,4 +93,27 @@ export class ModelPartition {
 function accepts({ producerEpoch: known, open, verification }: Producer, producerEpoch: number): boolean {
   if (open.length > 0 && known === producerEpoch) return true;
   return verification?.producerEpoch === producerEpoch && verification.isConfirmed;
+}
+
+type Reply<T> = (result: Result<T, Failure>) => void;
+
+/** The route that the verifier needs. `onShard` applies a call to the partition. */
+export function routeTo(
+  partition: number,
+  onShard: <T>(action: (model: ModelPartition) => Result<T, Failure>, reply: Reply<T>) => void,
+): RoutedPartition {
+  const transactions: Pick<TransactionPort, 'beginVerification' | 'confirmVerification'> = {
+    beginVerification: (_handle, producer, _sequence, reply) => {
+      onShard((model) => model.begin(producer), reply);
+      return 'accepted';
+    },
+    confirmVerification: (_handle, producer, guard, reply, coordinatorEpoch) => {
+      onShard((model) => model.confirm(producer, guard, coordinatorEpoch), reply);
+      return 'accepted';
+    },
+  };
+  const calls = {
+    call: (start: (port: object, reply: Reply<unknown>) => void, reply: Reply<unknown>) => start({ transactions }, reply),
+  };
+  return { topic: { name: topic }, route: { partition }, calls } as unknown as RoutedPartition;
 }

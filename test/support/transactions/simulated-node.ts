@@ -1,18 +1,15 @@
 import { type Claim, Verifier } from '../../../ts/gateway/operations/verifier.js';
-import type { RoutedPartition } from '../../../ts/gateway/routing.js';
 import { createMetricsBuffer } from '../../../ts/metrics/buffer.js';
 import type { Failure } from '../../../ts/model/errors.js';
-import type { TransactionMarker, TransactionPort } from '../../../ts/model/ports.js';
+import type { TransactionMarker } from '../../../ts/model/ports.js';
 import { failed, ok, type Result } from '../../../ts/model/result.js';
 import { partitionOfCall, type TransactionCall } from '../../../ts/model/transactions.js';
 import { transactionMetrics } from '../../../ts/transactions/metrics.js';
 import { transactionDefaults } from '../../../ts/transactions/settings.js';
 import { ShardTransactions } from '../../../ts/transactions/shard-transactions.js';
 import type { Process } from '../control-plane/scheduler.js';
-import type { ModelPartition } from './model-partition.js';
+import { type ModelPartition, routeTo } from './model-partition.js';
 import type { Done, Leaders, World } from './world.js';
-
-export const topic = 'data';
 
 const notLeader = failed<Failure>({ error: 'not-leader' });
 
@@ -76,16 +73,8 @@ export class SimulatedNode {
         const isLeader = leader === this.#nodeId && world.leaders.data[partition]?.leaderEpoch === leaderEpoch;
         reply(isLeader ? action(world.partitions[partition] as ModelPartition) : notLeader);
       });
-      return 'accepted' as const;
     };
-    const transactions: Pick<TransactionPort, 'beginVerification' | 'confirmVerification'> = {
-      beginVerification: (_handle, producer, _sequence, reply) => onShard((model) => model.begin(producer), reply),
-      confirmVerification: (_handle, producer, guard, reply, coordinatorEpoch) =>
-        onShard((model) => model.confirm(producer, guard, coordinatorEpoch), reply),
-    };
-    const calls = { call: (start: (port: object, reply: Done) => void, reply: Done) => start({ transactions }, reply) };
-    const routed = { topic: { name: topic }, route: { partition }, calls } as unknown as RoutedPartition;
-    this.#verifier.verify(routed, claim, 0, (verified) => {
+    this.#verifier.verify(routeTo(partition, onShard), claim, 0, (verified) => {
       if (verified.ok) onShard((model) => model.append(claim, value), done);
       else done(verified);
     });

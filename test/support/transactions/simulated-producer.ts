@@ -2,7 +2,8 @@ import type { ErrorName, Failure } from '../../../ts/model/errors.js';
 import type { ProducerIdentity, TransactionVersion } from '../../../ts/model/ports.js';
 import type { Result } from '../../../ts/model/result.js';
 import { partitionOfCall, type TransactionCall } from '../../../ts/model/transactions.js';
-import { type SimulatedNode, topic } from './simulated-node.js';
+import { topic } from './model-partition.js';
+import type { SimulatedNode } from './simulated-node.js';
 import type { Done, World } from './world.js';
 
 /** What a producer did in one transaction, and what it was told. */
