@@ -80,7 +80,9 @@ test('lists no client metrics, share groups or Streams groups, which the node do
   expect(await tools.expectFailure('kafka-client-metrics', alterArgs)).toMatch(/Unsupported config resource type/);
 });
 
-test('kafka-dump-log reads records and committed offsets from the segments of a stopped node', async () => {
+test('kafka-dump-log reads records, committed offsets and transactions from the segments of a stopped node', async () => {
+  const records = ['--topic', 'checked', '--num-records', '1', '--record-size', '1', '--throughput', '-1'];
+  await tools.expectSuccess('kafka-producer-perf-test', [...records, '--transactional-id', 'dumped-id']);
   await node.kill('SIGTERM');
   const files = (await readdir(data, { recursive: true }))
     .filter((name) => name.endsWith('.log'))
@@ -92,6 +94,9 @@ test('kafka-dump-log reads records and committed offsets from the segments of a 
     return tools.expectSuccess('kafka-dump-log', [...args, '--files', chosen.join(',')]);
   };
   expect(await dumped('checkers', '--offsets-decoder')).toContain('"group":"checkers","topic":"checked"');
+  expect(await dumped('dumped-id', '--transaction-log-decoder')).toMatch(
+    /"transactionalId":"dumped-id".*"producerEpoch":1,.*"transactionStatus":2,.*"topic":"checked".*"clientTransactionVersion":2/,
+  );
   expect(await tools.expectSuccess('kafka-dump-log', ['--print-data-log', '--files', files.join(',')])).toMatch(
     /key: two payload: second/,
   );
