@@ -24,7 +24,7 @@ export function errorName(code: number | undefined): string | undefined {
   return code === 0 ? 'NONE' : Object.entries(kafkaErrors).find(([, each]) => each.code === code)?.[0];
 }
 
-const retriable = /^(NOT_COORDINATOR|COORDINATOR_|CONCURRENT_TRANSACTIONS|NOT_ENOUGH_REPLICAS$)/;
+const retriable = /^(NOT_COORDINATOR|COORDINATOR_|CONCURRENT_TRANSACTIONS|UNKNOWN_TOPIC_OR_PARTITION|NOT_ENOUGH_REPLICAS$)/;
 
 /** Repeats a request while it fails with an error that every client retries. Returns the name of the final error. */
 async function untilFinal(request: () => Promise<number | undefined>): Promise<string | undefined> {

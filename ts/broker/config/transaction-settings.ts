@@ -23,6 +23,8 @@ export function transactionsTopicSettings(config: BrokerConfig): Omit<NewTopic, 
     ...(replicationFactor === undefined ? {} : { replicationFactor }),
     configs: {
       'cleanup.policy': 'compact',
+      // A load that has read a record must still find the tombstone that follows it.
+      'delete.retention.ms': '86400000',
       'segment.bytes': String(config['transaction.state.log.segment.bytes']),
       'max.message.bytes': String(config['message-size-max']),
       // Whatever the cluster's defaults are: a decision that is lost after its first marker tears the transaction.
