@@ -135,7 +135,10 @@ export interface AbortedTransaction {
 export interface ReadResult extends PartitionOffsets {
   /** Absent if there is no data between the offset and the end of what the isolation level may read. */
   readonly batches?: Batches | undefined;
-  /** For a committed read: the aborted transactions that overlap the batches, ascending by first offset. Absent if none do. */
+  /**
+   * For a committed read: the aborted transactions that overlap the batches, ascending by first offset. Absent if none do.
+   * Batches that have any are never returned as a file region.
+   */
   readonly aborted?: readonly AbortedTransaction[] | undefined;
 }
 

@@ -16,11 +16,11 @@ export function hasAborted({ aborted }: Pick<ReadResult, 'aborted'>): boolean {
   return aborted !== undefined && aborted.length > 0;
 }
 
-/** Empties the aborted batches of a committed read. If there are any, the batches are copied, and must not be in a file. */
+/** Empties the aborted batches of a committed read. If there are any, the batches are copied. */
 export function withoutAborted<R extends ReadResult>(read: R): Result<R, Failure> {
   const { batches, aborted = [] } = read;
   if (batches === undefined || aborted.length === 0) return ok(read);
-  assert(batches.file === undefined, 'batches in a file cannot be filtered');
+  assert(batches.file === undefined, 'a read with aborted transactions is never a file region');
   const bytes = concatBytes(batches.parts);
   const size = emptyAborted(bytes, aborted);
   if (size === undefined)

@@ -10,7 +10,7 @@ import type { Frame } from '../frame.js';
 import { visibleEndOf } from '../isolation.js';
 import { isLeaderFailure } from '../leader-waits.js';
 import { mustWait, waitKeyOf } from '../leaders.js';
-import { hasAborted, withoutAborted } from '../operations/aborted-batches.js';
+import { withoutAborted } from '../operations/aborted-batches.js';
 import type { Divergence, ResolvedStart, Start } from '../operations/start.js';
 import { findStart, readableEndOf } from '../operations/start.js';
 import type { CatchUpReader, Flow } from './backpressure.js';
@@ -107,8 +107,6 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   sizeMin = 0;
   #readNumber = 0;
   #refreshes = 0;
-  /** Whether the last read had aborted batches. Those must be emptied, so they cannot be sent from their file. */
-  #hadAborted = false;
   liveIndex = -1;
 
   constructor(subscription: ReaderOwner, topic: TopicRoute, partition: number, start: Start, ports: SubscriptionsPorts) {
@@ -311,16 +309,15 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.subscription.credit -= sizeMax;
     const number = ++this.#readNumber;
     const { calls, route } = this.#feed.routed;
-    const allowsFile = this.flow.socket.canSendFile && !this.#hadAborted;
+    const { canSendFile } = this.flow.socket;
     calls.call<ReadResult>(
-      (port, done) => port.read(route.handle, this.#next, sizeMax, done, allowsFile, this.subscription.isolation),
+      (port, done) => port.read(route.handle, this.#next, sizeMax, done, canSendFile, this.subscription.isolation),
       (result) => this.#onRead(number, result),
     );
   }
 
   #onRead(number: number, read: Result<ReadResult, Failure>): void {
-    const result = read.ok && read.value.batches?.file === undefined ? withoutAborted(read.value) : read;
-    this.#hadAborted = read.ok && hasAborted(read.value);
+    const result = read.ok ? withoutAborted(read.value) : read;
     const isWanted = this.#state === 'reading' && number === this.#readNumber;
     if (!isWanted && result.ok) result.value.batches?.file?.release?.();
     if (isWanted) {
@@ -351,11 +348,6 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (batches === undefined) {
       // There are no batches between the reader's offset and the end.
       this.#next = Math.max(this.#next, visibleEndOf(result, this.subscription.isolation)) as Offset;
-      return;
-    }
-    if (hasAborted(result)) {
-      // The batches are in a file. The next read brings them into memory.
-      batches.file?.release?.();
       return;
     }
     if (!this.#ports.sendBudget.tryExtendRead(this.flow, batches.size + frameOverhead)) {
