@@ -129,7 +129,9 @@ test('pipelined requests keep their order while the first is being verified', as
   const plan = new BatchPlan([{ timestamp: 0, key: null, value: Uint8Array.of(3) }]);
   const records = new Uint8Array(plan.size);
   plan.write(records, crc32c);
-  const plain = { acks: -1, timeoutMs: 30_000, topicData: [{ name: target.name, partitionData: [{ index: 0, records }] }] };
+  // The unknown topic keeps this request off the fast path, which would hold it back by itself.
+  const topicData = [target.name, 'unknown'].map((name) => ({ name, partitionData: [{ index: 0, records }] }));
+  const plain = { acks: -1, timeoutMs: 30_000, topicData };
   const sendPlain = async () =>
     (await cluster.request(target.leader, produce, plain, 12)).responses[0]?.partitionResponses[0]?.errorCode;
   const sending = values.map((value) =>
