@@ -68,6 +68,10 @@ impl Transactions {
     /// because the next leader may not have it.
     #[must_use]
     pub fn last_stable(&self, high_watermark: Offset) -> Offset {
+        // A replica that crashed before its first checkpoint knows no high watermark, and has replayed its log without history.
+        if high_watermark < self.ended_from {
+            return Offset(0);
+        }
         let uncommitted = self.ended.get(self.ended.partition_point(|ended| ended.marker < high_watermark));
         let oldest = uncommitted.map(|ended| ended.oldest_before).or_else(|| self.oldest_open());
         oldest.map_or(high_watermark, |oldest| oldest.min(high_watermark))

@@ -3,9 +3,11 @@
 //! write whose direct appends did not reach the disk must be discarded.
 
 use super::fixture::{batch_of, buffered, id, Fixture, Response};
+use super::transactions::{data, marker};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk};
 use crate::io::IoError;
 use crate::storage::log::config::LogConfig;
+use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{FilePosition, Offset};
 use crate::storage::{AppendError, OfflineCause, OpenError, PartitionOp, ReadError, StoreConfig};
@@ -50,6 +52,20 @@ fn append(fixture: &mut Fixture, contents: std::ops::Range<u64>) {
     let count = contents.end - contents.start;
     fixture.append_each(id(1), contents, BATCH);
     assert_eq!(fixture.disk.direct_appends() - before, count, "each journal write made one direct append");
+}
+
+#[test]
+fn a_marker_between_directly_appended_batches_is_replayed() {
+    let mut fixture = setup(1);
+    let before = fixture.disk.direct_appends();
+    fixture.verify((1, 0));
+    fixture.submit(id(1), &data((1, 0), 0));
+    fixture.submit(id(1), &batch_of(3, BATCH));
+    fixture.try_submit(id(1), &marker((1, 0), false, 0), AppendOrigin::Coordinator);
+    fixture.append(id(1), &batch_of(5, BATCH));
+    assert_eq!(fixture.disk.direct_appends() - before, 1);
+    fixture.reopen_after_power_loss(1);
+    assert_eq!(fixture.committed(), [0, 1, 3, 5]);
 }
 
 #[test]

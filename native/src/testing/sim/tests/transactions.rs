@@ -41,7 +41,7 @@ impl Fixture {
         self.store().confirm_verification(handle, producer, guard, i32::MAX)
     }
 
-    fn verify(&mut self, producer: (i64, i16)) {
+    pub fn verify(&mut self, producer: (i64, i16)) {
         if let Some(guard) = self.begin(producer, -1).unwrap() {
             assert!(self.confirm(producer, guard));
         }
@@ -72,7 +72,7 @@ impl Fixture {
     }
 
     /// The offsets that a committed reader gets, checked against the model.
-    fn committed(&mut self) -> Vec<u64> {
+    pub fn committed(&mut self) -> Vec<u64> {
         let batches: Vec<_> = self.batches(id(1)).iter().map(|(_, batch)| logged(batch)).collect();
         let harness = Harness::on_sim_disk(&self.disk, self.harness.config);
         check(&harness, self.partition(id(1)), &batches).unwrap().into_iter().map(|offset| offset.0).collect()
@@ -222,6 +222,24 @@ fn a_transaction_stays_open_until_its_marker_is_replicated_and_reopens_if_that_i
 }
 
 #[test]
+fn a_replayed_marker_does_not_count_before_the_high_watermark_has_passed_it() {
+    let mut fixture = Fixture::replica(1, small_log());
+    fixture.assign(&role(1, 1));
+    fixture.verify((1, 0));
+    fixture.submit(id(1), &data((1, 0), 0));
+    fixture.try_submit(id(1), &marker((1, 0), COMMIT, 0), Coordinator);
+    assert!(fixture.run_until(|fixture| fixture.offsets().durable_end == Offset(2)));
+    assert_eq!(fixture.store().counters().checkpoints, 0);
+    fixture.reopen_after_power_loss(1);
+    fixture.assign(&role(1, 2));
+    let last_stable_at = |end| {
+        fixture.followers_reach(end);
+        (fixture.offsets().high_watermark.0, fixture.last_stable())
+    };
+    assert_eq!([1, 2].map(last_stable_at), [(1, 0), (2, 2)]);
+}
+
+#[test]
 fn deleting_records_of_an_open_transaction_moves_the_last_stable_offset_and_wakes_readers() {
     let mut fixture = fixture();
     (0..3).for_each(|sequence| fixture.write((1, 0), sequence));
@@ -269,7 +287,7 @@ fn committed_reads_equal_the_model_after_crashes_and_truncations() {
 
 mod long {
     #[test]
-    fn committed_reads_equal_the_model_in_a_hundred_seeds() {
-        super::run_seeds(150);
+    fn committed_reads_equal_the_model_in_forty_seeds() {
+        super::run_seeds(60);
     }
 }

@@ -3,13 +3,12 @@
 use super::{data, marker, ABORT, COMMIT};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
-use crate::protocol::records::batch::Attributes;
 use crate::storage::log::partition::AppendOrigin::Coordinator;
 use crate::storage::log::transactions::aborted::{AbortedList, SpillLimits};
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::{PartitionOp, ReadError, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log};
-use crate::testing::sim::tests::fixture::{builder_of, id, Fixture, Response};
+use crate::testing::sim::tests::fixture::{id, Fixture, Response};
 use std::path::PathBuf;
 
 impl Fixture {
@@ -144,28 +143,4 @@ fn on_a_full_disk_aborts_stay_in_memory_and_the_store_stays_online() {
     assert_eq!((fixture.offline, fixture.partition(id(1)).producers.transactions.aborted.recent_count()), (None, 3));
     fixture.reopen_after_power_loss(1);
     assert_eq!((fixture.committed(), fixture.aborted_files()), (vec![], vec![]));
-}
-
-#[test]
-fn a_marker_between_directly_appended_batches_is_replayed() {
-    let mut fixture = Fixture::large(1);
-    let large = |sequence| builder_of(0, 40 << 10).producer(1, 0, sequence).attributes(Attributes::TRANSACTIONAL).finish();
-    fixture.write((1, 0), 0);
-    (0..2).for_each(|_| fixture.checkpoint());
-    let before = fixture.disk.direct_appends();
-    for round in 0..4 {
-        fixture.submit(id(1), &large(1 + round));
-        if round == 3 {
-            fixture.try_submit(id(1), &marker((1, 0), ABORT, 0), Coordinator);
-            fixture.submit(id(1), &builder_of(0, 40 << 10).finish());
-        }
-        let end = Offset(if round == 3 { 7 } else { 2 + round as u64 });
-        assert!(fixture.run_until(|fixture| fixture.partition(id(1)).high_watermark() == end));
-        if round == 0 {
-            fixture.checkpoint();
-        }
-    }
-    assert!(fixture.disk.direct_appends() > before);
-    fixture.reopen_after_power_loss(1);
-    assert_eq!((fixture.last_stable(), fixture.committed()), (7, vec![6]));
 }
