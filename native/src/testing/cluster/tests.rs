@@ -31,8 +31,19 @@ fn a_slice_of_the_campaign_violates_nothing_and_reaches_the_hard_cases() {
 
 #[test]
 fn committed_reads_equal_the_coordinators_decisions_after_failovers() {
+    run_transactions(12);
+}
+
+mod long {
+    #[test]
+    fn committed_reads_equal_the_coordinators_decisions_in_two_hundred_seeds() {
+        super::run_transactions(200);
+    }
+}
+
+fn run_transactions(seeds_count: usize) {
     let mut total = Stats::default();
-    for seed in (super::transactor::TRANSACTIONS_FROM..).step_by(2).take(12) {
+    for seed in (super::transactor::TRANSACTIONS_FROM..).step_by(2).take(seeds_count) {
         total.merge(&run_seed(seed, false).unwrap_or_else(|violation| panic!("seed {seed}: {violation}")));
     }
     for name in ["committed transactions", "aborted transactions", "truncations", "resets"] {
