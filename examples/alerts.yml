@@ -97,3 +97,8 @@ groups:
         for: 1h
         labels: { severity: ticket }
         annotations: { summary: "Files of deleted topics could not be removed and will use disk space until the next restart." }
+      - alert: MillraceUncleanablePartitions
+        expr: millrace_cleaner_uncleanable_partitions > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations: { summary: "A compacted partition cannot be compacted and keeps growing. The node's log gives the reason." }

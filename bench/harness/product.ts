@@ -52,6 +52,9 @@ export const { deleteTopics } = (await load(
 export const { electLeaders } = (await load(
   `${apis}/43-elect-leaders.js`,
 )) as typeof import('../../ts/wire/kafka/schema/43-elect-leaders.js');
+export const { incrementalAlterConfigs } = (await load(
+  `${apis}/44-incremental-alter-configs.js`,
+)) as typeof import('../../ts/wire/kafka/schema/44-incremental-alter-configs.js');
 export const { describeQuorum } = (await load(
   `${apis}/55-describe-quorum.js`,
 )) as typeof import('../../ts/wire/kafka/schema/55-describe-quorum.js');

@@ -53,6 +53,23 @@ export async function compressedBatch(codec: Codec, batchSize: number, valueSize
   return { batch, count: writer.count };
 }
 
+/** Builds batches of 16 KiB, before compression, whose records are log lines that update random ones of `keysCount` keys. */
+export async function updateBatches(count: number, keysCount: number, codec?: Codec): Promise<readonly Uint8Array[]> {
+  const compress = codec === undefined ? undefined : (await codecLoaders[codec]()).compress;
+  const batches: Uint8Array[] = [];
+  for (let line = 0; line < count; ) {
+    const writer = new BatchWriter();
+    for (; line < count && writer.size < 16_000; line++) {
+      const key = `customer-${Math.floor(Math.random() * keysCount)}`;
+      writer.append(Date.now(), text(key), text(logLine(line).padEnd(logLineSize)));
+    }
+    const batch = codec === undefined ? writer.finish() : writer.finish(codec, await compress?.(writer.records()));
+    stampBatch(batch, crc32c);
+    batches.push(batch);
+  }
+  return batches;
+}
+
 /** Returns a log line whose values look random but depend only on the line number. */
 function logLine(line: number): string {
   const [page, user, ms] = [(line * 7919) % 211, (line * 104_729) % 9973, (line * 31) % 997];

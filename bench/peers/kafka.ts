@@ -32,19 +32,19 @@ export function kafkaJars(cache: string): Peer<string> {
 }
 
 /** Starts a combined broker and controller with a 1 GiB heap. It acknowledges from the page cache. */
-export async function startKafka(cache: string, directory: string): Promise<Peer<KafkaBroker>> {
+export async function startKafka(cache: string, directory: string, moreProperties = ''): Promise<Peer<KafkaBroker>> {
   const found = kafkaJars(cache);
-  return isAvailable(found) ? startKafkaFromJars(found.value, directory) : found;
+  return isAvailable(found) ? startKafkaFromJars(found.value, directory, moreProperties) : found;
 }
 
 /** Starts a broker from jars that are already downloaded. */
-export async function startKafkaFromJars(jars: string, directory: string): Promise<Peer<KafkaBroker>> {
+export async function startKafkaFromJars(jars: string, directory: string, moreProperties = ''): Promise<Peer<KafkaBroker>> {
   const [port, controllerPort] = [await freePort(), await freePort()];
   const properties = `${propertiesOf(1, port, controllerPort)}controller.quorum.bootstrap.servers=127.0.0.1:${controllerPort}
 offsets.topic.replication.factor=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
-`;
+${moreProperties}`;
   const args = format(jars, directory, properties, ['--standalone']);
   return isAvailable(args) ? { value: await launch(args.value, `127.0.0.1:${port}`) } : args;
 }

@@ -172,6 +172,23 @@ export const kafkaScenarios: readonly Scenario[] = [
     secondsMax: 900,
   },
   {
+    name: 'compaction',
+    program: 'compaction.js',
+    cases: cases('100 B', '100 B zstd'),
+    coresAwake: ['none'],
+    headline: { ours: 'ours_mb_per_cpu_s', peer: 'kafka_mb_per_cpu_s', unit: 'MB per CPU-s' },
+    goals: [atLeast('efficiency_ratio', 1.5)],
+    remarks: [
+      remark('cleaned_mb', 'MB compacted'),
+      remark('ours_mb_per_s', 'MB/s'),
+      remark('kafka_mb_per_s', 'Kafka'),
+      remark('ours_peak_mib', 'MiB peak memory'),
+      remark('kafka_peak_mib', 'Kafka'),
+      remark('ours_grown_mib', 'MiB of that for the pass'),
+    ],
+    secondsMax: 300,
+  },
+  {
     name: 'kafka-end-to-end',
     cases: cases('1000 buffered', '50000 buffered'),
     coresAwake: ['none'],

@@ -8,6 +8,8 @@
 #[cfg(feature = "node")]
 pub mod binding;
 #[cfg(not(feature = "loom"))]
+pub mod compaction;
+#[cfg(not(feature = "loom"))]
 pub mod consensus;
 #[cfg(not(feature = "loom"))]
 pub mod fast_path;

@@ -8,6 +8,7 @@ import { selectBusiest } from '../gateway/traffic.js';
 import { assert } from '../model/assert.js';
 import type { HostResult, PartitionName } from '../model/assignment.js';
 import type { BrokerConfig } from '../model/broker-config.js';
+import type { TopicId } from '../model/ids.js';
 import { offsetsTopic, transactionsTopic } from '../model/internal-topics.js';
 import type { LogLevel } from '../model/log-level.js';
 import { nodeSettings } from '../model/node-settings.js';
@@ -20,6 +21,8 @@ import { createConnectionLimiter } from '../native/connection-limiter.js';
 import { diskSpace } from '../native/disk-space.js';
 import type { DataDirectory } from '../native/log.js';
 import type { PeerListener } from '../peer/listener.js';
+import { LogCleaner } from './cleaner/log-cleaner.js';
+import { CleanerReporter } from './cleaner/reporter.js';
 import { systemRandom } from './clock.js';
 import { boundConfig } from './config/bound-config.js';
 import { controlPlaneOptions } from './config/control-plane-options.js';
@@ -34,7 +37,6 @@ import { MachineWatch } from './health/machine-watch.js';
 import { HealthMonitor } from './health/node-health.js';
 import { ShardFailures } from './health/shard-failures.js';
 import { StallDetector } from './health/stall-detector.js';
-import { UncompactedTopicWarner } from './health/uncompacted.js';
 import { exitForPortError, type NodeExit, openLogDirectory } from './log-directory.js';
 import { removeNodeFile } from './node-file.js';
 import { createPeerListener } from './peer-network.js';
@@ -62,8 +64,6 @@ export interface NodeEnvironment {
 }
 
 const reconnectAfterMs = 500;
-/** Maximum number of topic names in one log line. */
-const loggedTopicsMax = 20;
 
 /**
  * Commands that are rejected whenever produce is. Otherwise a topic could be committed to the metadata and then be offline
@@ -99,6 +99,7 @@ export class Node {
   readonly #machine: MachineWatch;
   readonly #stallDetector: StallDetector;
   readonly #records = new RecordPool(defaultSettings.bodiesSizeMax);
+  readonly #cleaner: LogCleaner;
   #addresses: NodeAddresses | undefined;
   readonly #health: HealthMonitor;
   readonly #shardFailures: ShardFailures;
@@ -127,7 +128,7 @@ export class Node {
         { connectionsMax: connectionLimiter.countMax },
         'the open file limit is too low for connections-max; raise LimitNOFILE (systemd) or ulimit -n',
       );
-    const { threads, machineMetricsBuffer, doorbells } = wire(plan, memory);
+    const { threads, machineMetricsBuffer, cleanerMetricsBuffer, doorbells } = wire(plan, memory);
     const { cores = [] } = config;
     keepAlive.push(connectionLimiter, ...doorbells);
     const viewApplied = new FanIn(threads.length, (version) => this.#controlPlane.viewApplied(version));
@@ -145,26 +146,22 @@ export class Node {
       },
       usage: (thread, usage) => this.#health.setUsage(thread, usage),
     };
-    const uncompacted = new UncompactedTopicWarner((topics) => {
-      const text =
-        'these topics have cleanup.policy=compact, but compaction is not implemented yet; they keep all records and grow without limit';
-      log.warn({ topicsCount: topics.length, topics: topics.slice(0, loggedTopicsMax) }, text);
-    });
     const consensus = directory.takeConsensus();
     assert(consensus.ok, 'a newly opened data directory must have a metadata log');
     const nodeId = config['node-id'];
     this.#logDedup = new LogDeduplicator(clock);
-    this.#shardFailures = new ShardFailures(clock, log, (topicId) => {
+    const nameOf = (topicId: TopicId) => {
       const { topics, deleted } = this.#controlPlane.image;
       return topics.get(topicId)?.name ?? deleted.get(topicId);
-    });
+    };
+    this.#shardFailures = new ShardFailures(clock, log, nameOf);
     this.#controlPlane = new ControlPlane(
       { ...controlPlaneOptions(config, directory, shardsCount), log: consensus.value, clock, random: systemRandom },
       {
         onAssignment: (number, assignment) => this.#hostOf(assignment.shard).assign(number, assignment),
         onRoles: (update) => this.#hostOf(update.shard).roles(update),
         onView: (change) => {
-          uncompacted.update(change);
+          for (const { topicId } of change.removed) this.#cleaner.forgetTopic(topicId);
           for (const thread of this.#threads) thread.view(change);
         },
         onReady: () => this.#ready(),
@@ -197,6 +194,8 @@ export class Node {
       const start: DataThreadStart = { wiring, ...shared, transactions, ...(core === undefined ? {} : { core }) };
       return new DataThreadHost(worker, start, events);
     });
+    const cleanedShards = this.#threads.map((thread, shard) => thread.cleaning(shard));
+    this.#cleaner = new LogCleaner(config, clock, cleanedShards, new CleanerReporter(cleanerMetricsBuffer, log, nameOf));
     this.#machine = new MachineWatch(clock, machineMetricsBuffer);
     this.#stallDetector = new StallDetector(clock, threads[0]?.metricsBuffers ?? [], log, () => this.#reportFailedShards());
     const space = () => diskSpace(config.data);
@@ -270,6 +269,7 @@ export class Node {
     this.#addresses = { kafka: gateway.value.kafka, gateway: gateway.value.gateway, ...(peer && { peer: formatAddress(peer) }) };
     this.#disk.start();
     this.#stallDetector.start();
+    this.#cleaner.start();
     this.#health.broadcast();
     return ok(undefined);
   }
@@ -377,11 +377,13 @@ export class Node {
     this.#disk.stop();
     this.#machine.stop();
     this.#stallDetector.stop();
+    const cleanerStopped = this.#cleaner.stop();
     this.#health.drain();
     await this.#controlPlane.handOver();
     await Promise.all(this.#threads.map((thread) => thread.drain(reason, reconnectAfterMs)));
     this.#peerListener.close();
     this.#controlPlane.close();
+    await cleanerStopped;
     const problems = await Promise.all(this.#threads.map((thread) => thread.close()));
     await this.#records.close();
     // Remove the file before releasing the lock, after which it could belong to another node.

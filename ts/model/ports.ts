@@ -329,6 +329,17 @@ export interface PartitionDescription extends PartitionOffsets {
   readonly segmentsCount: number;
   /** Present if the partition has other replicas. */
   readonly replication?: ReplicationProgress;
+  /** Present if the topic is compacted, once the log cleaner has surveyed the partition. */
+  readonly compaction?: CompactionState;
+}
+
+export interface CompactionState {
+  /** The log is compacted below this offset. */
+  readonly cleanedOffset: Offset;
+  /** Size of the segments that are not compacted, including the active one. */
+  readonly dirtySize: number;
+  /** Whether the last pass failed. */
+  readonly isUncleanable: boolean;
 }
 
 /** How far each replica has come, as the leader knows it. */

@@ -66,7 +66,6 @@ export type TopicConfigRow = IntegerRow | ChoiceRow | ListRow | DoubleRow | Bool
 const longMin = -(2n ** 63n);
 const unlimited = String(longMax);
 
-const noCompaction = 'Log compaction is not implemented.';
 const noThrottle = 'Replication is not throttled.';
 const noTieredStorage = 'Remote storage is not supported, so the whole log is local.';
 
@@ -77,7 +76,7 @@ export const topicConfigs = {
     default: 'delete',
     reader: 'log',
     synonym: 'log.cleanup.policy',
-    doc: 'Retention policy for old segments. With delete, segments are removed by age or size; without it they are never removed. With compact, every record must have a key, but compaction is not implemented yet and all records are kept.',
+    doc: 'Retention policy for old segments. With delete, segments are removed by age or size. With compact, every record must have a key, and a record is removed once its key has a later one. With neither, all records are kept.',
   },
   'compression.gzip.level': {
     type: 'int',
@@ -120,19 +119,17 @@ export const topicConfigs = {
     type: 'long',
     min: 0n,
     default: '86400000',
-    reader: 'none',
-    why: noCompaction,
+    reader: 'log',
     synonym: 'log.cleaner.delete.retention.ms',
-    doc: 'How long compaction keeps tombstones.',
+    doc: 'How long tombstones and transaction markers stay after they were first compacted. They also stay until every replica has them.',
   },
   'file.delete.delay.ms': {
     type: 'long',
     min: 0n,
     default: '60000',
-    reader: 'none',
-    why: 'Files are deleted as soon as no reader is using them.',
+    reader: 'log',
     synonym: 'log.segment.delete.delay.ms',
-    doc: 'How long to wait before deleting an obsolete file.',
+    doc: 'How long a segment that compaction has replaced stays on disk, so that responses in progress can finish. Retention deletes a segment as soon as no reader is using it.',
   },
   'flush.messages': {
     type: 'long',
@@ -197,10 +194,9 @@ export const topicConfigs = {
     type: 'long',
     min: 1n,
     default: unlimited,
-    reader: 'none',
-    why: noCompaction,
+    reader: 'log',
     synonym: 'log.cleaner.max.compaction.lag.ms',
-    doc: 'Maximum time that a record stays uncompacted.',
+    doc: 'Time after which a record is compacted whatever the dirty ratio. The active segment is closed for it.',
   },
   'max.message.bytes': {
     type: 'int',
@@ -239,17 +235,15 @@ export const topicConfigs = {
     min: 0,
     max: 1,
     default: '0.5',
-    reader: 'none',
-    why: noCompaction,
+    reader: 'log',
     synonym: 'log.cleaner.min.cleanable.ratio',
-    doc: 'Fraction of the log that must be uncompacted to trigger compaction.',
+    doc: 'Fraction of the closed segments that must be uncompacted to trigger compaction.',
   },
   'min.compaction.lag.ms': {
     type: 'long',
     min: 0n,
     default: '0',
-    reader: 'none',
-    why: noCompaction,
+    reader: 'log',
     synonym: 'log.cleaner.min.compaction.lag.ms',
     doc: 'Minimum time that a record stays uncompacted.',
   },

@@ -1,5 +1,6 @@
 import type { PartitionName } from '../model/assignment.js';
 import type { TopicId } from '../model/ids.js';
+import type { CompactionState } from '../model/ports.js';
 import type { LogStore } from '../native/log.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 
@@ -27,6 +28,8 @@ export class Partition {
   leaderEpoch = -1;
   /** The log start offset as the store last reported it, for acknowledgements. */
   logStart = 0;
+  /** As of the cleaner's last survey. Undefined if the topic is not compacted. */
+  compaction: CompactionState | undefined;
   readonly #store: Store;
   /** The watching gateways, each with the offsets it was last notified of. */
   readonly #watchers = new Map<ShardEnd, Notified>();

@@ -32,6 +32,7 @@ import {
 import type { ShardEnd } from '../ring/link/shard-end.js';
 import type { RingSlot } from '../ring/reader.js';
 import { AssignmentHandler } from './assignment-handler.js';
+import { Cleaning } from './cleaning.js';
 import { failureOfRejection } from './failures.js';
 import { InternalLogs } from './internal-logs.js';
 import { LogStarts } from './log-starts.js';
@@ -80,6 +81,7 @@ export class Shard implements LogEvents {
   readonly assignments: AssignmentHandler;
   readonly roles: Roles;
   readonly internalLogs: InternalLogs;
+  readonly cleaning: Cleaning;
   readonly metricsSampler: MetricsSampler;
   readonly #ports: ShardPorts;
   readonly #partitions = new Map<number, Partition>();
@@ -116,6 +118,7 @@ export class Shard implements LogEvents {
       roles: this.roles,
     });
     this.internalLogs = new InternalLogs(ports.store, this.#partitions, requestIds, ports.wake, ports.rings);
+    this.cleaning = new Cleaning(ports.store.cleaning, this.#partitions, ports.wake);
     this.#reads = new Reads(ports.store, ports.rings, requestIds);
     this.#tails = new Tails(ports.store, ports.rings);
     for (const gateway of ports.gateways) {

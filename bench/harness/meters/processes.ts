@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
 // Reads a process's resource usage from /proc. Process CPU time includes all its threads, even those that have exited.
 
@@ -82,6 +82,16 @@ function timesIn(path: string, fieldsCount: 2 | 4 = 2): number {
 export function residentKibOf(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1] ?? Number.NaN);
+}
+
+/** Resets the process's peak resident memory. The returned function reports the peak since, and its rise above the start. */
+export function peakResidentMeter(pid: number): () => { readonly peakKib: number; readonly grownKib: number } {
+  writeFileSync(`/proc/${pid}/clear_refs`, '5');
+  const startKib = residentKibOf(pid);
+  return () => {
+    const peakKib = Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? Number.NaN);
+    return { peakKib, grownKib: peakKib - startKib };
+  };
 }
 
 export function descriptorsOf(pid: number): number {

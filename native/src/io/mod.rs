@@ -15,6 +15,7 @@ mod raw_slice;
 pub mod socket;
 
 pub use disk::aligned::AlignedBuffer;
+pub use disk::background::BackgroundIo;
 pub use disk::blocking::Blocking;
 pub use disk::cancellable::{CancellableIo, ProgressHandle};
 pub use disk::error_path::ErrorPathIo;

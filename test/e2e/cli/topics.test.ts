@@ -147,7 +147,7 @@ test('cluster status describes the cluster and the responding node', async () =>
   expect(page).toMatch(/node 1 +ready/);
 });
 
-test('warns that compaction is not implemented when creating a compacted topic', async () => {
+test('creates a compacted topic without a warning', async () => {
   const { status, stderr } = await cli.run(['topic', 'create', 'latest', '--config', 'cleanup.policy=compact']);
-  expect({ status, stderr }).toEqual({ status: 0, stderr: expect.stringContaining('compaction is not implemented yet') });
+  expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
 });

@@ -18,6 +18,7 @@ import { ShardTransactions } from '../../transactions/shard-transactions.js';
 import { GatewaySubsystem, type StaticNodeInfo } from '../gateway-subsystem.js';
 import { type ShardSubsystem, startShard } from '../shard-subsystem.js';
 import type { CommandCall, FromDataThread, NodeHealth, ToDataThread } from './messages.js';
+import { serveCleaning } from './remote-cleaning.js';
 import { serveTransactions } from './remote-transactions.js';
 import { ThreadLog } from './thread-log.js';
 import { TickLoop } from './tick-loop.js';
@@ -156,6 +157,9 @@ export class DataThread {
         this.#send({ kind: 'log-ends', id, ends: this.#shards.get(shard)?.shard.roles.logEnds(names) ?? [] });
         return;
       }
+      case 'cleaning':
+        this.#serveCleaning(message);
+        return;
       case 'roles':
         this.#shards.get(message.update.shard)?.applyRoles(message.update);
         return;
@@ -233,6 +237,12 @@ export class DataThread {
       .get(shard)
       ?.shard.assignments.assign(assignment, (results) => this.#send({ kind: 'assigned', number, shard, results }));
     this.#loop.wakeSoon();
+  }
+
+  #serveCleaning({ id, shard, call }: Extract<ToDataThread, { kind: 'cleaning' }>): void {
+    const cleaning = this.#shards.get(shard)?.shard.cleaning;
+    assert(cleaning !== undefined, `shard ${shard} is not on this thread`);
+    this.#send({ kind: 'cleaning', id, result: serveCleaning(cleaning, call) });
   }
 
   #adopt(connection: AcceptedConnection): void {

@@ -7,6 +7,7 @@ import type { Result } from '../../model/result.js';
 import type { TopicUsage } from '../../native/log.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
 import type { GroupLagInput, GroupLagReport } from '../health/group-lags.js';
+import type { CleaningCall } from './remote-cleaning.js';
 import type { LogLine } from './thread-log.js';
 
 // The messages that the cluster thread and the data threads exchange over their message ports.
@@ -52,6 +53,7 @@ export type ToDataThread =
   | { readonly kind: 'view'; readonly change: ViewChange }
   | { readonly kind: 'peer-connection'; readonly connection: AcceptedConnection }
   | { readonly kind: 'log-ends'; readonly id: number; readonly shard: number; readonly names: readonly PartitionName[] }
+  | { readonly kind: 'cleaning'; readonly id: number; readonly shard: number; readonly call: CleaningCall }
   | { readonly kind: 'pause-replication'; readonly isPaused: boolean }
   | { readonly kind: 'listen' }
   | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
@@ -71,6 +73,7 @@ export type FromDataThread =
   | { readonly kind: 'offline'; readonly shard: number; readonly reason: string }
   | { readonly kind: 'isr-proposals'; readonly proposals: readonly IsrProposal[] }
   | { readonly kind: 'log-ends'; readonly id: number; readonly ends: readonly ReplicaLogEnd[] }
+  | { readonly kind: 'cleaning'; readonly id: number; readonly result: unknown }
   | { readonly kind: 'no-space' }
   | { readonly kind: 'coordinator-problem'; readonly shard: number; readonly problem: string }
   | { readonly kind: 'log'; readonly line: LogLine }

@@ -7,10 +7,12 @@ import type { ConnectionUsage, Failure } from '../../model/ports.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
 import type { Result } from '../../model/result.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
+import type { CleanedShard } from '../cleaner/scheduler.js';
 import { exitOnFailure } from '../fault.js';
 import type { DataThreadData } from '../http-library.js';
 import type { DataThreadStart } from './data-thread.js';
 import type { CommandCall, FromDataThread, GatewayAddresses, NodeHealth, ThreadUsage, ToDataThread } from './messages.js';
+import { remoteCleaning } from './remote-cleaning.js';
 import { PendingRequests } from './requests.js';
 import type { LogLine } from './thread-log.js';
 import type { ThreadWiring } from './wiring.js';
@@ -35,6 +37,7 @@ type LifecycleStep = Exclude<
   | 'offline'
   | 'isr-proposals'
   | 'log-ends'
+  | 'cleaning'
   | 'no-space'
   | 'coordinator-problem'
   | 'log'
@@ -73,6 +76,7 @@ export class DataThreadHost {
   readonly #events: ThreadEvents;
   readonly #connectionRequests = new PendingRequests<readonly ConnectionUsage[]>();
   readonly #logEndRequests = new PendingRequests<readonly ReplicaLogEnd[]>();
+  readonly #cleaningRequests = new PendingRequests<unknown>();
   #isClosing = false;
 
   constructor(worker: Worker, start: DataThreadStart, events: ThreadEvents) {
@@ -109,6 +113,9 @@ export class DataThreadHost {
         return;
       case 'log-ends':
         this.#logEndRequests.complete(message.id, message.ends);
+        return;
+      case 'cleaning':
+        this.#cleaningRequests.complete(message.id, message.result);
         return;
       case 'no-space':
         this.#events.noSpace();
@@ -163,6 +170,11 @@ export class DataThreadHost {
   /** Returns the log ends of partitions that belong to one of this thread's shards. */
   logEnds(shard: number, names: readonly PartitionName[]): Promise<readonly ReplicaLogEnd[]> {
     return this.#logEndRequests.start((id) => this.#send({ kind: 'log-ends', id, shard, names }));
+  }
+
+  /** The compaction interface of one of this thread's shards. */
+  cleaning(shard: number): CleanedShard {
+    return remoteCleaning((call) => this.#cleaningRequests.start((id) => this.#send({ kind: 'cleaning', id, shard, call })));
   }
 
   view(change: ViewChange): void {

@@ -9,6 +9,7 @@ import { createDoorbell } from '../../native/wakeup.js';
 import { allocateRing, type RingMemory } from '../../ring/memory.js';
 import { shardMetrics } from '../../shard/metrics.js';
 import { transactionMetrics } from '../../transactions/metrics.js';
+import { cleanerMetrics } from '../cleaner/metrics.js';
 import type { MemoryPlan } from '../config/memory.js';
 import { machineMetrics } from '../health/machine-metrics.js';
 import { threadMetrics } from './thread-metrics.js';
@@ -69,8 +70,9 @@ export interface ThreadWiring {
 
 export interface Wiring {
   readonly threads: readonly ThreadWiring[];
-  /** The metrics buffer of the cluster thread. */
+  /** The metrics buffers of the cluster thread. */
   readonly machineMetricsBuffer: MetricsBuffer;
+  readonly cleanerMetricsBuffer: MetricsBuffer;
   /** The thread that starts the data threads must keep these alive. */
   readonly doorbells: readonly BindingDoorbell[];
 }
@@ -91,8 +93,10 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
   const gatewayBuffers = gateways.map((gateway) => createMetricsBuffer(gatewayMetricDefinitions, { gateway: String(gateway) }));
   const threadBuffers = plan.map((_, thread) => createMetricsBuffer(threadMetrics, { thread: String(thread) }));
   const machineMetricsBuffer = createMetricsBuffer(machineMetrics);
+  const cleanerMetricsBuffer = createMetricsBuffer(cleanerMetrics);
   const metricsBuffers = [
     machineMetricsBuffer,
+    cleanerMetricsBuffer,
     ...threadBuffers,
     ...shardBuffers,
     ...groupsBuffers,
@@ -139,7 +143,7 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
       hotRings: shards.map((shard) => links.flatMap((row) => row[shard]?.memory.batches ?? [])),
     })),
   }));
-  return { threads, machineMetricsBuffer, doorbells };
+  return { threads, machineMetricsBuffer, cleanerMetricsBuffer, doorbells };
 }
 
 function createLink(gateway: number, shard: number, gatewaysCount: number, memory: MemoryPlan) {

@@ -1,4 +1,3 @@
-import { listOf } from '../../model/topic-config.js';
 import type { TopicDescription } from '../../sdk/node/index.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
@@ -46,9 +45,6 @@ export const command = defineCommand({
     };
     return withClient(options.bootstrap, terminal, async (client) => {
       const topic = await client.admin.createTopic(name, newTopic);
-      const isCompacted = listOf(configs['cleanup.policy'] ?? '').includes('compact');
-      if (isCompacted)
-        terminal.error(`millrace: compaction is not implemented yet; ${name} keeps all records until retention removes them\n`);
       terminal.out(options.json ? `${JSON.stringify(topic)}\n` : `created ${summarize(topic)}\n`);
       return 'done';
     });

@@ -15,6 +15,7 @@ export const programFolder = join(dist, 'program', '/');
 const entryPoints = {
   'data-worker': 'ts/broker/threads/data-worker.ts',
   'record-worker': 'ts/broker/record-worker.ts',
+  'cleaner-worker': 'ts/broker/cleaner/cleaner-worker.ts',
   sink: 'ts/cli/tune/sink.ts',
   'end-with-parent': 'ts/cli/tune/end-with-parent.ts',
 };

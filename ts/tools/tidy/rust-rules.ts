@@ -48,8 +48,9 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
   'storage::topics': ['consensus', 'io', 'storage'],
   fast_path: ['io', 'latency_histogram', 'net', 'protocol', 'ring', 'storage'],
   replication: ['io', 'protocol::records', 'storage'],
-  binding: ['consensus', 'fast_path', 'fatal', 'io', 'latency_histogram', 'net', 'protocol', 'replication', 'ring', 'storage'],
-  testing: ['consensus', 'fast_path', 'io', 'net', 'protocol', 'replication', 'ring', 'storage'],
+  compaction: ['io', 'protocol::records', 'storage'],
+  binding: ['compaction', 'consensus', 'fast_path', 'fatal', 'io', 'latency_histogram', 'net', 'protocol', 'replication', 'ring', 'storage'],
+  testing: ['compaction', 'consensus', 'fast_path', 'io', 'net', 'protocol', 'replication', 'ring', 'storage'],
 };
 
 const isWithin = (path: string, module: string) => path === module || path.startsWith(`${module}::`);

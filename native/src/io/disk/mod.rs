@@ -2,6 +2,7 @@
 
 pub(super) mod aligned;
 pub(super) mod alignment;
+pub(super) mod background;
 pub(super) mod blocking;
 pub(super) mod boxed;
 pub(super) mod busy_time;

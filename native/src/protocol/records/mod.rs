@@ -11,6 +11,7 @@ mod golden;
 pub mod marker;
 pub mod masked;
 pub mod recompress;
+pub mod rewrite;
 pub mod scan;
 pub mod sealed;
 pub mod varint;

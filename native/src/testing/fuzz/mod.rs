@@ -11,6 +11,7 @@
 mod batch_header;
 mod canary;
 mod checkpoint;
+mod compaction;
 mod consensus_log;
 mod framing;
 mod identity;
@@ -46,6 +47,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "batch_header", run: batch_header::run, seeds: batch_header::seeds, is_canary: false },
     Target { name: "canary", run: canary::run, seeds: canary::seeds, is_canary: true },
     Target { name: "checkpoint", run: checkpoint::run, seeds: checkpoint::seeds, is_canary: false },
+    Target { name: "compaction", run: compaction::run, seeds: compaction::seeds, is_canary: false },
     Target { name: "consensus_log", run: consensus_log::run, seeds: consensus_log::seeds, is_canary: false },
     Target { name: "framing", run: framing::run, seeds: framing::seeds, is_canary: false },
     Target { name: "identity", run: identity::run, seeds: identity::seeds, is_canary: false },

@@ -1,6 +1,6 @@
 use super::{
-    field, BatchError, ATTRIBUTES_AT, CRC_AT, HEADER_SIZE, LEADER_EPOCH_AT, LENGTH_AT, MAGIC, MAGIC_AT, MAX_TIMESTAMP_AT,
-    OFFSET_MAX, PREFIX_SIZE, PRODUCER_ID_AT,
+    field, BatchError, ATTRIBUTES_AT, CRC_AT, FIRST_TIMESTAMP_AT, HEADER_SIZE, LEADER_EPOCH_AT, LENGTH_AT, MAGIC, MAGIC_AT,
+    MAX_TIMESTAMP_AT, OFFSET_MAX, PREFIX_SIZE, PRODUCER_ID_AT, RECORDS_COUNT_AT,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -124,12 +124,12 @@ impl BatchHeader {
             crc: u32::from_be_bytes(field(bytes, CRC_AT)),
             attributes: Attributes(i16::from_be_bytes(field(bytes, ATTRIBUTES_AT))),
             last_offset_delta: i32::from_be_bytes(field(bytes, 23)),
-            first_timestamp: i64::from_be_bytes(field(bytes, 27)),
+            first_timestamp: i64::from_be_bytes(field(bytes, FIRST_TIMESTAMP_AT)),
             max_timestamp: i64::from_be_bytes(field(bytes, MAX_TIMESTAMP_AT)),
             producer_id: i64::from_be_bytes(field(bytes, PRODUCER_ID_AT)),
             producer_epoch: i16::from_be_bytes(field(bytes, 51)),
             base_sequence: i32::from_be_bytes(field(bytes, 53)),
-            records_count: i32::from_be_bytes(field(bytes, 57)),
+            records_count: i32::from_be_bytes(field(bytes, RECORDS_COUNT_AT)),
         }
     }
 

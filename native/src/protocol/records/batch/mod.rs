@@ -29,7 +29,9 @@ mod validate;
 pub use error::BatchError;
 pub use header::{size_of_batch, Attributes, BatchHeader};
 pub use split::{split_batches, SplitBatches};
-pub use stamp::{stamp_assigned, stamp_base_offset, stamp_compression, stamp_leader_epoch, stamp_log_append_time, Stamp};
+pub use stamp::{
+    stamp_assigned, stamp_base_offset, stamp_compacted, stamp_compression, stamp_leader_epoch, stamp_log_append_time, Stamp,
+};
 pub use validate::{validate, BatchRules, Origin};
 
 pub const HEADER_SIZE: usize = 61;
@@ -50,8 +52,10 @@ const MAGIC_AT: usize = 16;
 const CRC_AT: usize = 17;
 /// Position of the attributes field, where the range covered by the CRC starts.
 pub(crate) const ATTRIBUTES_AT: usize = 21;
+const FIRST_TIMESTAMP_AT: usize = 27;
 const MAX_TIMESTAMP_AT: usize = 35;
 const PRODUCER_ID_AT: usize = 43;
+const RECORDS_COUNT_AT: usize = 57;
 const MAGIC: i8 = 2;
 
 fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {

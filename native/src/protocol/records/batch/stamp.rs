@@ -1,4 +1,7 @@
-use super::{field, Attributes, ATTRIBUTES_AT, CRC_AT, LEADER_EPOCH_AT, LENGTH_AT, PREFIX_SIZE, PRODUCER_ID_AT};
+use super::{
+    field, Attributes, ATTRIBUTES_AT, CRC_AT, FIRST_TIMESTAMP_AT, LEADER_EPOCH_AT, LENGTH_AT, MAX_TIMESTAMP_AT, PREFIX_SIZE,
+    PRODUCER_ID_AT, RECORDS_COUNT_AT,
+};
 use crate::protocol::records::crc32c::{crc32c, Crc32c};
 
 /// An in-place patch to a batch header: the bytes to write and their position from the start of the batch.
@@ -59,4 +62,12 @@ pub fn stamp_compression(batch: &mut [u8], compression_id: u8) {
     batch[LENGTH_AT..LENGTH_AT + 4].copy_from_slice(&length.to_be_bytes());
     let crc = crc32c(&batch[ATTRIBUTES_AT..]);
     batch[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
+}
+
+/// Stamps the header fields that change when compaction removes records. `stamp_compression` must follow, for the CRC.
+pub fn stamp_compacted(batch: &mut [u8], attributes: Attributes, first_timestamp: i64, max_timestamp: i64, records_count: i32) {
+    Stamp { at: ATTRIBUTES_AT, bytes: attributes.0.to_be_bytes() }.apply(batch);
+    Stamp { at: FIRST_TIMESTAMP_AT, bytes: first_timestamp.to_be_bytes() }.apply(batch);
+    Stamp { at: MAX_TIMESTAMP_AT, bytes: max_timestamp.to_be_bytes() }.apply(batch);
+    Stamp { at: RECORDS_COUNT_AT, bytes: records_count.to_be_bytes() }.apply(batch);
 }

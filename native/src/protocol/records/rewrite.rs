@@ -1,0 +1,166 @@
+//! Rebuilds a batch from some of its records, for compaction. The result keeps the base offset, last offset delta, leader
+//! epoch and producer fields of the original, so offsets and sequence numbers never change.
+
+use super::batch::{stamp_compacted, stamp_compression, Attributes, BatchHeader, HEADER_SIZE, NO_TIMESTAMP};
+use super::compression::{compress_with_level, Compression, Decompressor};
+use super::decode::{split_payload, Input, RecordError, RecordParser};
+use super::scan::DECOMPRESSED_SIZE_MAX;
+use super::varint::{take_varlong, varint_size, write_varint};
+
+/// A delete horizon adds up to 10 bytes to each record, and the smallest record has 7.
+const GROWTH_MAX: usize = 3;
+/// Tried in order if a rewritten batch is too large. Every client reads gzip, but zstd only if its producer chose it.
+const DENSER: [(Compression, i32); 2] = [(Compression::Gzip, 9), (Compression::Zstd, 19)];
+
+/// A record that is still encoded, with the fields that compaction decides by.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredRecord<'bytes> {
+    pub offset: i64,
+    pub timestamp: i64,
+    pub key: Option<&'bytes [u8]>,
+    pub has_value: bool,
+    /// The whole record, including its length.
+    encoded: &'bytes [u8],
+}
+
+/// Reads the records of one batch after another, reusing one buffer for their decompressed bytes.
+#[derive(Default)]
+pub struct RecordReader {
+    decompressed: Vec<u8>,
+}
+
+impl RecordReader {
+    /// The caller is responsible for checking the CRC.
+    ///
+    /// # Errors
+    /// Fails if the header is invalid, or the records do not decompress within the limit that produce validation applies.
+    pub fn open<'bytes>(&'bytes mut self, batch: &'bytes [u8]) -> Result<StoredRecords<'bytes>, RecordError> {
+        let (header, compression, payload) = split_payload(batch)?;
+        let parser = RecordParser::new(header);
+        if compression == Compression::None {
+            return Ok(StoredRecords { parser, rest: payload });
+        }
+        let size_max = DECOMPRESSED_SIZE_MAX * if header.attributes.has_delete_horizon() { GROWTH_MAX } else { 1 };
+        let mut stream = Decompressor::new(compression, payload, size_max);
+        self.decompressed.clear();
+        while stream.advance()? {
+            self.decompressed.extend_from_slice(stream.chunk());
+        }
+        Ok(StoredRecords { parser, rest: &self.decompressed })
+    }
+}
+
+#[derive(Clone)]
+pub struct StoredRecords<'bytes> {
+    parser: RecordParser,
+    rest: &'bytes [u8],
+}
+
+impl<'bytes> StoredRecords<'bytes> {
+    /// Returns the next record, or `None` after the last.
+    ///
+    /// # Errors
+    /// Fails if the record is malformed, or the batch has more or fewer records than its header declares.
+    #[inline]
+    pub fn take(&mut self) -> Result<Option<StoredRecord<'bytes>>, RecordError> {
+        let (index, start) = (self.parser.index, self.rest);
+        match (self.parser.expects_more(), start.len()) {
+            (false, 0) => return Ok(None),
+            (false, count) => return Err(RecordError::TrailingBytes { count }),
+            (true, 0) => return Err(RecordError::Missing { index }),
+            (true, _) => {}
+        }
+        let size = self.parser.length(&mut self.rest)?;
+        let Some(mut body) = Input::bytes(&mut self.rest, size) else { return Err(RecordError::Truncated { index }) };
+        let fields = self.parser.parse(&mut body, |_, _| {})?;
+        let encoded = &start[..start.len() - self.rest.len()];
+        let has_value = fields.value.is_some();
+        Ok(Some(StoredRecord { offset: fields.offset, timestamp: fields.timestamp, key: fields.key, has_value, encoded }))
+    }
+}
+
+/// Builds one batch after another, reusing its buffers and its zstd context.
+#[derive(Default)]
+pub struct BatchRewriter {
+    /// The original header, followed by the records pushed so far.
+    batch: Vec<u8>,
+    compressed: Vec<u8>,
+    count: i32,
+    max_timestamp: i64,
+    new_horizon_ms: Option<i64>,
+    zstd: Option<zstd::bulk::Compressor<'static>>,
+}
+
+impl BatchRewriter {
+    /// Starts a copy of `original` without records. A `new_horizon_ms` becomes its delete horizon (KIP-534). That takes the
+    /// place of the first timestamp, so every record's timestamp delta is encoded anew.
+    pub fn begin(&mut self, original: &[u8], new_horizon_ms: Option<i64>) {
+        self.batch.clear();
+        self.batch.extend_from_slice(&original[..HEADER_SIZE]);
+        (self.count, self.max_timestamp, self.new_horizon_ms) = (0, NO_TIMESTAMP, new_horizon_ms);
+    }
+
+    #[inline]
+    pub fn push(&mut self, record: &StoredRecord<'_>) {
+        self.count += 1;
+        self.max_timestamp = self.max_timestamp.max(record.timestamp);
+        let Some(horizon_ms) = self.new_horizon_ms else { return self.batch.extend_from_slice(record.encoded) };
+        let mut rest = record.encoded;
+        take_varlong(&mut rest).expect("a parsed record has a length");
+        let attributes = *rest.split_off_first().expect("a parsed record has attributes");
+        take_varlong(&mut rest).expect("a parsed record has a timestamp delta");
+        let delta = record.timestamp.saturating_sub(horizon_ms);
+        write_varint(&mut self.batch, (1 + varint_size(delta) + rest.len()) as i64);
+        self.batch.push(attributes);
+        write_varint(&mut self.batch, delta);
+        self.batch.extend_from_slice(rest);
+    }
+
+    /// Completes the batch with the codec of the original, whose header is `header`. A batch can grow, through its delete
+    /// horizon or because its producer compressed harder. If it exceeds `size_max`, denser codecs are tried; `None` means that
+    /// none was enough.
+    pub fn finish(&mut self, header: &BatchHeader, size_max: usize) -> Option<&[u8]> {
+        self.stamp(header);
+        let codec = match self.count {
+            0 => Compression::None,
+            _ => Compression::from_id(header.attributes.compression_id()).expect("the records were decompressed"),
+        };
+        if codec == Compression::None && self.batch.len() <= size_max {
+            stamp_compression(&mut self.batch, codec as u8);
+            return Some(&self.batch);
+        }
+        let denser = DENSER.into_iter().filter(|(denser, _)| *denser == Compression::Gzip || *denser == codec);
+        let mut choices = std::iter::once((codec, None)).chain(denser.map(|(codec, level)| (codec, Some(level))));
+        let (codec, _) = choices.find(|(codec, level)| self.compress(*codec, *level) <= size_max)?;
+        stamp_compression(&mut self.compressed, codec as u8);
+        Some(&self.compressed)
+    }
+
+    fn stamp(&mut self, header: &BatchHeader) {
+        let bits = header.attributes.0;
+        let (bits, first_timestamp) = match self.new_horizon_ms {
+            _ if self.count == 0 => (bits & !Attributes::DELETE_HORIZON, NO_TIMESTAMP),
+            Some(horizon_ms) => (bits | Attributes::DELETE_HORIZON, horizon_ms),
+            None => (bits, header.first_timestamp),
+        };
+        // An empty batch keeps its timestamp, because producer state expires by it.
+        let max_timestamp = if self.count == 0 { header.max_timestamp } else { self.max_timestamp };
+        stamp_compacted(&mut self.batch, Attributes(bits), first_timestamp, max_timestamp, self.count);
+    }
+
+    /// Fills `compressed` and returns its size.
+    fn compress(&mut self, codec: Compression, level: Option<i32>) -> usize {
+        let (header, records) = self.batch.split_at(HEADER_SIZE);
+        let payload = if (codec, level) == (Compression::Zstd, None) {
+            // Creating a context takes longer than compressing a small batch.
+            let context = self.zstd.get_or_insert_with(zstd::bulk::Compressor::default);
+            context.compress(records).expect("compressing to memory cannot fail")
+        } else {
+            compress_with_level(codec, level, records)
+        };
+        self.compressed.clear();
+        self.compressed.extend_from_slice(header);
+        self.compressed.extend_from_slice(&payload);
+        self.compressed.len()
+    }
+}

@@ -1,0 +1,7 @@
+import { type PassReport, runCleaning } from '../../native/cleaner.js';
+import type { CleanTask } from './pool.js';
+
+/** The task that a `CleanerPool` thread runs. */
+export function clean({ planId, limits }: CleanTask): PassReport {
+  return runCleaning(planId, limits);
+}

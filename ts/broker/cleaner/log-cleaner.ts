@@ -1,0 +1,60 @@
+import type { BrokerConfig } from '../../model/broker-config.js';
+import type { TopicId } from '../../model/ids.js';
+import type { Clock } from '../../model/ports.js';
+import { cancelCleaning, type PassLimits } from '../../native/cleaner.js';
+import { diskSpace } from '../../native/disk-space.js';
+import { CleanerPool } from './pool.js';
+import type { CleanerReporter } from './reporter.js';
+import { type CleanedShard, CleanerScheduler } from './scheduler.js';
+
+/** The node's log cleaner: the scheduler on the cluster thread, and the pool on which passes run. */
+export class LogCleaner {
+  readonly #pool: CleanerPool;
+  readonly #scheduler: CleanerScheduler;
+
+  constructor(config: BrokerConfig, clock: Clock, shards: readonly CleanedShard[], reporter: CleanerReporter) {
+    const threadsCount = config['log.cleaner.threads'];
+    this.#pool = new CleanerPool(threadsCount);
+    this.#scheduler = new CleanerScheduler(
+      {
+        clock,
+        shards,
+        run: (planId) => this.#pool.run({ planId, limits: limitsOf(config) }),
+        cancel: cancelCleaning,
+        onSurvey: (logs, uncleanableCount) => reporter.onSurvey(logs, uncleanableCount),
+        onPass: (pass) => reporter.onPass(pass),
+      },
+      { threadsCount, backoffMs: config['log.cleaner.backoff.ms'] },
+    );
+  }
+
+  start(): void {
+    this.#scheduler.start();
+  }
+
+  forgetTopic(topicId: TopicId): void {
+    this.#scheduler.forgetTopic(topicId);
+  }
+
+  /** Must complete before the shards close. */
+  async stop(): Promise<void> {
+    await this.#scheduler.stop();
+    await this.#pool.close();
+  }
+}
+
+/**
+ * The passes together may take half of the free disk space, after setting 1 % of the disk, at most 1 GiB, aside. They go on
+ * while produce is rejected for a full disk, because they free space.
+ */
+function limitsOf(config: BrokerConfig): PassLimits {
+  const threadsCount = config['log.cleaner.threads'];
+  const ioRateMax = config['log.cleaner.io.max.bytes.per.second'];
+  const space = diskSpace(config.data);
+  const usable = space.ok ? Math.max(0, space.value.freeSize - Math.min(space.value.totalSize / 100, 2 ** 30)) : 0;
+  return {
+    mapSizeMax: config['log.cleaner.dedupe.buffer.size'] / threadsCount,
+    outputSizeMax: usable / 2 / threadsCount,
+    ...(ioRateMax !== undefined && { ioRateMax }),
+  };
+}

@@ -1,0 +1,61 @@
+import type { PartitionName } from '../model/assignment.js';
+import { offsetOf } from '../model/offset.js';
+import type { CleaningPlan, DirtyLog, StoreCleaning } from '../native/cleaning.js';
+import { keyOf, type Partition } from './partition.js';
+
+/** A replica of a compacted partition. */
+export interface CompactedLog extends PartitionName, DirtyLog {}
+
+/** What to do with a plan. `fail` discards it and marks the partition as uncleanable until a pass succeeds. */
+export type PlanEnd = 'swap' | 'discard' | 'fail';
+
+/** The shard's side of compaction. The scheduler on the cluster thread calls it through messages (ts/broker/cleaner). */
+export class Cleaning {
+  readonly #store: StoreCleaning;
+  readonly #partitions: ReadonlyMap<number, Partition>;
+  readonly #wake: () => void;
+  #described: readonly Partition[] = [];
+  readonly #uncleanable = new WeakSet<Partition>();
+
+  constructor(store: StoreCleaning, partitions: ReadonlyMap<number, Partition>, wake: () => void) {
+    this.#wake = wake;
+    this.#store = store;
+    this.#partitions = partitions;
+  }
+
+  /** Also refreshes the state that descriptions of the partitions report. */
+  survey(): readonly CompactedLog[] {
+    for (const partition of this.#described) partition.compaction = undefined;
+    const found = this.#store.dirtyLogs().flatMap((log) => {
+      const partition = this.#partitions.get(log.handle);
+      return partition === undefined ? [] : { partition, log };
+    });
+    if (found.length > 0) this.#wake();
+    this.#described = found.map(({ partition }) => partition);
+    return found.map(({ partition, log }) => {
+      const [cleanedOffset, dirtySize] = [offsetOf(log.firstDirty), log.dirtySize + log.uncleanableSize];
+      partition.compaction = { cleanedOffset, dirtySize, isUncleanable: this.#uncleanable.has(partition) };
+      return { ...partition.name, ...log };
+    });
+  }
+
+  plan(log: CompactedLog): CleaningPlan | undefined {
+    return this.#find(log) === undefined ? undefined : this.#store.plan(log.handle);
+  }
+
+  /** Returns whether the pass's files became part of the log. */
+  end(log: CompactedLog, planId: number, end: PlanEnd): boolean {
+    const partition = this.#find(log);
+    if (partition !== undefined && end !== 'discard') this.#uncleanable[end === 'fail' ? 'add' : 'delete'](partition);
+    this.#wake();
+    if (end === 'swap') return this.#store.swap(planId);
+    this.#store.discard(planId);
+    return false;
+  }
+
+  /** The handle may belong to another partition by now. */
+  #find(log: CompactedLog): Partition | undefined {
+    const partition = this.#partitions.get(log.handle);
+    return partition !== undefined && keyOf(partition.name) === keyOf(log) ? partition : undefined;
+  }
+}
