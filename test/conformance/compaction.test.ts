@@ -38,7 +38,12 @@ test.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const)('%s: librdkafka re
   const deleteHorizon = 1 << 6;
   expect(headers.at(-1)).toMatchObject({ compression, attributes: expect.toSatisfy((bits) => (bits & deleteHorizon) !== 0) });
   const read = async (from?: string) =>
-    (await kcatRead(node.kafka, topic, from)).map(({ key, payload, offset, ts }) => ({ key, value: payload, offset, timestamp: ts }));
+    (await kcatRead(node.kafka, topic, from)).map(({ key, payload, offset, ts }) => ({
+      key,
+      value: payload,
+      offset,
+      timestamp: ts,
+    }));
   const { latest } = partition;
   expect(await read()).toEqual(latest);
   expect(await read('5')).toEqual(latest);

@@ -85,7 +85,9 @@ export class CompactedPartition {
   }
 
   async untilCompacted(client: Client): Promise<void> {
-    await expect.poll(() => this.state(client), patience).toEqual({ cleanedOffset: this.#end, dirtySize: 0, isUncleanable: false });
+    await expect
+      .poll(() => this.state(client), patience)
+      .toEqual({ cleanedOffset: this.#end, dirtySize: 0, isUncleanable: false });
   }
 }
 

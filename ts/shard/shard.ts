@@ -274,9 +274,12 @@ export class Shard implements LogEvents {
     const { logStart, highWatermark, lastStable, size, segmentsCount, logEnd, followers } = extent;
     partition.logStart = logStart;
     const known = extent.isHighWatermarkKnown ? descriptionFlag.highWatermarkKnown : 0;
-    const flags = known | (followers === undefined ? 0 : descriptionFlag.replicated);
+    const { compaction } = partition;
+    const cleaning = (compaction ? descriptionFlag.compacted : 0) | (compaction?.isUncleanable ? descriptionFlag.uncleanable : 0);
+    const flags = known | cleaning | (followers === undefined ? 0 : descriptionFlag.replicated);
     const words = [logStart, highWatermark, lastStable, partition.leaderEpoch, size, segmentsCount, logEnd, flags];
-    if (followers !== undefined) words.push(...followers.slice(0, 2 * describedFollowersMax));
+    if (compaction !== undefined) words.push(compaction.cleanedOffset, compaction.dirtySize);
+    if (followers !== undefined) words.push(...followers.slice(0, 2 * (describedFollowersMax - (compaction ? 1 : 0))));
     gateway.respond(partition.handle, requestId, words);
   }
 

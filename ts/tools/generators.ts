@@ -1,7 +1,7 @@
 import { join } from 'node:path';
+import { cleanerMetrics } from '../broker/cleaner/metrics.js';
 import { limitMetric } from '../broker/health/bottleneck.js';
 import { clusterMetricDefinitions } from '../broker/health/cluster-metrics.js';
-import { cleanerMetrics } from '../broker/cleaner/metrics.js';
 import { machineMetrics } from '../broker/health/machine-metrics.js';
 import { collectedMetrics } from '../broker/health/scrape-metrics.js';
 import { threadMetrics } from '../broker/threads/thread-metrics.js';

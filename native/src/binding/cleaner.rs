@@ -74,7 +74,9 @@ pub fn run_cleaning(plan_id: u32, limits: BindingPassLimits, hash_key: Uint8Arra
                 set_result(plan_id, cleaned.result);
                 report(outcome, None, cleaned.stats)
             }
-            Err(CleanError::Cancelled | CleanError::Io(IoError::NOT_FOUND)) => report(PassOutcome::Abandoned, None, CleanStats::default()),
+            Err(CleanError::Cancelled | CleanError::Io(IoError::NOT_FOUND)) => {
+                report(PassOutcome::Abandoned, None, CleanStats::default())
+            }
             Err(error) => report(PassOutcome::Failed, Some(error.to_string()), CleanStats::default()),
         }
     })

@@ -8,6 +8,7 @@ use super::guarded;
 use super::read_abi::{encode_read, failed_read};
 use super::registry::Registry;
 use super::store::BindingStore;
+use crate::io::ProgressHandle;
 use crate::storage::cleaning::{CleaningPlan, CleaningResult, CompactionConfig, DirtyLog};
 use crate::storage::types::{Generation, Offset, RequestId};
 use napi_derive::napi;
@@ -20,6 +21,7 @@ struct Pass {
     partition: u32,
     plan: Arc<CleaningPlan>,
     result: OnceLock<CleaningResult>,
+    cancellation: ProgressHandle,
 }
 
 /// The passes that one store has planned and not ended, by plan id.
@@ -29,6 +31,11 @@ pub(super) struct Passes(HashMap<u32, Arc<Pass>>);
 /// The plan with this id, unless its pass has ended or its store is closed. Any thread may call this.
 pub fn plan_of(plan_id: u32) -> Option<Arc<CleaningPlan>> {
     PASSES.get(plan_id).map(|pass| Arc::clone(&pass.plan))
+}
+
+/// The flag that stops the plan's pass. Any thread may call this.
+pub fn cancellation_of(plan_id: u32) -> Option<ProgressHandle> {
+    PASSES.get(plan_id).map(|pass| pass.cancellation.clone())
 }
 
 /// Leaves the cleaner's result for the swap. Any thread may call this.
@@ -124,7 +131,7 @@ impl BindingStore {
             let size_from =
                 |offset| exact(plan.segments.iter().filter(|segment| segment.next > offset).map(|segment| segment.size).sum());
             let (input_size, dirty_size) = (size_from(plan.log_start), size_from(plan.first_dirty));
-            let pass = Arc::new(Pass { partition, plan, result: OnceLock::new() });
+            let pass = Arc::new(Pass { partition, plan, result: OnceLock::new(), cancellation: ProgressHandle::default() });
             let plan_id = PASSES.add(&pass);
             self.passes.0.insert(plan_id, pass);
             Some(BindingCleaningPlan { plan_id, input_size, dirty_size })

@@ -5,6 +5,7 @@
 #![allow(unsafe_code)]
 
 pub mod borrowed_array;
+pub mod cleaner;
 pub mod cleaning;
 mod clocks;
 pub mod codec;

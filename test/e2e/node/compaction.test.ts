@@ -141,7 +141,8 @@ function isOpenReadOnly(pid: number, path: string): boolean {
   const inode = statSync(path).ino;
   return readdirSync(`/proc/${pid}/fdinfo`).some((descriptor) => {
     try {
-      const [, flags = '', ino] = /flags:\s+(\d+)[\s\S]*?ino:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/fdinfo/${descriptor}`, 'utf8')) ?? [];
+      const [, flags = '', ino] =
+        /flags:\s+(\d+)[\s\S]*?ino:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/fdinfo/${descriptor}`, 'utf8')) ?? [];
       return Number(ino) === inode && (Number.parseInt(flags, 8) & 3) === 0;
     } catch {
       // The descriptor was closed meanwhile.

@@ -9,12 +9,20 @@ export const cleanerMetrics = {
     'none',
     'Passes that ended early because the key map was full. If this keeps rising, raise log.cleaner.dedupe.buffer.size.',
   ),
-  readSize: counter('cleaner_read', 'bytes', 'Bytes that completed passes read. Records that are not yet compacted are read twice.'),
+  readSize: counter(
+    'cleaner_read',
+    'bytes',
+    'Bytes that completed passes read. Records that are not yet compacted are read twice.',
+  ),
   writtenSize: counter('cleaner_written', 'bytes', 'Bytes that completed passes wrote.'),
   removedRecords: counter('cleaner_removed_records', 'none', 'Records and transaction markers that compaction removed.'),
   busyTime: counter('cleaner_busy', 'seconds', 'Time spent in passes, including waits for the throttle.'),
   dirtySize: gauge('cleaner_dirty', 'bytes', 'Size of the closed segments that could be compacted now and have not been.'),
-  delay: gauge('cleaner_max_compaction_delay', 'seconds', 'The longest that any partition is overdue beyond max.compaction.lag.ms.'),
+  delay: gauge(
+    'cleaner_max_compaction_delay',
+    'seconds',
+    'The longest that any partition is overdue beyond max.compaction.lag.ms.',
+  ),
   uncleanable: gauge(
     'cleaner_uncleanable_partitions',
     'none',

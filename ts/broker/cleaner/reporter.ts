@@ -40,7 +40,13 @@ export class CleanerReporter {
     this.#metrics.counter('passes').add();
     this.#metrics.counter('fullMaps').add(counts.isMapFull ? 1 : 0);
     this.#metrics.counter('removedRecords').add(counts.removedRecords);
-    const fields = { ...name, inputSize: plan.inputSize, dirtySize: plan.dirtySize, ...counts, durationMs: Math.round(durationMs) };
+    const fields = {
+      ...name,
+      inputSize: plan.inputSize,
+      dirtySize: plan.dirtySize,
+      ...counts,
+      durationMs: Math.round(durationMs),
+    };
     this.#log[plan.inputSize < notableSize ? 'debug' : 'info'](fields, 'compacted a partition');
   }
 }

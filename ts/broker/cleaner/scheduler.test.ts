@@ -66,7 +66,10 @@ test('cleans the most overdue log first, then the dirtiest of all shards, and no
 });
 
 test('runs one pass per thread, and never two over one log', async () => {
-  const { finish, wait, running } = await createFixture([logOf(0, { dirtySize: 900 }), logOf(1, { dirtySize: 300 }), logOf(2)], 2);
+  const { finish, wait, running } = await createFixture(
+    [logOf(0, { dirtySize: 900 }), logOf(1, { dirtySize: 300 }), logOf(2)],
+    2,
+  );
   await wait(backoffMs);
   expect(running()).toEqual([0, 1]);
   await finish(1);

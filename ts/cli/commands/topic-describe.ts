@@ -58,7 +58,16 @@ function partitionTable(topic: TopicDetails): string {
     'segments',
     'size',
   ];
-  return columns(hasReplicationColumns(topic) ? [...heading, 'follower lag', 'health'] : heading, partitionRows(topic, sizeText));
+  if (hasReplicationColumns(topic)) heading.push('follower lag', 'health');
+  if (isCompacted(topic)) heading.push('compacted to', 'uncompacted');
+  const failed = topic.usage.flatMap(({ partition, compaction }) => (compaction?.isUncleanable ? [partition] : []));
+  const warning =
+    failed.length === 0 ? '' : `\ncompaction failed for partition ${failed.join(', ')}; see the log of its leader\n`;
+  return columns(heading, partitionRows(topic, sizeText)) + warning;
+}
+
+function isCompacted({ configs }: TopicDetails): boolean {
+  return configs.some(({ name, value }) => name === 'cleanup.policy' && value.includes('compact'));
 }
 
 /** A healthy topic without followers has nothing to show in them. */
@@ -76,7 +85,9 @@ function partitionRows(topic: TopicDetails, formatSize: (size: number) => string
     const log = usage
       ? [usage.logStartOffset, usage.highWatermark, usage.lastStableOffset, usage.segments, formatSize(usage.size)]
       : ['-', '-', '-', '-', '-'];
-    return [...assignment, ...log, ...(hasReplicationColumns(topic) ? [lagText(description, usage), health] : [])];
+    const replication = hasReplicationColumns(topic) ? [lagText(description, usage), health] : [];
+    const compaction = usage?.compaction ? [usage.compaction.cleanedOffset, formatSize(usage.compaction.dirtySize)] : ['-', '-'];
+    return [...assignment, ...log, ...replication, ...(isCompacted(topic) ? compaction : [])];
   });
 }
 

@@ -29,10 +29,12 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
   const showsReplication = cluster.nodesCount.value > 1 || health !== 'healthy';
   const rows = new Map(usage.partitions.map((row) => [row.partition, row]));
   const followers = new Map(details.value.usage.map((row) => [row.partition, row.followers]));
+  const compactions = new Map(details.value.usage.map((row) => [row.partition, row.compaction]));
+  const isCompacted = details.value.usage.some((row) => row.compaction !== undefined);
   return (
     <>
       <dl class="facts">
-        <Fact name="Records" value={count(usage.records)} />
+        <Fact name={isCompacted ? 'Offsets' : 'Records'} value={count(usage.records)} />
         <Fact name="Size" value={size(usage.size)} />
         <Fact name="Durability" value={durability} />
         <Fact name="Replication factor" value={replicationFactor} />
@@ -47,9 +49,19 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
               <Headings names={['Partition']} isNumber />
               {showsReplication && <Headings names={[...replicationHeadings, 'Follower lag']} />}
               <Headings
-                names={['Log start', 'High watermark', 'Last stable', 'Records', 'Records/s', 'Size', 'Segments', 'Leader epoch']}
+                names={[
+                  'Log start',
+                  'High watermark',
+                  'Last stable',
+                  isCompacted ? 'Offsets' : 'Records',
+                  'Records/s',
+                  'Size',
+                  'Segments',
+                  'Leader epoch',
+                ]}
                 isNumber
               />
+              {isCompacted && <Headings names={['Compacted to', 'Uncompacted']} isNumber />}
             </tr>
           </thead>
           <tbody>
@@ -66,6 +78,7 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
                 )}
                 <UsageCells row={rows.get(status.partition)} />
                 <td class="number">{count(status.leaderEpoch)}</td>
+                {isCompacted && <CompactionCells state={compactions.get(status.partition)} />}
               </tr>
             ))}
           </tbody>
@@ -102,6 +115,18 @@ function UsageCells({ row }: { readonly row: UsageRow | undefined }) {
       <td class="number">{recordRate(row?.recordRate)}</td>
       <td class="number">{size(row?.size ?? unknown)}</td>
       <td class="number">{count(row?.segments ?? unknown)}</td>
+    </>
+  );
+}
+
+function CompactionCells({ state }: { readonly state: PartitionUsage['compaction'] }) {
+  return (
+    <>
+      <td class="number">{count(state?.cleanedOffset ?? Number.NaN)}</td>
+      <td class="number">
+        {size(state?.dirtySize ?? Number.NaN)}
+        {state?.isUncleanable && ' (compaction failed)'}
+      </td>
     </>
   );
 }

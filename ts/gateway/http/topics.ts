@@ -25,8 +25,10 @@ const partitionSchema = {
     ...partitionStatusFields,
     ...integers('logStart', 'lastStable', 'highWatermark', 'size', 'segments'),
     followers: arrayOf(objectOf(integers('nodeId', 'lag'))),
+    compaction: objectOf({ ...integers('cleanedOffset', 'dirtySize'), isUncleanable: { type: 'boolean' } }),
   }),
-  description: 'Offsets, sizes and followers are absent if the partition has no leader, or if its leader did not respond',
+  description:
+    'Offsets, sizes and followers are absent if the partition has no leader, or if its leader did not respond. Only compacted topics have compaction',
 };
 
 const summaryOf = (topic: TopicRoute) => ({

@@ -7,7 +7,7 @@ import type { Operations } from './operations.js';
 
 /** A partition's log, as its leader reports it. */
 interface PartitionUsage
-  extends Pick<PartitionDescription, 'logStart' | 'lastStable' | 'highWatermark' | 'size' | 'segmentsCount'> {
+  extends Pick<PartitionDescription, 'logStart' | 'lastStable' | 'highWatermark' | 'size' | 'segmentsCount' | 'compaction'> {
   /** How many offsets each follower is behind the leader's log end. Followers that have not reported to it are omitted. */
   readonly followers: readonly { readonly nodeId: number; readonly lag: number }[];
 }
@@ -77,7 +77,16 @@ function usageOf({
   size,
   segmentsCount,
   replication,
+  compaction,
 }: PartitionDescription): PartitionUsage {
   const followers = replication?.followers.map(({ nodeId, end }) => ({ nodeId, lag: Math.max(0, replication.logEnd - end) }));
-  return { logStart, lastStable, highWatermark, size, segmentsCount, followers: followers ?? [] };
+  return {
+    logStart,
+    lastStable,
+    highWatermark,
+    size,
+    segmentsCount,
+    followers: followers ?? [],
+    ...(compaction && { compaction }),
+  };
 }

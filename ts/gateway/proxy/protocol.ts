@@ -174,7 +174,8 @@ function isReadHeader(value: unknown, batchesSize: number): boolean {
 function isDescription(value: unknown): boolean {
   if (!hasCounts(value, 'logStart', 'highWatermark', 'lastStable', 'logEnd', 'leaderEpoch', 'size', 'segmentsCount'))
     return false;
-  const { replication } = value;
+  const { replication, compaction } = value;
+  if (compaction !== undefined && !hasCounts(compaction, 'cleanedOffset', 'dirtySize')) return false;
   if (replication === undefined) return true;
   return isRecord(replication) && isListOf(replication['followers'], (each) => hasCounts(each, 'nodeId', 'end'));
 }

@@ -503,10 +503,15 @@ function decodeDescription(slot: ReplySlot, words: Float64Array): PartitionDescr
     logEnd: offsetOf(word(6)),
     isHighWatermarkKnown: (word(7) & descriptionFlag.highWatermarkKnown) !== 0,
   };
+  let at = descriptionWords;
+  if ((word(7) & descriptionFlag.compacted) !== 0) {
+    const isUncleanable = (word(7) & descriptionFlag.uncleanable) !== 0;
+    Object.assign(description, { compaction: { cleanedOffset: offsetOf(word(at)), dirtySize: word(at + 1), isUncleanable } });
+    at += 2;
+  }
   if ((word(7) & descriptionFlag.replicated) === 0) return description;
   const followers = [];
-  for (let at = descriptionWords; at < slot.size / wordSize; at += 2)
-    followers.push({ nodeId: word(at), end: offsetOf(word(at + 1)) });
+  for (; at < slot.size / wordSize; at += 2) followers.push({ nodeId: word(at), end: offsetOf(word(at + 1)) });
   // Avoid an object spread here. A fetch may describe thousands of partitions, and a spread would be a third of its total cost.
   return Object.assign(description, { replication: { logEnd: description.logEnd, followers } });
 }

@@ -81,11 +81,11 @@ export const markerFlag = { classic: 1, strict: 3 } as const;
 
 /**
  * A description: log start offset, high watermark, last stable offset, leader epoch, size, segment count, log end, and flags. The
- * node ID and end of each follower come after it.
+ * cleaned offset and dirty size of a compacted partition come after it, and then the node ID and end of each follower.
  */
 export const descriptionWords = 8;
-export const descriptionFlag = { highWatermarkKnown: 1, replicated: 2 } as const;
-/** Maximum followers in a description, so that it fits the space reserved for any reply. */
+export const descriptionFlag = { highWatermarkKnown: 1, replicated: 2, compacted: 4, uncleanable: 8 } as const;
+/** Maximum followers in a description, so that it fits the space reserved for any reply. A compacted partition has one less. */
 export const describedFollowersMax = 10;
 
 /** Request id, base offset, next offset, timestamp, leader epoch, log start offset, flags. */

@@ -67,6 +67,11 @@ export interface PartitionUsage {
   readonly segments: number;
   /** How many offsets each follower is behind the leader's log end. Followers that have not reported to it are omitted. */
   readonly followers: readonly { readonly nodeId: number; readonly lag: number }[];
+  /**
+   * Present if the topic is compacted, once the leader's log cleaner has surveyed the partition. The log is compacted below
+   * `cleanedOffset`, and `dirtySize` bytes of segments are not. `isUncleanable` says that the last attempt failed.
+   */
+  readonly compaction?: { readonly cleanedOffset: number; readonly dirtySize: number; readonly isUncleanable: boolean };
 }
 
 export interface TopicDetails extends TopicDescription {
@@ -106,9 +111,18 @@ export function topicDetailsOf({ topic, configs, usage }: wire.DescribeTopicResp
     configs: configs.map(({ name, value, source, documentation, isReadOnly }) => {
       return { name, value, source: configSourceNameOf(source), documentation, isReadOnly };
     }),
-    usage: usage.map(({ partition, logStartOffset, highWatermark, lastStableOffset, size, segments, followers }) => {
+    usage: usage.map(({ partition, logStartOffset, highWatermark, lastStableOffset, size, segments, followers, compaction }) => {
       const lags = followers.map(({ nodeId, lag }) => ({ nodeId, lag }));
-      return { partition, logStartOffset, highWatermark, lastStableOffset, size, segments, followers: lags };
+      return {
+        partition,
+        logStartOffset,
+        highWatermark,
+        lastStableOffset,
+        size,
+        segments,
+        followers: lags,
+        ...(compaction && { compaction: { ...compaction } }),
+      };
     }),
   };
 }

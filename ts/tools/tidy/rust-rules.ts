@@ -49,7 +49,19 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
   fast_path: ['io', 'latency_histogram', 'net', 'protocol', 'ring', 'storage'],
   replication: ['io', 'protocol::records', 'storage'],
   compaction: ['io', 'protocol::records', 'storage'],
-  binding: ['compaction', 'consensus', 'fast_path', 'fatal', 'io', 'latency_histogram', 'net', 'protocol', 'replication', 'ring', 'storage'],
+  binding: [
+    'compaction',
+    'consensus',
+    'fast_path',
+    'fatal',
+    'io',
+    'latency_histogram',
+    'net',
+    'protocol',
+    'replication',
+    'ring',
+    'storage',
+  ],
   testing: ['compaction', 'consensus', 'fast_path', 'io', 'net', 'protocol', 'replication', 'ring', 'storage'],
 };
 

@@ -9,6 +9,7 @@ use crate::protocol::records::decode::{split_payload, Records};
 use crate::storage::cleaning::{CleaningPlan, PlannedSegment};
 use crate::storage::log::compaction::CompactionConfig;
 use crate::storage::log::offset_index::OffsetIndex;
+use crate::storage::log::transactions::aborted::AbortedIndex;
 use crate::storage::types::{Generation, Offset, PartitionId};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +64,7 @@ impl Default for TestLog {
             end: Offset(0),
             removable_below: Offset(1 << 53),
             last_batches: Vec::new(),
+            aborted: AbortedIndex::default().lookup("/partition".into(), Offset(0), Offset(0)),
             config: CompactionConfig { delete_retention_ms: 100, ..CompactionConfig::default() },
             segment_size_max: 1 << 20,
             batch_size_max: 1 << 20,
