@@ -55,7 +55,12 @@ export class CompactedPartition {
     const startMs = Date.now() - updates.length;
     const send = async (update: Update, index: number) => {
       const timestamp = startMs + index;
-      const { offset } = await producer.send({ topic: this.#topic, partition: this.#partition, ...update, timestamp });
+      const { offset = Number.NaN } = await producer.send({
+        topic: this.#topic,
+        partition: this.#partition,
+        ...update,
+        timestamp,
+      });
       return { ...update, offset, timestamp };
     };
     for (const stored of await Promise.all(updates.map(send))) {

@@ -1,5 +1,5 @@
 import type { PartitionName } from '../model/assignment.js';
-import { offsetOf } from '../model/offset.js';
+import { offset } from '../model/offset.js';
 import type { CleaningPlan, DirtyLog, StoreCleaning } from '../native/cleaning.js';
 import { keyOf, type Partition } from './partition.js';
 
@@ -33,7 +33,7 @@ export class Cleaning {
     if (found.length > 0) this.#wake();
     this.#described = found.map(({ partition }) => partition);
     return found.map(({ partition, log }) => {
-      const [cleanedOffset, dirtySize] = [offsetOf(log.firstDirty), log.dirtySize + log.uncleanableSize];
+      const [cleanedOffset, dirtySize] = [offset(log.firstDirty), log.dirtySize + log.uncleanableSize];
       partition.compaction = { cleanedOffset, dirtySize, isUncleanable: this.#uncleanable.has(partition) };
       return { ...partition.name, ...log };
     });

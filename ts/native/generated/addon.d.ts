@@ -9,6 +9,8 @@ export interface Addon {
   attachRingReader(memory: SharedMemory, producer?: BindingDoorbell | undefined | null): BindingRingReader | string
   /** `memory` must start at the ring's first byte. */
   attachRingWriter(memory: SharedMemory, consumer?: BindingDoorbell | undefined | null): BindingRingWriter | string
+  /** Makes the plan's pass stop after its current batch, or not start. Any thread may call this. */
+  cancelCleaning(planId: number): void
   /**
    * Copies `source` into `target` at offset `at`. V8 copies into shared memory byte by byte, five times slower, unless both
    * sides have the same alignment, and a batch can have any alignment within its frame. Returns false, copying nothing, if
@@ -102,6 +104,8 @@ export interface Addon {
   recompressBatch(batch: Uint8Array, compression: number, level: number): Uint8Array | Failure | null
   /** Makes the allocator return freed large buffers to the operating system. Applies to the whole process. */
   returnLargeMemory(): void
+  /** Cleans a plan and leaves the result for its swap. Blocks until then. `hash_key` must be 16 random bytes. */
+  runCleaning(planId: number, limits: PassLimits, hashKey: Uint8Array): PassReport
   /** Calls back whenever the doorbell has rung. A doorbell may have only one watcher. */
   watchDoorbell(doorbell: BindingDoorbell, callback: () => void): BindingWakeup | string
   /** Resets the eventfd and calls back whenever it is readable. Used for the completion descriptor of an `Io`. */
@@ -1005,6 +1009,36 @@ export interface PartitionState {
   readonly segmentsCount: number
   /** It rises whenever compaction swaps segments. */
   readonly generation: number
+}
+
+export interface PassLimits {
+  /** Memory for this pass's key map. */
+  readonly mapSizeMax: number
+  /** Disk space for this pass's new files. */
+  readonly outputSizeMax: number
+  /** Bytes read and written per second by all passes together. Absent means no limit. */
+  readonly ioRateMax?: number
+}
+
+export type PassOutcome =
+  | 'complete'
+  /** The key map filled up or the disk space ran short, so the pass cleaned only part of its plan. */
+  | 'partial'
+  /** The pass was cancelled, or its files were deleted under it. */
+  | 'abandoned'
+  | 'failed';
+
+export interface PassReport {
+  readonly outcome: PassOutcome
+  /** Why the pass failed. */
+  readonly problem?: string
+  readonly readSize: number
+  readonly writtenSize: number
+  /** Total size of the segments that the written ones replace. */
+  readonly replacedSize: number
+  readonly removedRecords: number
+  readonly keysCount: number
+  readonly isMapFull: boolean
 }
 
 export interface PeerShard {

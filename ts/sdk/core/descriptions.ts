@@ -121,10 +121,14 @@ export function topicDetailsOf({ topic, configs, usage }: wire.DescribeTopicResp
         size,
         segments,
         followers: lags,
-        ...(compaction && { compaction: { ...compaction } }),
+        ...(compaction && { compaction: compactionOf(compaction) }),
       };
     }),
   };
+}
+
+function compactionOf({ cleanedOffset, dirtySize, isUncleanable }: wire.CompactionState) {
+  return { cleanedOffset, dirtySize, isUncleanable };
 }
 
 export function nodeOf(reply: wire.DescribeNodeResponse): NodeDescription {

@@ -34,6 +34,7 @@ export declare const millrace: {
     readonly DescribeTopicResponse: Codec<DescribeTopicResponse>;
     readonly ConfigDescription: Codec<ConfigDescription>;
     readonly PartitionUsage: Codec<PartitionUsage>;
+    readonly CompactionState: Codec<CompactionState>;
     readonly FollowerLag: Codec<FollowerLag>;
     readonly DescribeNodeRequest: Codec<DescribeNodeRequest>;
     readonly DescribeNodeResponse: Codec<DescribeNodeResponse>;
@@ -354,6 +355,17 @@ export interface PartitionUsage {
   readonly followers: readonly FollowerLag[];
   /** Where the oldest open transaction begins, or else the high watermark. */
   readonly lastStableOffset: number;
+  /** Present if the topic is compacted, once the leader's log cleaner has surveyed the partition. */
+  readonly compaction: CompactionState | null;
+}
+
+export interface CompactionState {
+  /** The log is compacted below this offset. */
+  readonly cleanedOffset: number;
+  /** Size of the segments that are not compacted, including the active one. */
+  readonly dirtySize: number;
+  /** Whether the last attempt to compact the log failed. */
+  readonly isUncleanable: boolean;
 }
 
 export interface FollowerLag {

@@ -3195,6 +3195,7 @@ export const millrace = $root.millrace = (() => {
             PartitionUsage.prototype.segments = 0;
             PartitionUsage.prototype.followers = $util.emptyArray;
             PartitionUsage.prototype.lastStableOffset = 0;
+            PartitionUsage.prototype.compaction = null;
 
             PartitionUsage.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -3218,6 +3219,8 @@ export const millrace = $root.millrace = (() => {
                         $root.millrace.v1.FollowerLag.encode(message.followers[i], writer.uint32(50).fork(), _depth + 1).ldelim();
                 if (message.lastStableOffset != null && $Object.hasOwnProperty.call(message, "lastStableOffset") && (typeof message.lastStableOffset === "object" ? message.lastStableOffset.low || message.lastStableOffset.high : message.lastStableOffset !== 0))
                     writer.uint32(56).uint64(message.lastStableOffset);
+                if (message.compaction != null && $Object.hasOwnProperty.call(message, "compaction"))
+                    $root.millrace.v1.CompactionState.encode(message.compaction, writer.uint32(66).fork(), _depth + 1).ldelim();
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -3313,6 +3316,12 @@ export const millrace = $root.millrace = (() => {
                                 delete message.lastStableOffset;
                             continue;
                         }
+                    case 8: {
+                            if (wireType !== 2)
+                                break;
+                            message.compaction = $root.millrace.v1.CompactionState.decode(reader, reader.size(), $undefined, _depth + 1, message.compaction);
+                            continue;
+                        }
                     }
                     reader.skipType(wireType, _depth, tag);
                     if (!reader.discardUnknown) {
@@ -3331,6 +3340,112 @@ export const millrace = $root.millrace = (() => {
             };
 
             return PartitionUsage;
+        })();
+
+        v1.CompactionState = (function() {
+
+            const CompactionState = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            CompactionState.prototype.cleanedOffset = 0;
+            CompactionState.prototype.dirtySize = 0;
+            CompactionState.prototype.isUncleanable = false;
+
+            CompactionState.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.cleanedOffset != null && $Object.hasOwnProperty.call(message, "cleanedOffset") && (typeof message.cleanedOffset === "object" ? message.cleanedOffset.low || message.cleanedOffset.high : message.cleanedOffset !== 0))
+                    writer.uint32(8).uint64(message.cleanedOffset);
+                if (message.dirtySize != null && $Object.hasOwnProperty.call(message, "dirtySize") && (typeof message.dirtySize === "object" ? message.dirtySize.low || message.dirtySize.high : message.dirtySize !== 0))
+                    writer.uint32(16).uint64(message.dirtySize);
+                if (message.isUncleanable != null && $Object.hasOwnProperty.call(message, "isUncleanable") && message.isUncleanable !== false)
+                    writer.uint32(24).bool(message.isUncleanable);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            CompactionState.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.CompactionState();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.cleanedOffset = value;
+                            else
+                                delete message.cleanedOffset;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.dirtySize = value;
+                            else
+                                delete message.dirtySize;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.isUncleanable = value;
+                            else
+                                delete message.isUncleanable;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return CompactionState;
         })();
 
         v1.FollowerLag = (function() {
