@@ -456,7 +456,7 @@ test('the transactions page shows what a transaction holds back and aborts it, a
   const row = page.getByRole('table', { name: 'Open transactions' }).getByRole('row').filter({ hasText: 'billing' });
   await expect
     .poll(() => row.allInnerTexts().then(String))
-    .toMatch(/Ongoing\s+\d+ s\s+1 min\s+\d+\s+2\s+invoices-0 2 from offset 1/);
+    .toMatch(/Ongoing\s+\d+ s\s+1 min\s+\d+\s+2\s+invoices-0 held at offset 1, with 2 waiting/);
   await row.getByRole('button', { name: 'Abort billing' }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Abort', exact: true }).click();
   await page.getByRole('heading', { name: 'No open transactions' }).waitFor();

@@ -129,7 +129,9 @@ function Partitions({ partitions }: { readonly partitions: readonly TransactionP
           <a href={hashOf({ view: 'topic', topic, tab: 'partitions' })}>
             {topic}-{partition}
           </a>
-          {firstOffset !== undefined && <span class="muted">{` ${count(heldBack)} from offset ${count(firstOffset)}`}</span>}
+          {firstOffset !== undefined && (
+            <span class="muted">{` held at offset ${count(firstOffset)}, with ${count(heldBack)} waiting`}</span>
+          )}
         </div>
       ))}
       {partitions.length > worst.length && <div class="muted">and {count(partitions.length - worst.length)} more</div>}

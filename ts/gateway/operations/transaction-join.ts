@@ -14,6 +14,8 @@ export const openStates: readonly TransactionState[] = ['Ongoing', 'PrepareCommi
 
 const keyOf = (producerId: number, { topic, partition }: TopicPartition) => `${producerId} ${partition} ${topic}`;
 
+const byName = (a: TopicPartition, b: TopicPartition) => a.topic.localeCompare(b.topic) || a.partition - b.partition;
+
 function partitionOf({ topic, partition }: TopicPartition, open: OpenPartitionTransaction | undefined): TransactionPartition {
   const heldBack = open === undefined ? 0 : Math.max(0, open.highWatermark - open.firstOffset);
   return { topic, partition, firstOffset: open?.firstOffset, heldBack };
@@ -28,7 +30,7 @@ export function joinTransactions(
   const parts = new Map(open.map((part) => [keyOf(part.producerId, part), part]));
   const statuses = described.map(({ transactionalId, producerId, producerEpoch, state, timeoutMs, startedMs, partitions }) => {
     const isOpen = openStates.includes(state);
-    const joined = (isOpen ? partitions : []).map((each) => {
+    const joined = (isOpen ? [...partitions].sort(byName) : []).map((each) => {
       const part = parts.get(keyOf(producerId, each));
       parts.delete(keyOf(producerId, each));
       return partitionOf(each, part);
