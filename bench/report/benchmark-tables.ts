@@ -146,6 +146,17 @@ export const clusterTables: readonly Table[] = [
     },
   },
   {
+    title: 'Three nodes: transactions',
+    description:
+      'One Java producer commits transactions of 100 records of 100 B in three partitions, one after another. Times are medians in ms, and CPU is in seconds per million records. Millrace syncs every write; Kafka does not.',
+    columns: {
+      ...{ Commit: 'ours_commit_p50_ms', 'Kafka: commit': 'kafka_commit_p50_ms', 'Commit ratio': 'p50_ratio' },
+      ...{ Transaction: 'ours_whole_p50_ms', 'Kafka: transaction': 'kafka_whole_p50_ms' },
+      ...{ CPU: 'ours_cpu_per_million', 'Kafka: CPU': 'kafka_cpu_per_million', 'CPU ratio': 'cpu_ratio' },
+    },
+    rows: { 'cluster/transactions': '100 records, 3 replicas' },
+  },
+  {
     title: 'Three nodes: idle',
     description: 'CPU per node without clients, in percent of one core.',
     columns: { Millrace: 'ours_core_percent', Kafka: 'kafka_core_percent', 'CPU ratio': 'cpu_ratio' },

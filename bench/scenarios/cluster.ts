@@ -9,12 +9,14 @@ import { isAvailable } from '../peers/outcome.js';
 import { type ClusterCase, Clusters } from './cluster/clusters.js';
 import { measureFreeze, measureKill, measureRollingRestart } from './cluster/failover.js';
 import { measureIdle, measureLatency, measureProduceRate } from './cluster/steady-state.js';
+import { measureTransactions } from './cluster/transactions.js';
 
 const measurements = new Map<string, ClusterCase>([
   ['produce 100 B', (clusters) => measureProduceRate(clusters, 100)],
   ['produce 1 KiB', (clusters) => measureProduceRate(clusters, 1024)],
   ['latency', measureLatency],
   ['idle', measureIdle],
+  ['transactions', measureTransactions],
   ['kill', (clusters) => measureKill(clusters, { partitions: 6, rounds: 20 })],
   ['freeze', measureFreeze],
   ['rolling restart', measureRollingRestart],

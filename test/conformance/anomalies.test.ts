@@ -10,7 +10,7 @@ import { crc32c } from '../../ts/wire/records/crc32c.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { KafkaSocket } from '../support/kafka/socket.js';
 import { killAll, startNode } from '../support/node-process.mjs';
-import { killDrivers } from './driver.js';
+import { killDrivers } from '../support/driver.mjs';
 import { createTopic, newNode } from './kafka-clients.js';
 import { openNodeClient } from './node-clients.js';
 

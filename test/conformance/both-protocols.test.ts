@@ -13,7 +13,7 @@ import { decodeClientMessage } from '../../ts/wire/proto/messages.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { KafkaSocket } from '../support/kafka/socket.js';
 import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
-import { killDrivers } from './driver.js';
+import { killDrivers } from '../support/driver.mjs';
 import { batchesIn, createTopic, headerOf, kcat, kcatRead, newNode, pushedRecords, webSocketBatches } from './kafka-clients.js';
 import { openNodeClient } from './node-clients.js';
 import { Wiretap } from './wiretap.js';

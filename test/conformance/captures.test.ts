@@ -14,7 +14,7 @@ import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.
 import { SecuredListener } from '../support/kafka/listener.js';
 import { plainAuthentication } from '../support/kafka/plain.js';
 import { killAll, type RunningNode } from '../support/node-process.mjs';
-import { type Driver, killDrivers } from './driver.js';
+import { type Driver, killDrivers } from '../support/driver.mjs';
 import { openJava } from './java.js';
 import { createTopic, kcat, newNode } from './kafka-clients.js';
 import { openNodeClient } from './node-clients.js';

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { type Deployment, oneNode } from './deployments.js';
-import { type Driver, killDrivers } from './driver.js';
+import { type Driver, killDrivers } from '../support/driver.mjs';
 import { createTopic as createTopicOn, headerOf, pushedRecords, waitingFetches, webSocketBatches } from './kafka-clients.js';
 
 // The conformance suite that every third-party client must pass, on one node and on three. Each client is wrapped in a driver

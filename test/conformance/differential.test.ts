@@ -13,6 +13,9 @@ import { BrokerProbe } from './differential/probe.js';
 import { addresses, batches, idempotence, topicRules } from './differential/producing.js';
 import { deletedRecords, fetches, fetchSessions, offsetLookups } from './differential/reading.js';
 import { creations, deletions, descriptions, growth } from './differential/topics.js';
+import {
+  classicTransactions, newTransactions, timedOutTransactions, transactionAdministration, transactionalIds, transactionCoordinatorsReady,
+} from './differential/transactions.js';
 import { installedJars } from './java.js';
 
 // Differential tests: send the same requests, mostly edge cases, to Millrace and to Apache Kafka. No expected responses are
@@ -31,6 +34,7 @@ beforeAll(async () => {
   kafka = started.value;
   const kafkaProbe = new BrokerProbe(kafka.address);
   await Promise.all([new BrokerProbe(node.kafka), kafkaProbe].map(coordinatorsReady));
+  await Promise.all([new BrokerProbe(node.kafka), kafkaProbe].map(transactionCoordinatorsReady));
   const resources = [{ resourceType: 2, resourceName: '__consumer_offsets', configurationKeys: null }];
   const { results } = await kafkaProbe.send(describeConfigs, { resources, includeDocumentation: false });
   configNames = results.flatMap(({ configs }) => configs.map(({ name }) => name)).sort();
@@ -45,6 +49,7 @@ const subjects = {
   ...{ creations, growth, deletions, descriptions, shownConfigs, changedConfigs },
   configValues: (broker: BrokerProbe) => configValues(broker, configNames),
   ...{ unknownMembers, members, staticMembers, offsets },
+  ...{ transactionalIds, classicTransactions, newTransactions, timedOutTransactions, transactionAdministration },
 };
 
 const explained = knownDifferences.flatMap(({ lines }) => lines);

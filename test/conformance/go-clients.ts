@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { installed } from '../../bench/peers/installed.js';
-import { Driver } from './driver.js';
+import { Driver } from '../support/driver.mjs';
 
 const run = promisify(execFile);
 const module = fileURLToPath(new URL('go', import.meta.url));

@@ -9,7 +9,7 @@ import { newDirectory } from '../support/directory.js';
 import { startNode } from '../support/node-process.mjs';
 import { java } from './client-libraries.js';
 import { testClient } from './client-suite.js';
-import type { Driver } from './driver.js';
+import type { Driver } from '../support/driver.mjs';
 import { createTopic, newNode } from './kafka-clients.js';
 import { Wiretap } from './wiretap.js';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { installed, installedJarsOf } from '../../bench/peers/installed.js';
-import { Driver } from './driver.js';
+import { Driver } from '../support/driver.mjs';
 
 const run = promisify(execFile);
 const folderOf = (name: string) => fileURLToPath(new URL(name, import.meta.url));

@@ -1,13 +1,13 @@
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { describeGroups } from '../../ts/wire/kafka/schema/15-describe-groups.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { KafkaSocket } from '../support/kafka/socket.js';
 import { killAll, startNode } from '../support/node-process.mjs';
+import { group, Worker } from './connect-worker.js';
 import { createTopic } from './kafka-clients.js';
-import { Framework, killFrameworks, propertiesFile } from './kafka-frameworks.js';
+import { killFrameworks } from './kafka-frameworks.js';
 
 // Kafka Connect in distributed mode. Its workers form a group with their own protocol type, share tasks instead of
 // partitions, and keep all their state in compacted topics.
@@ -17,74 +17,6 @@ afterAll(killFrameworks);
 afterAll(killAll);
 
 const pollOptions = { timeout: 60_000, interval: 200 };
-const group = 'workers';
-
-class Worker {
-  readonly address: string;
-  readonly #process: Framework;
-
-  static async start(kafka: string): Promise<Worker> {
-    const address = `127.0.0.1:${await freePort()}`;
-    const settings = {
-      'bootstrap.servers': kafka,
-      'group.id': group,
-      listeners: `http://${address}`,
-      // Session settings for the workers and for the consumers of their sinks.
-      ...session(''),
-      ...session('consumer.'),
-      'reconnect.backoff.max.ms': 200,
-      'offset.flush.interval.ms': 500,
-      'scheduled.rebalance.max.delay.ms': 0,
-      'plugin.discovery': 'service_load',
-      'key.converter': 'org.apache.kafka.connect.storage.StringConverter',
-      'value.converter': 'org.apache.kafka.connect.storage.StringConverter',
-      ...Object.fromEntries(['config', 'offset', 'status'].map((what) => [`${what}.storage.topic`, `connect-${what}`])),
-      ...Object.fromEntries(['config', 'offset', 'status'].map((what) => [`${what}.storage.replication.factor`, 1])),
-    };
-    const process = await Framework.start('org.apache.kafka.connect.cli.ConnectDistributed', await propertiesFile(settings));
-    return new Worker(address, process);
-  }
-
-  private constructor(address: string, process: Framework) {
-    this.address = address;
-    this.#process = process;
-  }
-
-  /** Queries the worker's REST API. Returns `undefined` while the worker is not ready. */
-  async get(path: string): Promise<unknown> {
-    const reply = await fetch(`http://${this.address}/${path}`).catch(() => undefined);
-    return reply?.ok ? reply.json() : undefined;
-  }
-
-  async connect(name: string, config: Readonly<Record<string, string>>): Promise<number> {
-    const body = JSON.stringify({ 'tasks.max': '1', ...config });
-    const headers = { 'content-type': 'application/json' };
-    const reply = await fetch(`http://${this.address}/connectors/${name}/config`, { method: 'PUT', headers, body }).catch(
-      () => undefined,
-    );
-    return reply?.status ?? 0;
-  }
-
-  kill(): Promise<void> {
-    return this.#process.stop('SIGKILL');
-  }
-}
-
-function session(prefix: '' | 'consumer.') {
-  return { [`${prefix}session.timeout.ms`]: 6000, [`${prefix}heartbeat.interval.ms`]: 500 };
-}
-
-/** Picks a port below the ephemeral range, where an outgoing connection cannot take it before the worker does. */
-async function freePort(): Promise<number> {
-  const port = 20_000 + Math.floor(Math.random() * 12_000);
-  const server = createServer();
-  const isFree = await new Promise<boolean>((resolve) => {
-    server.once('error', () => resolve(false)).listen(port, '127.0.0.1', () => resolve(true));
-  });
-  if (!isFree) return freePort();
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
 
 test('copies lines from file to file through a topic, surviving a worker crash and a kill -9 of the node', async () => {
   const data = join(await newDirectory(), 'data');

@@ -24,7 +24,7 @@ export class Framework {
   private constructor(args: readonly string[]) {
     const folder = fileURLToPath(new URL('kafka-frameworks', import.meta.url));
     const bounds = { timeout: lifetimeSecondsMax * 1000, killSignal: 'SIGKILL' } as const;
-    this.#child = spawn('java', [...quickJava, ...args], { cwd: folder, ...bounds });
+    this.#child = spawn('java', [...quickJava, '-Xmx256m', ...args], { cwd: folder, ...bounds });
     this.#closed = once(this.#child, 'close');
     running.add(this);
     for (const stream of [this.#child.stdout, this.#child.stderr]) {

@@ -44,6 +44,7 @@ const mainClasses = {
   'kafka-transactions': `${tools}.TransactionsCommand`,
   'kafka-verifiable-consumer': `${tools}.VerifiableConsumer`,
   'kafka-verifiable-producer': `${tools}.VerifiableProducer`,
+  'transactional-message-copier': `${tools}.TransactionalMessageCopier`,
 } as const;
 
 export type KafkaTool = keyof typeof mainClasses;
@@ -63,7 +64,7 @@ export async function spawnKafkaTool(
 /** Adds the broker address, which each tool takes in its own way. */
 function withBrokerArgs(tool: KafkaTool, kafka: string, args: readonly string[]): readonly string[] {
   if (tool === 'kafka-dump-log') return args;
-  if (tool === 'kafka-replica-verification') return ['--broker-list', kafka, ...args];
+  if (tool === 'kafka-replica-verification' || tool === 'transactional-message-copier') return ['--broker-list', kafka, ...args];
   const server = ['--bootstrap-server', kafka];
   return tool === 'kafka-cluster' ? [...args, ...server] : [...server, ...args];
 }

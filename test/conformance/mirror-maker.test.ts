@@ -4,7 +4,7 @@ import { startKafkaFromJars } from '../../bench/peers/kafka.js';
 import { isAvailable } from '../../bench/peers/outcome.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, startNode } from '../support/node-process.mjs';
-import { type Driver, killDrivers } from './driver.js';
+import { type Driver, killDrivers } from '../support/driver.mjs';
 import { installedJars, openJava } from './java.js';
 import { kcatRead } from './kafka-clients.js';
 import { Framework, killFrameworks, propertiesFile } from './kafka-frameworks.js';

@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { installed, installedKafkaPython, installPython } from '../../bench/peers/installed.js';
-import { Driver } from './driver.js';
+import { Driver } from '../support/driver.mjs';
 
 const run = promisify(execFile);
 const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));

@@ -1,6 +1,6 @@
 // Observes a cluster over the Kafka protocol, so that Millrace and Apache Kafka receive the same requests.
 
-import { describeQuorum, electLeaders, metadata } from '../../harness/product.js';
+import { describeQuorum, electLeaders, listOffsets, metadata } from '../../harness/product.js';
 import { KafkaConnection } from '../kafka/connection.js';
 
 export interface PartitionState {
@@ -20,10 +20,11 @@ export interface QuorumState {
 }
 
 /** Versions that both brokers support. */
-const versions = { metadata: 9, describeQuorum: 0, electLeaders: 2 } as const;
+const versions = { metadata: 9, listOffsets: 5, describeQuorum: 0, electLeaders: 2 } as const;
 const requestMsMax = 5000;
 const electionMsMax = 30_000;
 const preferredElection = 0;
+const latest = -1;
 
 /** Returns all partitions, including internal ones, as one node sees them. */
 export async function partitionStatesAt(address: string): Promise<readonly PartitionState[]> {
@@ -43,6 +44,31 @@ export async function partitionStatesAt(address: string): Promise<readonly Parti
 
 export function isFullyReplicated({ leader, replicas, isr }: PartitionState): boolean {
   return leader >= 0 && isr.length === replicas.length;
+}
+
+/** Describes a partition that this node leads and whose last stable offset is below its high watermark. */
+export async function findUnstablePartition(address: string): Promise<string | undefined> {
+  const counts = new Map<string, number>();
+  for (const { name } of await partitionStatesAt(address)) {
+    const topic = name.slice(0, name.lastIndexOf('-'));
+    counts.set(topic, (counts.get(topic) ?? 0) + 1);
+  }
+  const topics = [...counts].map(([name, length]) => {
+    return { name, partitions: Array.from({ length }, (_, partitionIndex) => ({ partitionIndex, timestamp: latest })) };
+  });
+  const endsOf = async (isolationLevel: number) => {
+    const response = await withConnection(address, requestMsMax, (connection) =>
+      connection.request(listOffsets, versions.listOffsets, { replicaId: -1, isolationLevel, topics }),
+    );
+    const served = response.topics.flatMap(({ name, partitions }) =>
+      partitions.filter(({ errorCode }) => errorCode === 0).map((one) => [`${name}-${one.partitionIndex}`, one.offset] as const),
+    );
+    return new Map(served);
+  };
+  // In this order, so that records which arrive in between do not count.
+  const [ends, stableEnds] = [await endsOf(0), await endsOf(1)];
+  const unstable = [...ends].find(([name, end]) => (stableEnds.get(name) ?? -1) < end);
+  return unstable && `${unstable[0]} is stable up to ${stableEnds.get(unstable[0])} of ${unstable[1]}`;
 }
 
 /** Asks for the real controller. In its Metadata responses, Apache Kafka names a random broker instead. */

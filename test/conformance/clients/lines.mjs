@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
 
 /**
- * The driver side of the protocol of test/conformance/driver.ts: reads one JSON line with a command name and arguments, and
+ * The driver side of the protocol of test/support/driver.mjs: reads one JSON line with a command name and arguments, and
  * writes one line in response.
  * @param {Readonly<Record<string, (args: any) => unknown>>} commands
  */

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { noUuid } from '../../../ts/wire/kafka/field.js';
+import { attributeBits } from '../../../ts/wire/records/header.js';
 import { layout } from '../../../ts/wire/records/layout.js';
 
 /**
@@ -20,15 +21,21 @@ const unsetValues = new Map<string, readonly unknown[]>([
   ['producerId', [-1]],
   ['sessionId', [0]],
   ['logAppendTimeMs', [-1]],
+  ['transactionStartTimeMs', [-1]],
+  ['coordinatorEpoch', [-1]],
 ]);
 /** Array elements are identified by these fields, because a broker may order them as it likes. */
 const rowKeys = [
   ...['name', 'topic', 'groupId', 'key', 'resourceType', 'resourceName', 'memberId'],
-  ...['index', 'partitionIndex', 'partition', 'apiKey', 'batchIndex'],
+  ...['index', 'partitionIndex', 'partition', 'apiKey', 'batchIndex', 'transactionalId', 'firstOffset'],
 ];
 
 /** Epochs are compared relative to that of a new partition, because Kafka starts at 0 and Millrace counts node starts. */
 const epochs = new Set(['leaderEpoch', 'epoch']);
+
+/** Brokers stamp transaction markers with their own clock. */
+const timestamps = new Set(['timestamp', 'lastTimestamp']);
+const startMs = Date.now();
 
 /** Values that the broker chose, needed to normalize its responses. */
 export interface BrokerChoices {
@@ -46,6 +53,7 @@ export function factsOf(response: unknown, { names, leaderEpoch }: BrokerChoices
     if (value instanceof Uint8Array)
       facts[path] = key === 'records' ? batchesIn(value, leaderEpoch) : Buffer.from(value).toString('hex');
     else if (epochs.has(key) && value !== -1) facts[path] = Number(value) - leaderEpoch;
+    else if (timestamps.has(key) && Number(value) >= startMs) facts[path] = 'during the test';
     else if (Array.isArray(value) && value.every(isRow)) collectRows(path, value);
     else if (isRow(value)) for (const [name, field] of Object.entries(value)) collect(`${path}.${name}`, name, field);
     else facts[path] = names.get(value) ?? (unsetValues.get(key)?.includes(value) === false ? 'some' : value);
@@ -93,11 +101,20 @@ function batchesIn(records: Uint8Array, leaderEpoch: number): readonly string[] 
   for (let at = 0; at + layout.prefixSize <= bytes.length; ) {
     const end = at + layout.prefixSize + bytes.readInt32BE(at + layout.length);
     if (end > bytes.length) break;
-    const digest = createHash('sha256').update(bytes.subarray(at + layout.magic, end));
     batches.push(
-      `${bytes.readBigInt64BE(at)} in epoch ${bytes.readInt32BE(at + layout.leaderEpoch) - leaderEpoch}: ${digest.digest('hex').slice(0, 8)}`,
+      `${bytes.readBigInt64BE(at)} in epoch ${bytes.readInt32BE(at + layout.leaderEpoch) - leaderEpoch}: ${contentOf(bytes.subarray(at, end))}`,
     );
     at = end;
   }
   return batches;
+}
+
+/** Leaves out the producer id of a transactional batch, and the time and the coordinator epoch of a marker. */
+function contentOf(batch: Buffer): string {
+  const digestFrom = (start: number) => createHash('sha256').update(batch.subarray(start)).digest('hex').slice(0, 8);
+  const attributes = batch.readInt16BE(layout.attributes);
+  if ((attributes & attributeBits.transactional) === 0) return digestFrom(layout.magic);
+  // The coordinator epoch and a header count of zero end a marker.
+  if (attributes & attributeBits.control) return `marker ${attributes} ${batch.toString('hex', layout.producerEpoch, batch.length - 5)}`;
+  return `transactional ${attributes} ${digestFrom(layout.producerEpoch)}`;
 }

@@ -11,7 +11,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.concurrent.ExecutionException;
 
 /**
- * The driver side of the protocol of test/conformance/driver.ts: reads one JSON line with a command name and arguments, and
+ * The driver side of the protocol of test/support/driver.mjs: reads one JSON line with a command name and arguments, and
  * writes one line in response.
  */
 final class Lines {

@@ -12,7 +12,7 @@ import org.apache.kafka.streams.state.Stores;
 /**
  * A Kafka Streams application that counts the values of topic `values` into topic `counts`. It groups by value, so the
  * records pass through a repartition topic. The counts are held in memory and in a changelog topic. Arguments: the broker
- * address and a state directory.
+ * address, a state directory, and further settings as NAME=VALUE.
  */
 public final class CountByValue {
   public static void main(String[] args) {
@@ -28,6 +28,7 @@ public final class CountByValue {
     settings.put("session.timeout.ms", 6000);
     settings.put("heartbeat.interval.ms", 500);
     settings.put("reconnect.backoff.max.ms", 200);
+    for (int index = 2; index < args.length; index++) settings.put(args[index].split("=")[0], args[index].split("=")[1]);
     StreamsBuilder builder = new StreamsBuilder();
     builder
         .<String, String>stream("values")

@@ -1,4 +1,4 @@
-"""The driver side of test/conformance/driver.ts: reads one JSON line per command and writes one line in response."""
+"""The driver side of test/support/driver.mjs: reads one JSON line per command and writes one line in response."""
 
 import json
 import sys

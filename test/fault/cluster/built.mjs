@@ -1,9 +1,12 @@
 // The compiled modules that the campaign uses: the SDK, and the cluster clients that it shares with the benchmarks.
-
-const load = (/** @type {string} */ path) => import(new URL(`../../../dist/${path}`, import.meta.url).href);
+import { loadBuilt as load } from '../../support/built.mjs';
 
 /** @type {typeof import('../../../ts/sdk/node/index.js')} */
 export const sdk = await load('sdk/node/index.js');
+/** @type {typeof import('../../../ts/wire/records/header.js')} */
+export const { BatchHeader, recordsOf } = await load('wire/records/header.js');
+/** @type {typeof import('../../../ts/wire/records/iterate.js')} */
+export const { iterateRecords } = await load('wire/records/iterate.js');
 /** @type {typeof import('../../../bench/load/cluster/admin.js')} */
 export const admin = await load('bench/load/cluster/admin.js');
 /** @type {typeof import('../../../bench/load/cluster/ack-gaps.js')} */

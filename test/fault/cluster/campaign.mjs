@@ -10,6 +10,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { installTransactor } from '../../support/transactions/transactors.mjs';
 import { installWorkloads } from './built.mjs';
 import { parseOptions } from './options.mjs';
 import { Run } from './run.mjs';
@@ -22,7 +23,8 @@ if (typeof options === 'string') {
   process.exit(2);
 }
 // Downloads happen on the first call, outside the namespaces.
-const programs = await installWorkloads();
+const programs = { workloads: await installWorkloads(), transactors: new Map() };
+for (const library of options.transactors) programs.transactors.set(library, await installTransactor(library));
 process.exit(process.env[insideVariable] === undefined ? runIsolated() : await runCampaign(options));
 
 function runIsolated() {

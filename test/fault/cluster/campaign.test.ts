@@ -12,16 +12,26 @@ async function runCampaign(...options: string[]) {
   return { status, output: stdout + stderr };
 }
 
-test('anomalies 1 to 4, 10 to 14: three nodes under load survive a minute of mixed faults', async () => {
+test('anomalies 1 to 7, 10 to 14: three nodes under load survive a minute of mixed faults', async () => {
   const { status, output } = await runCampaign('--seed', '1', '--seconds', '60');
   expect(status, output).toBe(0);
   expect(output).toMatch(/^records: [1-9]\d{3,} acknowledged, [1-9]\d{3,} read, [1-9]\d+ offsets committed$/m);
+  expect(output).toMatch(/^transactions: [1-9]\d+ committed, [1-9]\d+ aborted, [1-9]\d* abandoned/m);
+  expect(output).toMatch(/compaction removed [1-9]\d+ of/);
   expect(output).toMatch(/compared the replicas of [1-9]\d+ partitions/);
 });
 
 test('the campaign fails when all nodes return to an old copy of their data', async () => {
-  const { status, output } = await runCampaign('--faults', 'rollback', '--seconds', '1', '--clients', 'sdk');
+  const { status, output } = await runCampaign('--faults', 'rollback', '--seconds', '1', '--clients', 'sdk', '--transactions', 'none');
   expect(status, output).toBe(1);
   expect(output).toMatch(/^violations: .*(lost|unseen)-write/m);
   expect(output).toMatch(/^violations: .*read-then-lost/m);
+});
+
+test('the campaign reports each fault that is planted in its transactional clients', async () => {
+  const { status, output } = await runCampaign('--plant', '--seconds', '20', '--clients', 'sdk', '--transactions', 'sdk,java');
+  expect(status, output).toBe(1);
+  const kinds = ['aborted-read', 'circular-information-flow', 'torn-transaction', 'hanging-transaction'];
+  for (const kind of [...kinds, 'lost-last-value', 'resurrected-key']) expect(/^violations: .*/m.exec(output)?.[0]).toContain(kind);
+  expect(output).toMatch(/compaction removed/);
 });

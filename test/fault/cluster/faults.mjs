@@ -108,7 +108,7 @@ async function holderOf({ aim, choice }, candidates, nodes) {
     addresses.map(async (address) => {
       if (aim === 'controller') return [(await admin.quorumStateAt(address)).controller];
       const partitions = await admin.partitionStatesAt(address);
-      const wanted = partitions.filter(({ name }) => name.startsWith('__consumer_offsets') === (aim === 'coordinator'));
+      const wanted = partitions.filter(({ name }) => name.startsWith('__') === (aim === 'coordinator'));
       return rotated(wanted, choice).map(({ leader }) => leader);
     }),
   );

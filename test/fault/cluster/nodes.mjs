@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { appendFileSync, closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { eagerOptions } from '../../support/transactions/load.mjs';
 import { addressOf } from './network.mjs';
 
 export const millrace = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));
@@ -121,8 +122,9 @@ export class Nodes {
       'group-initial-rebalance-delay-ms': 0,
       // With one partition, its leader is the group's coordinator.
       'offsets-topic-num-partitions': 1,
+      'transaction-state-log-num-partitions': 3,
     };
-    return ['--insecure', ...Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)])];
+    return ['--insecure', ...eagerOptions, ...Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)])];
   }
 
   /** @param {number} nodeId */

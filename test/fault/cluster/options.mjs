@@ -20,6 +20,8 @@ const usage = `usage: npm run sim -- --target cluster [OPTIONS]
   --faults none     saturate every core instead, and fail on any election or fencing
   --faults ${plantedLoss} restore old copies of all data directories, which must fail
   --clients NAME,…  ${libraries.join(', ')} (default: all)
+  --transactions NAME,…  the clients that also run transactions, or none (default: the same as --clients)
+  --plant           make the transactional clients misbehave, which must fail
   --rate N          records per second of each producer (default: 200, or 1000 without faults)
   --log-level LEVEL of the nodes (default: info)
   --directory DIR   where the data and the logs go (default: native/target/cluster-faults)
@@ -48,6 +50,8 @@ function parseOrThrow(args) {
       shards: { type: 'string' },
       faults: { type: 'string', default: faultKinds.join(',') },
       clients: { type: 'string', default: libraries.join(',') },
+      transactions: { type: 'string' },
+      plant: { type: 'boolean', default: false },
       rate: { type: 'string' },
       'log-level': { type: 'string', default: 'info' },
       directory: { type: 'string', default: fileURLToPath(new URL('../../../native/target/cluster-faults', import.meta.url)) },
@@ -56,6 +60,7 @@ function parseOrThrow(args) {
   });
   /** @type {readonly FaultKind[]} */
   const faults = values.faults === 'none' ? [] : listOf('faults', values.faults, [...faultKinds, plantedLoss]);
+  const transactors = values.transactions ?? values.clients;
   return {
     seed: integerOf('seed', values.seed, 0, 2 ** 32),
     seconds: integerOf('seconds', values.seconds, 1, 7200),
@@ -63,6 +68,8 @@ function parseOrThrow(args) {
     shardsCount: values.shards === undefined ? undefined : integerOf('shards', values.shards, 1, 8),
     faults,
     libraries: listOf('clients', values.clients, libraries),
+    transactors: transactors === 'none' ? [] : listOf('transactions', transactors, libraries),
+    plantsFaults: values.plant,
     rate: integerOf('rate', values.rate ?? (faults.length === 0 ? '1000' : '200'), 10, 20_000),
     logLevel: values['log-level'],
     directory: resolve(values.directory),

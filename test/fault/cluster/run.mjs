@@ -11,14 +11,18 @@ import { Clients } from './clients.mjs';
 import { runFaults } from './faults.mjs';
 import { addressOf, Network } from './network.mjs';
 import { Nodes } from './nodes.mjs';
-import { findDifference, isResentByLibrdkafka, readBatches } from './replicas.mjs';
+import { findCompactedDifference, findDifference, isResentByLibrdkafka, readBatches } from './replicas.mjs';
 import { Report, secondsOf } from './report.mjs';
 import { planEpisodes } from './schedule.mjs';
+import { Transactions } from './transactions.mjs';
 
 /** How long a healed cluster and its clients may take for each step of their recovery. */
 const recoverySecondsMax = 60;
 const progressIntervalMs = 10_000;
 const replicationFactor = 3;
+/** One transactional client is killed in every so many episodes. */
+const episodesPerClientCrash = 3;
+const compactedPartitions = /^(__|table-)/;
 
 export class Run {
   #options;
@@ -30,13 +34,16 @@ export class Run {
   #topics;
   #partitions;
   #clients;
+  #transactions;
   #churn = new Churn();
   #episodesCount = 0;
 
   /**
    * @param {import('./options.mjs').Options} options
    * @param {string} directory
-   * @param {import('../../../bench/load/cluster/workload.js').WorkloadPrograms} programs
+   * @param {object} programs
+   * @param {import('../../../bench/load/cluster/workload.js').WorkloadPrograms} programs.workloads
+   * @param {import('./transactions.mjs').Transactors} programs.transactors
    */
   constructor(options, directory, programs) {
     this.#options = options;
@@ -50,20 +57,23 @@ export class Run {
       Array.from({ length }, (_, partition) => ({ topic, partition })),
     );
     this.#clients = new Clients(directory, options, this.#partitions, this.#report.onViolation);
+    this.#transactions = options.transactors.length === 0 ? undefined : new Transactions(directory, options, this.#report);
   }
 
   async execute() {
     try {
       await this.#start();
-      if (this.#report.isClean) {
+      if (this.#options.plantsFaults) await this.#checkPlantedFaults();
+      else if (this.#report.isClean) {
         await (this.#options.faults.length === 0 ? this.#saturate() : this.#injectFaults());
         await this.#checkHealedCluster();
       }
     } catch (error) {
       this.#report.onViolation('aborted', error instanceof Error ? `${error.stack}` : String(error));
     }
-    await Promise.all([this.#clients.end(), this.#nodes.endAll('SIGKILL')]);
+    await Promise.all([this.#clients.end(), this.#transactions?.load.end(), this.#nodes.endAll('SIGKILL')]);
     this.#report.noteGaps(this.#clients.gaps.takeLongest());
+    this.#transactions?.printSummary();
     this.#report.printSummary(this.#clients.history);
     return { episodesCount: this.#episodesCount, isClean: this.#report.isClean };
   }
@@ -78,8 +88,9 @@ export class Run {
       const configs = { durability: topic, 'segment.bytes': String(1 << 20) };
       await client.admin.createTopic(topic, { partitions, replicationFactor, configs });
     }
+    await this.#transactions?.start(client, this.#programs.transactors, ids);
     await client.close();
-    this.#clients.start(this.#programs, ids);
+    this.#clients.start(this.#programs.workloads, ids);
     if (await this.#awaitRecovery()) this.#report.print(`${ids.length} nodes serve ${this.#options.libraries.join(', ')}`);
     // The clients' own startup is not a gap.
     this.#clients.gaps.takeLongest();
@@ -96,12 +107,24 @@ export class Run {
       if (monotonicMs() >= endMs || !this.#report.isClean) return;
       this.#episodesCount += 1;
       for (const { kind } of faults) this.#report.countFault(kind);
-      await runFaults(faults, scene, (text) => this.#report.print(text));
+      await Promise.all([runFaults(faults, scene, (text) => this.#report.print(text)), this.#crashClientIfDue()]);
       const healedMs = monotonicMs();
       if (awaitsRecovery && (await this.#awaitRecovery()))
         this.#printProgress(`recovered in ${secondsOf(monotonicMs() - healedMs)}`);
       await sleep(restMs);
     }
+  }
+
+  async #crashClientIfDue() {
+    if (this.#transactions === undefined || this.#episodesCount % episodesPerClientCrash !== 0) return;
+    this.#report.countFault('kill-client');
+    await this.#transactions.load.crashClient(this.#episodesCount / episodesPerClientCrash);
+  }
+
+  /** The first violation does not end this run, so that every check gets its turn. */
+  async #checkPlantedFaults() {
+    await sleep(this.#options.seconds * 1000);
+    await this.#checkHealedCluster();
   }
 
   /** Every node leads partitions, so fencing one would raise their leader epochs. */
@@ -139,6 +162,7 @@ export class Run {
     const churnStopped = this.#churn.stop();
     if (await this.#awaitRecovery()) await churnStopped;
     clients.stopProducing();
+    await this.#finishTransactions();
     await this.#await(() => clients.findUnflushedProducer());
     await this.#await(() => clients.findLaggingConsumer(clients.history.ends()));
     await clients.end();
@@ -148,6 +172,13 @@ export class Run {
     const partitions = await admin.partitionStatesAt(addressOf(1, 'kafka'));
     await this.#nodes.endAll('SIGTERM');
     await this.#checkStored(partitions, logs);
+  }
+
+  async #finishTransactions() {
+    const client = await this.#connect();
+    const addresses = this.#nodes.ids.map((nodeId) => addressOf(nodeId, 'kafka'));
+    await this.#transactions?.load.finish(client, addresses);
+    await client.close();
   }
 
   /** Reads every partition with a new client. */
@@ -187,12 +218,13 @@ export class Run {
       this.#clients.history.checkAgainst(name, log, (...repeat) => isResentByLibrdkafka(batches, ...repeat) && ++resentCount > 0);
     }
     if (resentCount > 0) report.print(`librdkafka stored ${resentCount} records again under a new producer epoch`);
+    if (isInSync || this.#options.plantsFaults) this.#transactions?.checkReplicas(replicasOf);
     if (!isInSync) return;
     for (const undone of this.#churn.findUndone(stored)) report.onViolation('topic-change-undone', undone);
     for (const { name } of partitions) {
       const replicas = replicasOf(name);
-      const difference =
-        replicas.length === replicationFactor ? findDifference(replicas, logs.get(name)?.length) : 'too few replicas';
+      const compare = compactedPartitions.test(name) ? findCompactedDifference : findDifference;
+      const difference = replicas.length === replicationFactor ? compare(replicas, logs.get(name)?.length) : 'too few replicas';
       if (difference !== undefined) report.onViolation('replicas-differ', `${name}: ${difference}`);
     }
     report.print(`compared the replicas of ${partitions.length} partitions`);
@@ -200,8 +232,9 @@ export class Run {
 
   /** The progress watchdog: all replicas are in sync, every producer is served everywhere, and consumers get that far. */
   async #awaitRecovery() {
-    const healedMs = monotonicMs();
+    const [healedMs, healedAtMs] = [monotonicMs(), performance.now()];
     await this.#await(() => this.#clients.findWaitingProducer(healedMs));
+    await this.#await(() => this.#transactions?.load.findStuck(healedAtMs));
     const ends = this.#clients.history.ends();
     await this.#await(() => this.#clients.findLaggingConsumer(ends));
     return this.#await(() => this.#findUnhealthy());

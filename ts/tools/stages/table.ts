@@ -102,6 +102,12 @@ const otherClients: readonly Stage[] = [
   conformanceStage('cluster-node', ['cluster-node'], 'kcat'),
   conformanceStage('cluster-python', ['cluster-python'], 'python311'),
   conformanceStage('cluster-go', ['cluster-go'], 'go'),
+  // Transactions and compaction on three nodes, with nodes and clients killed.
+  conformanceStage('transactions-java', ['transactions-java', 'transactions-tools'], 'jvm'),
+  conformanceStage('transactions-frameworks', ['transactions-frameworks'], 'jvm'),
+  conformanceStage('transactions-node', ['transactions-node'], 'kcat'),
+  conformanceStage('transactions-python', ['transactions-python'], 'python311'),
+  conformanceStage('transactions-go', ['transactions-go'], 'go'),
 ];
 
 /** The stages of `npm run conformance`: all third-party clients and Kafka's command-line tools. */

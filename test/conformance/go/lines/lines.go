@@ -1,4 +1,4 @@
-// Package lines implements the driver side of the protocol of test/conformance/driver.ts: it reads one JSON line with a
+// Package lines implements the driver side of the protocol of test/support/driver.mjs: it reads one JSON line with a
 // command name and arguments, and writes one line in response.
 package lines
 
@@ -42,6 +42,19 @@ type Args struct {
 	Group        string
 	Member       string
 	SessionMs    int
+	ID           string
+	TimeoutMs    int
+	Offset       int64
+	Isolation    string
+	Writes       []Write
+}
+
+// Write is a record that a transaction sends.
+type Write struct {
+	Topic     string
+	Partition int32
+	Key       *string
+	Value     *string
 }
 
 // Offsets holds a partition's start and end offsets, and the offset of the first record at or after a given time.
