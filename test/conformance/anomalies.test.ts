@@ -8,9 +8,9 @@ import { offsetForLeaderEpoch } from '../../ts/wire/kafka/schema/23-offset-for-l
 import { BatchPlan } from '../../ts/wire/records/build.js';
 import { crc32c } from '../../ts/wire/records/crc32c.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { killDrivers } from '../support/driver.mjs';
 import { KafkaSocket } from '../support/kafka/socket.js';
 import { killAll, startNode } from '../support/node-process.mjs';
-import { killDrivers } from '../support/driver.mjs';
 import { createTopic, newNode } from './kafka-clients.js';
 import { openNodeClient } from './node-clients.js';
 

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { killDrivers } from '../support/driver.mjs';
 import { SecuredListener } from '../support/kafka/listener.js';
 import { plainAuthentication } from '../support/kafka/plain.js';
-import { killDrivers } from '../support/driver.mjs';
 import { openJava } from './java.js';
 import { openNodeClient } from './node-clients.js';
 

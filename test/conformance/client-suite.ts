@@ -2,9 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
+import { type Driver, killDrivers } from '../support/driver.mjs';
 import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { type Deployment, oneNode } from './deployments.js';
-import { type Driver, killDrivers } from '../support/driver.mjs';
 import { createTopic as createTopicOn, headerOf, pushedRecords, waitingFetches, webSocketBatches } from './kafka-clients.js';
 
 // The conformance suite that every third-party client must pass, on one node and on three. Each client is wrapped in a driver

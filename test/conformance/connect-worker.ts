@@ -24,7 +24,9 @@ export class Worker {
       'key.converter': 'org.apache.kafka.connect.storage.StringConverter',
       'value.converter': 'org.apache.kafka.connect.storage.StringConverter',
       ...Object.fromEntries(['config', 'offset', 'status'].map((what) => [`${what}.storage.topic`, `connect-${what}`])),
-      ...Object.fromEntries(['config', 'offset', 'status'].map((what) => [`${what}.storage.replication.factor`, replicationFactor])),
+      ...Object.fromEntries(
+        ['config', 'offset', 'status'].map((what) => [`${what}.storage.replication.factor`, replicationFactor]),
+      ),
       ...more,
     };
     const process = await Framework.start('org.apache.kafka.connect.cli.ConnectDistributed', await propertiesFile(settings));

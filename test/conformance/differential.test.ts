@@ -14,7 +14,12 @@ import { addresses, batches, idempotence, topicRules } from './differential/prod
 import { deletedRecords, fetches, fetchSessions, offsetLookups } from './differential/reading.js';
 import { creations, deletions, descriptions, growth } from './differential/topics.js';
 import {
-  classicTransactions, newTransactions, timedOutTransactions, transactionAdministration, transactionalIds, transactionCoordinatorsReady,
+  classicTransactions,
+  newTransactions,
+  timedOutTransactions,
+  transactionAdministration,
+  transactionalIds,
+  transactionCoordinatorsReady,
 } from './differential/transactions.js';
 import { installedJars } from './java.js';
 

@@ -6,10 +6,10 @@ import { connect } from '../../ts/sdk/node/index.js';
 import { fetch } from '../../ts/wire/kafka/schema/01-fetch.js';
 import { offsetForLeaderEpoch } from '../../ts/wire/kafka/schema/23-offset-for-leader-epoch.js';
 import { newDirectory } from '../support/directory.js';
+import type { Driver } from '../support/driver.mjs';
 import { startNode } from '../support/node-process.mjs';
 import { java } from './client-libraries.js';
 import { testClient } from './client-suite.js';
-import type { Driver } from '../support/driver.mjs';
 import { createTopic, newNode } from './kafka-clients.js';
 import { Wiretap } from './wiretap.js';
 

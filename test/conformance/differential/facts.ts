@@ -115,6 +115,7 @@ function contentOf(batch: Buffer): string {
   const attributes = batch.readInt16BE(layout.attributes);
   if ((attributes & attributeBits.transactional) === 0) return digestFrom(layout.magic);
   // The coordinator epoch and a header count of zero end a marker.
-  if (attributes & attributeBits.control) return `marker ${attributes} ${batch.toString('hex', layout.producerEpoch, batch.length - 5)}`;
+  if (attributes & attributeBits.control)
+    return `marker ${attributes} ${batch.toString('hex', layout.producerEpoch, batch.length - 5)}`;
   return `transactional ${attributes} ${digestFrom(layout.producerEpoch)}`;
 }

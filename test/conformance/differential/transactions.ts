@@ -103,7 +103,12 @@ class Producer {
     await this.#broker.probe(`${this.name}: ${label}`, addOffsetsToTxn, { ...this.#identity(more), groupId: this.name }, version);
   }
 
-  async commitOffset(label: string, committedOffset: number, more: Overrides & Record<string, unknown> = {}, partitionIndex = 0) {
+  async commitOffset(
+    label: string,
+    committedOffset: number,
+    more: Overrides & { memberId?: string; generationId?: number } = {},
+    partitionIndex = 0,
+  ) {
     const topics = [{ name: this.name, partitions: [{ partitionIndex, committedOffset, committedMetadata: null }] }];
     const request = { groupId: this.name, memberId: '', topics, ...this.#identity(more) };
     await this.#broker.probe(`${this.name}: ${label}`, txnOffsetCommit, request, this.#versions.offsets);

@@ -22,7 +22,16 @@ test('anomalies 1 to 7, 10 to 14: three nodes under load survive a minute of mix
 });
 
 test('the campaign fails when all nodes return to an old copy of their data', async () => {
-  const { status, output } = await runCampaign('--faults', 'rollback', '--seconds', '1', '--clients', 'sdk', '--transactions', 'none');
+  const { status, output } = await runCampaign(
+    '--faults',
+    'rollback',
+    '--seconds',
+    '1',
+    '--clients',
+    'sdk',
+    '--transactions',
+    'none',
+  );
   expect(status, output).toBe(1);
   expect(output).toMatch(/^violations: .*(lost|unseen)-write/m);
   expect(output).toMatch(/^violations: .*read-then-lost/m);
@@ -32,6 +41,7 @@ test('the campaign reports each fault that is planted in its transactional clien
   const { status, output } = await runCampaign('--plant', '--seconds', '20', '--clients', 'sdk', '--transactions', 'sdk,java');
   expect(status, output).toBe(1);
   const kinds = ['aborted-read', 'circular-information-flow', 'torn-transaction', 'hanging-transaction'];
-  for (const kind of [...kinds, 'lost-last-value', 'resurrected-key']) expect(/^violations: .*/m.exec(output)?.[0]).toContain(kind);
+  for (const kind of [...kinds, 'lost-last-value', 'resurrected-key'])
+    expect(/^violations: .*/m.exec(output)?.[0]).toContain(kind);
   expect(output).toMatch(/compaction removed/);
 });

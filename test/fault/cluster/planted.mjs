@@ -25,7 +25,8 @@ export async function withPlantedFaults(open) {
     kill: () => transactor.kill(),
     async call(name, /** @type {any} */ args) {
       if (name === 'assign') return transactor.call(name, { ...args, isolation: 'read_uncommitted' });
-      if (name === 'send') return transactor.call(name, { writes: args.writes.filter((/** @type {Write} */ one) => !isDropped(one)) });
+      if (name === 'send')
+        return transactor.call(name, { writes: args.writes.filter((/** @type {Write} */ one) => !isDropped(one)) });
       if (name === 'poll') await sleep(pollDelayMs);
       return transactor.call(name, args);
     },

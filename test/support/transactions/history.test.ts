@@ -11,7 +11,15 @@ class Scenario {
   begin(id: string, state: Transaction['state'], changes: Changes = {}): Transaction {
     const [client = '', number] = id.split(':');
     const values = [`${id}/0`, `${id}/1`];
-    const transaction = { id, client, number: Number(number), state, begunMs: 0, values, changes: new Map(Object.entries(changes)) };
+    const transaction = {
+      id,
+      client,
+      number: Number(number),
+      state,
+      begunMs: 0,
+      values,
+      changes: new Map(Object.entries(changes)),
+    };
     this.history.onBegin(transaction);
     return transaction;
   }

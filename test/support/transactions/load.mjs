@@ -44,7 +44,9 @@ export class TransactionLoad {
     await client.admin.createTopic(ledger.topic, { partitions: ledger.partitions, configs: { 'segment.bytes': '20000' } });
     await client.admin.createTopic(table.topic, { partitions: table.partitions, configs: tableConfigs });
     const scene = { history: this.history, log: this.#log };
-    this.#workloads = Object.entries(clients).map(([name, open], index) => new TransactionWorkload(name, open, seed + index, scene));
+    this.#workloads = Object.entries(clients).map(
+      ([name, open], index) => new TransactionWorkload(name, open, seed + index, scene),
+    );
   }
 
   /** Kills the process of one client. @param {number} choice */
@@ -55,7 +57,8 @@ export class TransactionLoad {
   /** Describes a client that has not both committed and read a transaction that began after a time. @param {number} timeMs */
   findStuck(timeMs) {
     for (const { name, lastCommitted, lastRead, lastError } of this.#workloads) {
-      if ((lastCommitted?.begunMs ?? -1) < timeMs) return `${name} has committed nothing since ${lastCommitted?.id} (${lastError})`;
+      if ((lastCommitted?.begunMs ?? -1) < timeMs)
+        return `${name} has committed nothing since ${lastCommitted?.id} (${lastError})`;
       if ((lastRead?.begunMs ?? -1) < timeMs) return `${name} has read nothing committed since ${lastRead?.id}`;
     }
     return undefined;
@@ -109,7 +112,8 @@ async function readCommitted(client, { topic, partitions }) {
   const read = async (/** @type {unknown} */ _, /** @type {number} */ partition) => {
     /** @type {[string, string | null][]} */
     const records = [];
-    for await (const { key, value } of client.read({ topic, partition, from: 'beginning' })) records.push([text(key) ?? '', text(value)]);
+    for await (const { key, value } of client.read({ topic, partition, from: 'beginning' }))
+      records.push([text(key) ?? '', text(value)]);
     return records;
   };
   return Promise.all(Array.from({ length: partitions }, read));
