@@ -2,7 +2,7 @@ import { expect } from 'vitest';
 import { metadata } from '../../ts/wire/kafka/schema/03-metadata.js';
 import { findCoordinator } from '../../ts/wire/kafka/schema/10-find-coordinator.js';
 import { eventually, type KafkaCluster } from '../support/kafka/cluster.js';
-import { eagerOptions } from '../support/transactions/load.mjs';
+import { eagerOptions } from '../support/transactions/workload.mjs';
 
 // Helpers for the tests of transactions on three nodes.
 

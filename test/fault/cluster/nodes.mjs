@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { appendFileSync, closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { eagerOptions } from '../../support/transactions/load.mjs';
+import { eagerOptions } from '../../support/transactions/workload.mjs';
 import { addressOf } from './network.mjs';
 
 export const millrace = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));

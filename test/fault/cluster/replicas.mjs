@@ -1,11 +1,10 @@
-// Compares the replicas of each partition, byte for byte unless it is compacted, in the data directories of stopped nodes.
+// Compares the replicas of each partition byte for byte, in the data directories of stopped nodes.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { BatchHeader, iterateRecords, recordsOf } from './built.mjs';
 import { millrace } from './nodes.mjs';
 
 /** @typedef {{ base: number, end: number, producerEpoch: number, digest: string }} BatchSummary */
@@ -14,6 +13,8 @@ import { millrace } from './nodes.mjs';
 
 /** A batch starts with its base offset and the size of the rest. */
 const batchPrefix = { sizeAt: 8, size: 12 };
+const producerEpochAt = 51;
+const recordsCountAt = 57;
 
 /**
  * Returns the batches of each partition in a data directory. Rejects if any is corrupt.
@@ -32,7 +33,7 @@ export async function readBatches(data) {
     const bytes = segment.bytes.subarray(position, position + size);
     const digest = createHash('sha256').update(bytes).digest('base64');
     const batches = partitions.get(`${topic}-${partition}`) ?? [];
-    const { producerEpoch, recordsCount } = headerOf(bytes);
+    const [producerEpoch, recordsCount] = [bytes.readInt16BE(producerEpochAt), bytes.readInt32BE(recordsCountAt)];
     batches.push({ base, end: last + 1, producerEpoch, digest, recordsCount, bytes });
     partitions.set(`${topic}-${partition}`, batches);
   }
@@ -71,59 +72,4 @@ export function findDifference(replicas, end) {
     if (different !== undefined) return `nodes ${first?.nodeId} and ${nodeId} differ at offset ${different.base}`;
   }
   return undefined;
-}
-
-/**
- * Describes a key whose latest committed value differs between the replicas, below the offset that all of them have reached.
- * @param {readonly Replica[]} replicas
- */
-export function findCompactedDifference(replicas) {
-  const end = Math.min(...replicas.map(({ batches }) => batches.at(-1)?.end ?? 0));
-  const tables = replicas.map(({ batches }) => new Map(replay(batches.filter(({ base }) => base < end)).committed));
-  const keys = new Set(tables.flatMap((table) => [...table.keys()]));
-  const different = [...keys].find((key) => new Set(tables.map((table) => table.get(key) ?? null)).size > 1);
-  return different === undefined ? undefined : `the replicas differ in the value of ${JSON.stringify(different)}`;
-}
-
-/**
- * Applies the markers in a log of uncompressed batches, without the node's own account of transactions. Returns the committed
- * keys and values in log order, and the first offset of each transaction that has no marker.
- * @param {readonly { bytes: Uint8Array }[]} batches
- */
-export function replay(batches) {
-  /** @typedef {import('../../../ts/wire/records/iterate.js').BatchRecord} BatchRecord */
-  /** @type {Map<bigint, BatchRecord[]>} */
-  const open = new Map();
-  /** @type {BatchRecord[]} */
-  const committed = [];
-  for (const { bytes } of batches) {
-    const header = headerOf(bytes);
-    const records = [...iterateRecords(header, recordsOf(bytes, header))].map(valueOrThrow);
-    const pending = open.get(header.producerId) ?? [];
-    if (records.length === 0) continue;
-    if (header.isControl) {
-      // A marker's key is a version and a type, each of two bytes. Type 1 is a commit.
-      if (records[0]?.key?.[3] === 1) committed.push(...pending);
-      open.delete(header.producerId);
-    } else if (header.isTransactional) open.set(header.producerId, [...pending, ...records]);
-    else committed.push(...records);
-  }
-  const text = (/** @type {Uint8Array | null} */ bytes) => (bytes === null ? null : Buffer.from(bytes).toString('latin1'));
-  return {
-    committed: committed
-      .sort((a, b) => a.offset - b.offset)
-      .map(({ key, value }) => /** @type {const} */ ([text(key) ?? '', text(value)])),
-    openOffsets: [...open.values()].map(([first]) => first?.offset),
-  };
-}
-
-/** @param {Uint8Array} batch */
-function headerOf(batch) {
-  return valueOrThrow(BatchHeader.parse(batch));
-}
-
-/** @template T @param {import('../../../ts/model/result.js').Result<T, string>} result */
-function valueOrThrow(result) {
-  if (!result.ok) throw new Error(`a stored batch is invalid: ${result.error}`);
-  return result.value;
 }

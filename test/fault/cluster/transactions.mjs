@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { TransactionLoad } from '../../support/transactions/load.mjs';
 import { table } from '../../support/transactions/workload.mjs';
 import { monotonicMs } from './built.mjs';
+import { replay } from './compacted.mjs';
 import { addressOf } from './network.mjs';
 import { withPlantedFaults } from './planted.mjs';
-import { replay } from './replicas.mjs';
 
 /** @typedef {Awaited<ReturnType<typeof import('../../support/transactions/transactors.mjs').installTransactor>>} StartTransactor */
 /** @typedef {ReadonlyMap<string, StartTransactor>} Transactors */

@@ -11,9 +11,6 @@ const { until } = await loadBuilt('bench/load/cluster/until.js');
 /** @typedef {import('../../../ts/sdk/node/index.js').Client} Client */
 /** @typedef {import('./workload.mjs').Transactor} Transactor */
 
-/** Node options with which compaction and transaction timeouts act within seconds. */
-export const eagerOptions = ['--log-cleaner-backoff-ms', '500'];
-
 const tableConfigs = {
   'cleanup.policy': 'compact',
   'segment.bytes': '50000',

@@ -10,6 +10,8 @@ import { Random } from '../../fault/crash/kill/random.mjs';
 export const ledger = { topic: 'ledger', partitions: 3 };
 export const table = { topic: 'table', partitions: 2 };
 export const transactionTimeoutMs = 8000;
+/** Node options with which compaction acts within seconds. */
+export const eagerOptions = ['--log-cleaner-backoff-ms', '500'];
 
 const pauseMs = 40;
 /** Values of the compacted topic are padded with spaces, so that segments fill. */
