@@ -108,7 +108,6 @@ test('kafka-metadata-quorum shows a quorum of one, and there is nothing to elect
 });
 
 test.each([
-  ['kafka-transactions', ['list'], 'LIST_TRANSACTIONS'],
   ['kafka-delegation-tokens', ['--describe', '--command-config', '/dev/null'], 'DESCRIBE_DELEGATION_TOKEN'],
   ['kafka-features', ['upgrade', '--release-version', '4.2'], 'UPDATE_FEATURES'],
   ['kafka-configs', ['--describe', '--entity-type', 'users'], 'DESCRIBE_CLIENT_QUOTAS'],
@@ -123,7 +122,8 @@ test.each([['--list'], ['--add', '--allow-principal', 'User:any', '--operation',
   },
 );
 
-test('a transactional producer fails with TransactionalIdAuthorizationException', async () => {
+test('kafka-producer-perf-test sends in transactions, and kafka-transactions lists its id', async () => {
   const args = ['--topic', 'any', '--num-records', '1', '--record-size', '1', '--throughput', '-1', '--transactional-id', 'any'];
-  expect(await tools.expectFailure('kafka-producer-perf-test', args)).toContain('TransactionalIdAuthorizationException');
+  expect(await tools.expectSuccess('kafka-producer-perf-test', args)).toMatch(/^1 records sent/m);
+  expect(await tools.expectSuccess('kafka-transactions', ['list'])).toMatch(/^any\s+1\s+\d+\s+CompleteCommit/m);
 });

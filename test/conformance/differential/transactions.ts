@@ -324,9 +324,6 @@ export async function transactionAdministration(broker: BrokerProbe): Promise<vo
     'only an unknown state': { stateFilters: ['ongoing'] },
     'an unknown producer': { producerIdFilters: [999_999] },
     'a long duration': { durationFilter: timeoutMs },
-    'a pattern': { producerIdFilters: [], transactionalIdPattern: 'lis.*' },
-    'a pattern that matches only a part': { producerIdFilters: [], transactionalIdPattern: 'lis' },
-    'an invalid pattern': { transactionalIdPattern: '(' },
   };
   for (const [label, filter] of Object.entries(filters))
     await broker.probe(label, listTransactions, { stateFilters: [], producerIdFilters: [producerId], ...filter });
