@@ -19,7 +19,7 @@ export const knownDifferences: readonly KnownDifference[] = [
       /^Produce: (a partial header|a truncated batch) .*errorCode: 2, Kafka 87$/,
       /^Produce: (garbage records|invalid gzip data) .*errorCode: 87, Kafka -1$/,
       /^Produce: an unknown codec .*errorCode: 76, Kafka -1$/,
-      /^Produce: a transactional batch without a transaction .*errorCode: 48, Kafka 53$/,
+      /^Produce: a transactional batch without a transaction .*errorCode: 87, Kafka 53$/,
       /^DescribeProducers: .*\[no name!\].*errorCode: 3, Kafka 17$/,
       /^CreateTopics: .*\[__cluster_metadata\]\.errorCode: 17, Kafka 42$/,
       /^CreateTopics: neither partitions nor replicas.*errorCode: 37, Kafka 38$/,
@@ -84,6 +84,47 @@ export const knownDifferences: readonly KnownDifference[] = [
       /^CreateTopics: values of segment\.bytes .*: 0, Kafka 40$/,
       /^CreateTopics: values of min\.cleanable\.dirty\.ratio .*"NaN".*: 40, Kafka 0$/,
     ],
+  },
+  {
+    why: 'Kafka counts the time at which a marker was written as a timestamp of the partition and of its producer.',
+    lines: [
+      /^ListOffsets: [\w-]+: .*committed, timestamp -3 .*(timestamp: \d+, Kafka "during the test"|offset: 0, Kafka \d+)$/,
+      /^DescribeProducers: classic: .*lastTimestamp: \d+, Kafka "during the test"$/,
+    ],
+  },
+  {
+    why: 'The offsets topics have different numbers of partitions.',
+    lines: [/^DescribeTransactions: .*topics\[__consumer_offsets\]\.partitions: \[\d+\], Kafka \[\d+\]$/],
+  },
+  {
+    why: 'Kafka leaves out a partition whose first offset is pending, so a client would take it for having none.',
+    lines: [/^OffsetFetch: \w+: open, stable offsets of all partitions .*: only we$/],
+  },
+  {
+    why: 'Kafka also lists aborted transactions that begin after the returned batches. Clients ignore them.',
+    lines: [/^Fetch: classic: one committed batch from \d+ .*abortedTransactions\[\d+\]: only Kafka$/],
+  },
+  {
+    why: 'A producer that a partition does not know may start at any sequence. In the flow of KIP-890, Kafka requires 0.',
+    lines: [/^Produce: new: a first batch with a nonzero sequence /],
+  },
+  {
+    why: 'A commit after the timeout gets PRODUCER_FENCED in both flows.',
+    lines: [/^EndTxn: late-new: a commit after the timeout .errorCode: 90, Kafka 48$/],
+  },
+  {
+    why: 'WriteTxnMarkers serves only administrators. It aborts the whole transaction through its coordinator, which fences the producer.',
+    lines: [
+      /^WriteTxnMarkers: a commit .*errorCode: 31, Kafka 0$/,
+      /^WriteTxnMarkers: a newer producer epoch .*errorCode: 47, Kafka 0$/,
+      /^DescribeTransactions: listed: aborted by an administrator /,
+      /^DescribeProducers: listed: aborted by an administrator .*\.(producerEpoch|lastSequence): /,
+      /^Fetch: listed: aborted by an administrator, .*\.records: .*marker 48 0002.*Kafka .*marker 48 0001/,
+    ],
+  },
+  {
+    why: 'A batch is validated before its partition is added to the transaction.',
+    lines: [/^DescribeTransactions: keyed: rejected /],
   },
   {
     why: 'Groups have no configs, so there are no authorized operations on them.',

@@ -218,7 +218,7 @@ export async function classicTransactions(broker: BrokerProbe): Promise<void> {
   await producer.add('two partitions', [0, 1]);
   await producer.add('a partition again', [0]);
   await producer.send('the first batch', 0);
-  await producer.send('the first batch once more', 0);
+  await producer.send('the first batch again', 0);
   await producer.send('after a sequence gap', 9);
   await producer.send('acks 1', 3, { acks: 1 });
   await producer.send('a partition that was not added', 0, { index: 2 });
@@ -263,9 +263,8 @@ export async function newTransactions(broker: BrokerProbe): Promise<void> {
   await producer.end('a commit of nothing', true);
   await producer.end('an abort of nothing', false);
   await producer.end('another abort of nothing', false);
-  await producer.send('a first batch with a nonzero sequence', 3, { index: 1 });
   await producer.send('the first batch', 0);
-  await producer.send('the first batch once more', 0);
+  await producer.send('the first batch again', 0);
   await producer.send('the second batch', 3);
   await producer.send('an unknown partition', 0, { index: 9 });
   await producer.commitOffset('an offset', 1);
@@ -290,6 +289,7 @@ export async function newTransactions(broker: BrokerProbe): Promise<void> {
   await producer.observe('open again');
   await producer.end('an abort', false);
   await producer.observe('aborted');
+  await producer.send('a first batch with a nonzero sequence', 3, { index: 1 });
 }
 
 export async function timedOutTransactions(broker: BrokerProbe): Promise<void> {
@@ -314,6 +314,7 @@ export async function timedOutTransactions(broker: BrokerProbe): Promise<void> {
 
 export async function transactionAdministration(broker: BrokerProbe): Promise<void> {
   const producer = await Producer.start(broker, 'listed', 'new');
+  await producer.init('the second init');
   await producer.send('a batch', 0);
   const { producerId, producerEpoch } = producer;
   const filters = {
@@ -334,18 +335,19 @@ export async function transactionAdministration(broker: BrokerProbe): Promise<vo
   };
   await mark('an unknown partition', {}, [9]);
   await mark('an unknown topic', {}, [0], 'not-there');
-  await mark('an abort', { producerEpoch: producerEpoch + 1 });
+  await mark('an older producer epoch', { producerEpoch: producerEpoch - 1 });
+  await mark('an abort', {});
   await producer.observe('aborted by an administrator');
-  await mark('an older producer epoch', {});
-  await mark('an older coordinator epoch', { producerEpoch: producerEpoch + 1, coordinatorEpoch: 999 });
+  await mark('an older coordinator epoch', { producerEpoch: producerEpoch + 1, coordinatorEpoch: -1 });
+  await mark('a newer producer epoch', { producerEpoch: producerEpoch + 5 });
   await mark('a partition without a transaction', {}, [1]);
-  await mark('a commit', { transactionResult: true }, [2]);
+  await mark('a commit', { transactionResult: true }, [1]);
   const records = threeRecords();
   await broker.probe('the transaction log', produce, producing('__transaction_state', records), lastVersionWithNames);
   const plain = { ...producing(producer.name, records, { index: 2 }), transactionalId: producer.name };
   await broker.probe('a plain batch with a transactional id', produce, plain, lastVersionWithNames);
 
-  const compacted = await Producer.start(broker, 'compacted', 'new', { 'cleanup.policy': 'compact' });
+  const compacted = await Producer.start(broker, 'keyed', 'new', { 'cleanup.policy': 'compact' });
   await compacted.send('records without keys', 0);
   await compacted.observe('rejected');
 }

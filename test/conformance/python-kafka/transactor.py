@@ -1,5 +1,6 @@
 """The confluent-kafka (librdkafka) driver for test/support/transactions/transactors.mjs."""
 
+import faulthandler
 import sys
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
@@ -78,5 +79,14 @@ class Transactor:
         return self.groups[group]
 
 
+def handle(name, args):
+    """send_offsets_to_transaction can outlast its timeout for good when the group's coordinator dies. The process then exits."""
+    faulthandler.dump_traceback_later(WAIT_SECONDS + 2, exit=True)
+    try:
+        return getattr(transactor, name)(**args)
+    finally:
+        faulthandler.cancel_dump_traceback_later()
+
+
 transactor = Transactor()
-serve(lambda name, args: getattr(transactor, name)(**args))
+serve(handle)

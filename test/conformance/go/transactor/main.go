@@ -121,10 +121,15 @@ func committed(args lines.Args) (any, error) {
 		}
 		if kerr.IsRetriable(err) {
 			time.Sleep(50 * time.Millisecond)
+		} else if err != nil {
+			// After a failed dial, this request keeps going to the cached coordinator.
+			admin.Close()
+			admin = kadm.NewClient(client())
+			return nil, err
 		} else if found, ok := offsets.Lookup(args.Topic, 0); ok {
-			return found.At, err
+			return found.At, nil
 		} else {
-			return -1, err
+			return -1, nil
 		}
 	}
 }
