@@ -73,10 +73,10 @@ test('TransactionalMessageCopier copies every record once and in order while cop
     await kcat(kafka, ['-P', '-t', 'input', '-p', `${partition}`, '-X', 'enable.idempotence=true'], `${values.join('\n')}\n`);
 
   let output = '';
-  const startCopier = async (partition: number) => {
+  const startCopier = async (partition: number, transactionSize: number) => {
     const copier = await spawnKafkaTool('transactional-message-copier', kafka, [
       ...['--input-topic', 'input', '--input-partition', `${partition}`, '--output-topic', 'output'],
-      ...['--transactional-id', `copier-${partition}`, '--consumer-group', 'copiers', '--transaction-size', '20'],
+      ...['--transactional-id', `copier-${partition}`, '--consumer-group', 'copiers', '--transaction-size', `${transactionSize}`],
       ...['--enable-random-aborts', '--use-group-metadata'],
     ]);
     copier.stdout.resume();
@@ -89,14 +89,14 @@ test('TransactionalMessageCopier copies every record once and in order while cop
     await expect.poll(copiedCount, { ...pollOptions, message: output }).toBeGreaterThan(before);
   };
   for (const nodeId of cluster.processes.nodeIds) {
-    const running = await Promise.all(partitions.map(startCopier));
+    const running = await Promise.all(partitions.map((partition) => startCopier(partition, 20)));
     await progress();
     await crashNode(cluster, nodeId, async () => {
       await progress();
       for (const { copier } of running) expect(copier.kill('SIGKILL'), output).toBe(true);
     });
   }
-  const last = await Promise.all(partitions.map(startCopier));
+  const last = await Promise.all(partitions.map((partition) => startCopier(partition, 500)));
   for (const { closed } of last) expect(await closed, output).toEqual([0, null]);
   for (const partition of partitions) await expect.poll(() => valuesOf('output', partition), pollOptions).toEqual(values);
   expect((await valuesOf('output', 0, '-X', 'isolation.level=read_uncommitted')).length).toBeGreaterThan(values.length);
