@@ -171,10 +171,11 @@ describe('a healthy cluster', () => {
         await latestOffset(nodeId, topic),
         await endOfEpoch(nodeId, topic, 0),
         (await cluster.request(nodeId, deleteRecords, deleting)).topics[0]?.partitions[0],
-        (await cluster.request(nodeId, describeProducers, { topics: [{ name, partitionIndexes: [0] }] })).topics[0]
-          ?.partitions[0],
       ];
       expect(others.map((each) => each?.errorCode)).toEqual(others.map(() => notLeader));
+      // As in Kafka, every replica describes the producers.
+      const described = await cluster.request(nodeId, describeProducers, { topics: [{ name, partitionIndexes: [0] }] });
+      expect(described.topics[0]?.partitions[0]?.errorCode).toBe(nodeId === 3 ? 0 : notLeader);
     }
     expect(await send(2, topic)).toMatchObject({ errorCode: 0, baseOffset: 0, nodeEndpoints: [] });
     const sizesOn = async (nodeId: number) => {

@@ -5,21 +5,21 @@ import { describeProducers } from '../../../wire/kafka/schema/61-describe-produc
 import { distinctPartitions } from './distinct.js';
 import { eachPartition } from './each-partition.js';
 import { apiHandler, codeOf, messageOf } from './handler.js';
-import { isLedElsewhere, notLeader, routeIn } from './leadership.js';
+import { notLeader, routeIn } from './leadership.js';
 
 type Response = Encodable<typeof describeProducers.response.fields>['topics'][number]['partitions'][number];
 
-export const describeProducersHandler = apiHandler(describeProducers, ({ operations: { routing } }, { topics }, respond) => {
+export const describeProducersHandler = apiHandler(describeProducers, ({ operations }, { topics }, respond) => {
+  const { routing, transactions } = operations;
   const requested = distinctPartitions(topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions })));
   eachPartition(
     requested,
     ({ name }, partitionIndex, report: (response: Response) => void) => {
       const onResult = (result: Result<readonly KnownProducer[], Failure>) => report(responseOf(partitionIndex, result));
-      if (isLedElsewhere(routing.view, routeIn(routing.view, name, partitionIndex))) return onResult(failed(notLeader));
-      const found = routing.find(name, partitionIndex);
-      if (!found.ok) return onResult(found);
-      const { calls, route } = found.value;
-      calls.call<readonly KnownProducer[]>((port, done) => port.producers(route.handle, done), onResult);
+      // `kafka-transactions.sh find-hanging --broker-id` also asks followers. They respond with their leader's producers.
+      const route = routeIn(routing.view, name, partitionIndex);
+      if (route?.replicas.includes(routing.view.nodeId) === false) onResult(failed(notLeader));
+      else transactions.producersOf({ topic: name, partition: partitionIndex }, onResult);
     },
     (responses) => respond({ topics: requested.map(({ name }, index) => ({ name, partitions: responses[index] ?? [] })) }),
   );
