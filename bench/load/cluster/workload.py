@@ -97,7 +97,7 @@ def run_member(member, consumer):
         # Poll one message at a time, because a batch can contain records from before a rebalance that happened during the call.
         message = consumer.poll(POLL_SECONDS)
         if read(member, message):
-            uncommitted[message.topic(), message.partition()] = message.offset() + 1
+            uncommitted[message.topic(), message.partition()] = message.offset() + 1, message.leader_epoch()
         if uncommitted and time.monotonic() >= next_commit:
             commit(member, consumer, uncommitted)
             next_commit = time.monotonic() + POLL_SECONDS
@@ -105,7 +105,9 @@ def run_member(member, consumer):
 
 
 def commit(member, consumer, uncommitted):
-    offsets, sent = [TopicPartition(*key, offset) for key, offset in uncommitted.items()], now()
+    # Like librdkafka's own commits, these carry the leader epoch, by which the next member recognizes a deposed leader.
+    offsets = [TopicPartition(*key, offset, leader_epoch=epoch) for key, (offset, epoch) in uncommitted.items()]
+    sent = now()
     try:
         results = consumer.commit(offsets=offsets, asynchronous=False)
         acked = now() if all(each.error is None for each in results) else -1

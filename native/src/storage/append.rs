@@ -303,6 +303,7 @@ impl AppendPath {
             let tag = JournalTag::Batch { partition: handle, ack, after, memory: append.memory.clone() };
             cx.journal.stage(entry, Some(append.slice), tag);
         }
+        state.inherited_batches.before_append(plan.leader_epoch, &state.producers, &state.epochs, now.monotonic_ms);
         let is_assigned = state.epochs.assign(plan.leader_epoch, plan.base.signed()).is_ok();
         assert!(is_assigned, "a decreasing leader epoch must have been rejected earlier");
         state.producers.append(&stamped, state.syncable().offset.signed(), now.wall_ms);
@@ -464,7 +465,7 @@ fn plan(
         return rejected(AppendError::LeaderEpochUsed { needed: state.leader_epoch_min, got: leader_epoch });
     }
     if !append.origin.is_copy() && header.has_producer() {
-        match state.producers.check(&header) {
+        match check_sequence(state, &header) {
             SequenceCheck::Accept => {
                 let is_known = state.producers.contains(header.producer_id);
                 let missing = if is_known { None } else { state.rejected_first_batches.missing_before(&header, now_ms) };
@@ -492,6 +493,15 @@ fn plan(
         }
     }
     Ok(Plan { header, base, leader_epoch })
+}
+
+fn check_sequence(state: &Partition, header: &BatchHeader) -> SequenceCheck {
+    let check = state.producers.check(header);
+    if !matches!(check, SequenceCheck::OutOfOrderSequence { .. }) {
+        return check;
+    }
+    let original = state.inherited_batches.original_of(header, &state.epochs, state.end.signed());
+    original.map_or(check, |batch| batch.duplicate())
 }
 
 /// Writes the base offset and leader epoch, which the CRC does not cover. If `append_time` is set, also writes it and a new CRC.

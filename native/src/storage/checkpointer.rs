@@ -343,6 +343,7 @@ impl Checkpointer {
         state.is_file_dirty = false;
         state.producers.expire(now.wall_ms, state.config.producer_expiration_ms);
         state.rejected_first_batches.expire(now.monotonic_ms);
+        state.inherited_batches.expire(now.monotonic_ms);
         let producers = producers_at(&mut state.producers, log_position.offset);
         let truncation_count = state.truncation_count;
         self.syncing.push(handle);

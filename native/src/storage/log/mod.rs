@@ -2,6 +2,7 @@
 
 pub mod config;
 pub mod identity;
+pub mod inherited_batches;
 pub mod leader_epochs;
 pub mod offset_index;
 pub mod open_files;

@@ -7,6 +7,7 @@
 //! ```
 
 use super::config::LogConfig;
+use super::inherited_batches::InheritedBatches;
 use super::leader_epochs::{EpochEnd, LeaderEpochs};
 use super::producer_state::{ProducerState, PRODUCERS_MAX};
 use super::rejected_first_batches::RejectedFirstBatches;
@@ -156,6 +157,7 @@ pub struct Partition {
     pub epochs: LeaderEpochs,
     pub producers: ProducerState,
     pub rejected_first_batches: RejectedFirstBatches,
+    pub inherited_batches: InheritedBatches,
     /// Position after the last appended entry.
     pub appended: LogPosition,
     /// Position after the last entry whose journal write (`fsync`) or page cache write (`buffered`) has completed.
@@ -241,6 +243,7 @@ impl Partition {
             epochs: LeaderEpochs::new(),
             producers: ProducerState::new(0, PRODUCERS_MAX),
             rejected_first_batches: RejectedFirstBatches::default(),
+            inherited_batches: InheritedBatches::default(),
             appended: LogPosition::default(),
             durable: LogPosition::default(),
             written: LogPosition::default(),

@@ -116,6 +116,31 @@ impl BatchMetadata {
     }
 }
 
+/// One of a producer's data batches, and where the log has it.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredBatch {
+    producer_id: i64,
+    producer_epoch: i16,
+    base_sequence: i32,
+    base_offset: i64,
+    pub last_offset: i64,
+    timestamp: i64,
+}
+
+impl StoredBatch {
+    #[must_use]
+    pub fn is_original_of(&self, header: &BatchHeader) -> bool {
+        (self.producer_id, self.producer_epoch, self.base_sequence, self.last_offset - self.base_offset)
+            == (header.producer_id, header.producer_epoch, header.base_sequence, i64::from(header.last_offset_delta))
+    }
+
+    /// The result of checking a retry of this batch.
+    #[must_use]
+    pub fn duplicate(self) -> SequenceCheck {
+        SequenceCheck::Duplicate { base_offset: self.base_offset, last_offset: self.last_offset, timestamp: self.timestamp }
+    }
+}
+
 /// A producer's state as of its last batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownProducer {
@@ -263,6 +288,21 @@ impl ProducerState {
             prefetch(&batches[batches.len().saturating_sub(BATCHES_RETAINED)..]);
             batches.get(BATCHES_RETAINED).into_iter().for_each(prefetch);
         }
+    }
+
+    /// The last five batches of each of the `count` producers that wrote last.
+    pub fn recent_batches(&self, count: usize) -> impl Iterator<Item = StoredBatch> + '_ {
+        self.by_last_offset.values().rev().take(count).flat_map(|&producer_id| {
+            let batches = self.producers[&producer_id].batches.iter().rev().take(BATCHES_RETAINED);
+            batches.filter(|batch| batch.base_sequence != NO_SEQUENCE).map(move |batch| StoredBatch {
+                producer_id,
+                producer_epoch: batch.producer_epoch,
+                base_sequence: batch.base_sequence,
+                base_offset: batch.base_offset,
+                last_offset: batch.last_offset(),
+                timestamp: batch.timestamp,
+            })
+        })
     }
 
     /// Validates a batch's epoch and sequence before its offset is assigned, without changing any state. Not called for

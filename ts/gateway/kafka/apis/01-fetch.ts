@@ -10,7 +10,7 @@ import type { RoutedPartition, Routing } from '../../routing.js';
 import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse } from '../fetch-session.js';
 import { spanOf } from '../outbox.js';
 import { apiHandler, codeOf, consumerCodeOf, type RequestContext } from './handler.js';
-import { findLed, LeaderHints } from './leadership.js';
+import { findLed, LeaderHints, readFailureOf } from './leadership.js';
 import { resolveTopicName } from './topics.js';
 
 /** Cap on the fetch wait time. A client that wants to wait longer fetches again. */
@@ -125,7 +125,8 @@ function partitionResponse(
   const movedCode = routed === undefined ? 0 : codeIfLeaderChanged(routing, routed, currentLeaderEpoch);
   if (movedCode !== 0) return empty(partitionIndex, movedCode);
   const result = results[source.entry];
-  if (result === undefined || !result.ok) return empty(partitionIndex, result === undefined ? -1 : consumerCodeOf(result.error));
+  if (result === undefined) return empty(partitionIndex, -1);
+  if (!result.ok) return empty(partitionIndex, consumerCodeOf(readFailureOf(routing.view, routed?.route, result.error)));
   const { logStart, highWatermark, batches, divergence } = result.value;
   return {
     partitionIndex,

@@ -1,3 +1,4 @@
+import { isIsolated } from '../../../model/cluster-status.js';
 import type { ClusterView, Failure, PartitionRoute } from '../../../model/ports.js';
 import { failed, type Result } from '../../../model/result.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
@@ -13,6 +14,15 @@ export const notLeader: Failure = { error: 'not-leader' };
 export function isLedElsewhere({ nodeId }: ClusterView, route: PartitionRoute | undefined): boolean {
   if (route === undefined) return false;
   return route.leader !== nodeId || (route.handle < 0 && route.offlineReason === undefined);
+}
+
+/**
+ * A leader that is cut off from the controller may have been deposed, and the offset may exist on its successor. It must not
+ * report the offset as out of range, because the consumer would reset its position.
+ */
+export function readFailureOf(view: ClusterView, route: PartitionRoute | undefined, failure: Failure): Failure {
+  const mayHaveSuccessor = route !== undefined && route.replicas.length > 1 && isIsolated(view);
+  return failure.error === 'offset-out-of-range' && mayHaveSuccessor ? notLeader : failure;
 }
 
 export function routeIn(view: ClusterView, topic: string, partition: number): PartitionRoute | undefined {

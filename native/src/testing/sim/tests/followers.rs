@@ -153,6 +153,20 @@ fn truncation_and_its_recovery_read_a_bounded_part_of_the_log_and_keep_the_produ
 }
 
 #[test]
+fn late_retry_of_a_batch_that_the_previous_leader_stored_is_a_duplicate() {
+    let mut fixture = follower(9, small_log());
+    fixture.copy(0..3, 100);
+    elect(&mut fixture, 2);
+    for sequence in 3..12 {
+        fixture.append(id(1), &sequenced(0, sequence));
+    }
+    let retry = fixture.append(id(1), &sequenced(0, 1));
+    assert_eq!((retry.base, retry.is_duplicate), (Offset(1), true));
+    // No client has more than five batches in flight to one leader.
+    assert_eq!(fixture.expect_rejection(id(1), &sequenced(0, 3)), AppendError::OutOfOrderSequence { expected: 12, got: 3 });
+}
+
+#[test]
 fn replica_that_returns_is_created_only_once_its_tombstone_is_gone() {
     for seed in 0..8 {
         let mut fixture = follower(seed, small_log());
