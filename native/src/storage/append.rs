@@ -315,6 +315,7 @@ impl AppendPath {
             let tag = JournalTag::Batch { partition: handle, ack, after, memory: append.memory.clone() };
             cx.journal.stage(entry, Some(append.slice), tag);
         }
+        state.inherited_batches.before_append(plan.leader_epoch, &state.producers, &state.epochs, now.monotonic_ms);
         let is_assigned = state.epochs.assign(plan.leader_epoch, plan.base.signed()).is_ok();
         assert!(is_assigned, "a decreasing leader epoch must have been rejected earlier");
         state.producers.append(&stamped, plan.marker, state.syncable().offset.signed(), now.wall_ms);
@@ -494,7 +495,7 @@ fn plan(
     if !append.origin.is_copy() && header.has_producer() {
         // Coordinators do not number their markers, nor the records that they write in a producer's transaction.
         let has_sequence = append.origin == AppendOrigin::Leader || !header.attributes.is_transactional();
-        let sequence = if has_sequence { state.producers.check(&header) } else { SequenceCheck::Accept };
+        let sequence = if has_sequence { check_sequence(state, &header) } else { SequenceCheck::Accept };
         if matches!(sequence, SequenceCheck::Accept | SequenceCheck::OutOfOrderSequence { .. }) {
             transaction_rules::check(state, &header, marker, append.origin).map_err(Decision::Rejected)?;
         }
@@ -526,6 +527,15 @@ fn plan(
         }
     }
     Ok(Plan { header, marker, base, leader_epoch })
+}
+
+fn check_sequence(state: &Partition, header: &BatchHeader) -> SequenceCheck {
+    let check = state.producers.check(header);
+    if !matches!(check, SequenceCheck::OutOfOrderSequence { .. }) {
+        return check;
+    }
+    let original = state.inherited_batches.original_of(header, &state.epochs, state.end.signed());
+    original.map_or(check, |batch| batch.duplicate())
 }
 
 /// Writes the base offset and leader epoch, which the CRC does not cover. If `append_time` is set, also writes it and a new CRC.

@@ -352,6 +352,7 @@ impl Checkpointer {
         state.is_file_dirty = false;
         state.producers.expire(now.wall_ms, state.config.producer_expiration_ms);
         state.rejected_first_batches.expire(now.monotonic_ms);
+        state.inherited_batches.expire(now.monotonic_ms);
         state.verifications.expire(now.monotonic_ms);
         // A truncation works on a copy of the producer state, which would not know about these changes.
         let upkeep = if is_about_to_change { None } else { AbortedUpkeep::plan(cx.env, state, log_position.offset) };

@@ -3,6 +3,7 @@
 pub mod compaction;
 pub mod config;
 pub mod identity;
+pub mod inherited_batches;
 pub mod leader_epochs;
 pub mod offset_index;
 pub mod open_files;

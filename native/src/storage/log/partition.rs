@@ -8,6 +8,7 @@
 
 use super::compaction::Compaction;
 use super::config::LogConfig;
+use super::inherited_batches::InheritedBatches;
 use super::leader_epochs::{EpochEnd, LeaderEpochs};
 use super::producer_state::{ProducerState, PRODUCERS_MAX};
 use super::rejected_first_batches::RejectedFirstBatches;
@@ -161,6 +162,7 @@ pub struct Partition {
     pub epochs: LeaderEpochs,
     pub producers: ProducerState,
     pub rejected_first_batches: RejectedFirstBatches,
+    pub inherited_batches: InheritedBatches,
     pub verifications: Verifications,
     /// Position after the last appended entry.
     pub appended: LogPosition,
@@ -248,6 +250,7 @@ impl Partition {
             epochs: LeaderEpochs::new(),
             producers: ProducerState::new(0, PRODUCERS_MAX),
             rejected_first_batches: RejectedFirstBatches::default(),
+            inherited_batches: InheritedBatches::default(),
             verifications: Verifications::default(),
             appended: LogPosition::default(),
             durable: LogPosition::default(),
