@@ -22,6 +22,7 @@ import { describeTopicPartitions } from '../../../ts/wire/kafka/schema/75-descri
 import { BatchPlan } from '../../../ts/wire/records/build.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { BatchHeader } from '../../../ts/wire/records/header.js';
+import { eagerCleaner } from '../../support/compacted-topic.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Consumer, newest } from '../../support/groups/consumer.js';
 import { eventually, KafkaCluster, untilSettled } from '../../support/kafka/cluster.js';
@@ -37,7 +38,7 @@ let cluster: KafkaCluster;
 removeDirectoriesAfterwards();
 afterAll(killAll);
 beforeAll(async () => {
-  cluster = await KafkaCluster.start(['--offsets-topic-num-partitions', '6']);
+  cluster = await KafkaCluster.start(['--offsets-topic-num-partitions', '6', '--offsets-topic-segment-bytes', '1MiB', ...eagerCleaner]);
 });
 
 const code = (name: keyof typeof kafkaErrors) => kafkaErrors[name].code;
@@ -128,13 +129,13 @@ function consumerOf(groupId: string, at: { nodeId: number }): Consumer {
   });
 }
 
-/** Commits until the coordinator rewrites its log, after which the member's earlier records exist only as copies. */
-async function forceLogRewrite(nodeId: number, { groupId, memberId, generationId }: Consumer): Promise<void> {
-  const partitions = Array.from({ length: 11_000 }, () => ({ partitionIndex: 0, committedOffset: 1, committedMetadata: '' }));
+/** Commits until every node has compacted the segment that holds the member's earlier records. */
+async function forceCompaction(nodeId: number, { groupId, memberId, generationId }: Consumer): Promise<void> {
+  const partitions = Array.from({ length: 400 }, () => ({ partitionIndex: 0, committedOffset: 1, committedMetadata: 'x'.repeat(4000) }));
   const request = { groupId, memberId, generationIdOrMemberEpoch: generationId, topics: [{ name: 'orders', partitions }] };
   await cluster.request(nodeId, offsetCommit, request, 9);
-  const { url } = cluster.processes.node(nodeId);
-  await eventually(async () => expect(totalOf('millrace_coordinator_rewrites_total', await metricsOf(url))).toBe(1));
+  for (const { url } of cluster.running.map((each) => cluster.processes.node(each)))
+    await eventually(async () => expect(totalOf('millrace_cleaner_removed_records_total', await metricsOf(url))).toBeGreaterThan(0));
 }
 
 describe('a healthy cluster', () => {
@@ -265,7 +266,7 @@ describe('after kill -9 of node 1', () => {
     await member.join();
     await member.sync([[member, 'everything']]);
     expect(await member.commit('recreated', [5])).toEqual([0]);
-    await forceLogRewrite(1, member);
+    await forceCompaction(1, member);
     expect(await member.commit('orders', [2])).toEqual([0]);
     // The followers reject this batch, which the leader then stores. That must not block the producer once one of them leads.
     for (const nodeId of [2, 3])
@@ -364,7 +365,7 @@ describe('after kill -9 of node 1', () => {
     });
   });
 
-  test('the group keeps its member and offsets across a log rewrite and a new coordinator, but not those of a deleted topic', async () => {
+  test('the group keeps its member and offsets across compaction and a new coordinator, but not those of a deleted topic', async () => {
     coordinator.nodeId = (await cluster.coordinatorOf(member.groupId)) ?? 0;
     expect(await member.fetch('orders', [0])).toEqual([[0, 2, 1, 'm', 0]]);
     expect([await member.heartbeat(), await member.commit('orders', [3])]).toEqual([0, [0]]);

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TopicId } from '../../../ts/model/ids.js';
+import { connect as connectSdk } from '../../../ts/sdk/node/index.js';
 import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
 import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
 import { fetch as kafkaFetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
@@ -207,6 +208,19 @@ test('TxnOffsetCommit needs AddOffsetsToTxn before version 5, and its offset tak
   await untilOffset(4);
   expect(await first.commitOffset(6)).toBe(code('INVALID_PRODUCER_EPOCH'));
   await first.init();
+});
+
+test('a WebSocket client commits offsets in a transaction and reads them back through nodes that do not coordinate the group', async () => {
+  const [writer, reader] = await Promise.all([connectSdk(cluster.processes.node(2).gateway), connectSdk(cluster.processes.node(3).gateway)]);
+  let waiting: ReturnType<typeof reader.admin.fetchOffsets> | undefined;
+  await writer.producer({ transactionalId: 'sdk' }).transaction(async (tx) => {
+    await tx.sendOffsets({ groupId, offsets: [{ topic, partition: 0, offset: 6 }] });
+    await untilOffset(unstable);
+    waiting = reader.admin.fetchOffsets(groupId);
+    await reader.admin.ping();
+  });
+  expect([(await waiting)?.get(topic)?.get(0)?.offset, await offsetOf(true)]).toEqual([6, 6]);
+  await Promise.all([writer.destroy(), reader.destroy()]);
 });
 
 test('open transactions and their pending offsets survive the loss of the leader and group coordinator', async () => {

@@ -1,45 +1,51 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { expect, test } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
+import { offsetCommit } from '../../../../ts/wire/kafka/schema/08-offset-commit.js';
 import { offsetFetch } from '../../../../ts/wire/kafka/schema/09-offset-fetch.js';
+import { createTopics } from '../../../../ts/wire/kafka/schema/19-create-topics.js';
+import { eagerCleaner, patience } from '../../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../../support/directory.js';
-import { Broker } from '../../../support/groups/broker.mjs';
 import { whenLoaded } from '../../../support/groups/consumer.js';
-import { sendRequest } from '../../../support/kafka/send-request.js';
+import { KafkaSocket } from '../../../support/kafka/socket.js';
+import { metricsOf, totalOf } from '../../../support/metrics.js';
+import { killAll, type RunningNode, startNode } from '../../../support/node-process.mjs';
 
 removeDirectoriesAfterwards();
+afterAll(killAll);
 
-const committing = fileURLToPath(new URL('workers/committing.mjs', import.meta.url));
+/** Segments close so soon that compaction is almost always in progress. */
+const options = [...eagerCleaner, '--log-roll-ms', '20', '--offsets-topic-num-partitions', '2', '--journal', '2MiB'];
+const quietGroups = Array.from({ length: 50 }, (_, index) => `quiet-${index}`);
 
 /** The last acknowledged offset, by writer and partition. */
 type Acked = Map<string, number>;
 
-/** Runs a broker process and kills it as soon as it has acknowledged `commits` offset commits. */
-async function runUntilKilled(data: string, first: number, commits: number, acked: Acked): Promise<void> {
-  const child = spawn(process.execPath, [committing, data, String(first)], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  let lines: string[] = [];
-  let rest = '';
-  child.stdout.setEncoding('latin1').on('data', (text) => {
-    const [...whole] = (rest + text).split('\n');
-    rest = whole.pop() ?? '';
-    lines = lines.concat(whole);
-    if (lines.length >= commits) child.kill('SIGKILL');
-  });
-  const [code] = await once(child, 'close');
-  expect(code).toBe(null);
-  for (const line of lines) {
-    const [writer, partition, offset] = line.split(' ');
-    acked.set(`${writer} ${partition}`, Number(offset));
-  }
+async function commit(socket: KafkaSocket, groupId: string, partitionIndex: number, committedOffset: number): Promise<void> {
+  const partitions = [{ partitionIndex, committedOffset, committedMetadata: 'x'.repeat(committedOffset % 100) }];
+  const request = { groupId, generationIdOrMemberEpoch: -1, memberId: '', topics: [{ name: 'orders', partitions }] };
+  const send = async () => (await socket.request(offsetCommit, 2, request)).topics[0]?.partitions[0]?.errorCode ?? -1;
+  expect(await whenLoaded(send, (errorCode) => errorCode)).toBe(0);
 }
 
-async function fetchOffsets(broker: Broker, groupId: string): Promise<ReadonlyMap<number, number>> {
+/** Kills the node once it has compacted and acknowledged `commits` offset commits. Each key has one commit in flight. */
+async function commitUntilKilled(node: RunningNode, socket: KafkaSocket, first: number, commits: number, acked: Acked) {
+  let count = 0;
+  const write = async (writer: number, partition: number) => {
+    for (let offset = first; offset < first + 1_000_000; offset++) {
+      await commit(socket, `writer-${writer}`, partition, offset);
+      acked.set(`${writer} ${partition}`, offset);
+      count += 1;
+    }
+  };
+  const writers = Promise.allSettled(Array.from({ length: 32 }, (_, index) => write(index >> 2, index % 4)));
+  const removedCount = async () => totalOf('millrace_cleaner_removed_records_total', await metricsOf(node.url));
+  await expect.poll(async () => count >= commits && (await removedCount()) > 0, patience).toBe(true);
+  await node.kill('SIGKILL');
+  for (const ended of await writers) expect(ended).toMatchObject({ reason: { message: 'the connection is closed' } });
+}
+
+async function fetchOffsets(socket: KafkaSocket, groupId: string): Promise<ReadonlyMap<number, number>> {
   const response = await whenLoaded(
-    () => sendRequest(broker, offsetFetch, 2, { groupId, topics: null }),
+    () => socket.request(offsetFetch, 2, { groupId, topics: null }),
     ({ errorCode }) => errorCode,
   );
   expect(response.errorCode).toBe(0);
@@ -47,15 +53,22 @@ async function fetchOffsets(broker: Broker, groupId: string): Promise<ReadonlyMa
   return new Map(partitions.map(({ partitionIndex, committedOffset }) => [partitionIndex, committedOffset]));
 }
 
-test('a broker killed during offset commits and log rewrites keeps every acknowledged offset and has none that was not sent', async () => {
-  const data = join(await newDirectory(), 'data');
+test('a node killed during offset commits and compaction keeps every acknowledged offset and has none that was not sent', async () => {
+  const data = await newDirectory();
   const acked: Acked = new Map();
+  let node = await startNode(data, options);
+  let socket = await KafkaSocket.open(node.kafka);
+  const orders = { name: 'orders', numPartitions: 4, replicationFactor: 1, assignments: [], configs: [] };
+  await socket.request(createTopics, 7, { topics: [orders] });
+  // These groups commit only once, so their offsets survive only if compaction preserves them.
+  await Promise.all(quietGroups.map((groupId) => commit(socket, groupId, 0, 7)));
   for (const [round, commits] of [500, 1500, 700, 1100].entries()) {
     const first = round * 1_000_000;
-    await runUntilKilled(data, first, commits, acked);
-    const broker = await Broker.start(data, { options: { journal: '2MiB' } });
+    await commitUntilKilled(node, socket, first, commits, acked);
+    node = await startNode(data, options);
+    socket = await KafkaSocket.open(node.kafka);
     for (let writer = 0; writer < 8; writer++) {
-      const offsets = await fetchOffsets(broker, `writer-${writer}`);
+      const offsets = await fetchOffsets(socket, `writer-${writer}`);
       for (let partition = 0; partition < 4; partition++) {
         const key = `${writer} ${partition}`;
         const last = acked.get(key) ?? -1;
@@ -66,9 +79,9 @@ test('a broker killed during offset commits and log rewrites keeps every acknowl
         acked.set(key, known);
       }
     }
-    const quiet = await Promise.all(Array.from({ length: 50 }, (_, index) => fetchOffsets(broker, `quiet-${index}`)));
-    expect(quiet.map((offsets) => offsets.get(0))).toEqual(Array.from({ length: 50 }, () => 7));
-    expect(broker.problems).toEqual([]);
-    await broker.close();
+    const quiet = await Promise.all(quietGroups.map((groupId) => fetchOffsets(socket, groupId)));
+    expect(quiet.map((offsets) => offsets.get(0))).toEqual(quietGroups.map(() => 7));
+    expect(totalOf('millrace_coordinator_failures_total', await metricsOf(node.url))).toBe(0);
   }
+  socket.close();
 }, 60_000);
