@@ -38,7 +38,13 @@ let cluster: KafkaCluster;
 removeDirectoriesAfterwards();
 afterAll(killAll);
 beforeAll(async () => {
-  cluster = await KafkaCluster.start(['--offsets-topic-num-partitions', '6', '--offsets-topic-segment-bytes', '1MiB', ...eagerCleaner]);
+  cluster = await KafkaCluster.start([
+    '--offsets-topic-num-partitions',
+    '6',
+    '--offsets-topic-segment-bytes',
+    '1MiB',
+    ...eagerCleaner,
+  ]);
 });
 
 const code = (name: keyof typeof kafkaErrors) => kafkaErrors[name].code;
@@ -131,11 +137,17 @@ function consumerOf(groupId: string, at: { nodeId: number }): Consumer {
 
 /** Commits until every node has compacted the segment that holds the member's earlier records. */
 async function forceCompaction(nodeId: number, { groupId, memberId, generationId }: Consumer): Promise<void> {
-  const partitions = Array.from({ length: 400 }, () => ({ partitionIndex: 0, committedOffset: 1, committedMetadata: 'x'.repeat(4000) }));
+  const partitions = Array.from({ length: 400 }, () => ({
+    partitionIndex: 0,
+    committedOffset: 1,
+    committedMetadata: 'x'.repeat(4000),
+  }));
   const request = { groupId, memberId, generationIdOrMemberEpoch: generationId, topics: [{ name: 'orders', partitions }] };
   await cluster.request(nodeId, offsetCommit, request, 9);
   for (const { url } of cluster.running.map((each) => cluster.processes.node(each)))
-    await eventually(async () => expect(totalOf('millrace_cleaner_removed_records_total', await metricsOf(url))).toBeGreaterThan(0));
+    await eventually(async () =>
+      expect(totalOf('millrace_cleaner_removed_records_total', await metricsOf(url))).toBeGreaterThan(0),
+    );
 }
 
 describe('a healthy cluster', () => {

@@ -211,15 +211,18 @@ test('TxnOffsetCommit needs AddOffsetsToTxn before version 5, and its offset tak
 });
 
 test('a WebSocket client commits offsets in a transaction and reads them back through nodes that do not coordinate the group', async () => {
-  const [writer, reader] = await Promise.all([connectSdk(cluster.processes.node(2).gateway), connectSdk(cluster.processes.node(3).gateway)]);
-  let waiting: ReturnType<typeof reader.admin.fetchOffsets> | undefined;
-  await writer.producer({ transactionalId: 'sdk' }).transaction(async (tx) => {
-    await tx.sendOffsets({ groupId, offsets: [{ topic, partition: 0, offset: 6 }] });
-    await untilOffset(unstable);
-    waiting = reader.admin.fetchOffsets(groupId);
-    await reader.admin.ping();
-  });
-  expect([(await waiting)?.get(topic)?.get(0)?.offset, await offsetOf(true)]).toEqual([6, 6]);
+  const [writer, reader] = await Promise.all([
+    connectSdk(cluster.processes.node(2).gateway),
+    connectSdk(cluster.processes.node(3).gateway),
+  ]);
+  expect(await first.commitOffset(5)).toBe(0);
+  const waiting = reader.admin.fetchOffsets(groupId);
+  await reader.admin.ping();
+  await first.end(true);
+  expect((await waiting).get(topic)?.get(0)?.offset).toBe(5);
+  const offsets = [{ topic, partition: 0, offset: 6 }];
+  await writer.producer({ transactionalId: 'sdk' }).transaction((tx) => tx.sendOffsets({ groupId, offsets }));
+  expect([(await reader.admin.fetchOffsets(groupId)).get(topic)?.get(0)?.offset, await offsetOf(true)]).toEqual([6, 6]);
   await Promise.all([writer.destroy(), reader.destroy()]);
 });
 

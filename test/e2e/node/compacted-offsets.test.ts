@@ -1,6 +1,9 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type Client, connect, text } from '../../../ts/sdk/node/index.js';
 import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
+import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
+import { endTxn } from '../../../ts/wire/kafka/schema/26-end-txn.js';
+import { txnOffsetCommit } from '../../../ts/wire/kafka/schema/28-txn-offset-commit.js';
 import { eagerCleaner, eagerCompaction, patience } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
@@ -31,14 +34,13 @@ afterAll(async () => {
   killAll();
 });
 
-const aborted = new Error('aborted');
-
 test('a committed subscriber follows a topic from its first plain records through transactions and compaction', async () => {
   const topic = 'mixed';
   await client.admin.createTopic(topic, { configs: eagerCompaction });
   const read = async (values: string[]) => {
     for await (const { value } of client.consumer({ topics: [topic], from: 'beginning', valueDeserializer: text.deserialize })) {
-      if (values.push(value ?? '') > 0 && value === 'last') return values;
+      values.push(value ?? '');
+      if (value === 'last') break;
     }
     return values;
   };
@@ -51,6 +53,7 @@ test('a committed subscriber follows a topic from its first plain records throug
     await expect.poll(() => live.at(-1), patience).toBe(value);
   }
   const producer = client.producer({ transactionalId: topic });
+  const aborted = new Error('aborted');
   const abandoned = producer.transaction(async (tx) => {
     await tx.send({ topic, key: 'plain', value: 'aborted' });
     throw aborted;
@@ -67,6 +70,26 @@ test('a committed subscriber follows a topic from its first plain records throug
   expect(await read([])).toEqual(['c', 'last']);
 });
 
+/** The SDK would not send the offsets of a transaction that it aborts. */
+async function commitInTransaction(committedOffset: number, committed: boolean): Promise<void> {
+  const socket = await KafkaSocket.open(node.kafka);
+  const untilAccepted = <T>(send: () => Promise<T>, expected: object) =>
+    vi.waitFor(async () => {
+      const response = await send();
+      expect(response).toMatchObject(expected);
+      return response;
+    }, patience);
+  const transactionalId = 'copier';
+  const init = () => socket.request(initProducerId, 5, { transactionalId, transactionTimeoutMs: 600_000 });
+  const { producerId, producerEpoch } = await untilAccepted(init, { errorCode: 0 });
+  const producer = { transactionalId, producerId, producerEpoch };
+  const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: null }] }];
+  const commit = () => socket.request(txnOffsetCommit, 5, { ...producer, groupId: 'copiers', memberId: '', topics });
+  await untilAccepted(commit, { topics: [{ partitions: [{ errorCode: 0 }] }] });
+  await untilAccepted(() => socket.request(endTxn, 5, { ...producer, committed }), { errorCode: 0 });
+  socket.close();
+}
+
 const partitions = 100;
 const requests = 1_000;
 const groupsCount = 7;
@@ -76,7 +99,11 @@ async function commitMany(): Promise<void> {
   let next = 0;
   const commitInTurn = async () => {
     for (let committedOffset = next++; committedOffset < requests; committedOffset = next++) {
-      const rows = Array.from({ length: partitions }, (_, partitionIndex) => ({ partitionIndex, committedOffset, committedMetadata: null }));
+      const rows = Array.from({ length: partitions }, (_, partitionIndex) => ({
+        partitionIndex,
+        committedOffset,
+        committedMetadata: null,
+      }));
       const request = { groupId: `g-${committedOffset % groupsCount}`, generationIdOrMemberEpoch: -1, memberId: '' };
       const { topics } = await socket.request(offsetCommit, 9, { ...request, topics: [{ name: 'orders', partitions: rows }] });
       if (topics[0]?.partitions.some(({ errorCode }) => errorCode !== 0)) throw new Error(JSON.stringify(topics));
@@ -88,16 +115,10 @@ async function commitMany(): Promise<void> {
 
 test('after many commits the offsets topic stays small, and a restart finds the committed offsets and no aborted one', async () => {
   await client.admin.createTopic('orders', { partitions });
-  const producer = client.producer({ transactionalId: 'copier' });
-  const offsetsAt = (offset: number) => ({ groupId: 'copiers', offsets: [{ topic: 'orders', partition: 0, offset }] });
-  await producer.transaction((tx) => tx.sendOffsets(offsetsAt(1)));
-  const abandoned = producer.transaction(async (tx) => {
-    await tx.sendOffsets(offsetsAt(2));
-    throw aborted;
-  });
-  await expect(abandoned).rejects.toBe(aborted);
+  await commitInTransaction(1, true);
+  await commitInTransaction(2, false);
   await commitMany();
-  expect(totalOf('millrace_coordinator_offset_commits_total', await currentMetricsOf(node.url))).toBeGreaterThan(requests * partitions);
+  expect(totalOf('millrace_coordinator_offset_commits_total', await currentMetricsOf(node.url))).toBe(requests * partitions + 2);
   // The commits take about 7 MiB. What stays is the newest segment, the live offsets, and at most as much again.
   const sizeOf = async () => (await client.admin.describeTopic('__consumer_offsets')).usage[0]?.size;
   await expect.poll(sizeOf, patience).toBeLessThan(1.5 * 2 ** 20);

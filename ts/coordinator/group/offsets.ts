@@ -9,7 +9,6 @@ import type {
 } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
 import { isOffset } from '../../model/offset.js';
-import type { ProducerIdentity } from '../../model/ports.js';
 import type { Group, RequestId } from './group.js';
 import { addSaturating } from './later.js';
 import type { Member } from './members.js';
@@ -60,7 +59,7 @@ function committerOf(group: Group, request: CommitRequest): Member | undefined |
 interface CommitOptions {
   readonly topicId: TopicId | undefined;
   readonly retentionMs: number | undefined;
-  readonly producer: ProducerIdentity | undefined;
+  readonly producer: CommitRequest['producer'];
 }
 
 function commitOne(

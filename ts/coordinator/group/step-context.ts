@@ -1,6 +1,5 @@
 import type { GroupError } from '../../model/group-errors.js';
-import type { GroupOperation, GroupOperations, GroupResponse } from '../../model/group-requests.js';
-import type { ProducerIdentity } from '../../model/ports.js';
+import type { CommitRequest, GroupOperation, GroupOperations, GroupResponse } from '../../model/group-requests.js';
 import { failed, ok } from '../../model/result.js';
 import type { GroupRecord, OffsetRecord } from '../records/record.js';
 import { type Group, metadataFor, type RequestId } from './group.js';
@@ -14,6 +13,8 @@ export interface Now {
   readonly wallMs: number;
 }
 
+type Producer = NonNullable<CommitRequest['producer']>;
+
 export interface Reply {
   readonly requestId: RequestId;
   readonly response: GroupResponse;
@@ -26,7 +27,7 @@ export interface Reply {
 export interface Effects {
   readonly records: readonly GroupRecord[];
   /** Set if the records belong to this producer's transaction. The log may reject them, and the replies then become errors. */
-  readonly producer: ProducerIdentity | undefined;
+  readonly producer: Producer | undefined;
   readonly replies: readonly Reply[];
   /** Debug-level notes on what happened to the group and why. */
   readonly notes: readonly string[];
@@ -38,7 +39,7 @@ export class StepContext implements Effects {
   readonly now: Now;
   readonly settings: GroupSettings;
   readonly records: GroupRecord[] = [];
-  producer: ProducerIdentity | undefined;
+  producer: Producer | undefined;
   readonly replies: Reply[] = [];
   readonly notes: string[] = [];
 
@@ -62,7 +63,7 @@ export class StepContext implements Effects {
   }
 
   /** Writes an offset in a transaction. An event writes either such records or others, never both. */
-  recordPending(producer: ProducerIdentity, record: OffsetRecord): void {
+  recordPending(producer: Producer, record: OffsetRecord): void {
     this.group.stored.pending.add(producer.producerId, record);
     this.producer = producer;
     this.records.push(record);
