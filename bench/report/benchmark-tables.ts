@@ -92,8 +92,6 @@ export const tables: readonly Table[] = [
       'crash-start/2 GB': 'The same after `kill -9` with 2 GB stored',
       'many-groups/1': 'Offset commits of 1 group, against Kafka',
       'many-groups/1000': 'Offset commits of 1000 groups, against Kafka',
-      'compaction/100 B': 'Compaction of 100-byte records, against Kafka',
-      'compaction/100 B zstd': 'The same with zstd',
       'kafka-connection-storm/5000': '5000 Kafka clients connect, against Kafka',
       'pipes/produce': '`millrace produce`, against kcat with Kafka',
       'end-to-end/buffered': 'WebSocket latency at 1000 records/s, against NATS core',

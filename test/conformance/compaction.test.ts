@@ -1,9 +1,10 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect } from '../../ts/sdk/node/index.js';
-import { CompactedPartition, eagerCleaner, eagerCompaction, updates } from '../support/compacted-topic.js';
+import { CompactedPartition, eagerCleaner, eagerCompaction, patience, updates } from '../support/compacted-topic.js';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, type RunningNode } from '../support/node-process.mjs';
-import { headerOf, kcatRead, newNode, webSocketBatches } from './kafka-clients.js';
+import { holdOpen, smallInternalTopics } from '../support/transactions.js';
+import { headerOf, kcat, kcatRead, newNode, webSocketBatches } from './kafka-clients.js';
 
 // librdkafka reads what the cleaner writes: recompressed batches with offset gaps, delete horizons and empty batches.
 
@@ -13,7 +14,7 @@ let node: RunningNode;
 let client: Client;
 
 beforeAll(async () => {
-  node = await newNode(eagerCleaner);
+  node = await newNode([...eagerCleaner, ...smallInternalTopics]);
   client = await connect(node.gateway);
 });
 
@@ -49,4 +50,32 @@ test.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const)('%s: librdkafka re
   expect(await read('5')).toEqual(latest);
   const { timestamp = 0 } = latest[100] ?? {};
   expect(await read(`s@${timestamp}`)).toEqual(latest.slice(100));
+});
+
+test('aborted records are removed and replace nothing, and a marker stays as long as its records', async () => {
+  const topic = 'transactional';
+  await client.admin.createTopic(topic, { configs: { ...eagerCompaction, 'delete.retention.ms': '0' } });
+  const producer = client.producer({ transactionalId: 'compacting' });
+  const read = async (isolation: string) => {
+    const options = ['-X', `isolation.level=${isolation}`, '-X', 'fetch.wait.max.ms=10'];
+    return kcat(node.kafka, ['-C', '-t', topic, '-e', '-q', '-f', '%k=%s ', ...options]);
+  };
+  await producer.transaction(async (tx) => {
+    await Promise.all(['a', 'b'].map((key) => tx.send({ topic, key, value: 'first' })));
+  });
+  const aborted = producer.transaction(async (tx) => {
+    await tx.send({ topic, key: 'a', value: 'aborted' });
+    throw new Error('abort');
+  });
+  await expect(aborted).rejects.toThrow('abort');
+  const open = await holdOpen(producer, [{ topic, key: 'b', value: 'second' }]);
+  expect(await read('read_committed')).toBe('a=first b=first ');
+  await open.commit();
+  await expect.poll(() => read('read_uncommitted'), patience).toBe('a=first b=second ');
+  // Of the three markers, only that of the aborted transaction has no records left to commit.
+  const markersCount = async () =>
+    (await webSocketBatches(node.gateway, topic)).map(headerOf).filter((header) => header.isControl && header.recordsCount > 0)
+      .length;
+  await expect.poll(markersCount, patience).toBe(2);
+  expect(await read('read_committed')).toBe('a=first b=second ');
 });

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, test } from 'vitest';
 import { connect } from '../../../ts/sdk/node/index.js';
-import { commandsAt } from '../../support/cli/command.js';
+import { runCommand } from '../../support/cli/command.js';
 import { CompactedPartition, eagerCleaner, eagerCompaction, patience, updates } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';
@@ -42,5 +42,5 @@ test('a node that is killed again and again while it compacts loses no latest va
   for (const partition of partitions) await expect.poll(() => partition.read(client), patience).toEqual(partition.live);
   await client.close();
   expect(await node.kill('SIGTERM')).toBe(0);
-  expect(await commandsAt(node.gateway).run(['log', 'verify', data])).toMatchObject({ status: 0 });
+  expect(await runCommand(['log', 'verify', data])).toMatchObject({ status: 0 });
 }, 230_000);
