@@ -68,6 +68,32 @@ test('committed subscribers share each push of a partition with transactions', a
   expect(harness.framesCount).toBe(3);
 });
 
+test('the shared feed finds a transaction that began and was aborted between two tails without batches', async () => {
+  const harness = new IsolationHarness();
+  harness.partition.tailHasBatches = false;
+  const subscribers = [harness.subscribe('read_committed'), harness.subscribe('read_uncommitted')];
+  await harness.settle();
+  harness.write(1, 7);
+  harness.end(7, false);
+  harness.write(1);
+  await harness.settle();
+  expect(subscribers.map(({ offsets }) => offsets)).toEqual([[2], [0, 2]]);
+});
+
+test('the shared feed finds a transaction whose tail arrived while it was delegated, also without live subscribers', async () => {
+  const harness = new IsolationHarness();
+  const live = harness.subscribe('read_committed');
+  harness.subscribe('read_committed', { at: 'beginning' }, 0);
+  await harness.settle();
+  harness.write(1);
+  await harness.settle();
+  harness.write(1, 7);
+  harness.shard.runAll();
+  live.subscriptions.close();
+  await harness.settle();
+  expect(Array.from(harness.subscriptions.feeds, ({ isolation, next }) => [isolation, next])).toEqual([['read_committed', 1]]);
+});
+
 interface Run {
   readonly harness: IsolationHarness;
   readonly fetchers: Consumer[];
