@@ -3,9 +3,9 @@ import { isOffset } from '../../model/offset.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { MessageProblem } from '../../wire/proto/messages.js';
 
-// A protobuf codec that interprets a table of the protocol's messages. In sdk.js it takes the place of protobufjs and the generated
-// code, which are several times as large. ts/tools/bootstrap/client-schema.mjs builds the table, and
-// test/integration/sdk/schema-codec.test.ts compares the two codecs.
+// A protobuf codec that interprets a table of the protocol's messages. In sdk.js and the console it takes the place of protobufjs
+// and the generated code, which are several times as large. ts/tools/bootstrap/client-schema.mjs builds the table,
+// and test/integration/sdk/schema-codec.test.ts compares the two codecs.
 
 /** A message's index in the schema, or a scalar. `number` is any unsigned integer or enum, and `map` maps strings to strings. */
 type FieldType = number | 'number' | 'bool' | 'string' | 'bytes' | 'map';

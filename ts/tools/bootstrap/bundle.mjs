@@ -1,6 +1,6 @@
 import { copyFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { clientSchema } from './client-schema.mjs';
+import { codecReplacements } from './client-schema.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
 import { dist, nodeModules, packageLock, root } from './paths.mjs';
 
@@ -35,24 +35,11 @@ const externalCodecs = {
   },
 };
 
-/**
- * Replaces protobufjs and the generated protocol code with ts/sdk/browser/schema-codec.ts and a table of the messages.
- * @type {import('esbuild').Plugin}
- */
+/** @type {import('esbuild').Plugin} */
 const schemaCodec = {
   name: 'schema-codec',
   async setup(build) {
-    const { schema, enums } = await clientSchema();
-    build.onLoad({ filter: /proto\/generated\/messages\.js$/ }, () => ({
-      contents: `export const millrace = { v1: ${JSON.stringify(enums)} };`,
-    }));
-    build.onLoad({ filter: /wire\/proto\/messages\.ts$/ }, () => ({
-      contents: `
-        import { decode, encode } from '../../sdk/browser/schema-codec.js';
-        const schema = ${JSON.stringify(schema)};
-        export const encodeClientMessage = (message) => encode(schema, 0, message);
-        export const decodeServerMessage = (bytes) => decode(schema, 1, bytes);`,
-    }));
+    for (const { filter, contents } of await codecReplacements()) build.onLoad({ filter }, () => ({ contents }));
   },
 };
 

@@ -42,3 +42,17 @@ export async function clientSchema() {
   }
   return { schema, enums };
 }
+
+/** The modules that take the place of protobufjs and the generated protocol code in sdk.js and in the console. */
+export async function codecReplacements() {
+  const { schema, enums } = await clientSchema();
+  const codec = `
+    import { decode, encode } from '../../sdk/browser/schema-codec.js';
+    const schema = ${JSON.stringify(schema)};
+    export const encodeClientMessage = (message) => encode(schema, 0, message);
+    export const decodeServerMessage = (bytes) => decode(schema, 1, bytes);`;
+  return [
+    { filter: /proto\/generated\/messages\.js$/, contents: `export const millrace = { v1: ${JSON.stringify(enums)} };` },
+    { filter: /wire\/proto\/messages\.ts$/, contents: codec },
+  ];
+}

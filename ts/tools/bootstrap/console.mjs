@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { codecReplacements } from './client-schema.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
 import { dist, packageLock, root } from './paths.mjs';
 
@@ -29,6 +30,8 @@ function hasAllOutputs() {
 export async function buildConsole() {
   const stamp = inputs();
   const { build } = await import('vite');
-  await build({ configFile: configuration });
+  const replacements = await codecReplacements();
+  const load = (/** @type {string} */ path) => replacements.find(({ filter }) => filter.test(path))?.contents;
+  await build({ configFile: configuration, plugins: [{ name: 'schema-codec', load }] });
   writeStamp(stampFile, stamp);
 }
