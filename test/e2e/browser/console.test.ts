@@ -337,7 +337,7 @@ test('lists common settings first with readable values, and folds away those wit
   const names = await table.getByRole('rowheader').allInnerTexts();
   expect(names.slice(0, 2)).toEqual(['retention.ms', 'retention.bytes']);
   expect(names).not.toContain('local.retention.ms');
-  expect(await table.getByTitle('9223372036854775807').textContent()).toBe('unlimited');
+  expect(await table.getByTitle('9223372036854775807').allTextContents()).toEqual(['unlimited', 'unlimited']);
   expect(await table.getByTitle('1073741824').textContent()).toBe('1 GiB');
   const folded = page.getByRole('rowheader', { name: 'local.retention.ms' });
   expect(await folded.isVisible()).toBe(false);
