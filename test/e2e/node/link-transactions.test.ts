@@ -86,7 +86,7 @@ async function start() {
 }
 
 test('committed reads, searches and watchers end at the last stable offset and learn of aborted transactions', async () => {
-  const { port, handle, write, end, read } = await start();
+  const { port, subsystem, handle, write, end, read } = await start();
   const tails: Tail[] = [];
   await request<PartitionOffsets>((done) => port.watch(handle, (tail) => tails.push(tail), done));
   await write(producer(1));
@@ -100,6 +100,8 @@ test('committed reads, searches and watchers end at the last stable offset and l
     { handle, producerId: 1, producerEpoch: 0, firstOffset: 0, highWatermark: 2 },
     { handle, producerId: 2, firstOffset: 1 },
   ]);
+  subsystem.shard.metricsSampler.sample(0);
+  expect(subsystem.shard.metricsSampler.usage).toMatchObject([{ openTransactions: 2, lastStableLagMax: 2 }]);
 
   await end(producer(1), false);
   expect(unwrap(await request<readonly KnownProducer[]>((done) => port.producers(handle, done)))).toMatchObject([

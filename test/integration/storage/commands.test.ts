@@ -2,6 +2,8 @@ import { once } from 'node:events';
 import { cpSync, existsSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { expect, test } from 'vitest';
+import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { encodeMarker } from '../../../ts/wire/records/marker.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { millrace, numbered, parseAcks, parseDump, startMillrace } from '../../support/log-command.js';
 import { openDirectory, opened } from '../../support/store.js';
@@ -54,6 +56,17 @@ test.each(['uring', 'fallback'])('appended lines are acknowledged, dumped and ve
     stdout: `${data}: clean, 10 batches\n`,
     stderr: '',
   });
+});
+
+test('the dump shows transaction markers', async () => {
+  const data = await newDirectory();
+  append(data, 'line');
+  const segment = join(data, dump(data)[0]?.file ?? '');
+  writeFileSync(segment, encodeMarker({ producerId: 7, producerEpoch: 2, coordinatorEpoch: 5, isCommit: false }, 1, crc32c));
+  expect(dump(segment)).toMatchObject([
+    { base: 0, marker: { type: 'abort', producerId: 7, producerEpoch: 2, coordinatorEpoch: 5 } },
+  ]);
+  expect(millrace(['log', 'dump', segment]).stdout).toContain('78  abort marker: producer 7, epoch 2, coordinator epoch 5\n');
 });
 
 test('empty input creates the topic and exits', async () => {

@@ -50,7 +50,7 @@ test('a batch in a ring is acknowledged, read from the ring, and read from its f
   ]);
   expect(again.store.read(again.handle, 9, 0, 3, 1 << 20)).toEqual({
     ok: true,
-    value: { logStart: 0, highWatermark: 3, found: 'pending' },
+    value: { logStart: 0, highWatermark: 3, lastStable: 3, found: 'pending' },
   });
   tickUntil(again.store, again.events, () => again.events.reads.length === 1);
   expect(again.events.reads).toEqual([{ ok: true, value: { size: batch.length, next: 3, requiredSize: 0 } }]);
@@ -152,7 +152,10 @@ test('partition operations succeed or report why they failed', async () => {
     ok: false,
     error: { code: 'out-of-range', message: 'offset out of range: the log spans offsets 2 to 6' },
   });
-  expect(store.read(handle, 1, 6, 99, 100)).toEqual({ ok: true, value: { logStart: 2, highWatermark: 6, found: 'empty' } });
+  expect(store.read(handle, 1, 6, 99, 100)).toEqual({
+    ok: true,
+    value: { logStart: 2, highWatermark: 6, lastStable: 6, found: 'empty' },
+  });
   expect(store.find(handle, 1, 1_002)).toBeUndefined();
   expect(store.find(handle, 2, 5_000)).toBeUndefined();
   tickUntil(store, events, () => events.finds.length === 2);

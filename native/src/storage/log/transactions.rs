@@ -15,6 +15,7 @@ pub mod verifications;
 use crate::protocol::records::sealed::{Fields, FormatError};
 use crate::storage::types::Offset;
 use aborted::{AbortedEntry, AbortedIndex};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
 /// A leader opens at most this many transactions in one partition.
@@ -83,8 +84,8 @@ impl Transactions {
 
     /// Opens the transaction, unless its producer has one open.
     pub(super) fn begin(&mut self, transaction: Transaction) {
-        if !self.firsts.contains_key(&transaction.producer_id) {
-            self.firsts.insert(transaction.producer_id, transaction.first);
+        if let Entry::Vacant(first) = self.firsts.entry(transaction.producer_id) {
+            first.insert(transaction.first);
             self.open.insert(transaction.first, transaction);
         }
     }
