@@ -3,6 +3,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, statSync, truncateSync, 
 import { join, relative } from 'node:path';
 import { expect, test } from 'vitest';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { layout } from '../../../ts/wire/records/layout.js';
 import { encodeMarker } from '../../../ts/wire/records/marker.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { millrace, numbered, parseAcks, parseDump, startMillrace } from '../../support/log-command.js';
@@ -60,9 +61,12 @@ test.each(['uring', 'fallback'])('appended lines are acknowledged, dumped and ve
 
 test('the dump shows transaction markers', async () => {
   const data = await newDirectory();
-  append(data, 'line');
+  // This batch has the size of the marker that replaces it.
+  append(data, 'ten bytes.');
   const segment = join(data, dump(data)[0]?.file ?? '');
-  writeFileSync(segment, encodeMarker({ producerId: 7, producerEpoch: 2, coordinatorEpoch: 5, isCommit: false }, 1, crc32c));
+  const marker = Buffer.from(encodeMarker({ producerId: 7, producerEpoch: 2, coordinatorEpoch: 5, isCommit: false }, 1, crc32c));
+  marker.writeInt32BE(1, layout.leaderEpoch);
+  writeFileSync(segment, marker);
   expect(dump(segment)).toMatchObject([
     { base: 0, marker: { type: 'abort', producerId: 7, producerEpoch: 2, coordinatorEpoch: 5 } },
   ]);
