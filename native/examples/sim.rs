@@ -44,6 +44,7 @@ fn run(options: &Options) -> u64 {
                 total.direct_io_writes += stats.direct_io_writes;
                 total.direct_appends += stats.direct_appends;
                 total.read_ahead_jobs += stats.read_ahead_jobs;
+                total.swaps += stats.swaps;
             }
             Ok(Err(violation)) => {
                 failed += 1;
@@ -62,7 +63,7 @@ fn run(options: &Options) -> u64 {
     }
     println!(
         "{} node runs, {} crashes during recovery, {} acknowledged batches, {} moves, {} direct I/O writes, {} of them direct appends, \
-         {} read-ahead jobs, {:.1} s",
+         {} read-ahead jobs, {} swaps, {:.1} s",
         total.runs,
         total.crashes_in_recovery,
         total.acknowledged,
@@ -70,6 +71,7 @@ fn run(options: &Options) -> u64 {
         total.direct_io_writes,
         total.direct_appends,
         total.read_ahead_jobs,
+        total.swaps,
         start.elapsed().as_secs_f64()
     );
     println!("{run} run, {failed} failed");

@@ -3,6 +3,7 @@
 
 pub mod cleaner;
 pub mod cluster;
+pub mod compacted;
 pub mod crash_images;
 pub mod fuzz;
 pub mod sim;

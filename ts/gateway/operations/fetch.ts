@@ -12,7 +12,7 @@ import {
   reservedSizeOf,
 } from './fetch-types.js';
 
-type BatchRange = Pick<HeldBatches, 'base' | 'next' | 'size'>;
+type BatchRange = Pick<HeldBatches, 'base' | 'next' | 'size' | 'generation'>;
 
 /** The fetch operation for all protocols. Reads partitions concurrently and waits if too little data is available. */
 export class Fetch {
@@ -90,7 +90,7 @@ export class Fetch {
  */
 function holdAll(
   routed: RoutedPartition,
-  { base, next, size }: BatchRange,
+  { base, next, size, generation }: BatchRange,
   done: (chunks: readonly HeldChunk[] | undefined) => void,
 ): void {
   const { calls, route } = routed;
@@ -98,10 +98,11 @@ function holdAll(
   // Do not request file regions, because a re-read may be needed precisely because sending from the file failed.
   const hold = (from: Offset, left: number) =>
     calls.call<HeldRead | LargerBatch>(
-      (port, callback) => port.hold(route.handle, { offset: from, sizeMax: left, allowFileRegion: false }, callback),
+      (port, callback) => port.hold(route.handle, { offset: from, sizeMax: left, allowFileRegion: false, generation }, callback),
       (result) => {
         const batches = result.ok && 'batches' in result.value ? result.value.batches : undefined;
-        const startsRight = batches !== undefined && (from === base ? batches.base === base : batches.base >= from);
+        // In a compacted log, any batch may follow a gap.
+        const startsRight = batches !== undefined && batches.base >= from;
         if (!startsRight || batches.size > left || (batches.size === left) !== (batches.next === next)) {
           releaseChunks(batches?.chunks);
           releaseChunks(chunks);

@@ -2,9 +2,13 @@ use super::fixture::{Client, Fixture, SETTINGS};
 use super::frames::{decode_fetch_response, fetch, produce, FetchOptions, Frame, DEFAULT_FETCH};
 use crate::fast_path::FastPathSettings;
 use crate::io::disk::sim::SimDisk;
+use crate::storage::cleaning::CompactionConfig;
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::PartitionOp;
+use crate::testing::cleaner::decode;
+use crate::testing::compacted::run_cleaner;
 use crate::testing::sim::harness::{small_config, small_log, Harness};
+use crate::testing::sim::tests::compaction::keyed;
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
 
 fn fill(fixture: &mut Fixture, client: &mut Client, contents: std::ops::Range<u64>, size: usize) {
@@ -256,4 +260,46 @@ fn read_memory_is_granted_in_fifo_order_skipping_closed_connections() {
     for client in &mut clients {
         assert_eq!(contents_of(&fixture.await_fetch_response(client).1[0].records)[..3], [0, 1, 2]);
     }
+}
+
+/// Starts a fetch that fills its socket, compacts the log, and lets this much time pass before the client reads on.
+fn compact_during_a_response(elapsed_ms: u64) -> (Fixture, Client) {
+    let mut fixture = Fixture::standard(12);
+    fixture.sim.set_send_buffer_size(2000);
+    let mut client = fixture.connect();
+    for offset in 0..100 {
+        client.send(&produce(0, -1, "t", &[(0, keyed(offset, 1000))]));
+        fixture.await_produce_response(&mut client);
+    }
+    let handle = fixture.handles[0];
+    fixture.store().configure_compaction(handle, Some(CompactionConfig::default())).unwrap();
+    fixture.store().dirty_logs();
+    client.send(&fetch(1, DEFAULT_FETCH, "t", &[(0, 0)]));
+    (0..300).for_each(|_| fixture.run());
+    let plan = fixture.store().plan_cleaning(handle).expect("closed segments are checkpointed");
+    let result = run_cleaner(&fixture.harness, &plan, 1 << 12).unwrap();
+    assert!(fixture.store().swap_cleaned(handle, &plan, &result));
+    fixture.elapsed_ms += elapsed_ms;
+    (0..300).for_each(|_| fixture.run());
+    (fixture, client)
+}
+
+#[test]
+fn a_half_sent_response_continues_with_the_batches_that_compaction_has_replaced() {
+    let (mut fixture, mut client) = compact_during_a_response(50_000);
+    let offsets = |records: &[u8]| decode(records).unwrap().iter().map(|batch| batch.header.base_offset).collect::<Vec<_>>();
+    assert_eq!(offsets(&fixture.await_fetch_response(&mut client).1[0].records), (0..100).collect::<Vec<_>>());
+    // The ring still holds the old batches.
+    client.send(&fetch(2, DEFAULT_FETCH, "t", &[(0, 1)]));
+    assert_eq!(offsets(&fixture.await_fetch_response(&mut client).1[0].records)[..3], [4, 8, 12]);
+}
+
+#[test]
+fn a_half_sent_response_ends_its_connection_once_the_replaced_files_are_deleted() {
+    let (mut fixture, mut client) = compact_during_a_response(61_000);
+    for _ in 0..1000 {
+        fixture.run();
+        assert!(client.read_response(1000).is_none(), "the response must not continue with other bytes");
+    }
+    assert!(client.has_ended() && fixture.closed == 1);
 }

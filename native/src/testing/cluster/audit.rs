@@ -1,8 +1,10 @@
 //! Ends a run: heals every fault, waits for progress, and compares the replicas' files with each other and with the model.
 
+use super::cleaners;
 use super::model::KnownBatch;
 use super::node::Node;
 use super::plan::partition_id;
+use super::producer::Producer;
 use super::world::World;
 use crate::io::disk::sim::FaultPlan;
 use crate::protocol::records::batch::{split_batches, validate, BatchHeader, BatchRules};
@@ -22,7 +24,8 @@ pub fn heal_and_audit(world: &mut World) -> Result<(), String> {
     let now_ms = world.now_ms;
     // A producer may give up its first batch, if the partition has forgotten it.
     for _ in 0..2 {
-        world.producers.iter_mut().step_by(2).for_each(|producer| producer.push(1, 10, now_ms));
+        let push = if world.plan.is_compacted { Producer::push_keyed } else { Producer::push };
+        world.producers.iter_mut().step_by(2).for_each(|producer| push(producer, 1, 10, now_ms));
         settle(world, "with a last batch")?;
     }
     for node in &mut world.nodes {
@@ -34,8 +37,10 @@ pub fn heal_and_audit(world: &mut World) -> Result<(), String> {
     let has_flushed =
         world.run_until(RECOVERY_MS, |world| (0..world.models.len()).all(|partition| is_written(world, partition)))?;
     assert!(has_flushed, "the stores did not write their batches");
-    (0..world.models.len())
-        .try_for_each(|partition| audit(world, partition).map_err(|error| format!("partition {partition}: {error}")))
+    (0..world.models.len()).try_for_each(|partition| {
+        if world.plan.is_compacted { cleaners::audit(world, partition) } else { audit(world, partition) }
+            .map_err(|error| format!("partition {partition}: {error}"))
+    })
 }
 
 fn heal(world: &mut World) -> Result<(), String> {

@@ -1,7 +1,9 @@
 //! Runs the scenario for one seed: client traffic mixed with faults and controller decisions, then healing and an audit.
 
 use super::audit::heal_and_audit;
+use super::cleaners;
 use super::plan::{pick, Plan, BATCH_SIZE_MAX};
+use super::producer::Producer;
 use super::stats::Stats;
 use super::world::{Message, World};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, Random};
@@ -15,6 +17,8 @@ enum Action {
     Consume,
     DeleteRecords,
     Retention,
+    /// Some replicas of a compacted partition take a few steps of cleaning.
+    Clean,
     Kill,
     CutPower,
     CutAllPower,
@@ -64,7 +68,8 @@ pub fn run_seed(seed: u64, is_verbose: bool) -> Result<Stats, String> {
     let mut world = World::new(Plan::random(seed, &mut random))?;
     world.response_loss = pick(&mut random, &[0.0, 0.05]);
     let faults = FAULTS.into_iter().filter(|_| random.coin());
-    let weighted = CLIENT_ACTIONS.into_iter().chain(REPAIRS).chain(faults);
+    let weighted =
+        CLIENT_ACTIONS.into_iter().chain(REPAIRS).chain(faults).chain(world.plan.is_compacted.then_some((Action::Clean, 25)));
     let actions: Vec<Action> = weighted.flat_map(|(action, weight)| (0..weight).map(move |_| action)).collect();
     if is_verbose {
         println!("{:?}", world.plan.partitions);
@@ -104,6 +109,14 @@ fn act(world: &mut World, action: Action, node: NodeId, partition: usize) -> Res
             let node = world.find_leader(partition).unwrap_or(node);
             let expired_count = world.node(node).store_for(partition, now_ms).map_or(0, |(store, _)| store.apply_retention());
             world.stats.add("deletions by retention", expired_count as u64);
+        }
+        Action::Clean => {
+            for _ in 0..world.random.between(1, 6) {
+                for id in (1..=nodes_count).filter(|id| *id != other) {
+                    cleaners::step(world, id, partition)?;
+                }
+                world.run_for(15)?;
+            }
         }
         Action::Kill => crash(world, node, "kills", World::kill)?,
         Action::CutPower => crash(world, node, "power cuts", World::cut_power)?,
@@ -159,7 +172,8 @@ fn produce(world: &mut World, partition: usize) {
     for _ in 0..world.random.between(1, 3) {
         let size_max =
             if world.random.below(40) == 0 { BATCH_SIZE_MAX as u64 } else { pick(&mut world.random, &[50, 50, 600, 3000]) };
-        producer.push(world.random.between(1, 3) as i32, world.random.below(size_max) as usize, world.now_ms);
+        let push = if world.plan.is_compacted { Producer::push_keyed } else { Producer::push };
+        push(producer, world.random.between(1, 3) as i32, world.random.below(size_max) as usize, world.now_ms);
     }
 }
 

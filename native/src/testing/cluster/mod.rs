@@ -10,6 +10,7 @@
 
 mod audit;
 pub mod campaign;
+mod cleaners;
 mod controller;
 mod model;
 mod network;

@@ -13,6 +13,7 @@ use crate::storage::log::partition::{AppendOrigin, Partition};
 use crate::storage::replica::{IsrProposal, NodeId};
 use crate::storage::types::{Acks, RequestId};
 use crate::storage::{shard_of, Event, Now, Store, FLAG_ACKS_LEADER};
+use crate::testing::compacted::EAGER;
 use crate::testing::sim::harness::{Harness, RunningShard};
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -240,6 +241,7 @@ impl Process {
                 store.create(CREATE_REQUEST, &[(id, config, 0)])[0]
             });
             store.configure(handle, config).expect("the partition exists");
+            store.configure_compaction(handle, plan.is_compacted.then_some(EAGER)).expect("the partition exists");
             store
                 .set_role(handle, node, &state.role)
                 .map_err(|error| format!("partition {index} refused its role: {error:?}"))?;

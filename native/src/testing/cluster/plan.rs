@@ -1,5 +1,6 @@
 //! The fixed parameters of one simulated cluster. Sizes are small, so that a short run fills buffers and rolls segments.
 
+use super::cleaners::COMPACTION_FROM;
 use super::transactor::TRANSACTIONS_FROM;
 use crate::io::disk::sim::Random;
 use crate::replication::ReplicationSettings;
@@ -42,6 +43,7 @@ pub struct Plan {
     /// Some messages to and from the controller take this long. The others take a few milliseconds.
     pub controller_delay_max_ms: u64,
     pub has_transactions: bool,
+    pub is_compacted: bool,
 }
 
 pub fn partition_id(index: usize) -> PartitionId {
@@ -82,6 +84,7 @@ impl Plan {
             network_delay_max_ms: 1,
             controller_delay_max_ms: 0,
             has_transactions: false,
+            is_compacted: false,
         }
     }
 
@@ -102,6 +105,7 @@ impl Plan {
         plan.network_delay_max_ms = pick(random, &[0, 1, 5]);
         plan.controller_delay_max_ms = pick(random, &[20, 300, 2000]);
         plan.has_transactions = seed >= TRANSACTIONS_FROM && seed.is_multiple_of(2);
+        plan.is_compacted = seed >= COMPACTION_FROM && seed.is_multiple_of(3);
         plan.store.aborted_spill = SpillLimits { count_min: 2, pages_max: 3 };
         plan
     }

@@ -1,5 +1,6 @@
 //! A short slice of the campaign, and scenarios that each force one known way to lose data.
 
+mod compaction;
 mod follower_terms;
 mod hostile_peers;
 mod scenarios;

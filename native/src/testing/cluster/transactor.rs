@@ -11,6 +11,7 @@ use crate::storage::log::partition::AppendOrigin;
 use crate::storage::replica::NodeId;
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::AppendError;
+use crate::testing::compacted::with_keyed_records;
 use std::rc::Rc;
 
 /// From this seed on, every other seed has transactors. The lower seeds keep the runs that regression tests rely on.
@@ -84,7 +85,12 @@ impl Transactor {
             let Some((store, handle)) = world.node(node).store_for(self.partition, now_ms) else { return };
             let Ok(guard) = store.begin_verification(handle, producer, self.sequence) else { return };
             let builder = BatchBuilder::new().producer(producer.0, producer.1, self.sequence);
-            (guard, builder.attributes(Attributes::TRANSACTIONAL).value(&[0; 40]).finish())
+            let builder = builder.attributes(Attributes::TRANSACTIONAL);
+            let seed = ((producer.0 << 20) + (i64::from(producer.1) << 8) + i64::from(self.sequence)) as u64;
+            (
+                guard,
+                if world.plan.is_compacted { with_keyed_records(builder, seed, 1, 40) } else { builder.value(&[0; 40]) }.finish(),
+            )
         };
         let arrival_ms = now_ms + pick(&mut world.random, &[0, 0, 0, 0, 0, 1, 3, 30, 150, 500]);
         self.in_transit.push(Request { arrival_ms, node, id, guard, batch });

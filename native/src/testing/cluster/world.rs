@@ -1,6 +1,7 @@
 //! The simulated cluster: its nodes, controller, network and clients, and the event loop that advances them. A process runs
 //! only when a real one would be woken, so a missing wake-up shows as a lack of progress.
 
+use super::cleaners::Cleaners;
 use super::controller::{Controller, DiskLoss};
 use super::model::{KnownBatch, Model};
 use super::network::Network;
@@ -40,6 +41,7 @@ pub struct World {
     /// One with acks=all and one with acks=1 for each partition, in that order.
     pub producers: Vec<Producer>,
     pub transactors: Vec<Transactor>,
+    pub cleaners: Cleaners,
     pub models: Vec<Model>,
     /// The probability that a response does not reach its producer.
     pub response_loss: f64,
@@ -65,6 +67,7 @@ impl World {
             producers: producers.collect(),
             transactors: (0..2 * plan.partitions.len()).filter(|_| plan.has_transactions).map(Transactor::new).collect(),
             models: plan.partitions.iter().map(|partition| Model::new(partition.config.retention_size.is_some())).collect(),
+            cleaners: Cleaners::default(),
             response_loss: 0.0,
             last_number: 0,
             read_epochs: BTreeMap::new(),
@@ -346,6 +349,10 @@ impl World {
         for batch in split_batches(bytes) {
             let header = batch.and_then(|batch| validate(batch, &BatchRules::replica())).map_err(|error| format!("{error:?}"))?;
             self.stats.add("consumed batches", 1);
+            // Compaction has changed the checksum.
+            if !header.has_all_records() || header.attributes.has_delete_horizon() {
+                continue;
+            }
             self.models[partition].commit(leader_epoch, header.base(), KnownBatch { next: header.next(), crc: header.crc })?;
         }
         Ok(())
@@ -389,7 +396,9 @@ impl World {
         let Some(index) = self.producers.iter().position(|producer| producer.awaits(request_id)) else { return Ok(()) };
         let producer = &mut self.producers[index];
         let partition = producer.partition;
+        // A replica that copied a compacted log knows only each producer's last batch.
         let may_be_forgotten = producer.acks != Acks::All
+            || self.plan.is_compacted
             || self.plan.partitions[partition].may_delete()
             || self.models[partition].has_lost_records();
         let leader_epoch = self.controller.metadata.partitions[partition].role.leader_epoch;

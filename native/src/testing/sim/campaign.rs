@@ -1,6 +1,7 @@
 //! Runs the scenario for one seed: several runs of a node, most of which end in a crash.
 
 use super::audit::{check_transactions, read_all, Shutdown};
+use super::compaction;
 use super::harness::{handles, Harness, Node};
 use super::scale::Scale;
 use super::workload::{open_until_up, Workload, WorkloadOptions};
@@ -21,6 +22,8 @@ pub struct Stats {
     pub direct_appends: u64,
     /// Read-ahead jobs.
     pub read_ahead_jobs: u64,
+    /// Compaction passes that were swapped in. One seed in eight also runs the scenario of `compaction.rs`.
+    pub swaps: u64,
     /// Files of aborted transactions that recoveries found in use.
     pub aborted_files: u64,
 }
@@ -83,6 +86,10 @@ pub fn run_seed(seed: u64) -> Result<Stats, String> {
     }
     let mut node = reopen(&mut harness, &disk, &mut random, &mut stats, &mut shutdown)?;
     workload.audit_after_open(shutdown, &harness, &mut node).map_err(|violation| format!("last run: {violation}"))?;
+    if seed % LARGE_EVERY == 2 {
+        stats.swaps =
+            compaction::run_seed(seed / LARGE_EVERY).map_err(|violation| format!("compaction: {violation}"))?.swaps_count;
+    }
     stats.acknowledged = workload.acknowledged;
     stats.moves = workload.moved();
     stats.direct_io_writes = disk.direct_writes();

@@ -10,6 +10,7 @@
 
 pub mod audit;
 pub mod campaign;
+pub mod compaction;
 pub mod harness;
 pub mod model;
 mod moves;

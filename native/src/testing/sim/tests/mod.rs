@@ -2,6 +2,7 @@
 
 mod anomalies;
 mod appends;
+pub(crate) mod compaction;
 mod concurrent_readers;
 mod corruption;
 mod direct_appends;

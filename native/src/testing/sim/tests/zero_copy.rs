@@ -1,13 +1,16 @@
 //! Zero-copy file regions. Only verified bytes are handed out, and they stay unchanged until the region is released. These
 //! tests use real files, because sendfile needs them.
 
+use super::compaction::keyed;
 use super::fixture::{batch_of, contents_of, id};
 use super::real_files::TempDir;
 use crate::io::{open_io, Io, IoChoice, PageCache, SharedFile};
+use crate::storage::cleaning::CompactionConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::types::{Durability, Offset, RequestId};
 use crate::storage::{Event, FileRegion, PartitionOp, ReadError, ReadOutcome, StoreConfig, TryRead};
+use crate::testing::compacted::run_cleaner;
 use crate::testing::sim::harness::{small_config, Harness, RunningShard};
 use crate::testing::sim::scale::Scale;
 use std::os::unix::fs::FileExt;
@@ -80,9 +83,13 @@ impl Fixture {
     }
 
     fn append(&mut self, content: u64) {
-        let (handle, batch) = (self.handle, batch_of(content, BATCH - 100));
+        self.append_batch(&batch_of(content, BATCH - 100));
+    }
+
+    fn append_batch(&mut self, batch: &[u8]) {
+        let handle = self.handle;
         let claim = self.shard().ring.claim(batch.len()).expect("room");
-        claim.payload().write(0, &batch);
+        claim.payload().write(0, batch);
         self.shard().ring.publish(claim, handle, 0, 100);
         self.await_event(|event| matches!(event, Event::Appended { .. }));
     }
@@ -461,4 +468,27 @@ fn frequently_sent_file_stays_open() {
         file_of(&mut fixture, *other);
         assert_eq!(file_of(&mut fixture, busy), file, "the busy file was closed to open {other:?}");
     }
+}
+
+#[test]
+fn a_region_outlives_a_swap_and_later_regions_span_the_gaps() {
+    let mut fixture = Fixture::new("compacted");
+    fixture.create(2, LogConfig { segment_size_max: 256 << 10, durability: Durability::Buffered, ..LogConfig::default() });
+    (0..BATCHES).for_each(|offset| fixture.append_batch(&keyed(offset, BATCH - 100)));
+    fixture.checkpoint();
+    let (old, handle) = (fixture.expect_region(0), fixture.handle);
+    let config = CompactionConfig { file_delete_delay_ms: 0, ..CompactionConfig::default() };
+    fixture.shard().store.configure_compaction(handle, Some(config)).unwrap();
+    let plan = fixture.shard().store.plan_cleaning(handle).expect("closed segments are checkpointed");
+    let result = run_cleaner(&fixture.harness, &plan, 1 << 12).unwrap();
+    assert!(fixture.shard().store.swap_cleaned(handle, &plan, &result));
+
+    let read = fixture.read(1).unwrap();
+    let new = fixture.expect_region(1);
+    assert!(new.span.size == read.len() && read.len() > 2 * BATCH && new.next > Offset(12), "{new:?}");
+    fixture.await_event(|event| matches!(event, Event::Recalled { lease, .. } if *lease == old.lease));
+    assert!(plan.segments[0].path.exists(), "the file stays until its lease is released");
+    fixture.release(&old);
+    (0..WAITS_MAX / 20).take_while(|_| plan.segments[0].path.exists()).for_each(|_| fixture.run_ticks());
+    assert!(!plan.segments[0].path.exists() && !fixture.is_recalled(&new));
 }

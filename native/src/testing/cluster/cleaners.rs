@@ -1,0 +1,76 @@
+//! Compaction in the simulated cluster. Each replica runs the shipped cleaner at times of its own, and swaps the result in later.
+
+use super::world::World;
+use crate::storage::cleaning::{CleaningPlan, CleaningResult};
+use crate::storage::replica::NodeId;
+use crate::storage::types::Offset;
+use crate::testing::cleaner::decode;
+use crate::testing::compacted::{run_cleaner, stored_batches, History};
+use std::collections::BTreeMap;
+
+/// From this seed on, every third seed compacts its partitions. The lower seeds keep the runs that regression tests rely on.
+pub const COMPACTION_FROM: u64 = 300;
+
+#[derive(Default)]
+pub struct Cleaners {
+    /// By node, run of that node, and partition: the passes whose files are written.
+    passes: BTreeMap<(NodeId, u64, usize), (CleaningPlan, Option<CleaningResult>)>,
+    histories: BTreeMap<usize, History>,
+}
+
+#[cfg(test)]
+impl Cleaners {
+    /// The result of the pass that waits to be swapped in on this node.
+    pub fn result_on(&self, id: NodeId) -> Option<&CleaningResult> {
+        self.passes.iter().find(|((node, ..), _)| *node == id).and_then(|(_, (_, result))| result.as_ref())
+    }
+}
+
+/// Runs a pass on this replica, or swaps in the one that ran before.
+pub fn step(world: &mut World, id: NodeId, partition: usize) -> Result<(), String> {
+    let (node, now_ms) = (&mut world.nodes[id as usize - 1], world.now_ms);
+    let key = (id, node.harness.run_count, partition);
+    let Some((store, handle)) = node.store_for(partition, now_ms) else { return Ok(()) };
+    if let Some((plan, result)) = world.cleaners.passes.remove(&key) {
+        let Some(result) = result else {
+            store.discard_cleaning(handle, &plan);
+            return Ok(());
+        };
+        let outcome = match store.swap_cleaned(handle, &plan, &result) {
+            true if result.removed_below > Offset(0) => "swaps that removed tombstones or markers",
+            true => "other swaps",
+            false => "stale plans",
+        };
+        world.stats.add(outcome, 1);
+        return Ok(());
+    }
+    let is_due = store.dirty_logs().iter().any(|log| log.handle == handle && log.is_due);
+    let Some(plan) = is_due.then(|| store.plan_cleaning(handle)).flatten() else { return Ok(()) };
+    for segment in plan.segments.iter().filter(|_| !world.models[partition].has_lost_records()) {
+        let batches = node.disk.file(&segment.path).and_then(|file| decode(file.get(..segment.size as usize)?));
+        world.cleaners.histories.entry(partition).or_default().observe(&batches.ok_or(format!("{segment:?} is invalid"))?)?;
+    }
+    let result = run_cleaner(&node.harness, &plan, if world.random.below(4) == 0 { 200 } else { 1 << 12 });
+    world.cleaners.passes.insert(key, (plan, result));
+    Ok(())
+}
+
+/// Checks every replica of a compacted partition against the log as it was appended. Their files may differ.
+pub fn audit(world: &mut World, partition: usize) -> Result<(), String> {
+    let (model, history) = (&world.models[partition], world.cleaners.histories.entry(partition).or_default());
+    let replicas = world.nodes.iter().filter_map(|node| Some((node, node.log(partition)?))).filter(|_| !model.has_lost_records());
+    let mut log_start = Offset::MAX;
+    for (node, log) in replicas {
+        let stored = stored_batches(&node.disk, &node.harness, log)?;
+        history.check(&node.harness, log, &stored).map_err(|violation| format!("node {}: {violation}", node.id))?;
+        if let Some(open) = log.producers.transactions.open().next() {
+            return Err(format!("{open:?} hangs on node {}", node.id));
+        }
+        log_start = log_start.min(log.log_start);
+    }
+    let mut committed = model.committed.iter().filter(|(_, batch)| batch.next > log_start);
+    match committed.find(|(base, batch)| history.crc_at(**base) != Some(batch.crc)) {
+        Some((base, batch)) => Err(format!("the committed {batch:?} at {base} is lost")),
+        None => Ok(()),
+    }
+}
