@@ -153,3 +153,13 @@ fn a_follower_that_compacted_records_which_an_unclean_election_undid_copies_the_
     let first = &crate::testing::compacted::stored_batches(&node.disk, &node.harness, log).unwrap()[0];
     assert_eq!(first.rows.first().and_then(|row| row.value.as_deref()), Some(&b"old"[..]));
 }
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn three_hundred_seeds_keep_every_replicas_table() {
+        let failed = (COMPACTION_FROM..).step_by(3).take(300).filter_map(|seed| Some((seed, run_seed(seed, false).err()?)));
+        assert_eq!(failed.collect::<Vec<_>>(), []);
+    }
+}

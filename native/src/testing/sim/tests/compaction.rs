@@ -4,16 +4,19 @@ use super::fixture::{buffered, id, Fixture, Response};
 use super::replica_fixture::{leaders_batch, role};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimIo};
 use crate::io::AlignedBuffer;
+use crate::protocol::records::batch::Attributes;
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
+use crate::protocol::records::marker::Marker;
 use crate::storage::cleaning::{CleaningPlan, CleaningResult, CompactionConfig};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{Generation, Offset, RequestId};
 use crate::storage::{PartitionOp, ReadError, TryRead};
 use crate::testing::cleaner::decode;
-use crate::testing::compacted::{run_cleaner, EAGER};
+use crate::testing::compacted::{run_cleaner, with_keyed_records, EAGER};
 use crate::testing::sim::compaction::{run_seed, Scenario};
 use crate::testing::sim::harness::small_log;
+use crate::testing::sim::transactions::prepare;
 use std::rc::Rc;
 
 const COUNT: u64 = 40;
@@ -35,16 +38,23 @@ fn survivors() -> Vec<i64> {
 /// A log of `COUNT` batches in closed, checkpointed segments of six batches each.
 fn dirty(seed: u64, config: LogConfig) -> Fixture {
     let mut fixture = Fixture::with_partition(seed, LogConfig { segment_size_max: 3000, ..config });
-    (0..COUNT).for_each(|offset| drop(fixture.append(id(1), &keyed(offset, 400))));
+    for offset in 0..COUNT {
+        fixture.append(id(1), &keyed(offset, 400));
+    }
     fixture.store().configure_compaction(0, Some(CompactionConfig { file_delete_delay_ms: DELAY_MS, ..EAGER })).unwrap();
-    fixture.run_until_idle();
-    fixture.advance_ms(50);
-    fixture.store().dirty_logs();
-    fixture.checkpoint();
+    fixture.close_segment();
     fixture
 }
 
 impl Fixture {
+    /// Lets the active segment age until it is closed, and makes it cleanable.
+    fn close_segment(&mut self) {
+        self.run_until_idle();
+        self.advance_ms(50);
+        self.store().dirty_logs();
+        self.checkpoint();
+    }
+
     fn run_pass(&mut self) -> (CleaningPlan, CleaningResult) {
         let plan = self.store().plan_cleaning(0).expect("something is cleanable");
         let result = run_cleaner(&self.harness, &plan, 1 << 12).expect("the pass succeeds");
@@ -98,6 +108,13 @@ fn a_power_cut_during_compaction_loses_nothing() {
 
 mod long {
     #[test]
+    fn four_hundred_seeds_keep_the_latest_value_of_every_key() {
+        for seed in 0..400 {
+            super::run_seed(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        }
+    }
+
+    #[test]
     fn a_power_cut_at_any_io_boundary_of_compaction_loses_nothing() {
         [2, 3].into_iter().for_each(|seed| super::cut_power_at_boundaries(seed, 1));
     }
@@ -132,11 +149,9 @@ fn a_timestamp_search_finds_the_first_record_that_remains() {
     let mut fixture = dirty(3, small_log());
     fixture.raise_leader_epoch(id(1));
     // The first batch of the new epoch stays as an empty batch.
-    [41, 42].into_iter().for_each(|timestamp| drop(fixture.append(id(1), &keyed(timestamp, 10))));
-    fixture.run_until_idle();
-    fixture.advance_ms(50);
-    fixture.store().dirty_logs();
-    fixture.checkpoint();
+    fixture.append(id(1), &keyed(41, 10));
+    fixture.append(id(1), &keyed(42, 10));
+    fixture.close_segment();
     fixture.compact();
     let found = [100, 400, 3700].map(|timestamp| fixture.find(id(1), timestamp).map(|found| (found.offset.0, found.timestamp)));
     assert_eq!(found, [Some((4, 400)), Some((4, 400)), Some((41, 4200))]);
@@ -211,6 +226,24 @@ fn a_plan_that_a_truncation_or_retention_has_made_stale_is_discarded_with_its_fi
         assert_eq!((fixture.record_offsets(), fixture.spare_files()), (before, vec![]));
         assert!(fixture.store().plan_cleaning(0).is_some());
     }
+}
+
+#[test]
+fn aborted_transactions_that_a_swap_removed_stay_forgotten_after_a_restart() {
+    let mut fixture = dirty(13, small_log());
+    let records = with_keyed_records(BatchBuilder::new().producer(7, 0, 0).attributes(Attributes::TRANSACTIONAL), 1, 1, 10);
+    for batch in [records.finish(), Marker { is_commit: false, coordinator_epoch: 0 }.encode(7, 0, 0)] {
+        let (origin, _) = prepare(fixture.store(), 0, &batch);
+        let request_id = fixture.try_submit(id(1), &batch, origin).unwrap();
+        assert!(matches!(fixture.await_response(request_id), Response::Appended(_)));
+    }
+    fixture.close_segment();
+    assert_eq!(fixture.partition(id(1)).producers.transactions.aborted.recent_count(), 1);
+    fixture.compact();
+    // Nothing was appended, so this checkpoint reuses the producer state of the previous one.
+    fixture.checkpoint();
+    fixture.reopen_after_kill();
+    assert_eq!(fixture.partition(id(1)).producers.transactions.aborted.recent_count(), 0);
 }
 
 #[test]
@@ -304,10 +337,7 @@ fn a_follower_whose_empty_active_segment_is_followed_by_a_gap_recovers_a_later_t
     fixture.assign(&role(2, 1));
     fixture.store().configure_compaction(0, Some(EAGER)).unwrap();
     copy_sparse(&mut fixture, &[0]);
-    fixture.run_until_idle();
-    fixture.advance_ms(50);
-    fixture.store().dirty_logs();
-    fixture.checkpoint();
+    fixture.close_segment();
     fixture.store().configure_compaction(0, None).unwrap();
     copy_sparse(&mut fixture, &[5, 6, 7]);
     assert_eq!(fixture.cut(7), Response::Done);
