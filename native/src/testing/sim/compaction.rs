@@ -232,7 +232,11 @@ impl Scenario {
     }
 
     fn settle(&mut self, shard: &mut RunningShard) -> Outcome {
-        shard.store.flush_all();
+        // A flush skips the batches that wait behind a write in flight.
+        for _ in 0..2 {
+            shard.store.flush_all();
+            self.drive(shard, |shard, _| shard.store.io().in_flight() == 0)?;
+        }
         self.drive(shard, |shard, _| shard.store.is_idle())
     }
 

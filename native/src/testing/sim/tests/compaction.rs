@@ -333,19 +333,21 @@ fn a_buffered_follower_reports_batches_after_a_gap_only_once_recovery_would_find
 
 #[test]
 fn a_follower_whose_empty_active_segment_is_followed_by_a_gap_recovers_a_later_truncation() {
-    let mut fixture = Fixture::replica(11, small_log());
-    fixture.assign(&role(2, 1));
-    fixture.store().configure_compaction(0, Some(EAGER)).unwrap();
-    copy_sparse(&mut fixture, &[0]);
-    fixture.close_segment();
-    fixture.store().configure_compaction(0, None).unwrap();
-    copy_sparse(&mut fixture, &[5, 6, 7]);
-    assert_eq!(fixture.cut(7), Response::Done);
-    fixture.reopen_after_power_loss(1);
-    fixture.assign(&role(1, 2));
-    fixture.followers_reach(7);
-    assert_eq!(fixture.contents(id(1)), [0, 5, 6]);
-    assert_eq!(fixture.partition(id(1)).compaction.progress.purged_below, Offset(5));
+    for seed in 0..8 {
+        let mut fixture = Fixture::replica(seed, small_log());
+        fixture.assign(&role(2, 1));
+        fixture.store().configure_compaction(0, Some(EAGER)).unwrap();
+        copy_sparse(&mut fixture, &[0]);
+        fixture.close_segment();
+        fixture.store().configure_compaction(0, None).unwrap();
+        copy_sparse(&mut fixture, &[5, 6, 7]);
+        assert_eq!(fixture.cut(7), Response::Done);
+        fixture.reopen_after_power_loss(seed);
+        fixture.assign(&role(1, 2));
+        fixture.followers_reach(7);
+        assert_eq!(fixture.contents(id(1)), [0, 5, 6]);
+        assert_eq!(fixture.partition(id(1)).compaction.progress.purged_below, Offset(5));
+    }
 }
 
 #[test]
