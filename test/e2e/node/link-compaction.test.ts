@@ -1,0 +1,97 @@
+import { expect, test } from 'vitest';
+import { Fetch } from '../../../ts/gateway/operations/fetch.js';
+import type { FetchPorts } from '../../../ts/gateway/operations/fetch-types.js';
+import type { RoutedPartition } from '../../../ts/gateway/routing.js';
+import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
+import { assert } from '../../../ts/model/assert.js';
+import { offset } from '../../../ts/model/offset.js';
+import type { HeldBatches, HeldChunk, HeldRead, LargerBatch } from '../../../ts/model/ports.js';
+import { runCleaning } from '../../../ts/native/cleaner.js';
+import { crc32c } from '../../../ts/native/codec.js';
+import { withLeases } from '../../../ts/ring/link/held.js';
+import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
+import { BatchPlan } from '../../../ts/wire/records/build.js';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { append, request, settings, startLink } from '../../support/shard-link.js';
+
+// Reads of a compacted log on the TypeScript path, with one gateway and one shard over the real log and the real cleaner.
+
+removeDirectoriesAfterwards();
+
+const count = 12;
+
+/** Every fourth batch has a key of its own, and the others share one. */
+function batchAt(index: number): Uint8Array {
+  const key = Buffer.from(index % 4 === 0 ? `key-${index}` : 'shared');
+  const plan = new BatchPlan([{ timestamp: 1000, key, value: Buffer.alloc(20_000, index) }]);
+  const bytes = new Uint8Array(plan.size);
+  plan.write(bytes, crc32c);
+  return bytes;
+}
+
+function bytesOf(chunks: readonly HeldChunk[]): Buffer {
+  let bytes = Buffer.alloc(0);
+  withLeases(chunks, () => {
+    bytes = Buffer.concat(chunks.map((chunk) => chunk.bytes() ?? Buffer.alloc(0)));
+  });
+  return bytes;
+}
+
+async function dirtyLog(fileDeleteDelayMs: number) {
+  const { port, subsystem, duty, handles, topicId } = await startLink();
+  const { assignments, cleaning } = subsystem.shard;
+  const [handle] = handles;
+  for (let index = 0; index < count; index++) expect((await append(port, handle, batchAt(index))).ok).toBe(true);
+  const compaction = { lagMinMs: 0, lagMaxMs: 1, deleteRetentionMs: 0, dirtyRatioMin: 0, fileDeleteDelayMs };
+  await new Promise((resolve) => {
+    assignments.assign({ shard: 0, host: [{ topicId, partition: 0, settings, compaction }], remove: [] }, resolve);
+    duty.wakeSoon();
+  });
+  await expect.poll(() => cleaning.survey()[0]?.isDue, { timeout: 10_000, interval: 10 }).toBe(true);
+
+  const compact = () => {
+    const [log] = cleaning.survey();
+    const plan = log && cleaning.plan(log);
+    assert(log !== undefined && plan !== undefined, 'the log is due');
+    expect(runCleaning(plan.planId, { mapSizeMax: 1 << 16, outputSizeMax: 1 << 30 }).outcome).toBe('complete');
+    expect(cleaning.end(log, plan.planId, 'swap')).toBe(true);
+  };
+  const hold = async (from: number, allowFileRegion = false) => {
+    const range = { offset: offset(from), sizeMax: 1 << 20, allowFileRegion };
+    const result = await request<HeldRead | LargerBatch>((done) => port.hold(handle, range, done));
+    assert(result.ok && 'batches' in result.value && result.value.batches !== undefined, `there are batches at ${from}`);
+    return result.value.batches;
+  };
+  const routed = { route: { handle }, calls: new ShardCalls(port, { sizeMax: 1 << 20, countMax: 10 }) } as RoutedPartition;
+  const fetch = new Fetch({ memory: new MemoryBudget(1 << 20) } as FetchPorts);
+  const reread = (batches: HeldBatches) =>
+    new Promise<Buffer | undefined>((resolve) =>
+      fetch.reread(routed, batches, (result) => {
+        resolve(result && bytesOf(result.chunks));
+        result?.release();
+      }),
+    );
+  return { compact, hold, reread };
+}
+
+test('a response that began before a swap is read again with its own bytes, and a new one spans the gaps', async () => {
+  const { compact, hold, reread } = await dirtyLog(60_000);
+  const before = await hold(1);
+  const bytes = bytesOf(before.chunks);
+  expect(bytes.length).toBe(before.size);
+  compact();
+  expect((await reread(before))?.equals(bytes)).toBe(true);
+
+  const after = await hold(1);
+  expect(after).toMatchObject({ base: 4, next: count, size: batchAt(4).length + batchAt(8).length + batchAt(11).length });
+  const region = await hold(1, true);
+  expect(region.chunks[0]?.location).toBeDefined();
+  expect((await reread(region))?.equals(bytesOf(after.chunks))).toBe(true);
+});
+
+test('a response cannot be read again once the files that it began with are deleted', async () => {
+  const { compact, hold, reread } = await dirtyLog(0);
+  const before = await hold(0);
+  compact();
+  await expect.poll(async () => (await reread(before))?.length, { timeout: 10_000, interval: 10 }).toBeUndefined();
+});
