@@ -158,8 +158,10 @@ fn late_retry_of_a_batch_that_the_previous_leader_stored_is_a_duplicate() {
     fixture.copy(0..3, 100);
     elect(&mut fixture, 2);
     for sequence in 3..12 {
-        fixture.append(id(1), &sequenced(0, sequence));
+        fixture.submit(id(1), &sequenced(0, sequence));
     }
+    fixture.run_until_idle();
+    fixture.followers_reach(12);
     let retry = fixture.append(id(1), &sequenced(0, 1));
     assert_eq!((retry.base, retry.is_duplicate), (Offset(1), true));
     // No client has more than five batches in flight to one leader.
