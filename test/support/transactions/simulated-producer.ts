@@ -57,7 +57,7 @@ async function untilFinal<T>(
   }
 }
 
-export function coordinate<T>(context: Context, call: TransactionCall, mayBeLate: boolean): Promise<Result<T, Failure>> {
+function coordinate<T>(context: Context, call: TransactionCall, mayBeLate: boolean): Promise<Result<T, Failure>> {
   const leaderIn = ({ view }: SimulatedNode) => view.state[partitionOfCall(call, view.state.length)]?.leader;
   return untilFinal<T>(context, mayBeLate, leaderIn, (node, respond) => node.coordinate(call, respond as Done));
 }
