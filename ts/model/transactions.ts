@@ -21,6 +21,24 @@ export interface TransactionalProducer extends ProducerIdentity {
   readonly transactionalId: string;
 }
 
+/** The most that a Kafka string holds. */
+const idSizeMax = 32_767;
+/** Kafka's formats store the epoch in 16 signed bits, but protobuf and JSON can carry more. */
+const producerEpochMax = 32_767;
+
+/** Says why the ID cannot be used. An unpaired surrogate would not survive the round trip through the log. */
+export function transactionalIdProblem(id: string): Failure | undefined {
+  if (id !== '' && Buffer.byteLength(id) <= idSizeMax && !/\p{Surrogate}/u.test(id)) return undefined;
+  return { error: 'invalid-request', message: `a transactional ID must be 1 to ${idSizeMax} bytes of UTF-8` };
+}
+
+/** Says why no coordinator can have issued this identity. */
+export function producerIdentityProblem({ producerId, producerEpoch }: ProducerIdentity): Failure | undefined {
+  const isEpoch = Number.isInteger(producerEpoch) && producerEpoch >= 0 && producerEpoch <= producerEpochMax;
+  if (isEpoch && Number.isSafeInteger(producerId) && producerId >= 0) return undefined;
+  return { error: 'invalid-request', message: `producer ID ${producerId} or producer epoch ${producerEpoch} is out of range` };
+}
+
 /** Kafka's names of the states that are stored, in the order of their numbers in the log. */
 export const transactionStates = [
   'Empty',

@@ -226,6 +226,25 @@ test('a WebSocket client commits offsets in a transaction and reads them back th
   await Promise.all([writer.destroy(), reader.destroy()]);
 });
 
+test.each([1, 2])('node %i rejects numbers and IDs that do not fit the stored formats, and keeps running', async (nodeId) => {
+  const client = await connect(nodeId);
+  const transactionalId = `too-large-${nodeId}`;
+  const errorOf = async (request: Parameters<Client['request']>[0]) => {
+    const response = await client.request(request);
+    return response.body === 'error' ? response.error.message : response.body;
+  };
+  const init = { transactionalId, timeoutMs: 60_000 };
+  const oversized = { producerId: 1, producerEpoch: 40_000 };
+  expect(await errorOf({ initTransactions: { ...init, current: oversized } })).toMatch(/producer epoch/);
+  const offsets = (leaderEpoch: number) => [{ topic, partition: 0, position: { offset: 1, leaderEpoch } }];
+  const send = { transactionalId, groupId };
+  expect(await errorOf({ sendOffsets: { ...send, producer: oversized, offsets: offsets(0) } })).toMatch(/could not commit/);
+  const response = await client.request({ initTransactions: init });
+  const producer = response.body === 'initTransactions' ? response.initTransactions.producer : null;
+  expect(await errorOf({ sendOffsets: { ...send, producer, offsets: offsets(2 ** 32 - 1) } })).toMatch(/could not commit/);
+  expect(await errorOf({ produce: { transactionalId: 'x'.repeat(4 << 20), entries: [] } })).toMatch(/transactional ID must be/);
+});
+
 test('open transactions and their pending offsets survive the loss of the leader and group coordinator', async () => {
   await first.write('c');
   await second.write('aborted too');

@@ -27,15 +27,32 @@ export function commit(context: StepContext, requestId: RequestId, request: Comm
   }
   // A commit keeps the session alive, as a heartbeat does.
   if (committer !== undefined) context.renewSession(committer);
+  const { retentionMs, producer } = request;
+  const superseded = producer && supersededCommits(request);
   const topics = request.topics.map(({ topic, topicId, partitions }) => ({
     topic,
     topicId,
     partitions: partitions.map((each) => ({
       partition: each.partition,
-      error: commitOne(context, topic, each, { topicId, retentionMs: request.retentionMs, producer: request.producer }),
+      error: superseded?.has(each) ? undefined : commitOne(context, topic, each, { topicId, retentionMs, producer }),
     })),
   }));
   context.respond('commit', requestId, { topics });
+}
+
+/** The entries whose partition the request names again. Many pending offsets for one partition would take quadratic time. */
+function supersededCommits({ topics }: CommitRequest): ReadonlySet<PartitionCommit> {
+  const superseded = new Set<PartitionCommit>();
+  const latest = new Map<string, PartitionCommit>();
+  for (const { topic, partitions } of topics) {
+    for (const each of partitions) {
+      const key = `${each.partition}/${topic}`;
+      const earlier = latest.get(key);
+      if (earlier !== undefined) superseded.add(earlier);
+      latest.set(key, each);
+    }
+  }
+  return superseded;
 }
 
 /**

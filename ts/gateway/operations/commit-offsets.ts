@@ -3,6 +3,7 @@ import type { CommitRequest, PartitionCommit } from '../../model/group-requests.
 import { offsetsTopic } from '../../model/internal-topics.js';
 import { offsetMax } from '../../model/offset.js';
 import { ok, type Result } from '../../model/result.js';
+import { producerIdentityProblem } from '../../model/transactions.js';
 import type { Routing } from '../routing.js';
 import type { Groups } from './groups.js';
 import type { NamedTopic } from './named-topic.js';
@@ -32,7 +33,7 @@ export function commitOffsets(
   { topics, transaction, ...member }: CommitOffsets,
   done: (outcomes: readonly (readonly PartitionError[])[]) => void,
 ): void {
-  const requests = new PartitionRequests(ports.routing, topics, rejectClampedOffset);
+  const requests = new PartitionRequests(ports.routing, topics, rejectOutOfRange);
   if (requests.accepted.length === 0) {
     done(requests.outcomes(ok({ topics: [] })));
     return;
@@ -45,8 +46,10 @@ export function commitOffsets(
   else verify(ports, member.groupId, transaction, (error) => (error === undefined ? send() : done(requests.rejected(error))));
 }
 
-/** The decoder clamps larger values to `offsetMax`. That is not the offset the client sent, and no log contains it. */
-function rejectClampedOffset({ offset }: PartitionCommit): PartitionError {
+function rejectOutOfRange({ offset, leaderEpoch = 0 }: PartitionCommit): PartitionError {
+  // Protobuf can carry a leader epoch that the stored 32 signed bits cannot.
+  if (leaderEpoch !== (leaderEpoch | 0)) return 'invalid-request';
+  // The decoder clamps larger values to `offsetMax`. That is not the offset the client sent, and no log contains it.
   return offset >= offsetMax ? 'offset-out-of-range' : undefined;
 }
 
@@ -57,7 +60,7 @@ function verify(
   claim: Claim,
   done: (error: PartitionError) => void,
 ): void {
-  if (groupId === '' || claim.producerId < 0 || claim.producerEpoch < 0) {
+  if (groupId === '' || producerIdentityProblem(claim) !== undefined) {
     done(groupId === '' ? 'invalid-group-id' : 'invalid-producer-id-mapping');
     return;
   }

@@ -13,7 +13,7 @@ import type {
 } from '../../model/transactions.js';
 import { mapBoundedAsync } from './map-bounded.js';
 import type { Operations } from './operations.js';
-import { byAge, joinTransactions, openStates, stillOpen, untrackedStatuses } from './transaction-join.js';
+import { byAge, joinTransactions, openStates, stillOpen, untrackedStatuses } from './transaction-statuses.js';
 
 // The operator's view of transactions, for the WebSocket and REST handlers. Any node serves it for the whole cluster.
 

@@ -3,7 +3,13 @@ import { transactionsTopic } from '../../model/internal-topics.js';
 import { partitionOfGroup } from '../../model/partition-of-group.js';
 import type { ClusterCommands, PartitionRoute } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
-import { partitionOfCall, type TransactionCall, type TransactionCoordinator } from '../../model/transactions.js';
+import {
+  partitionOfCall,
+  producerIdentityProblem,
+  type TransactionCall,
+  type TransactionCoordinator,
+  transactionalIdProblem,
+} from '../../model/transactions.js';
 import { leaderWaitMs } from '../leader-waits.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { callRemote } from '../remote-calls.js';
@@ -19,8 +25,6 @@ export interface TransactionRoutingOptions {
 type Done = (response: Result<unknown, Failure>) => void;
 
 const retryDelayMs = { min: 5, max: 200 };
-/** The most that a Kafka string holds. */
-const idSizeMax = 32_767;
 
 /** Failures that end by themselves, once the coordinator has moved, loaded or caught up. */
 const transientErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
@@ -93,8 +97,9 @@ export class TransactionRouting {
   }
 
   #withRoute(call: TransactionCall, done: Done, use: (route: PartitionRoute) => void): void {
-    if (call.operation !== 'list' && !isTransactionalId(call.request.transactionalId)) {
-      done(failed({ error: 'invalid-request', message: `a transactional ID must be 1 to ${idSizeMax} bytes of UTF-8` }));
+    const problem = problemOf(call);
+    if (problem !== undefined) {
+      done(failed(problem));
       return;
     }
     this.topic.prepare((failure) => {
@@ -106,9 +111,11 @@ export class TransactionRouting {
   }
 }
 
-/** An unpaired surrogate would not survive the round trip through the log. */
-function isTransactionalId(id: string): boolean {
-  return id !== '' && Buffer.byteLength(id) <= idSizeMax && !/\p{Surrogate}/u.test(id);
+/** Checks what the coordinator stores. It only compares the identities in other calls with its own. */
+function problemOf(call: TransactionCall): Failure | undefined {
+  if (call.operation === 'list') return undefined;
+  const current = call.operation === 'init' ? call.request.current : undefined;
+  return transactionalIdProblem(call.request.transactionalId) ?? (current && producerIdentityProblem(current));
 }
 
 /** A write that is verified again after its transaction has ended could slip into the next one. */

@@ -11,7 +11,7 @@ const isNothing: Check = (value) => value === undefined;
 const isVersion: Check = (value) => value === 0 || value === 2;
 
 const id = { transactionalId: isText };
-/** These come from clients. The coordinator only compares them with its own. */
+/** These come from clients. `TransactionRouting` checks their range. */
 const identity = { producerId: isNumber, producerEpoch: isNumber };
 const partition = { topic: isText, partition: isNumber };
 const added = { ...partition, topicId: optional((value) => isText(value) && isTopicId(value)) };

@@ -9,7 +9,7 @@ use super::varint::{take_varlong, varint_size, write_varint};
 
 /// A delete horizon adds up to 10 bytes to each record, and the smallest record has 7.
 const GROWTH_MAX: usize = 3;
-/// Tried in order if a rewritten batch is too large. Every client reads gzip, but zstd only if its producer chose it.
+/// Tried in order if a rewritten batch is too large. Every client reads gzip, but only zstd finds repeats that are far apart.
 const DENSER: [(Compression, i32); 2] = [(Compression::Gzip, 9), (Compression::Zstd, 19)];
 
 /// A record that is still encoded, with the fields that compaction decides by.
@@ -129,8 +129,7 @@ impl BatchRewriter {
             stamp_compression(&mut self.batch, codec as u8);
             return Some(&self.batch);
         }
-        let denser = DENSER.into_iter().filter(|(denser, _)| *denser == Compression::Gzip || *denser == codec);
-        let mut choices = std::iter::once((codec, None)).chain(denser.map(|(codec, level)| (codec, Some(level))));
+        let mut choices = std::iter::once((codec, None)).chain(DENSER.map(|(codec, level)| (codec, Some(level))));
         let (codec, _) = choices.find(|(codec, level)| self.compress(*codec, *level) <= size_max)?;
         stamp_compression(&mut self.compressed, codec as u8);
         Some(&self.compressed)
@@ -143,8 +142,9 @@ impl BatchRewriter {
             Some(horizon_ms) => (bits | Attributes::DELETE_HORIZON, horizon_ms),
             None => (bits, header.first_timestamp),
         };
-        // An empty batch keeps its timestamp, because producer state expires by it.
-        let max_timestamp = if self.count == 0 { header.max_timestamp } else { self.max_timestamp };
+        // An empty batch keeps its timestamp, because producer state expires by it. No batch gets a later one, because only
+        // the header's timestamp was checked on produce, and retention relies on it.
+        let max_timestamp = if self.count == 0 { header.max_timestamp } else { self.max_timestamp.min(header.max_timestamp) };
         stamp_compacted(&mut self.batch, Attributes(bits), first_timestamp, max_timestamp, self.count);
     }
 
@@ -162,5 +162,44 @@ impl BatchRewriter {
         self.compressed.extend_from_slice(header);
         self.compressed.extend_from_slice(&payload);
         self.compressed.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::disk::sim::Random;
+    use crate::protocol::records::build::{BatchBuilder, NewRecord};
+
+    fn batch_of(compression: Compression, count: usize, timestamp: i64, value: &[u8]) -> Vec<u8> {
+        let record = NewRecord { timestamp, key: Some(b"key"), value: Some(value), headers: &[] };
+        (0..count).fold(BatchBuilder::new().compression(compression), |builder, _| builder.record(&record)).finish()
+    }
+
+    /// Rewrites all records as if the batch had this header, and returns the new header.
+    fn rewrite(batch: &[u8], header: &BatchHeader, size_max: usize) -> Option<BatchHeader> {
+        let (mut reader, mut rewriter) = (RecordReader::default(), BatchRewriter::default());
+        let mut records = reader.open(batch).unwrap();
+        rewriter.begin(batch, None);
+        while let Some(record) = records.take().unwrap() {
+            rewriter.push(&record);
+        }
+        rewriter.finish(header, size_max).map(|rewritten| split_payload(rewritten).unwrap().0)
+    }
+
+    #[test]
+    fn a_record_does_not_raise_the_timestamp_that_its_producer_declared() {
+        let batch = batch_of(Compression::None, 1, i64::MAX / 2, b"value");
+        let header = BatchHeader { max_timestamp: 1000, ..split_payload(&batch).unwrap().0 };
+        assert_eq!(rewrite(&batch, &header, usize::MAX).unwrap().max_timestamp, 1000);
+    }
+
+    #[test]
+    fn a_batch_whose_repeats_are_too_far_apart_for_its_codec_and_gzip_falls_back_to_zstd() {
+        let mut random = Random::new(1);
+        let value: Vec<u8> = (0..50_000).map(|_| random.number() as u8).collect();
+        let batch = batch_of(Compression::Lz4, 10, 5, &value);
+        let rewritten = rewrite(&batch, &split_payload(&batch).unwrap().0, 100_000).unwrap();
+        assert_eq!(rewritten.attributes.compression_id(), Compression::Zstd as u8);
     }
 }

@@ -21,7 +21,7 @@ pub fn check(state: &Partition, header: &BatchHeader, marker: Option<Marker>, or
     };
     // Such a marker has the epoch of the producer's next transaction. If that one is open, the marker is a late repetition.
     if let Some(open) = open.filter(|open| origin == AppendOrigin::StrictMarker && open.producer_epoch == header.producer_epoch) {
-        // The coordinator aborts a producer's last epoch without raising it.
+        // No epoch follows the highest one, so a marker with it ends the transaction that has it.
         if header.producer_epoch < i16::MAX {
             return Err(AppendError::LateMarker { producer_epoch: open.producer_epoch });
         }

@@ -22,7 +22,13 @@ pub fn expired_start(state: &Partition, wall_ms: i64, monotonic_ms: u64) -> Opti
         let next = state.segments.get(index + 1);
         let idle_ms = next.map_or(monotonic_ms.saturating_sub(state.appended_ms), |next| next.age_ms(monotonic_ms));
         let is_old = state.config.retention_ms.is_some_and(|age_ms| {
-            is_older(segment, age_ms, wall_ms, idle_ms) && (next.is_some() || idle_ms >= age_ms.min(READABLE_MIN_MS))
+            let is_older = is_older(segment, age_ms, wall_ms, idle_ms);
+            // A follower of a compacted log can close a segment that is still empty.
+            if next.is_some() {
+                is_older || segment.size == 0
+            } else {
+                is_older && idle_ms >= age_ms.min(READABLE_MIN_MS)
+            }
         });
         let is_surplus = next.is_some() && state.config.retention_size.is_some_and(|size| remaining_size - segment.size >= size);
         if !is_old && !is_surplus {
@@ -90,6 +96,13 @@ mod tests {
         assert_eq!((start_at(500, 599), start_at(500, 600)), (Some(Offset(30)), Some(Offset(END))));
         let day_ms = 24 * 60 * 60 * 1000;
         assert_eq!((start_at(day_ms, 300_099), start_at(day_ms, 300_100)), (Some(Offset(30)), Some(Offset(END))));
+    }
+
+    #[test]
+    fn an_empty_closed_segment_does_not_stop_time_retention() {
+        let mut state = log(Some(500), None);
+        (state.segments[1].size, state.segments[1].max_timestamp) = (0, -1);
+        assert_eq!(expired_start(&state, 3000, 600), Some(Offset(30)));
     }
 
     #[test]

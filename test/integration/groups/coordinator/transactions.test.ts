@@ -62,6 +62,16 @@ test.each([true, false])('an offset is unstable until its marker (commit: %s), a
   expect(await offsetsOf(harness)).toEqual(expected);
 });
 
+test('a transactional commit that repeats a partition stores only its last offset', async () => {
+  const harness = await loadedHarness();
+  const topic = () => ({ topic: 'orders', partitions: [2, 3, 4].map((offset) => ({ partition: 0, offset, metadata: '' })) });
+  const { topics } = expectOk(await commitIn(harness, 7, 0, { topics: [topic(), topic()] }));
+  expect(topics.flatMap((each) => each.partitions.map(({ error }) => error))).toEqual(new Array(6).fill(undefined));
+  expect(harness.log.records).toHaveLength(1);
+  await end(harness, 7, true);
+  expect(await offsetsOf(harness)).toEqual([4, 4]);
+});
+
 test('a stable fetch of all offsets reports a partition whose first offset is pending, and an abort leaves no group', async () => {
   const harness = await loadedHarness();
   await commitIn(harness, 7, 2);

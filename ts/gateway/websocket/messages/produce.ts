@@ -1,5 +1,6 @@
 import type { Failure } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
+import { transactionalIdProblem } from '../../../model/transactions.js';
 import { acksNameOf, durabilities, durabilityNameOf } from '../../../wire/proto/enums.js';
 import type { ProduceResult as WireResult } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
@@ -23,6 +24,8 @@ export const produce: MessageHandler<'produce'> = (context, requestId, body) => 
     return context.fail(requestId, { error: 'limit-exceeded', message: `a request may contain at most ${entriesMax} batches` });
   }
   const { transactionalId } = body;
+  const problem = transactionalId === '' ? undefined : transactionalIdProblem(transactionalId);
+  if (problem !== undefined) return context.fail(requestId, problem);
   if (transactionalId !== '' && acks !== 'all') {
     return context.fail(requestId, {
       error: 'invalid-request',

@@ -142,7 +142,7 @@ impl AbortedIndex {
         if self.files_over(from, until).next().is_some() {
             return None;
         }
-        let mut collector = Collector::new(from, until, count_max);
+        let mut collector = Collector::new(from, until, from.max(self.start), count_max);
         self.recent.range(self.recent_from(from)..).all(|entry| collector.add(entry));
         Some(collector.finish())
     }
@@ -214,27 +214,30 @@ impl AbortedIndex {
     }
 }
 
-/// Builds an `AbortedList` from entries in the order of their markers. It keeps every transaction that is open at `from`, of
-/// which there is a bounded number, and at most `count_max` that begin later. So the range never shrinks to nothing.
+/// Builds an `AbortedList` from entries in the order of their markers. It keeps every transaction that is open at
+/// `marker_min`, of which there is a bounded number, and at most `count_max` that begin later. Compaction has not reached the
+/// later ones, so a shortened range always contains a batch.
 pub(super) struct Collector {
     from: Offset,
     until: Offset,
-    /// How many more transactions may begin after `from`.
+    /// `from`, or the offset below which no aborted record is left if that is higher.
+    marker_min: Offset,
+    /// How many more transactions may begin after `marker_min`.
     count_left: usize,
     /// Keyed by first offset.
     found: BTreeMap<Offset, AbortedEntry>,
 }
 
 impl Collector {
-    pub fn new(from: Offset, until: Offset, count_max: usize) -> Self {
-        Self { from, until, count_left: count_max, found: BTreeMap::new() }
+    pub fn new(from: Offset, until: Offset, marker_min: Offset, count_max: usize) -> Self {
+        Self { from, until, marker_min, count_left: count_max, found: BTreeMap::new() }
     }
 
     /// Takes an entry whose marker is at or above `from`. Returns false if no later entry can overlap the range.
     pub fn add(&mut self, entry: &AbortedEntry) -> bool {
         if self.from < self.until && entry.first < self.until {
             self.found.insert(entry.first, *entry);
-            match self.count_left.checked_sub(usize::from(entry.first > self.from)) {
+            match self.count_left.checked_sub(usize::from(entry.first > self.marker_min)) {
                 Some(count_left) => self.count_left = count_left,
                 None => self.until = self.found.pop_last().expect("an entry was just added").0,
             }

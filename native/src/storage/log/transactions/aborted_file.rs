@@ -130,7 +130,7 @@ impl AbortedLookup {
     /// # Errors
     /// Fails if a file is unreadable or damaged, or has been deleted because its entries became void.
     pub async fn run(&self, files: &Files, count_max: usize) -> IoResult<AbortedList> {
-        let mut collector = Collector::new(self.from, self.until, count_max);
+        let mut collector = Collector::new(self.from, self.until, self.marker_min, count_max);
         for summary in &self.files {
             let file = files.open(&self.directory.join(file_name(summary.base)), OpenMode::Read).await?;
             let wants_more = self.collect(files, file, summary, &mut collector).await;

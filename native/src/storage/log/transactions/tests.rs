@@ -69,6 +69,18 @@ fn a_batch_that_compaction_has_emptied_opens_no_transaction() {
 }
 
 #[test]
+fn a_limited_list_does_not_end_among_aborted_batches_that_compaction_has_removed() {
+    let mut log = Log::default();
+    (1..=5).for_each(|producer_id| log.write(producer_id));
+    (1..=5).for_each(|producer_id| log.finish(producer_id, false));
+    let (end, aborted) = (log.end(), &mut log.state.transactions.aborted);
+    assert_eq!(aborted.list(Offset(0), end, 1).unwrap().until, Offset(2));
+    aborted.forget_below(Offset(5));
+    let list = aborted.list(Offset(0), end, 1).unwrap();
+    assert_eq!((list.transactions.len(), list.until), (5, end));
+}
+
+#[test]
 fn a_snapshot_without_transactions_keeps_the_format_of_earlier_releases() {
     let mut log = Log::default();
     log.push(&BatchBuilder::new().producer(1, 0, 0).value(b"v").finish());
