@@ -13,7 +13,7 @@ import { failed, ok, type Result } from '../model/result.js';
 import { isCount, isRecord, isText, parseJson } from './json.js';
 
 /** The versions of the peer protocol that this release speaks. A connection uses the highest that both ends speak. */
-export const peerVersions: VersionRange = { min: 1, max: 1 };
+export const peerVersions: VersionRange = { min: 2, max: 2 };
 
 export interface VersionRange {
   readonly min: number;

@@ -88,6 +88,7 @@ const mainClients: readonly Stage[] = [
 
 const otherClients: readonly Stage[] = [
   conformanceStage('kafka-platformatic', ['platformatic'], 'kcat'),
+  conformanceStage('compaction', ['compaction'], 'kcat'),
   conformanceStage('kafka-authentication', ['authentication'], 'jvm'),
   conformanceStage('kafka-python', ['confluent-kafka', 'aiokafka', 'kafka-python'], 'python311'),
   conformanceStage('kafka-go', ['franz-go', 'sarama', 'kafka-go', 'kafka-exporter'], 'go'),
