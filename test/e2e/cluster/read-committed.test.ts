@@ -235,7 +235,7 @@ test.each([1, 2])('node %i rejects numbers and IDs that do not fit the stored fo
   const transactionalId = `too-large-${nodeId}`;
   const errorOf = async (request: Parameters<Client['request']>[0]) => {
     const response = await client.request(request);
-    return response.body === 'error' ? response.error.message : response.body;
+    return response.body === 'error' ? response.error.text : response.body;
   };
   const init = { transactionalId, timeoutMs: 60_000 };
   const oversized = { producerId: 1, producerEpoch: 40_000 };
