@@ -13,6 +13,8 @@ export const groupErrors = {
   'invalid-session-timeout': 26,
   'rebalance-in-progress': 27,
   'invalid-commit-offset-size': 28,
+  'unsupported-version': 35,
+  'invalid-request': 42,
   'policy-violation': 44,
   'producer-fenced': 47,
   'no-transaction': 48,
@@ -23,6 +25,11 @@ export const groupErrors = {
   'fenced-instance-id': 82,
   'group-subscribed-to-topic': 86,
   'unstable-offset-commit': 88,
+  'fenced-member-epoch': 110,
+  'unreleased-instance-id': 111,
+  'unsupported-assignor': 112,
+  'stale-member-epoch': 113,
+  'invalid-regular-expression': 128,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type GroupError = keyof typeof groupErrors;

@@ -1,4 +1,14 @@
 import type { GroupError } from './group-errors.js';
+import type {
+  AwaitChangeRequest,
+  ConsumerHeartbeat,
+  DescribedModernGroup,
+  GroupOverview,
+  HeartbeatResult,
+  MemberHeartbeat,
+  ModernGroupState,
+  ModernGroupType,
+} from './group-members.js';
 import type { TopicId } from './ids.js';
 import type { Offset } from './offset.js';
 import type { ProducerIdentity } from './ports.js';
@@ -61,6 +71,7 @@ export interface MemberClaim {
   readonly groupId: string;
   readonly memberId: string;
   readonly instanceId?: string | undefined;
+  /** The member epoch in a consumer group. */
   readonly generationId: number;
 }
 
@@ -139,6 +150,8 @@ export interface PartitionOutcomes {
 
 export interface FetchOffsetsRequest {
   readonly groupId: string;
+  /** Sent by members of a consumer group, so that a stale member learns that it is stale. */
+  readonly member?: { readonly memberId: string; readonly memberEpoch: number } | undefined;
   /** Reports a partition as unstable, and withholds its offset, while a transaction may still change it (KIP-447). */
   readonly requiresStable?: boolean | undefined;
   /** `undefined` fetches all committed offsets of the group. */
@@ -175,8 +188,8 @@ export interface ListRequest {
 export interface ListedGroup {
   readonly groupId: string;
   readonly protocolType: string;
-  readonly state: GroupStateName;
-  readonly type: 'classic';
+  readonly state: GroupStateName | ModernGroupState;
+  readonly type: 'classic' | ModernGroupType;
 }
 
 export interface DescribedGroup {
@@ -202,10 +215,19 @@ export interface GroupOperations {
   readonly sync: { readonly request: SyncRequest; readonly response: SyncResult };
   readonly heartbeat: { readonly request: MemberClaim; readonly response: undefined };
   readonly leave: { readonly request: LeaveRequest; readonly response: { readonly members: readonly LeftMember[] } };
+  readonly consumerHeartbeat: { readonly request: ConsumerHeartbeat; readonly response: HeartbeatResult };
+  readonly shareHeartbeat: { readonly request: MemberHeartbeat; readonly response: HeartbeatResult };
+  readonly awaitChange: { readonly request: AwaitChangeRequest; readonly response: { readonly isChanged: boolean } };
   readonly commit: { readonly request: CommitRequest; readonly response: PartitionOutcomes };
   readonly fetchOffsets: { readonly request: FetchOffsetsRequest; readonly response: FetchedOffsets };
   readonly deleteOffsets: { readonly request: DeleteOffsetsRequest; readonly response: PartitionOutcomes };
   readonly describe: { readonly request: { readonly groupId: string }; readonly response: DescribedGroup };
+  /** Fails with `group-id-not-found` unless the group has this type. */
+  readonly describeModern: {
+    readonly request: { readonly groupId: string; readonly type: ModernGroupType };
+    readonly response: DescribedModernGroup;
+  };
+  readonly overview: { readonly request: { readonly groupId: string }; readonly response: GroupOverview };
   readonly deleteGroup: { readonly request: { readonly groupId: string }; readonly response: undefined };
 }
 
@@ -220,6 +242,7 @@ export interface GroupRejection {
   readonly error: GroupError;
   /** The ID that a joining member must use from now on, or the ID that it sent. */
   readonly memberId?: string;
+  readonly message?: string;
 }
 
 export type GroupResponse<V extends GroupOperation = GroupOperation> = Result<GroupOperations[V]['response'], GroupRejection>;
