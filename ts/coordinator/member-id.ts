@@ -2,10 +2,11 @@ import type { GroupRequest } from '../model/group-requests.js';
 import type { Random } from '../model/ports.js';
 
 /**
- * Generates an ID for a member that joins without one: its instance or client ID, plus a UUID. Returns an empty string for
- * any other request.
+ * Generates an ID for a member that joins without one: a UUID, after a classic member's instance or client ID. Returns an
+ * empty string for any other request.
  */
 export function freshMemberId(request: GroupRequest, random: Random): string {
+  if (request.operation === 'consumerHeartbeat' && request.memberId === '') return uuid(random.bytes(16));
   if (request.operation !== 'join' || request.memberId !== '') return '';
   return `${request.instanceId ?? request.clientId}-${uuid(random.bytes(16))}`;
 }

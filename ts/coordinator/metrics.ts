@@ -10,7 +10,7 @@ export const coordinatorMetrics = {
     'Partitions of __consumer_offsets that are unavailable because they are loading or failed to load. Updated every few seconds.',
   ),
   commits: counter('coordinator_offset_commits', 'none', 'Committed offsets, counted per partition.'),
-  rebalances: counter('coordinator_rebalances', 'none', 'Group generations started.'),
+  rebalances: counter('coordinator_rebalances', 'none', 'Group generations and group epochs started.'),
   loads: counter('coordinator_loads', 'none', 'Completed loads of a __consumer_offsets partition.'),
   failures: counter('coordinator_failures', 'none', 'Failures of a __consumer_offsets partition that caused a reload.'),
 } as const;

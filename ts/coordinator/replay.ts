@@ -41,7 +41,7 @@ export class Replay {
     const record = decoded.value;
     if (record === undefined) return;
     const group = this.#groups.get(record.groupId) ?? new StoredGroup(record.groupId);
-    if (logged.producerId === undefined || record.kind === 'group') group.apply(record);
+    if (logged.producerId === undefined || record.kind !== 'offset') group.apply(record);
     else {
       group.pending.add(logged.producerId, record);
       group.pending.settle(record, true);

@@ -1,3 +1,4 @@
+import type { GroupCluster } from '../model/group-cluster.js';
 import type { GroupError } from '../model/group-errors.js';
 import type { CoordinatorLog, GroupCoordinator } from '../model/group-ports.js';
 import type {
@@ -32,6 +33,7 @@ export interface RuntimeOptions {
   /** Whether appends wait for other nodes, and may therefore never complete. */
   readonly isReplicated: boolean;
   readonly log: CoordinatorLog;
+  readonly cluster: GroupCluster;
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: CoordinatorSettings;
@@ -52,7 +54,7 @@ interface PendingRequest {
 const allowsEmptyGroupId: ReadonlySet<GroupOperation> = new Set(['commit', 'fetchOffsets', 'describe', 'deleteGroup']);
 
 /** Operations whose response depends on other members and can take minutes. */
-const waitsForOthers: ReadonlySet<PendingRequest['operation']> = new Set(['join', 'sync']);
+const waitsForOthers: ReadonlySet<PendingRequest['operation']> = new Set(['join', 'sync', 'awaitChange']);
 const notCoordinator = failed<GroupRejection>({ error: 'not-coordinator' });
 
 /**
@@ -158,7 +160,7 @@ export class GroupRuntime implements GroupCoordinator {
     this.#forgetTopics();
   }
 
-  /** Prepares for shutdown. Join and sync requests fail from now on, but offset commits are still accepted. */
+  /** Prepares for shutdown. Requests that wait for other members fail from now on, but offset commits are still accepted. */
   drain(): void {
     this.#isDraining = true;
     for (const [requestId, { operation }] of [...this.#waiting])
@@ -182,11 +184,12 @@ export class GroupRuntime implements GroupCoordinator {
   }
 
   #serve(replay: Replay): Serving {
-    const { log, clock, settings, counters, debug } = this.#options;
+    const { log, cluster, clock, settings, counters, debug } = this.#options;
     counters.loads.add();
     return new Serving(
       {
         log,
+        cluster,
         clock,
         settings,
         counters,

@@ -1,17 +1,20 @@
 import type { Failure } from '../model/errors.js';
+import type { GroupCluster } from '../model/group-cluster.js';
+import { memberEpochs } from '../model/group-members.js';
 import type { CoordinatorLog, LogMarker } from '../model/group-ports.js';
 import type { CommittedOffset, GroupRequest, GroupResponse, ListedGroup, ListRequest } from '../model/group-requests.js';
 import type { Clock, ProducerIdentity } from '../model/ports.js';
 import { failed } from '../model/result.js';
 import type { CoordinatorCounters } from './counters.js';
 import { matchesFilter, toListedGroup } from './group/describe.js';
-import { canDiscard, type Group, newGroup, nextDeadline, type RequestId, restoreGroup } from './group/group.js';
+import { canDiscard, type Group, hasMembers, membersCountOf, newGroup, nextDeadline, type RequestId, restoreGroup } from './group/group.js';
 import { responseForMissingGroup } from './group/missing.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { type GroupEvent, step } from './group/step.js';
 import type { Effects, Now } from './group/step-context.js';
 import { Appender, type AppendNumber } from './log/appender.js';
 import { ClockJumpDetector } from './log/clock-jumps.js';
+import { textSize } from './modern/state.js';
 import { encodeRecord, type GroupRecord } from './records/record.js';
 import type { Replay } from './replay.js';
 import type { GroupTopic } from './series-selector.js';
@@ -19,6 +22,7 @@ import type { CoordinatorSettings } from './settings.js';
 
 export interface ServingOptions {
   readonly log: CoordinatorLog;
+  readonly cluster: GroupCluster;
   readonly clock: Clock;
   readonly settings: CoordinatorSettings;
   readonly counters: CoordinatorCounters;
@@ -70,6 +74,7 @@ export class Serving {
   #graceUntilMs = Number.NEGATIVE_INFINITY;
   #cancelSweep: (() => void) | undefined;
   readonly #jumps: ClockJumpDetector;
+  readonly #stopWatching: () => void;
 
   constructor(options: ServingOptions, replay: Replay) {
     const { log, settings, clock } = options;
@@ -83,6 +88,7 @@ export class Serving {
     }
     for (const entry of this.#groups.values()) this.#step(entry, { kind: 'restored' });
     this.#sweepLater();
+    this.#stopWatching = options.cluster.onChange(() => this.#onClusterChange());
   }
 
   get groupsCount(): number {
@@ -91,7 +97,7 @@ export class Serving {
 
   get membersCount(): number {
     let count = 0;
-    for (const { group } of this.#groups.values()) count += group.members.count;
+    for (const { group } of this.#groups.values()) count += membersCountOf(group);
     return count;
   }
 
@@ -101,14 +107,14 @@ export class Serving {
    */
   *commits(): Generator<CommittedTopic> {
     for (const { group } of this.#groups.values()) {
-      const { groupId, members, stored } = group;
-      const isIdle = members.count === 0;
+      const { groupId, stored } = group;
+      const isIdle = !hasMembers(group);
       for (const [topic, offsets] of stored.offsets) yield { group: groupId, topic, isIdle, offsets };
     }
   }
 
   request(requestId: RequestId, request: GroupRequest, freshId: string): void {
-    if (this.#size > this.#sizeMaxFor(request) && addsToGroup(request)) {
+    if (this.#size > this.#sizeMaxFor(request) && addsToGroup(request, this.#groups.get(request.groupId)?.group)) {
       this.#options.onReply(requestId, failed({ error: 'policy-violation' }));
       return;
     }
@@ -152,11 +158,16 @@ export class Serving {
   }
 
   close(): void {
+    this.#stopWatching();
     this.#appender.close();
     this.#cancelCheck?.();
     this.#cancelSweep?.();
     this.#groups.clear();
     this.#inTransactions.clear();
+  }
+
+  #onClusterChange(): void {
+    for (const entry of this.#groups.values()) if (entry.group.sessions.size > 0) this.#step(entry, { kind: 'cluster-changed' });
   }
 
   /**
@@ -181,11 +192,11 @@ export class Serving {
     const { group } = entry;
     const now = this.#now();
     const sizeBefore = sizeOf(group);
-    const { generationId } = group;
-    const effects = step(group, event, now, this.#options.settings.group);
+    const epochBefore = epochOf(group);
+    const effects = step(group, event, now, this.#options.settings.group, this.#options.cluster);
     const { records, producer, notes } = effects;
     this.#size += sizeOf(group) - sizeBefore;
-    this.#count(records, group.generationId - generationId);
+    this.#count(records, Math.max(epochOf(group) - epochBefore, 0));
     for (const note of notes) this.#options.onNote(group.groupId, note);
     if (producer === undefined) this.#append(entry, effects, now);
     else this.#appendInTransaction(entry, effects, producer, now);
@@ -197,8 +208,8 @@ export class Serving {
 
   #append(entry: Entry, { records, replies }: Effects, now: Now): void {
     if (records.length > 0) entry.appended = this.#appender.append(records, now.wallMs);
-    for (const { requestId, response } of replies)
-      this.#appender.after(entry.appended, () => this.#options.onReply(requestId, response));
+    for (const { requestId, response, isHint } of replies)
+      this.#appender.after(isHint === true ? 0 : entry.appended, () => this.#options.onReply(requestId, response));
   }
 
   /** The log rejects the records if a marker has ended the transaction since the gateway verified it. */
@@ -277,6 +288,15 @@ function sizeOf({ groupId, stored, members, pending }: Group): number {
   return emptySize + groupId.length + stored.size + members.size + pending.size;
 }
 
-function addsToGroup(request: GroupRequest): boolean {
-  return request.operation === 'commit' || (request.operation === 'join' && request.memberId === '');
+function epochOf({ stored, generationId }: Group): number {
+  return stored.modern?.epoch ?? generationId;
+}
+
+function addsToGroup(request: GroupRequest, group: Group | undefined): boolean {
+  const members = group?.stored.modern?.members;
+  if (request.operation === 'join') return request.memberId === '' || members?.has(request.memberId) === false;
+  if (request.operation !== 'consumerHeartbeat' && request.operation !== 'shareHeartbeat') return request.operation === 'commit';
+  const member = members?.get(request.memberId);
+  if (member === undefined) return request.memberEpoch === memberEpochs.join;
+  return textSize(request.topics ?? []) > textSize(member.topics);
 }

@@ -1,4 +1,5 @@
 import type { MetricsBuffer } from '../metrics/buffer.js';
+import type { GroupCluster } from '../model/group-cluster.js';
 import type { GroupCoordinator } from '../model/group-ports.js';
 import type {
   GroupOperation,
@@ -24,6 +25,7 @@ import { responseWhileLoading } from './while-loading.js';
 
 export interface ShardGroupsOptions {
   readonly openLog: OpenLog;
+  readonly cluster: GroupCluster;
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: CoordinatorSettings;

@@ -1,3 +1,4 @@
+import { FakeGroupCluster } from '../../support/fake-group-cluster.js';
 import { expect, test } from 'vitest';
 import { CoordinatorCounters } from '../../../ts/coordinator/counters.js';
 import { coordinatorMetrics } from '../../../ts/coordinator/metrics.js';
@@ -30,6 +31,7 @@ function createHarness() {
   const responses: GroupResponse[] = [];
   const serving = new Serving(
     {
+cluster: new FakeGroupCluster(),
       log,
       clock,
       settings: { ...coordinatorDefaults, group: { ...coordinatorDefaults.group, initialRebalanceDelayMs: 0 } },

@@ -18,6 +18,8 @@ export function coordinatorSettings(config: BrokerConfig, batchSizeMax = config[
       sessionTimeoutMsMax: config['group.max.session.timeout.ms'],
       initialRebalanceDelayMs: config['group.initial.rebalance.delay.ms'],
       membersMax: config['group.max.size'],
+      modernMembersMax: { consumer: config['group.consumer.max.size'], share: config['group.share.max.size'] },
+      migrationPolicy: config['group.consumer.migration.policy'],
       groupSizeMax,
       offsetMetadataMax: config['offset.metadata.max.bytes'],
       offsetsRetentionMs: config['offsets.retention.minutes'] * 60_000,

@@ -1,8 +1,15 @@
+import type { GroupCluster } from '../../model/group-cluster.js';
+import type { GroupOverview } from '../../model/group-members.js';
 import type { DescribedGroup, ListedGroup, ListRequest } from '../../model/group-requests.js';
+import { describeModern, stateOf } from '../modern/describe.js';
+import { withIds } from '../modern/partitions.js';
+import { decodeAssignment, decodeSubscription } from '../records/consumer-protocol.js';
 import type { Group } from './group.js';
 import { metadataOf } from './members.js';
+import { isConsumerGroup } from './subscription.js';
 
-export function toListedGroup({ groupId, protocolType = '', state }: Group): ListedGroup {
+export function toListedGroup({ groupId, protocolType = '', state, stored: { modern } }: Group): ListedGroup {
+  if (modern !== undefined) return { groupId, protocolType: modern.type, state: stateOf(modern), type: modern.type };
   return { groupId, protocolType, state: state.name, type: 'classic' };
 }
 
@@ -14,9 +21,10 @@ function isAmong(name: string, names: readonly string[]): boolean {
   return names.length === 0 || names.some((each) => each.toLowerCase() === name.toLowerCase());
 }
 
-/** Describes a group. The protocol and the members' metadata are included only when the group is stable. */
+/** Describes a classic group, and any other as missing. The protocol and the members' metadata are included only when the group is stable. */
 export function describeGroup(group: Group): DescribedGroup {
   const { groupId, protocolType = '', state } = group;
+  if (group.stored.modern !== undefined) return describeMissingGroup(groupId);
   const protocolName = state.name === 'Stable' ? group.protocolName : undefined;
   const members = Array.from(group.members, (member) => ({
     memberId: member.memberId,
@@ -27,6 +35,33 @@ export function describeGroup(group: Group): DescribedGroup {
     assignment: member.assignment,
   }));
   return { groupId, state: state.name, protocolType, protocolName: protocolName ?? '', members };
+}
+
+export function overviewOf(group: Group, cluster: GroupCluster): GroupOverview {
+  const { groupId, protocolType = '', protocolName = '', generationId, state, stored } = group;
+  if (stored.modern !== undefined) return { ...describeModern(cluster, groupId, stored.modern), protocolType: stored.modern.type };
+  const isReadable = isConsumerGroup(group);
+  const members = Array.from(group.members, (member) => {
+    const { memberId, instanceId, clientId, clientHost, protocols } = member;
+    const subscription = isReadable ? decodeSubscription(metadataOf(member, protocols[0]?.name)) : undefined;
+    const assignment = withIds(cluster, (isReadable ? decodeAssignment(member.assignment)?.assigned : undefined) ?? []);
+    return {
+      memberId,
+      instanceId,
+      rackId: subscription?.rackId ?? undefined,
+      memberEpoch: generationId,
+      clientId,
+      clientHost,
+      topics: subscription?.topics ?? [],
+      regex: undefined,
+      isClassic: true,
+      assignment,
+      targetAssignment: assignment,
+    };
+  });
+  const epochs = { groupEpoch: generationId, assignmentEpoch: generationId };
+  const name = state.name === 'Dead' ? 'Empty' : state.name;
+  return { groupId, type: 'classic', state: name, protocolType, ...epochs, assignor: protocolName, members };
 }
 
 export function describeMissingGroup(groupId: string): DescribedGroup {

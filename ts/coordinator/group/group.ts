@@ -1,3 +1,6 @@
+import type { ModernGroupType } from '../../model/group-members.js';
+import type { GroupRejection } from '../../model/group-requests.js';
+import type { Session } from '../modern/session.js';
 import { type Member, Members, metadataOf } from './members.js';
 import { PendingIds } from './pending-ids.js';
 import { StoredGroup } from './stored-group.js';
@@ -33,8 +36,9 @@ export type GroupState =
   | { readonly name: 'Dead' };
 
 /**
- * A group that uses Kafka's classic protocol. Members join, one becomes leader and computes the assignment, and the
- * coordinator ensures that all of them agree on the generation.
+ * A group of any type. Most fields belong to Kafka's classic protocol: members join, one becomes leader and computes the
+ * assignment, and the coordinator ensures that all of them agree on the generation. A consumer group or a share group has its
+ * members in `stored.modern` and `sessions` instead, and its classic state stays `Empty`.
  *
  * Lives on the thread of the shard that leads its partition and is owned by the runtime. Only `step` may modify it.
  */
@@ -43,6 +47,7 @@ export interface Group {
   readonly stored: StoredGroup;
   readonly members: Members;
   readonly pending: PendingIds;
+  readonly sessions: Map<string, Session>;
   state: GroupState;
   /** `undefined` if no member has ever joined. */
   protocolType: string | undefined;
@@ -61,6 +66,7 @@ export function newGroup(groupId: string, stored: StoredGroup = new StoredGroup(
     stored,
     members: new Members(),
     pending: new PendingIds(),
+    sessions: new Map(),
     state: { name: 'Empty' },
     protocolType: undefined,
     protocolName: undefined,
@@ -69,6 +75,22 @@ export function newGroup(groupId: string, stored: StoredGroup = new StoredGroup(
     changedAtMs: undefined,
     wakeAtMs: Number.POSITIVE_INFINITY,
   };
+}
+
+export function typeOf({ stored }: Group): ModernGroupType | 'classic' {
+  return stored.modern?.type ?? 'classic';
+}
+
+export function wrongType(groupId: string, type: ModernGroupType): GroupRejection {
+  return { error: 'group-id-not-found', message: `Group ${groupId} is not a ${type} group.` };
+}
+
+export function membersCountOf({ stored, members }: Group): number {
+  return stored.modern?.members.size ?? members.count;
+}
+
+export function hasMembers(group: Group): boolean {
+  return membersCountOf(group) > 0;
 }
 
 /** The earliest time at which the group needs a tick. The tick may find nothing to do. */

@@ -3,7 +3,7 @@ import type { GroupProtocol, JoinRequest } from '../../model/group-requests.js';
 import type { Group, InitialDelay, RequestId } from './group.js';
 import { joinParametersOf, type Member, metadataSize } from './members.js';
 import { awaitRebalance, completeIfAllJoined, dropMember, joinResponseFor } from './rebalance.js';
-import { nameLengthMax } from './settings.js';
+import { type GroupSettings, nameLengthMax } from './settings.js';
 import { replaceStatic } from './static-join.js';
 import type { StepContext } from './step-context.js';
 
@@ -28,13 +28,19 @@ function dropRejected(context: StepContext, { memberId, instanceId }: JoinReques
   if (isAwaited || pending.take(memberId)) completeIfAllJoined(context);
 }
 
-function validateJoin(context: StepContext, request: JoinRequest): GroupError | undefined {
-  const { group, settings } = context;
+/** The checks that do not depend on the group. */
+export function checkJoinParameters(settings: GroupSettings, request: JoinRequest): GroupError | undefined {
   const { sessionTimeoutMs } = request;
   if (sessionTimeoutMs < settings.sessionTimeoutMsMin || sessionTimeoutMs > settings.sessionTimeoutMsMax)
     return 'invalid-session-timeout';
+  return namesOf(request).some((name) => name.length > nameLengthMax) ? 'policy-violation' : undefined;
+}
+
+function validateJoin(context: StepContext, request: JoinRequest): GroupError | undefined {
+  const { group, settings } = context;
+  const error = checkJoinParameters(settings, request);
+  if (error !== undefined) return error;
   if (group.state.name === 'Dead') return 'coordinator-not-available';
-  if (namesOf(request).some((name) => name.length > nameLengthMax)) return 'policy-violation';
   if (!hasCapacity(context, request)) return 'group-max-size-reached';
   if (!isCompatible(group, request)) return 'inconsistent-group-protocol';
   return undefined;

@@ -1,6 +1,9 @@
 import type { GroupError } from '../../model/group-errors.js';
+import { memberEpochs } from '../../model/group-members.js';
 import type { GroupRequest, GroupResponse, LeaveRequest } from '../../model/group-requests.js';
 import { failed, ok } from '../../model/result.js';
+import { notInGroup } from '../modern/heartbeat.js';
+import { checkHeartbeat } from '../modern/heartbeat-checks.js';
 import { describeMissingGroup } from './describe.js';
 import { fetchOffsets } from './offsets.js';
 
@@ -9,6 +12,17 @@ export function responseForMissingGroup(request: GroupRequest): GroupResponse | 
   switch (request.operation) {
     case 'join':
       return request.memberId === '' ? undefined : failed({ error: 'unknown-member-id', memberId: request.memberId });
+    case 'consumerHeartbeat':
+    case 'shareHeartbeat': {
+      if (request.memberEpoch === memberEpochs.join) return undefined;
+      const type = request.operation === 'shareHeartbeat' ? 'share' : 'consumer';
+      return failed(checkHeartbeat(type, request) ?? notInGroup(type, request));
+    }
+    case 'awaitChange':
+      return ok({ isChanged: true });
+    case 'describeModern':
+    case 'overview':
+      return failed({ error: 'group-id-not-found', message: `Group ${request.groupId} not found.` });
     case 'commit':
       if (request.generationId < 0) return undefined;
       return reject(request.supportsGroupIdNotFound ? 'group-id-not-found' : 'illegal-generation');

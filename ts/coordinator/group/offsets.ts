@@ -9,18 +9,18 @@ import type {
 } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
 import { isOffset } from '../../model/offset.js';
-import type { Group, RequestId } from './group.js';
+import { checkCommitter } from '../modern/commits.js';
+import { type Group, type RequestId, typeOf } from './group.js';
 import { addSaturating } from './later.js';
 import type { Member } from './members.js';
+import { topicLengthMax } from './settings.js';
 import type { StepContext } from './step-context.js';
 import type { StoredGroup } from './stored-group.js';
 import { isConsumerGroup, isSubscribed } from './subscription.js';
 
-/** Kafka's maximum topic name length. */
-const topicLengthMax = 249;
-
 export function commit(context: StepContext, requestId: RequestId, request: CommitRequest): void {
-  const committer = committerOf(context.group, request);
+  const { modern } = context.group.stored;
+  const committer = modern === undefined ? committerOf(context.group, request) : checkCommitter(context.cluster, modern, request);
   if (typeof committer === 'string') {
     context.reject(requestId, committer);
     return;
@@ -155,10 +155,10 @@ function unlessStale(committed: CommittedOffset | undefined, topicId: TopicId | 
 export function deleteOffsets(context: StepContext, requestId: RequestId, { topics }: DeleteOffsetsRequest): void {
   const { group } = context;
   const { name } = group.state;
-  if (name === 'Dead') context.reject(requestId, 'group-id-not-found');
+  if (name === 'Dead' || typeOf(group) === 'share') context.reject(requestId, 'group-id-not-found');
   else if (name !== 'Empty' && !isConsumerGroup(group)) context.reject(requestId, 'non-empty-group');
   else {
-    const isSubscribedTo = isSubscribed(group);
+    const isSubscribedTo = isSubscribed(group, context.cluster);
     const outcomes = topics.map(({ topic, partitions }) => {
       const error: GroupError | undefined = isSubscribedTo(topic) ? 'group-subscribed-to-topic' : undefined;
       if (error === undefined) for (const partition of partitions) forgetOffset(context, topic, partition);

@@ -1,6 +1,6 @@
 import type { CommittedOffset } from '../../model/group-requests.js';
 import { deleteGroup } from './deletion.js';
-import type { Group } from './group.js';
+import { type Group, hasMembers } from './group.js';
 import { addSaturating } from './later.js';
 import { forgetOffset } from './offsets.js';
 import type { StepContext } from './step-context.js';
@@ -16,7 +16,7 @@ export function sweep(context: StepContext): void {
   const { group, now, settings } = context;
   const retentionStart = retentionStartOf(group);
   if (retentionStart === undefined) return;
-  const isSubscribedTo = isSubscribed(group);
+  const isSubscribedTo = isSubscribed(group, context.cluster);
   for (const [topic, partitions] of [...group.stored.offsets]) {
     if (isSubscribedTo(topic)) continue;
     for (const [partition, committed] of [...partitions]) {
@@ -34,6 +34,9 @@ export function sweep(context: StepContext): void {
  */
 function retentionStartOf(group: Group): ((committed: CommittedOffset) => number) | undefined {
   const { state, protocolType, changedAtMs = 0 } = group;
+  const { modern } = group.stored;
+  if (modern?.type === 'share') return undefined;
+  if (modern !== undefined) return ({ committedAtMs }) => Math.max(committedAtMs, hasMembers(group) ? 0 : modern.assignedAtMs);
   const isStandalone = state.name === 'Empty' && protocolType === undefined;
   if (isStandalone || (state.name === 'Stable' && isConsumerGroup(group))) return ({ committedAtMs }) => committedAtMs;
   // Kafka counts from when the group became empty even if the offset was committed later, so such an offset can vanish
@@ -66,7 +69,12 @@ export function restamp(context: StepContext, { fromMs, toMs, byMs }: ClockJump)
       context.record({ kind: 'offset', groupId, topic, partition, committed: restamped });
     }
   }
-  if (!isWrong(changedAtMs)) return;
+  const { modern } = stored;
+  if (modern !== undefined && isWrong(modern.assignedAtMs)) {
+    const value = { epoch: modern.targetEpoch, assignedAtMs: modern.assignedAtMs + byMs };
+    context.recordModern(modern.type, { part: 'targetEpoch', value });
+  }
+  if (modern !== undefined || !isWrong(changedAtMs)) return;
   group.changedAtMs = changedAtMs + byMs;
   // A non-empty group is persisted with its next state change, and its retention does not depend on this timestamp before then.
   if (state.name === 'Empty') context.recordGroup();

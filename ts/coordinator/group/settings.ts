@@ -1,3 +1,5 @@
+import type { ModernGroupType } from '../../model/group-members.js';
+
 /** Limits and timings of a group. Each comment names the corresponding Kafka setting, if there is one. */
 export interface GroupSettings {
   /** `group.min.session.timeout.ms`, `group.max.session.timeout.ms`. */
@@ -13,6 +15,12 @@ export interface GroupSettings {
   readonly newMemberTimeoutMs: number;
   /** `group.max.size`. The same limit applies separately to pending member IDs. */
   readonly membersMax: number;
+  /** `group.consumer.max.size`, `group.share.max.size`. */
+  readonly modernMembersMax: Readonly<Record<ModernGroupType, number>>;
+  /** Maximum sum of the members' subscribed topics in a consumer group or a share group. It bounds the time of an assignment. */
+  readonly subscriptionsMax: number;
+  /** `group.consumer.migration.policy`: which conversions between classic and consumer groups may happen while they have members. */
+  readonly migrationPolicy: 'bidirectional' | 'upgrade' | 'downgrade' | 'disabled';
   /** Maximum total size of the members' metadata and assignments. They are stored as one record, which must fit in a batch. */
   readonly groupSizeMax: number;
   /** `offset.metadata.max.bytes`. Kafka also counts it in characters. */
@@ -29,6 +37,9 @@ export const groupDefaults: GroupSettings = {
   initialRebalanceDelayMs: 3_000,
   newMemberTimeoutMs: 300_000,
   membersMax: 5_000,
+  modernMembersMax: { consumer: 5_000, share: 200 },
+  subscriptionsMax: 200_000,
+  migrationPolicy: 'bidirectional',
   groupSizeMax: 1 << 20,
   offsetMetadataMax: 4_096,
   offsetsMax: 100_000,
@@ -40,3 +51,6 @@ export const groupSizeMaxIn = (batchSizeMax: number): number => batchSizeMax / 4
 
 /** Maximum length of any name. A stored string has a 16-bit byte length, and a member ID is a name plus a suffix. */
 export const nameLengthMax = 8_000;
+
+/** Kafka's maximum topic name length. */
+export const topicLengthMax = 249;

@@ -1,6 +1,9 @@
+import type { GroupCluster } from '../../model/group-cluster.js';
 import type { GroupError } from '../../model/group-errors.js';
+import type { HeartbeatResult, ModernGroupType } from '../../model/group-members.js';
 import type { CommitRequest, GroupOperation, GroupOperations, GroupResponse } from '../../model/group-requests.js';
 import { failed, ok } from '../../model/result.js';
+import type { ModernChange } from '../records/modern-record.js';
 import type { GroupRecord, OffsetRecord } from '../records/record.js';
 import { type Group, metadataFor, type RequestId } from './group.js';
 import type { Member } from './members.js';
@@ -18,6 +21,8 @@ type Producer = NonNullable<CommitRequest['producer']>;
 export interface Reply {
   readonly requestId: RequestId;
   readonly response: GroupResponse;
+  /** A hint reveals no state, so it does not wait for any record. */
+  readonly isHint?: boolean;
 }
 
 /**
@@ -38,15 +43,17 @@ export class StepContext implements Effects {
   readonly group: Group;
   readonly now: Now;
   readonly settings: GroupSettings;
+  readonly cluster: GroupCluster;
   readonly records: GroupRecord[] = [];
   producer: Producer | undefined;
   readonly replies: Reply[] = [];
   readonly notes: string[] = [];
 
-  constructor(group: Group, now: Now, settings: GroupSettings) {
+  constructor(group: Group, now: Now, settings: GroupSettings, cluster: GroupCluster) {
     this.group = group;
     this.now = now;
     this.settings = settings;
+    this.cluster = cluster;
   }
 
   respond<V extends GroupOperation>(_operation: V, requestId: RequestId, value: GroupOperations[V]['response']): void {
@@ -57,9 +64,22 @@ export class StepContext implements Effects {
     this.replies.push({ requestId, response: failed(memberId === undefined ? { error } : { error, memberId }) });
   }
 
+  reply(requestId: RequestId, response: GroupResponse): void {
+    this.replies.push({ requestId, response });
+  }
+
+  /** Ends an `awaitChange` request. */
+  hint(requestId: RequestId, isChanged: boolean): void {
+    this.replies.push({ requestId, response: ok({ isChanged }), isHint: true });
+  }
+
   record(record: GroupRecord): void {
     this.group.stored.apply(record);
     this.records.push(record);
+  }
+
+  recordModern(type: ModernGroupType, change: ModernChange): void {
+    this.record({ kind: 'modern', groupId: this.group.groupId, type, ...change });
   }
 
   /** Writes an offset in a transaction. An event writes either such records or others, never both. */
@@ -77,6 +97,13 @@ export class StepContext implements Effects {
   /** Restarts a member's session timeout, after a request from it or a response to it. */
   renewSession(member: Member, timeoutMs = member.sessionTimeoutMs): void {
     member.sessionDeadlineMs = this.deadline(timeoutMs);
+  }
+
+  timingOf(type: ModernGroupType): Pick<HeartbeatResult, 'sessionTimeoutMs' | 'heartbeatIntervalMs'> {
+    const config = this.cluster.configOf(this.group.groupId);
+    return type === 'share'
+      ? { sessionTimeoutMs: config.shareSessionTimeoutMs, heartbeatIntervalMs: config.shareHeartbeatIntervalMs }
+      : { sessionTimeoutMs: config.consumerSessionTimeoutMs, heartbeatIntervalMs: config.consumerHeartbeatIntervalMs };
   }
 
   /** Returns the deadline after this delay, and schedules a tick of the group for that time. */

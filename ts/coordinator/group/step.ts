@@ -1,9 +1,20 @@
+import type { GroupCluster } from '../../model/group-cluster.js';
 import type { GroupRequest } from '../../model/group-requests.js';
+import { failed } from '../../model/result.js';
+import { heartbeatAsClassic, joinAsClassic, leaveAsClassic, syncAsClassic } from '../modern/classic-members.js';
+import { checkFetcher } from '../modern/commits.js';
+import { describeModern } from '../modern/describe.js';
+import { restoreModern, tickModern } from '../modern/expiry.js';
+import { modernHeartbeat } from '../modern/heartbeat.js';
+import { downgradeIfPossible, dropModernState } from '../modern/migration.js';
+import { awaitChange, endChangedPolls } from '../modern/polls.js';
+import type { ModernState } from '../modern/state.js';
+import { updateTarget } from '../modern/target.js';
 import type { GroupRecord } from '../records/record.js';
 import { deleteGroup } from './deletion.js';
-import { describeGroup } from './describe.js';
+import { describeGroup, overviewOf } from './describe.js';
 import { tick } from './expiry.js';
-import type { Group, RequestId } from './group.js';
+import { type Group, type RequestId, wrongType } from './group.js';
 import { heartbeat } from './heartbeat.js';
 import { join } from './join.js';
 import { leave } from './leave.js';
@@ -24,21 +35,35 @@ export type GroupEvent =
   /** The log has stored or rejected these records of a transaction. */
   | { readonly kind: 'settled'; readonly records: readonly GroupRecord[]; readonly isStored: boolean }
   | { readonly kind: 'marker'; readonly producerId: number; readonly isCommit: boolean }
+  /** Topics have been created, grown or deleted, or a regular expression has been resolved. */
+  | { readonly kind: 'cluster-changed' }
   /** Sent once, after a replay. */
   | { readonly kind: 'restored' };
 
-/** Applies one event to a group. Deterministic: the result depends only on the group, the event and the time. */
-export function step(group: Group, event: GroupEvent, now: Now, settings: GroupSettings): Effects {
-  const context = new StepContext(group, now, settings);
+/** Applies one event to a group. Deterministic: the result depends only on the group, the event, the time and the cluster. */
+export function step(group: Group, event: GroupEvent, now: Now, settings: GroupSettings, cluster: GroupCluster): Effects {
+  const context = new StepContext(group, now, settings, cluster);
   if (event.kind === 'request') handleRequest(context, event.requestId, event.request, event.freshId);
-  else if (event.kind === 'tick') tick(context);
+  else if (event.kind === 'tick') handleTick(context);
   else if (event.kind === 'sweep') sweep(context);
   else if (event.kind === 'clock-jumped') restamp(context, event);
   else if (event.kind === 'topic-deleted') forgetTopic(context, event);
   else if (event.kind === 'settled') settle(group, event.records, event.isStored);
   else if (event.kind === 'marker') group.stored.endTransaction(event.producerId, event.isCommit);
-  else shedIfTooLarge(context);
+  else if (event.kind === 'restored') restore(context);
+  else if (group.stored.modern !== undefined) updateTarget(context, group.stored.modern);
+  const { modern } = group.stored;
+  if (modern !== undefined && context.records.some(({ kind }) => kind === 'modern')) {
+    endChangedPolls(context, modern);
+    downgradeIfPossible(context, modern);
+  }
   return context;
+}
+
+function handleTick(context: StepContext): void {
+  const { modern } = context.group.stored;
+  if (modern === undefined) tick(context);
+  else tickModern(context, modern);
 }
 
 function settle({ stored }: Group, records: readonly GroupRecord[], isStored: boolean): void {
@@ -46,24 +71,40 @@ function settle({ stored }: Group, records: readonly GroupRecord[], isStored: bo
 }
 
 function handleRequest(context: StepContext, requestId: RequestId, request: GroupRequest, freshId: string): void {
+  const { group, cluster } = context;
+  const { modern } = group.stored;
   switch (request.operation) {
     case 'join':
-      join(context, requestId, request, freshId);
-      break;
     case 'sync':
-      sync(context, requestId, request);
-      break;
     case 'heartbeat':
-      heartbeat(context, requestId, request);
-      break;
     case 'leave':
-      leave(context, requestId, request);
+      if (modern === undefined) handleInClassicGroup(context, requestId, request, freshId);
+      else handleInModernGroup(context, modern, requestId, request, freshId);
+      break;
+    case 'consumerHeartbeat':
+      context.reply(requestId, modernHeartbeat(context, 'consumer', request, freshId));
+      break;
+    case 'shareHeartbeat':
+      context.reply(requestId, modernHeartbeat(context, 'share', request, freshId));
+      break;
+    case 'awaitChange':
+      awaitChange(context, requestId, request);
       break;
     case 'commit':
       commit(context, requestId, request);
       break;
-    case 'fetchOffsets':
-      context.respond('fetchOffsets', requestId, fetchOffsets(context.group.stored, request));
+    case 'fetchOffsets': {
+      const error = checkFetcher(modern, request);
+      if (error === undefined) context.respond('fetchOffsets', requestId, fetchOffsets(group.stored, request));
+      else context.reject(requestId, error);
+      break;
+    }
+    case 'describeModern':
+      if (modern?.type === request.type) context.respond('describeModern', requestId, describeModern(cluster, group.groupId, modern));
+      else context.reply(requestId, failed(wrongType(group.groupId, request.type)));
+      break;
+    case 'overview':
+      context.respond('overview', requestId, overviewOf(group, cluster));
       break;
     case 'deleteOffsets':
       deleteOffsets(context, requestId, request);
@@ -77,6 +118,22 @@ function handleRequest(context: StepContext, requestId: RequestId, request: Grou
   }
 }
 
+type ClassicRequest = Extract<GroupRequest, { readonly operation: 'join' | 'sync' | 'heartbeat' | 'leave' }>;
+
+function handleInClassicGroup(context: StepContext, requestId: RequestId, request: ClassicRequest, freshId: string): void {
+  if (request.operation === 'join') join(context, requestId, request, freshId);
+  else if (request.operation === 'sync') sync(context, requestId, request);
+  else if (request.operation === 'heartbeat') heartbeat(context, requestId, request);
+  else leave(context, requestId, request);
+}
+
+function handleInModernGroup(context: StepContext, modern: ModernState, requestId: RequestId, request: ClassicRequest, freshId: string): void {
+  if (request.operation === 'join') joinAsClassic(context, modern, requestId, { request, freshId });
+  else if (request.operation === 'sync') syncAsClassic(context, modern, requestId, request);
+  else if (request.operation === 'heartbeat') heartbeatAsClassic(context, modern, requestId, request);
+  else leaveAsClassic(context, modern, requestId, request);
+}
+
 function handleDeleteGroup(context: StepContext, requestId: RequestId): void {
   const error = deleteGroup(context);
   if (error === undefined) context.respond('deleteGroup', requestId, undefined);
@@ -84,10 +141,14 @@ function handleDeleteGroup(context: StepContext, requestId: RequestId): void {
 }
 
 /**
- * Rebalances a restored group that exceeds a lowered size limit. Members get a chance to commit, and the first to rejoin
- * stay.
+ * A classic group that exceeds a lowered size limit rebalances. Members get a chance to commit, and the first to rejoin stay.
+ * See modern/migration.ts for a group that is stored as both types, or without a leader.
  */
-function shedIfTooLarge(context: StepContext): void {
+function restore(context: StepContext): void {
   const { group, settings } = context;
+  const { modern, metadata } = group.stored;
+  if (modern !== undefined && metadata === undefined) restoreModern(context, modern);
+  else if (modern !== undefined) dropModernState(context, modern);
   if (group.members.count > settings.membersMax) prepareRebalance(context, 'the group exceeds the maximum size');
+  else if (group.members.count > 0 && group.leaderId === undefined) prepareRebalance(context, 'the group has no leader');
 }

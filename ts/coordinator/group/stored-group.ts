@@ -1,5 +1,7 @@
 import type { CommittedOffset } from '../../model/group-requests.js';
+import { ModernState } from '../modern/state.js';
 import type { GroupMetadata } from '../records/group-metadata.js';
+import type { ModernRecord } from '../records/modern-record.js';
 import type { GroupRecord, OffsetRecord } from '../records/record.js';
 import { PendingOffsets } from './pending-offsets.js';
 
@@ -11,6 +13,7 @@ export class StoredGroup {
   readonly groupId: string;
   readonly pending = new PendingOffsets();
   #metadata: GroupMetadata | undefined;
+  #modern: ModernState | undefined;
   readonly #offsets = new Map<string, Map<number, CommittedOffset>>();
   #offsetsCount = 0;
   #size = 0;
@@ -23,6 +26,11 @@ export class StoredGroup {
     return this.#metadata;
   }
 
+  /** Set if this is a consumer group or a share group. */
+  get modern(): ModernState | undefined {
+    return this.#modern;
+  }
+
   get offsets(): ReadonlyMap<string, ReadonlyMap<number, CommittedOffset>> {
     return this.#offsets;
   }
@@ -33,12 +41,12 @@ export class StoredGroup {
 
   /** Approximate memory use in bytes. */
   get size(): number {
-    return this.#size + this.pending.size;
+    return this.#size + this.pending.size + (this.#modern?.size ?? 0);
   }
 
   /** Whether a replay would find nothing of this group. */
   get isEmpty(): boolean {
-    return this.#metadata === undefined && this.#offsetsCount === 0 && this.pending.count === 0;
+    return this.#metadata === undefined && this.#modern === undefined && this.#offsetsCount === 0 && this.pending.count === 0;
   }
 
   offset(topic: string, partition: number): CommittedOffset | undefined {
@@ -48,6 +56,7 @@ export class StoredGroup {
   /** Applies a record that belongs to no transaction. */
   apply(record: GroupRecord): void {
     if (record.kind === 'group') this.#setMetadata(record.metadata);
+    else if (record.kind === 'modern') this.#applyModern(record);
     else {
       this.pending.supersede(record);
       this.#applyOffset(record);
@@ -72,6 +81,17 @@ export class StoredGroup {
     for (const [topic, partitions] of this.partitions())
       for (const partition of partitions) yield { kind: 'offset', groupId, topic, partition, committed: undefined };
     if (this.#metadata !== undefined) yield { kind: 'group', groupId, metadata: undefined };
+    const modern = this.#modern;
+    if (modern !== undefined) for (const change of modern.tombstones()) yield { kind: 'modern', groupId, type: modern.type, ...change };
+  }
+
+  #applyModern(record: ModernRecord): void {
+    if (this.#modern?.type !== record.type) {
+      if (record.value === undefined) return;
+      this.#modern = new ModernState(record.type);
+    }
+    this.#modern.apply(record);
+    if (this.#modern.isDeleted) this.#modern = undefined;
   }
 
   #applyOffset({ topic, partition, committed }: OffsetRecord): void {

@@ -5,12 +5,14 @@ import { CodecError } from '../../wire/kafka/codec-error.js';
 import { int32, string } from '../../wire/kafka/field.js';
 import { Reader } from '../../wire/kafka/reader.js';
 import { decodeGroupMetadata, encodeGroupMetadata, type GroupMetadata } from './group-metadata.js';
+import { decodeModernRecord, encodeModernRecord } from './modern-codec.js';
+import type { ModernRecord } from './modern-record.js';
 import { decodeOffsetCommit, encodeOffsetCommit } from './offset-commit.js';
 import { VersionedCodec } from './stored.js';
 
 // Encodes and decodes the records of `__consumer_offsets`, in Kafka's own formats so that Kafka tools can read them. The
 // version at the start of the key gives the record type: 0 and 1 are offsets, 2 is group metadata, and higher versions
-// belong to newer group types.
+// belong to consumer groups and share groups.
 
 export interface OffsetRecord {
   readonly kind: 'offset';
@@ -27,7 +29,7 @@ export interface MetadataRecord {
   readonly metadata: GroupMetadata | undefined;
 }
 
-export type GroupRecord = OffsetRecord | MetadataRecord;
+export type GroupRecord = OffsetRecord | MetadataRecord | ModernRecord;
 
 /** Kafka's OffsetCommitKey. */
 const offsetKey = new VersionedCodec('offset key', { group: string, topic: string, partition: int32 }, { last: 1 });
@@ -37,6 +39,7 @@ const groupKey = new VersionedCodec('group key', { group: string }, { last: 2 })
 const groupKeyWritten = 2;
 
 export function encodeRecord(record: GroupRecord, timestampMs: number): LogRecord {
+  if (record.kind === 'modern') return encodeModernRecord(record, timestampMs);
   if (record.kind === 'group') {
     const { groupId, metadata } = record;
     const key = groupKey.encode(groupKeyWritten, { group: groupId });
@@ -51,7 +54,7 @@ export function encodeRecord(record: GroupRecord, timestampMs: number): LogRecor
 export function decodeRecord({ key, value }: LogRecord): Result<GroupRecord | undefined, string> {
   try {
     const kind = new Reader(key).int16();
-    if (kind < 0 || kind > groupKeyWritten) return ok(undefined);
+    if (kind < 0 || kind > groupKeyWritten) return ok(decodeModernRecord(kind, key, value));
     return kind === groupKeyWritten ? ok(decodeGroup(key, value)) : decodeOffset(key, value);
   } catch (error) {
     if (error instanceof CodecError) return failed(error.message);

@@ -1,4 +1,4 @@
-import type { CommittedOffset, FetchedOffsets, GroupRejection } from '../../model/group-requests.js';
+import type { CommittedOffset, FetchedOffsets, FetchOffsetsRequest, GroupRejection } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
 import { ok, type Result } from '../../model/result.js';
 import type { Routing } from '../routing.js';
@@ -8,6 +8,7 @@ import type { PartitionError } from './partition-requests.js';
 
 export interface FetchOffsets {
   readonly groupId: string;
+  readonly member?: FetchOffsetsRequest['member'];
   readonly requiresStable?: boolean | undefined;
   /** `undefined` means all topics with committed offsets. */
   readonly topics: readonly (NamedTopic & { readonly partitions: readonly number[] })[] | undefined;
@@ -30,11 +31,11 @@ export interface FetchedTopic {
  */
 export function fetchOffsets(
   { routing, groups }: { readonly routing: Routing; readonly groups: Groups },
-  { groupId, topics, requiresStable }: FetchOffsets,
+  { groupId, member, topics, requiresStable }: FetchOffsets,
   done: (result: Result<readonly FetchedTopic[], GroupRejection>) => void,
 ): void {
   if (topics === undefined) {
-    groups.send('fetchOffsets', { groupId, topics, requiresStable }, (response) =>
+    groups.send('fetchOffsets', { groupId, member, topics, requiresStable }, (response) =>
       done(response.ok ? ok(forExistingTopics(routing, response.value)) : response),
     );
     return;
@@ -44,7 +45,7 @@ export function fetchOffsets(
   const requested = topics.flatMap(({ name, partitions }, index) =>
     isUnknownId(index) ? [] : [{ topic: known[index]?.name ?? name, topicId: known[index]?.topicId, partitions }],
   );
-  groups.send('fetchOffsets', { groupId, topics: requested, requiresStable }, (response) => {
+  groups.send('fetchOffsets', { groupId, member, topics: requested, requiresStable }, (response) => {
     if (!response.ok) {
       done(response);
       return;

@@ -42,6 +42,8 @@ import { describeCluster } from './schema/60-describe-cluster.js';
 import { describeProducers } from './schema/61-describe-producers.js';
 import { describeTransactions } from './schema/65-describe-transactions.js';
 import { listTransactions } from './schema/66-list-transactions.js';
+import { consumerGroupHeartbeat } from './schema/68-consumer-group-heartbeat.js';
+import { consumerGroupDescribe } from './schema/69-consumer-group-describe.js';
 import { listConfigResources } from './schema/74-list-config-resources.js';
 import { describeTopicPartitions } from './schema/75-describe-topic-partitions.js';
 
@@ -90,6 +92,8 @@ export const apis = [
   describeProducers,
   describeTransactions,
   listTransactions,
+  consumerGroupHeartbeat,
+  consumerGroupDescribe,
   listConfigResources,
   describeTopicPartitions,
 ] as const satisfies readonly Api[];

@@ -4,6 +4,7 @@ import { GroupRuntime } from '../../../../ts/coordinator/runtime.js';
 import { type CoordinatorSettings, coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
 import { createMetricsBuffer } from '../../../../ts/metrics/buffer.js';
 import type { GroupOperation, GroupOperations, JoinRequest } from '../../../../ts/model/group-requests.js';
+import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 import { MemoryLog } from './memory-log.js';
 import { expectOk, type PendingResponse } from './scenario.js';
@@ -19,6 +20,7 @@ export const flushMicrotasks = async () => {
 export class Harness {
   readonly log = new MemoryLog();
   readonly clock = new ManualClock();
+  readonly cluster = new FakeGroupCluster();
   readonly problems: string[] = [];
   readonly notes: string[] = [];
   readonly settings: CoordinatorSettings;
@@ -39,11 +41,11 @@ export class Harness {
 
   #start(): GroupRuntime {
     const random = { bytes: (size: number) => new Uint8Array(size).fill(++this.#seed) };
-    const { log, clock, settings } = this;
+    const { log, cluster, clock, settings } = this;
     const note = (fields: object, text: string) => void this.notes.push(`${JSON.stringify(fields)} ${text}`);
     const debug = { debug: note, info: note };
     const onProblem = (problem: string) => this.problems.push(problem);
-    const options = { log, clock, random, settings, counters: newCounters(), onProblem, debug };
+    const options = { log, cluster, clock, random, settings, counters: newCounters(), onProblem, debug };
     return new GroupRuntime({ partition: 0, partitionsCount: 1, isReplicated: false, ...options });
   }
 

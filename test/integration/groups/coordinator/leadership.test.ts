@@ -1,3 +1,4 @@
+import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { expect, test } from 'vitest';
 import { coordinatorMetrics } from '../../../../ts/coordinator/metrics.js';
 import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
@@ -18,6 +19,7 @@ class Shard {
   readonly openedEpochs: number[] = [];
   log = new MemoryLog();
   readonly groups = new ShardGroups({
+cluster: new FakeGroupCluster(),
     openLog: (_, leaderEpoch) => {
       this.openedEpochs.push(leaderEpoch);
       return this.log;

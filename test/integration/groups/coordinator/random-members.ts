@@ -1,3 +1,4 @@
+import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { decodeRecord } from '../../../../ts/coordinator/records/record.js';
 import { GroupRuntime } from '../../../../ts/coordinator/runtime.js';
 import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
@@ -94,6 +95,7 @@ export class RandomMembers {
     const random = { bytes: (size: number) => new Uint8Array(size).map((_, at) => (at < 3 ? ++this.#seed : this.#run)) };
     const { log } = this;
     return new GroupRuntime({
+cluster: new FakeGroupCluster(),
       partition: 0,
       partitionsCount: 1,
       isReplicated: false,

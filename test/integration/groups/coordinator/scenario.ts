@@ -12,6 +12,7 @@ import type {
   JoinRequest,
   JoinResult,
 } from '../../../../ts/model/group-requests.js';
+import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 
 const groupId = 'g';
 
@@ -35,6 +36,7 @@ export function errorOf<V extends GroupOperation>({ response }: PendingResponse<
 export class Scenario {
   nowMs = 1_000;
   readonly settings: GroupSettings;
+  readonly cluster = new FakeGroupCluster();
   group: Group = newGroup(groupId);
   records: GroupRecord[] = [];
   readonly #pending = new Map<number, PendingResponse<GroupOperation>>();
@@ -63,7 +65,7 @@ export class Scenario {
 
   apply(event: GroupEvent): void {
     const now = { monotonicMs: this.nowMs, wallMs: this.wallMs };
-    const { records, replies } = step(this.group, event, now, this.settings);
+    const { records, replies } = step(this.group, event, now, this.settings, this.cluster);
     this.records.push(...records);
     for (const { requestId, response } of replies) {
       const pending = this.#pending.get(requestId);

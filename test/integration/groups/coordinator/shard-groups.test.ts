@@ -1,3 +1,4 @@
+import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { expect, test } from 'vitest';
 import { coordinatorMetrics } from '../../../../ts/coordinator/metrics.js';
 import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
@@ -21,6 +22,7 @@ function createHarness(handles?: readonly [number, number]) {
   const metricsBuffer = createMetricsBuffer(coordinatorMetrics);
   const clock = new ManualClock();
   const groups = new ShardGroups({
+cluster: new FakeGroupCluster(),
     openLog,
     clock,
     random: { bytes: (size) => new Uint8Array(size) },

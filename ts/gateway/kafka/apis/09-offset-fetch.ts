@@ -12,9 +12,6 @@ import { groupCode, topicForResponse, topicFromRequest } from './group-codes.js'
 import { apiHandler } from './handler.js';
 import { findDuplicates } from './outcome.js';
 
-// The member id and epoch belong to the newer consumer group protocol and are ignored, because any client may fetch a classic
-// group's offsets.
-
 const groupErrorFrom = 2;
 const groupsFrom = 8;
 const topicIdsFrom = 10;
@@ -52,8 +49,9 @@ function fetchGroups(
   const duplicates = findDuplicates(groups.map(({ groupId }) => groupId));
   mapBounded<Request['groups'][number], GroupResponse>(
     distinct(groups, ({ groupId }) => groupId),
-    ({ groupId, topics }, report) => {
-      const requested = { groupId, topics: topicsIn(topics, version), requiresStable: requireStable };
+    ({ groupId, memberId, memberEpoch, topics }, report) => {
+      const member = memberId || memberEpoch >= 0 ? { memberId: memberId ?? '', memberEpoch } : undefined;
+      const requested = { groupId, member, topics: topicsIn(topics, version), requiresStable: requireStable };
       if (duplicates.has(groupId)) report({ groupId, ...duplicateGroup });
       else fetchOffsets(operations, requested, (fetched) => report({ groupId, ...groupResponse(fetched) }));
     },

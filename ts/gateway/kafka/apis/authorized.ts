@@ -29,6 +29,8 @@ export const allTopicOperations = all(
   'alterConfigs',
 );
 
+export const allGroupOperations = all('read', 'delete', 'describe', 'describeConfigs', 'alterConfigs');
+
 export const allClusterOperations = all(
   'create',
   'alter',

@@ -1,10 +1,12 @@
 import { errors } from '../../../model/errors.js';
 import { groupErrors } from '../../../model/group-errors.js';
-import type { PartitionCommit } from '../../../model/group-requests.js';
+import type { GroupRejection, PartitionCommit } from '../../../model/group-requests.js';
 import type { TopicId } from '../../../model/ids.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import type { NamedTopic } from '../../operations/named-topic.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
+import { messageOf } from './handler.js';
+import type { Outcome } from './outcome.js';
 
 /** Returns the Kafka error code for an error from a group coordinator or from the operation that called it. */
 export function groupCode(error: PartitionError): number {
@@ -12,6 +14,11 @@ export function groupCode(error: PartitionError): number {
   return error in groupErrors
     ? groupErrors[error as keyof typeof groupErrors]
     : errors[error as Exclude<typeof error, keyof typeof groupErrors>].kafka;
+}
+
+/** The error code and message fields for a coordinator's rejection. */
+export function groupErrorOf({ error, message }: GroupRejection): Outcome {
+  return { errorCode: groupCode(error), errorMessage: message === undefined ? null : messageOf({ error: 'internal', message }) };
 }
 
 /** Reads a topic reference from a request. Versions from `idsFrom` on identify topics by id. */

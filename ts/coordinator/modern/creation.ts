@@ -1,0 +1,24 @@
+import { assert } from '../../model/assert.js';
+import type { ModernGroupType } from '../../model/group-members.js';
+import type { GroupRejection } from '../../model/group-requests.js';
+import { canDiscard, hasMembers, wrongType } from '../group/group.js';
+import type { StepContext } from '../group/step-context.js';
+import { upgrade } from './migration.js';
+import type { ModernState } from './state.js';
+
+/**
+ * Makes the group one of this type, or rejects that and changes nothing. A classic group can become a consumer group and keeps
+ * its offsets. A share group needs an unused ID.
+ */
+export function ensureModernGroup(context: StepContext, type: ModernGroupType): GroupRejection | undefined {
+  const { group } = context;
+  const { modern } = group.stored;
+  if (modern !== undefined) return modern.type === type ? undefined : wrongType(group.groupId, type);
+  if (type === 'share' && (hasMembers(group) || !canDiscard(group))) return wrongType(group.groupId, type);
+  return upgrade(context, type);
+}
+
+export function modernOf({ group }: StepContext): ModernState {
+  assert(group.stored.modern !== undefined, 'the group is a classic group');
+  return group.stored.modern;
+}

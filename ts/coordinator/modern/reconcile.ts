@@ -1,0 +1,74 @@
+import type { TopicPartitions } from '../../model/group-members.js';
+import type { TopicId } from '../../model/ids.js';
+import type { CurrentAssignment } from '../records/modern-record.js';
+import { addPartition, holds, holdsAny, noPartitions } from './partitions.js';
+import type { ModernState } from './state.js';
+
+// Moves one member towards its target assignment. In a consumer group a partition is assigned only while no other member holds
+// it, and a member reaches the target's epoch only after it has given up everything outside its target:
+//
+// ```
+//            must give up partitions                confirms that                the other members have too
+//   stable ──────────────────────────► unrevoked ─────────────────► unreleased ───────────────────────────► stable
+//   (epoch 4)                          (epoch 4)                    (epoch 5)                               (epoch 5)
+// ```
+//
+// A step that has nothing to wait for is skipped. Members of a share group may have the same partition, and skip both.
+
+/** What a member says about itself in a request. */
+export interface Report {
+  readonly memberEpoch: number;
+  /** `undefined` if it has not changed. */
+  readonly owned: readonly TopicPartitions[] | undefined;
+}
+
+/** Whether the member can move on without first giving up a partition. */
+export function canAdvance(modern: ModernState, memberId: string): boolean {
+  const { state, memberEpoch, assigned } = modern.currentOf(memberId);
+  if (state === 'unrevoked') return false;
+  if (memberEpoch !== modern.targetEpoch) return true;
+  if (state === 'stable') return false;
+  for (const [topicId, partitions] of modern.targetOf(memberId))
+    if (partitions.some((each) => !holds(assigned, topicId, each) && !modern.isHeld(topicId, each))) return true;
+  return false;
+}
+
+/** Returns the member's next assignment, or `undefined` if it stays as it is. */
+export function reconcile(modern: ModernState, memberId: string, report: Report): CurrentAssignment | undefined {
+  const current = modern.currentOf(memberId);
+  const { owned } = report;
+  const hasRevoked = current.state === 'unrevoked' && owned !== undefined && !holdsAny(current.revoking, owned);
+  if (!hasRevoked && !canAdvance(modern, memberId)) return undefined;
+  const { kept, revoking } = split(modern, memberId);
+  const inEpoch = (memberEpoch: number) => {
+    const previousEpoch = memberEpoch === current.memberEpoch ? current.previousEpoch : report.memberEpoch;
+    return { memberEpoch, previousEpoch };
+  };
+  if (modern.type === 'consumer' && revoking.size > 0 && (owned === undefined || holdsAny(revoking, owned))) {
+    // A new epoch fences the member's commits for the partitions that it has just given up.
+    const memberEpoch = hasRevoked ? Math.min(current.memberEpoch + 1, modern.targetEpoch) : current.memberEpoch;
+    return { ...inEpoch(memberEpoch), state: 'unrevoked', assigned: kept, revoking };
+  }
+  let state: CurrentAssignment['state'] = 'stable';
+  for (const [topicId, partitions] of modern.targetOf(memberId)) {
+    for (const partition of partitions) {
+      if (modern.type === 'consumer' && holds(kept, topicId, partition)) continue;
+      // The target may have returned to a partition that this member has just given up.
+      if (modern.isHeld(topicId, partition) && !holds(current.revoking, topicId, partition)) state = 'unreleased';
+      else addPartition(kept, topicId, partition, modern.targetEpoch);
+    }
+  }
+  return { ...inEpoch(modern.targetEpoch), state, assigned: kept, revoking: noPartitions };
+}
+
+/** Divides the member's partitions into those in its target and the rest. */
+function split(modern: ModernState, memberId: string) {
+  const target = modern.targetOf(memberId);
+  const kept = new Map<TopicId, Map<number, number>>();
+  const revoking = new Map<TopicId, Map<number, number>>();
+  for (const [topicId, epochs] of modern.currentOf(memberId).assigned) {
+    const wanted = new Set(target.get(topicId));
+    for (const [partition, epoch] of epochs) addPartition(wanted.has(partition) ? kept : revoking, topicId, partition, epoch);
+  }
+  return { kept, revoking };
+}

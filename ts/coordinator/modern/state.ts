@@ -1,0 +1,195 @@
+import type { ModernGroupType } from '../../model/group-members.js';
+import type { TopicId } from '../../model/ids.js';
+import type { Assignment } from '../assignors/assignor.js';
+import type { CurrentAssignment, GroupEpoch, MemberMetadata, ModernChange, TargetEpoch } from '../records/modern-record.js';
+import { noPartitions } from './partitions.js';
+
+/** The epoch of a new group. Member epoch 0 is reserved for requests to join. */
+export const initialEpoch = 1;
+
+export type Subscription = Pick<MemberMetadata, 'topics' | 'regex'>;
+
+/** A subscription and the members that have it. */
+interface SharedSubscription extends Subscription {
+  readonly memberIds: Set<string>;
+}
+
+const unassigned: CurrentAssignment = {
+  memberEpoch: 0,
+  previousEpoch: 0,
+  state: 'stable',
+  assigned: noPartitions,
+  revoking: noPartitions,
+};
+
+/**
+ * The persistent state of a consumer group or a share group: the latest value of each of its keys in the log, and indexes over
+ * them. Compaction may leave the keys in any order, so no record depends on another.
+ */
+export class ModernState {
+  readonly type: ModernGroupType;
+  #epoch: GroupEpoch | undefined;
+  #targetEpoch: TargetEpoch | undefined;
+  readonly #members = new Map<string, MemberMetadata>();
+  readonly #targets = new Map<string, Assignment>();
+  readonly #current = new Map<string, CurrentAssignment>();
+  readonly #instances = new Map<string, string>();
+  readonly #subscriptions = new Map<string, SharedSubscription>();
+  /** How many members hold each partition of a consumer group. It exceeds 1 only between the records of one change. */
+  readonly #holders = new Map<TopicId, Map<number, number>>();
+  #classicCount = 0;
+  #size = 0;
+
+  constructor(type: ModernGroupType) {
+    this.type = type;
+  }
+
+  /** Increases whenever the members, their subscriptions or the subscribed topics change. */
+  get epoch(): number {
+    return this.#epoch?.epoch ?? initialEpoch;
+  }
+
+  get topicsHash(): number {
+    return this.#epoch?.topicsHash ?? 0;
+  }
+
+  get targetEpoch(): number {
+    return this.#targetEpoch?.epoch ?? initialEpoch;
+  }
+
+  /** Wall-clock time of the last target assignment. In an empty group, that is when the last member left. */
+  get assignedAtMs(): number {
+    return this.#targetEpoch?.assignedAtMs ?? 0;
+  }
+
+  get members(): ReadonlyMap<string, MemberMetadata> {
+    return this.#members;
+  }
+
+  /** The distinct subscriptions. Most groups have one. */
+  get subscriptions(): Iterable<Subscription & { readonly memberIds: ReadonlySet<string> }> {
+    return this.#subscriptions.values();
+  }
+
+  /** The number of members that use the classic protocol. */
+  get classicCount(): number {
+    return this.#classicCount;
+  }
+
+  /** Approximate memory use in bytes. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /** Whether all of its keys have been deleted. */
+  get isDeleted(): boolean {
+    const keysCount = this.#members.size + this.#targets.size + this.#current.size;
+    return keysCount === 0 && this.#epoch === undefined && this.#targetEpoch === undefined;
+  }
+
+  targetOf(memberId: string): Assignment {
+    return this.#targets.get(memberId) ?? noPartitions;
+  }
+
+  currentOf(memberId: string): CurrentAssignment {
+    return this.#current.get(memberId) ?? unassigned;
+  }
+
+  memberIdOf(instanceId: string | undefined): string | undefined {
+    return instanceId === undefined ? undefined : this.#instances.get(instanceId);
+  }
+
+  /** Whether a member of a consumer group has this partition, or has not yet confirmed its revocation. */
+  isHeld(topicId: TopicId, partition: number): boolean {
+    return this.#holders.get(topicId)?.has(partition) === true;
+  }
+
+  /** The IDs in all keys. After a crash, some may belong to no member. */
+  storedMemberIds(): ReadonlySet<string> {
+    return new Set([...this.#members.keys(), ...this.#targets.keys(), ...this.#current.keys()]);
+  }
+
+  /** The member's own record goes first, so that a crash cannot leave a member whose partitions are free. */
+  tombstonesOf(memberId: string): readonly ModernChange[] {
+    const keys = [['member', this.#members] as const, ['target', this.#targets] as const, ['current', this.#current] as const];
+    return keys.filter(([, values]) => values.has(memberId)).map(([part]) => ({ part, memberId, value: undefined }));
+  }
+
+  tombstones(): readonly ModernChange[] {
+    const ofMembers = [...this.storedMemberIds()].flatMap((memberId) => this.tombstonesOf(memberId));
+    return [...ofMembers, { part: 'targetEpoch', value: undefined }, { part: 'epoch', value: undefined }];
+  }
+
+  apply(change: ModernChange): void {
+    if (change.part === 'epoch') this.#epoch = change.value;
+    else if (change.part === 'targetEpoch') this.#targetEpoch = change.value;
+    else if (change.part === 'member')
+      replace(this.#members, change, (member, step) => this.#indexMember(change.memberId, member, step));
+    else if (change.part === 'target') replace(this.#targets, change, (target, step) => this.#indexTarget(target, step));
+    else replace(this.#current, change, (current, step) => this.#indexCurrent(current, step));
+  }
+
+  #indexMember(memberId: string, member: MemberMetadata, step: Step): void {
+    const { instanceId, topics, regex } = member;
+    this.#size += step * (memberOverhead + memberSize(memberId, member));
+    if (member.classic !== undefined) this.#classicCount += step;
+    if (instanceId !== undefined && step > 0) this.#instances.set(instanceId, memberId);
+    else if (instanceId !== undefined && this.#instances.get(instanceId) === memberId) this.#instances.delete(instanceId);
+    const key = JSON.stringify([topics, regex]);
+    const shared = this.#subscriptions.get(key) ?? { topics, regex, memberIds: new Set() };
+    if (step > 0) shared.memberIds.add(memberId);
+    else shared.memberIds.delete(memberId);
+    if (shared.memberIds.size > 0) this.#subscriptions.set(key, shared);
+    else this.#subscriptions.delete(key);
+  }
+
+  #indexTarget(target: Assignment, step: Step): void {
+    for (const partitions of target.values()) this.#size += step * (topicOverhead + 8 * partitions.length);
+  }
+
+  #indexCurrent({ assigned, revoking }: CurrentAssignment, step: Step): void {
+    for (const [topicId, epochs] of [...assigned, ...revoking]) {
+      this.#size += step * (topicOverhead + 48 * epochs.size);
+      if (this.type === 'share') continue;
+      const counts = this.#holders.get(topicId) ?? new Map<number, number>();
+      for (const partition of epochs.keys()) {
+        const count = (counts.get(partition) ?? 0) + step;
+        if (count > 0) counts.set(partition, count);
+        else counts.delete(partition);
+      }
+      if (counts.size > 0) this.#holders.set(topicId, counts);
+      else this.#holders.delete(topicId);
+    }
+  }
+}
+
+/** 1 adds a value to the indexes, and -1 removes it. */
+type Step = 1 | -1;
+
+function replace<T>(
+  values: Map<string, T>,
+  { memberId, value }: { readonly memberId: string; readonly value: T | undefined },
+  index: (value: T, step: Step) => void,
+): void {
+  const before = values.get(memberId);
+  if (before !== undefined) index(before, -1);
+  if (value === undefined) values.delete(memberId);
+  else {
+    values.set(memberId, value);
+    index(value, 1);
+  }
+}
+
+const memberOverhead = 512;
+const topicOverhead = 96;
+
+/** The approximate size of a member's record, counting a character as one byte. */
+export function memberSize(memberId: string, member: MemberMetadata): number {
+  const { instanceId = '', rackId = '', regex = '', clientId, clientHost, topics, classic } = member;
+  const protocolsSize = classic?.protocols.reduce((size, { name, metadata }) => size + name.length + metadata.length + 8, 0) ?? 0;
+  return textSize([memberId, instanceId, rackId, regex, clientId, clientHost]) + textSize(topics) + protocolsSize;
+}
+
+export function textSize(texts: readonly string[]): number {
+  return texts.reduce((size, text) => size + text.length + 2, 0);
+}

@@ -1,0 +1,34 @@
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { consumerGroupHeartbeat } from '../../../wire/kafka/schema/68-consumer-group-heartbeat.js';
+import { formatClientHost, groupErrorOf, orUndefined } from './group-codes.js';
+import { apiHandler } from './handler.js';
+
+const ownMemberIdFrom = 1;
+
+export const consumerGroupHeartbeatHandler = apiHandler(consumerGroupHeartbeat, (context, request, respond, version) => {
+  const { groupId, memberId, memberEpoch, rebalanceTimeoutMs } = request;
+  if (groupId === '' || (memberId === '' && version >= ownMemberIdFrom)) {
+    const errorMessage = `${groupId === '' ? 'GroupId' : 'MemberId'} can't be empty.`;
+    respond({ errorCode: kafkaErrors.INVALID_REQUEST.code, errorMessage });
+    return;
+  }
+  const heartbeat = {
+    groupId,
+    memberId,
+    memberEpoch,
+    clientId: context.clientId ?? '',
+    clientHost: formatClientHost(context.clientHost),
+    instanceId: orUndefined(request.instanceId),
+    rackId: orUndefined(request.rackId),
+    rebalanceTimeoutMs: rebalanceTimeoutMs === -1 ? undefined : rebalanceTimeoutMs,
+    topics: orUndefined(request.subscribedTopicNames),
+    regex: orUndefined(request.subscribedTopicRegex),
+    assignor: orUndefined(request.serverAssignor),
+    owned: orUndefined(request.topicPartitions),
+  };
+  context.operations.groups.send('consumerHeartbeat', heartbeat, (response) => {
+    if (!response.ok) return respond(groupErrorOf(response.error));
+    const { assignment, ...member } = response.value;
+    respond({ ...member, errorCode: 0, assignment: assignment && { topicPartitions: assignment } });
+  });
+});
