@@ -1,3 +1,4 @@
+import { groupConfigSettingsOf } from '../model/group-config.js';
 import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
@@ -180,7 +181,7 @@ export class Node {
           log.warn({ host }, `closed a connection to the peer port: ${reason}`);
       },
     });
-    const facts = { nodeId, autoCreateTopics: config['auto.create.topics.enable'] };
+    const facts = { nodeId, autoCreateTopics: config['auto.create.topics.enable'], groupSettings: groupConfigSettingsOf(config) };
     const { batchSizeMax } = directory.report;
     const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax);
     const node = { dataDirectory: resolve(config.data), settings: nodeSettings(config) };

@@ -1,3 +1,4 @@
+import type { GroupCluster } from '../model/group-cluster.js';
 import type { CoordinatorSettings } from '../coordinator/settings.js';
 import { ShardGroups } from '../coordinator/shard-groups.js';
 import { assert } from '../model/assert.js';
@@ -42,6 +43,7 @@ export interface ShardSubsystemOptions {
   /** Receives the changes that this shard proposes for the partitions it leads. A single node has none. */
   readonly onIsrProposals?: (proposals: readonly IsrProposal[]) => void;
   readonly coordinators: CoordinatorSettings;
+  readonly cluster: GroupCluster;
   /** Receives a message for the operator that says why some groups are currently unavailable. */
   readonly onGroupsProblem: (problem: string) => void;
   readonly log: DebugLog;
@@ -74,6 +76,7 @@ export function startShard(
     clock,
     random: systemRandom,
     settings: options.coordinators,
+    cluster: options.cluster,
     metricsBuffer: groupsMetricsBuffer,
     onProblem: options.onGroupsProblem,
     debug: options.log,

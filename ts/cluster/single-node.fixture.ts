@@ -1,3 +1,4 @@
+import { defaultGroupConfigSettings } from '../model/group-config.js';
 import { metadataVersions } from '../model/cluster.js';
 import type { Clock } from '../model/ports.js';
 import type { TopicDefaults } from '../model/topic-config.js';
@@ -37,6 +38,7 @@ export function singleNodeOptions(node: SingleNode): ControlPlaneOptions {
       defaults: { partitions, replicationFactor: 1, partitionsMax: 1000 },
       offsetsTopic,
       transactionsTopic: { configs: {} },
+ groupSettings: defaultGroupConfigSettings,
     },
   };
 }

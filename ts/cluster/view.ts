@@ -1,3 +1,5 @@
+import type { GroupConfig, GroupConfigSettings } from '../model/group-config.js';
+import { type GroupConfigChanges, GroupConfigTable } from '../model/group-config-table.js';
 import { type ClusterNode, noNode } from '../model/cluster.js';
 import type { TopicId } from '../model/ids.js';
 import type { ClusterView, TopicRoute } from '../model/ports.js';
@@ -22,17 +24,21 @@ export interface ViewChange {
   readonly cluster?: ViewedCluster | undefined;
   readonly changed: readonly ViewedTopic[];
   readonly removed: readonly { readonly topicId: TopicId; readonly name: string }[];
+  readonly groups?: GroupConfigChanges;
 }
 
 export interface StaticViewInfo {
   readonly nodeId: number;
   readonly autoCreateTopics: boolean;
+  /** If absent, the built-in defaults apply. */
+  readonly groupSettings?: GroupConfigSettings;
 }
 
 /** A gateway's view of the cluster, updated by the changes that the controller publishes. Each gateway thread has one. */
 export class View implements ClusterView {
   readonly nodeId: number;
   readonly autoCreateTopics: boolean;
+  readonly groupConfigs: GroupConfigTable;
   clusterId = '';
   nodes: readonly ClusterNode[] = [];
   controllerId = noNode;
@@ -42,14 +48,16 @@ export class View implements ClusterView {
   readonly #byId = new Map<TopicId, ViewedTopic>();
   readonly #byName = new Map<string, ViewedTopic>();
 
-  constructor({ nodeId, autoCreateTopics }: StaticViewInfo) {
+  constructor({ nodeId, autoCreateTopics, groupSettings }: StaticViewInfo) {
     this.nodeId = nodeId;
     this.autoCreateTopics = autoCreateTopics;
+    this.groupConfigs = new GroupConfigTable(groupSettings);
   }
 
   /** Applies a change and returns the topics that were created, changed or deleted. */
-  apply({ cluster, changed, removed }: ViewChange): readonly { readonly name: string; readonly topicId: TopicId }[] {
+  apply({ cluster, changed, removed, groups = [] }: ViewChange): readonly { readonly name: string; readonly topicId: TopicId }[] {
     Object.assign(this, cluster);
+    this.groupConfigs.apply(groups);
     for (const { topicId, name } of removed) {
       this.#byId.delete(topicId);
       // A new topic may have reused the name.
@@ -76,5 +84,9 @@ export class View implements ClusterView {
 
   configsOf(name: string): TopicConfigs | undefined {
     return this.#byName.get(name)?.configs;
+  }
+
+  groupConfigOf(groupId: string): GroupConfig {
+    return this.groupConfigs.effective(groupId);
   }
 }

@@ -2,6 +2,7 @@
 // in the environment, or by name in millrace.config.json. Later sources override earlier ones: hardware profile, file,
 // environment, options. docs/generated/broker-configs.md is generated from this table.
 
+import { groupConfigSettings } from './group-config.js';
 import { logLevels } from './log-level.js';
 import type { Address } from './quantities.js';
 import { type TopicDefaultRow, topicDefaultSettings } from './topic-defaults.js';
@@ -527,6 +528,7 @@ export const brokerSettings = {
     default: 'bidirectional',
     help: 'Whether a group that has members may be upgraded from the classic protocol to the consumer protocol, and downgraded again.',
   },
+  ...groupConfigSettings,
   ...topicDefaultSettings,
 } as const satisfies Readonly<Record<string, SettingRow>>;
 

@@ -1,3 +1,5 @@
+import type { GroupConfig } from './group-config.js';
+import type { GroupConfigTable } from './group-config-table.js';
 import type { ClusterNode, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from './cluster.js';
 import type { Failure } from './errors.js';
 import type { TopicId } from './ids.js';
@@ -481,6 +483,8 @@ export interface ClusterCommands {
   alterTopic(name: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
   /** Changes the cluster's defaults for topic configs. The names are those of broker settings, such as `log.retention.ms`. */
   alterTopicDefaults(change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
+  /** The group need not exist. */
+  alterGroupConfigs(groupId: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
   electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>>;
   describeQuorum(): Promise<Result<QuorumDescription, Failure>>;
   /** Allocates a producer ID that has never been used. */
@@ -538,6 +542,9 @@ export interface ClusterView {
   topics(): Iterable<TopicRoute>;
   /** The configs set explicitly on the topic. */
   configsOf(name: string): TopicConfigs | undefined;
+  /** The values in effect for a group, which need not exist. */
+  groupConfigOf(groupId: string): GroupConfig;
+  readonly groupConfigs: Pick<GroupConfigTable, 'describe' | 'groupIds'>;
 }
 
 /** Provides the current cluster view and notifies of changes. */

@@ -1,5 +1,6 @@
 // One run of a node: the shipped control plane and Raft on a real directory, with stand-ins for shards and gateways.
 
+import { defaultGroupConfigSettings } from '../../../ts/model/group-config.js';
 import { ControlPlane, type ControlPlaneEvents } from '../../../ts/cluster/control-plane.js';
 import { View } from '../../../ts/cluster/view.js';
 import type { PartitionName, ShardAssignment } from '../../../ts/model/assignment.js';
@@ -70,6 +71,7 @@ export class NodeRun {
           defaults: { partitions: 2, replicationFactor: undefined, partitionsMax: 1000 },
           offsetsTopic: { configs: {} },
           transactionsTopic: { configs: {} },
+ groupSettings: defaultGroupConfigSettings,
         },
         peers: {
           network: network.endpointOf(nodeId, this.process),

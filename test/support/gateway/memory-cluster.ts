@@ -1,3 +1,4 @@
+import { GroupConfigTable } from '../../../ts/model/group-config-table.js';
 import type { TopicId } from '../../../ts/model/ids.js';
 import type {
   ClusterCommands,
@@ -23,6 +24,7 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
   readonly configs = new Map<string, Record<string, string>>();
   autoCreateTopics = true;
   shards = 1;
+  readonly groupConfigs = new GroupConfigTable();
   #topicNumber = 0;
   #handles = 0;
   #producers = 0;
@@ -54,6 +56,8 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
       topicById: (id) => [...this.topics.values()].find(({ topicId }) => topicId === id),
       topics: () => this.topics.values(),
       configsOf: (name): TopicConfigs | undefined => this.configs.get(name),
+      groupConfigOf: (groupId) => this.groupConfigs.effective(groupId),
+      groupConfigs: this.groupConfigs,
     };
   }
 
@@ -190,6 +194,10 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
   }
 
   async alterTopicDefaults(): Promise<Result<void, Failure>> {
+    return failed({ error: 'invalid-config' });
+  }
+
+  async alterGroupConfigs(): Promise<Result<void, Failure>> {
     return failed({ error: 'invalid-config' });
   }
 

@@ -20,6 +20,7 @@ const { handlers } = await import(`${dist}gateway/kafka/apis/index.js`);
 const { ProducerSequenceGuard } = await import(`${dist}gateway/operations/sequence-guard.js`);
 const { Reader } = await import(`${dist}wire/kafka/reader.js`);
 const { readBrokerConfig } = await import(`${dist}model/broker-config-reader.js`);
+const { groupConfigSettingsOf } = await import(`${dist}model/group-config.js`);
 const { topicDefaultsOf } = await import(`${dist}model/topic-defaults.js`);
 const { createConnectionLimiter } = await import(`${dist}native/connection-limiter.js`);
 const { DataDirectory } = await import(`${dist}native/log.js`);
@@ -109,7 +110,7 @@ export class Broker {
     );
     const viewApplied = new FanIn(shards, (/** @type {number} */ version) => this.controlPlane.viewApplied(version));
     const coordinators = coordinatorSettings(config);
-    const facts = { nodeId: 1, autoCreateTopics: true };
+    const facts = { nodeId: 1, autoCreateTopics: true, groupSettings: groupConfigSettingsOf(config) };
     const node = { dataDirectory: config.data, settings: [] };
     const connectionLimiter = createConnectionLimiter(10);
     this.#threads = threads.map((/** @type {any} */ wiring) => {

@@ -1,3 +1,4 @@
+import { groupConfigSettingsOf } from '../../model/group-config.js';
 import type { ControlPlaneOptions } from '../../cluster/control-plane.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
 import { metadataVersions } from '../../model/cluster.js';
@@ -31,6 +32,7 @@ export function controlPlaneOptions(
     settings: {
       offsetsTopic: offsetsTopicSettings(config),
       transactionsTopic: transactionsTopicSettings(config),
+      groupSettings: groupConfigSettingsOf(config),
       defaults: {
         partitions: config['num.partitions'],
         replicationFactor: config['default.replication.factor'],

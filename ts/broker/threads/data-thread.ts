@@ -1,3 +1,4 @@
+import { ClusterCatalog } from '../../coordinator/cluster/cluster-catalog.js';
 import { closeSync } from 'node:fs';
 import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
 import type { CoordinatorSettings } from '../../coordinator/settings.js';
@@ -53,6 +54,7 @@ export class DataThread {
   readonly #shards = new Map<number, ShardSubsystem>();
   /** The transaction coordinators, by shard. They are not part of their shard, because they write markers through the gateway. */
   readonly #transactions = new Map<number, ShardTransactions>();
+  readonly #catalog: ClusterCatalog;
   readonly #wakes: Counter;
   readonly #busy: Gauge;
   /** Topics with committed offsets. Their end offsets are reported so that group lag can be computed. */
@@ -72,6 +74,7 @@ export class DataThread {
     this.#log = new ThreadLog(clock, (line) => send({ kind: 'log', line }));
     const doorbell = watchDoorbell(openDoorbell(wiring.doorbell), () => this.#loop.wake());
     this.#stopWatching = () => doorbell.close();
+    this.#catalog = new ClusterCatalog(clock, facts.groupSettings);
     for (const shard of wiring.shards) this.#openShard(shard, start, clock);
     if (start.core !== undefined) this.#pinToCore(start.core);
     const sendCommand = (id: number, call: CommandCall) => send({ kind: 'command', id, call });
@@ -104,6 +107,7 @@ export class DataThread {
       loop: this.#loop,
       doorbell: wiring.doorbell,
       coordinators,
+      cluster: this.#catalog,
       log: this.#log,
       onOffline: (reason) => this.#send({ kind: 'offline', shard, reason }),
       onIsrProposals: (proposals) => this.#send({ kind: 'isr-proposals', proposals }),
@@ -193,6 +197,8 @@ export class DataThread {
 
   /** Updates the coordinators before the gateways, so that a request routed to a coordinator always finds it. */
   #applyView({ changed, removed, ...change }: ViewChange): void {
+    const topics = changed.map(({ route: { name, topicId, partitions } }) => ({ name, topicId, partitionsCount: partitions.length }));
+    this.#catalog.apply({ changed: topics, removed, groups: change.groups });
     for (const { groups } of this.#shards.values()) for (const { name, topicId } of removed) groups.forgetTopic(name, topicId);
     for (const { route } of changed)
       if (route.name === offsetsTopic || route.name === transactionsTopic) this.#assignCoordinators(route);
@@ -277,6 +283,7 @@ export class DataThread {
   /** Called after every gateway of the node has drained, so no requests are in flight. */
   async #close(): Promise<void> {
     this.#stopReporting();
+    this.#catalog.close();
     for (const transactions of this.#transactions.values()) transactions.close();
     await Promise.all(this.gateways.map((gateway) => gateway.close()));
     this.#loop.stop();

@@ -20,6 +20,7 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   addPartitions: ClusterCommands['addPartitions'] = (...args) => this.#call('addPartitions', args);
   alterTopic: ClusterCommands['alterTopic'] = (...args) => this.#call('alterTopic', args);
   alterTopicDefaults: ClusterCommands['alterTopicDefaults'] = (...args) => this.#call('alterTopicDefaults', args);
+  alterGroupConfigs: ClusterCommands['alterGroupConfigs'] = (...args) => this.#call('alterGroupConfigs', args);
   electLeaders: ClusterCommands['electLeaders'] = (...args) => this.#call('electLeaders', args);
   describeQuorum: ClusterCommands['describeQuorum'] = (...args) => this.#call('describeQuorum', args);
   allocateProducer: ClusterCommands['allocateProducer'] = (...args) => this.#call('allocateProducer', args);

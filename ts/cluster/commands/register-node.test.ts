@@ -36,8 +36,8 @@ test.each<Partial<NodeRegistration>>([
 });
 
 test('a rolling upgrade raises the metadata version only after the last node, and then keeps older releases out', () => {
-  const cluster = new TestCluster(3);
   const supporting = (min: number, max: number) => ({ metadataVersions: { min, max } });
+  const cluster = new TestCluster(3, () => supporting(1, 1));
   const register = (min: number, max: number) =>
     registerNode(cluster.image, { ...nextStart(cluster.image, 3), ...supporting(min, max) });
   cluster.fence(3);

@@ -1,6 +1,8 @@
 // The requests that a node sends to the controller. They cross the network as JSON, so each has a check for its shape. The
 // values are validated where the request is decided.
 
+import type { GroupConfigSettings } from '../../model/group-config.js';
+import { alterGroupConfigs } from '../commands/alter-group-configs.js';
 import type { QuorumDescription } from '../../model/cluster.js';
 import { isTopicId, type TopicId } from '../../model/ids.js';
 import { offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
@@ -30,6 +32,8 @@ export interface ControllerSettings {
   readonly offsetsTopic: Omit<NewTopic, 'name'>;
   /** Settings for creating `__transaction_state`. */
   readonly transactionsTopic: Omit<NewTopic, 'name'>;
+  /** The defaults and bounds of group configs. */
+  readonly groupSettings: GroupConfigSettings;
 }
 
 /**
@@ -120,6 +124,9 @@ const decisions = {
   alterTopic: once({ name: isText, ...configChange }, alterTopic),
   deleteTopic: once({ name: isText, topicId: optional(isId) }, deleteTopic),
   alterTopicDefaults: once(configChange, alterTopicDefaults),
+  alterGroupConfigs: once({ groupId: isText, ...configChange }, (image, body: Parameters<typeof alterGroupConfigs>[1], settings) =>
+    alterGroupConfigs(image, body, settings.groupSettings),
+  ),
   electLeaders: once(
     {
       kind: (kind) => kind === 'preferred' || kind === 'unclean',

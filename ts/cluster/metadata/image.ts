@@ -1,3 +1,4 @@
+import type { GroupConfigs } from '../../model/group-config.js';
 import { type ClusterNode, noNode } from '../../model/cluster.js';
 import type { TopicId } from '../../model/ids.js';
 import type { TopicConfigs, TopicDefaults } from '../../model/topic-config.js';
@@ -109,6 +110,8 @@ export interface Image {
   readonly dynamicSettings: SettingValues;
   /** The defaults that result from both. The object is replaced only when one of them is set. */
   readonly topicDefaults: TopicDefaults;
+  /** By group ID, for the groups that have at least one config. */
+  readonly groupConfigs: ReadonlyMap<string, GroupConfigs>;
 }
 
 export const emptyImage: Image = {
@@ -125,6 +128,7 @@ export const emptyImage: Image = {
   staticSettings: {},
   dynamicSettings: {},
   topicDefaults: {},
+  groupConfigs: new Map(),
 };
 
 /** The highest broker epoch that any node has been given. */

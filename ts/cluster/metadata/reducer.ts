@@ -1,6 +1,8 @@
 // The metadata reducer: (image, records) → image, with the same result on every node. It never throws. Records that
 // contradict the image produce an error, which during replay means that the log is corrupt.
 
+import type { GroupConfigs } from '../../model/group-config.js';
+import type { GroupConfigsSet } from './records/group-configs-set.js';
 import { noNode } from '../../model/cluster.js';
 import type { TopicId } from '../../model/ids.js';
 import { failed, ok, type Result } from '../../model/result.js';
@@ -70,6 +72,7 @@ export class Draft {
   #byName: Map<string, TopicImage> | undefined;
   #collisions: Map<string, ReadonlySet<string>> | undefined;
   #deleted: Map<TopicId, string> | undefined;
+  #groupConfigs: Map<string, GroupConfigs> | undefined;
 
   constructor(before: Image) {
     this.#image = before;
@@ -78,13 +81,14 @@ export class Draft {
 
   /** The current state. It shares maps with the draft, so keep it only if no more records will be applied. */
   get image(): Image {
-    const { topics, byName, collisions, deleted } = this.#image;
+    const { topics, byName, collisions, deleted, groupConfigs } = this.#image;
     return {
       ...this.#image,
       topics: this.#topics ?? topics,
       byName: this.#byName ?? byName,
       collisions: this.#collisions ?? collisions,
       deleted: this.#deleted ?? deleted,
+      groupConfigs: this.#groupConfigs ?? groupConfigs,
       loads: this.#loads.current,
     };
   }
@@ -126,6 +130,8 @@ export class Draft {
         return this.#setNodeState(record);
       case 'topic-defaults-set':
         return this.#setTopicDefaults(record);
+      case 'group-configs-set':
+        return this.#setGroupConfigs(record);
       case 'metadata-version-set':
         return this.#setMetadataVersion(record.version);
       case 'producer-ids-taken':
@@ -253,6 +259,12 @@ export class Draft {
     this.#image = { ...this.#image, staticSettings, dynamicSettings, topicDefaults };
     for (const topicId of this.#allTopics().keys()) this.touched.add(topicId);
     return undefined;
+  }
+
+  #setGroupConfigs({ groupId, configs }: GroupConfigsSet): undefined {
+    this.#groupConfigs ??= new Map(this.#image.groupConfigs);
+    if (Object.keys(configs).length === 0) this.#groupConfigs.delete(groupId);
+    else this.#groupConfigs.set(groupId, configs);
   }
 
   #setMetadataVersion(metadataVersion: number): string | undefined {

@@ -19,6 +19,7 @@ export function snapshotRecords(image: Image): readonly MetadataRecord[] {
       { type: 'topic-deleted', topicId },
     ]),
     ...[...image.topics.values()].flatMap(topicRecords),
+    ...Array.from(image.groupConfigs, ([groupId, configs]) => ({ type: 'group-configs-set', groupId, configs }) as const),
     { type: 'producer-ids-taken', nodeId: 0, end: producerIdsEnd },
   ];
 }

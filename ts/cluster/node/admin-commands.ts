@@ -83,6 +83,12 @@ export class AdminCommands implements ClusterCommands {
     return result.ok ? ok(undefined) : result;
   }
 
+  async alterGroupConfigs(groupId: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
+    const body = { groupId, ...change };
+    const result = validateOnly ? this.#validate('alterGroupConfigs', body) : await this.#run('alterGroupConfigs', body);
+    return result.ok ? ok(undefined) : result;
+  }
+
   electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>> {
     return this.#run('electLeaders', request);
   }

@@ -1,3 +1,4 @@
+import type { GroupConfigChanges } from '../../model/group-config-table.js';
 import type { HostResult, PartitionName } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
 import type { TopicId } from '../../model/ids.js';
@@ -84,7 +85,7 @@ export class ViewPublisher {
     return this.#version;
   }
 
-  /** Publishes the current state of these topics, and of the cluster if that has changed. */
+  /** Publishes the current state of these topics, and of the cluster and the group configs if those have changed. */
   publish(image: Image, topicIds: Iterable<TopicId>): void {
     const changed: ViewedTopic[] = [];
     const removed: ViewChange['removed'][number][] = [];
@@ -99,10 +100,11 @@ export class ViewPublisher {
         this.#names.delete(topicId);
       }
     }
+    const groups = changedGroupConfigs(this.#sent.image, image);
     const cluster = this.#changedCluster(image);
-    if (changed.length + removed.length === 0 && cluster === undefined) return;
+    if (changed.length + removed.length + groups.length === 0 && cluster === undefined) return;
     this.#version += 1;
-    this.#onView({ version: this.#version, cluster, changed, removed });
+    this.#onView({ version: this.#version, cluster, changed, removed, groups });
   }
 
   #changedCluster(image: Image): ViewedCluster | undefined {
@@ -128,6 +130,13 @@ export class ViewPublisher {
     const partitions = missing < 0 ? route.partitions : route.partitions.slice(0, missing);
     return partitions.length === 0 ? undefined : { route: { ...route, partitions }, configs: topic.configs };
   }
+}
+
+function changedGroupConfigs({ groupConfigs: before }: Image, { groupConfigs: after }: Image): GroupConfigChanges {
+  if (before === after) return [];
+  return [...new Set([...before.keys(), ...after.keys()])]
+    .filter((groupId) => before.get(groupId) !== after.get(groupId))
+    .map((groupId) => ({ groupId, configs: after.get(groupId) ?? {} }));
 }
 
 function localStatus(

@@ -5,6 +5,7 @@
 // (native/src/storage/topics/record.rs), and kinds from 256 belong to the consensus engine. test/fixtures/metadata-records.txt
 // holds the encoding of each kind.
 
+import { type GroupConfigsSet, groupConfigsSet } from './group-configs-set.js';
 import { failed, ok, type Result } from '../../../model/result.js';
 import { type ClusterNamed, clusterNamed } from './cluster-named.js';
 import { BadField, FieldReader, FieldWriter } from './fields.js';
@@ -41,7 +42,8 @@ export type MetadataRecord =
   | PartitionsChanged
   | TopicDefaultsSet
   | MetadataVersionSet
-  | TopicWasBuffered;
+  | TopicWasBuffered
+  | GroupConfigsSet;
 
 type KindOf<T extends MetadataRecord['type']> = Kind<Extract<MetadataRecord, { type: T }>>;
 
@@ -62,6 +64,7 @@ const kinds: { readonly [T in MetadataRecord['type']]: KindOf<T> } = {
   'topic-defaults-set': topicDefaultsSet,
   'metadata-version-set': metadataVersionSet,
   'topic-was-buffered': topicWasBuffered,
+  'group-configs-set': groupConfigsSet,
 };
 
 const byKind: ReadonlyMap<number, Kind<MetadataRecord>> = new Map(

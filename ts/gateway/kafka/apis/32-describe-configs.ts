@@ -2,7 +2,7 @@ import { isInternalTopic } from '../../../model/internal-topics.js';
 import { topicNameError } from '../../../model/topic-name.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { describeConfigs } from '../../../wire/kafka/schema/32-describe-configs.js';
-import { type ConfigEntry, clusterEntries, nodeEntries, resourceType, topicEntries } from './config-entries.js';
+import { type ConfigEntry, clusterEntries, groupEntries, nodeEntries, resourceType, topicEntries } from './config-entries.js';
 import { distinct } from './distinct.js';
 import { apiHandler, type RequestContext } from './handler.js';
 import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
@@ -48,9 +48,10 @@ function lookUpConfigs(
       return brokerConfigs(operations, resourceName);
     case resourceType.brokerLogger:
       return { ...rejected('INVALID_REQUEST', brokerLoggerMessage), configs: [] };
-    // Groups have no configs of their own. The settings that apply to all groups are among the broker's.
     case resourceType.group:
-      return { ...succeeded, configs: [] };
+      return resourceName === ''
+        ? { ...rejected('INVALID_REQUEST', 'Group name must not be empty.'), configs: [] }
+        : { ...succeeded, configs: groupEntries(operations.routing.view.groupConfigs.describe(resourceName)) };
     default:
       return { ...rejected('INVALID_REQUEST', `Unsupported config resource type ${type}.`), configs: [] };
   }

@@ -20,7 +20,9 @@ export const listConfigResourcesHandler = apiHandler(
 );
 
 function resourcesOf({ routing: { view } }: RequestContext['operations']) {
-  const topics = [...view.topics()].map(({ name }) => ({ resourceName: name, resourceType: resourceType.topic as number }));
+  const ofType = (type: number, names: Iterable<string | number>) =>
+    Array.from(names, (name) => ({ resourceName: String(name), resourceType: type }));
+  const topics = Array.from(view.topics(), ({ name }) => name);
   const nodeIds = new Set([view.nodeId, ...view.nodes.filter(({ state }) => state !== 'fenced').map(({ nodeId }) => nodeId)]);
-  return [...topics, ...Array.from(nodeIds, (id) => ({ resourceName: String(id), resourceType: resourceType.broker as number }))];
+  return [...ofType(resourceType.topic, topics), ...ofType(resourceType.broker, nodeIds), ...ofType(resourceType.group, view.groupConfigs.groupIds())];
 }

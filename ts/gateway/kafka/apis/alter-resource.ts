@@ -44,13 +44,14 @@ async function alter<R extends Resource>(
   const change = changeOf(resource);
   if (!change.ok) return change.error;
   const { commands } = operations;
-  const result = await (resource.resourceType === resourceType.broker
+  const { resourceType: type, resourceName: name } = resource;
+  const result = await (type === resourceType.broker
     ? commands.alterTopicDefaults(change.value, validateOnly)
-    : commands.alterTopic(resource.resourceName, change.value, validateOnly));
+    : commands[type === resourceType.group ? 'alterGroupConfigs' : 'alterTopic'](name, change.value, validateOnly));
   return result.ok ? succeeded : outcomeOf(result.error);
 }
 
-/** Validates a resource. Only topics and the default broker resource, whose name is empty, can be altered. */
+/** Validates a resource. Only topics, groups and the default broker resource, whose name is empty, can be altered. */
 function validateResource(
   { routing }: RequestContext['operations'],
   { resourceType: type, resourceName, configs }: Resource,
@@ -66,6 +67,8 @@ function validateResource(
       return resourceName === ''
         ? checkDynamic(configs)
         : (checkBrokerId(resourceName, routing.view.nodeId) ?? brokerConfigsReadOnly);
+    case resourceType.group:
+      return undefined;
     case resourceType.brokerLogger:
       return rejected('INVALID_REQUEST', brokerLoggerMessage);
     default:

@@ -1,3 +1,4 @@
+import type { DescribedGroupConfig } from '../../../model/group-config.js';
 import { assert } from '../../../model/assert.js';
 import type { NodeSetting } from '../../../model/node-settings.js';
 import {
@@ -18,7 +19,7 @@ import { topicDefaultRow } from '../../../model/topic-defaults.js';
 
 /** Kafka's numeric codes. */
 export const resourceType = { topic: 2, broker: 4, brokerLogger: 8, clientMetrics: 16, group: 32 } as const;
-const source = { topic: 1, cluster: 3, node: 4, default: 5 } as const;
+const source = { topic: 1, cluster: 3, node: 4, default: 5, group: 8 } as const;
 const configType = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
 
 interface Synonym {
@@ -85,6 +86,10 @@ function keyOf(name: string): TopicConfigKey {
   return key;
 }
 
+export function groupEntries(configs: readonly DescribedGroupConfig[]): readonly ConfigEntry[] {
+  return configs.map((config) => entryOf(config, { name: config.name, value: config.value, source: source[config.source] }, false));
+}
+
 /** Returns the node's settings. They are read-only, because none can be changed for a single node while it runs. */
 export function nodeEntries(settings: readonly NodeSetting[], defaults: TopicDefaults): readonly ConfigEntry[] {
   return settings.map((setting) => entryOf(setting, effectiveValueOf(setting, defaults), true));
@@ -108,7 +113,7 @@ function effectiveValueOf({ name, value, isDefault }: NodeSetting, defaults: Top
   return { name, value: effectiveConfig({}, row.key, defaults), source: given[0]?.source ?? source.default };
 }
 
-function entryOf({ name, type, documentation }: NodeSetting, effective: Synonym, readOnly: boolean): ConfigEntry {
+function entryOf({ name, type, documentation }: Omit<NodeSetting, 'isDefault'>, effective: Synonym, readOnly: boolean): ConfigEntry {
   const { value, source: configSource } = effective;
   return {
     name,

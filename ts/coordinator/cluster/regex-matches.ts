@@ -1,0 +1,140 @@
+import type { Clock } from '../../model/ports.js';
+import { PacedTask } from './paced-task.js';
+import { compileTopicRegex } from './topic-regex.js';
+
+export interface RegexLimits {
+  /** Maximum number of different expressions. */
+  readonly regexesMax: number;
+  /** No new expression is accepted while the results hold this many names in total. */
+  readonly matchesMax: number;
+}
+
+interface Entry {
+  readonly regex: string;
+  /** `undefined` until every name has been tested once. */
+  names: readonly string[] | undefined;
+  /** Index of the next name to test in `#created`. */
+  next: number;
+  /** Matches that are not in `names` yet. */
+  found: string[];
+  isUsed: boolean;
+}
+
+/** Matching stops after this long, and continues after a pause. */
+const sliceMs = 2;
+
+/**
+ * Keeps the topic names that match each regular expression up to date. A new topic is tested once per expression. The
+ * expressions take turns in short slices, so a slow one delays neither the thread nor, by much, the others.
+ */
+export class RegexMatches {
+  readonly #clock: Clock;
+  readonly #limits: RegexLimits;
+  readonly #onChange: () => void;
+  readonly #task: PacedTask;
+  readonly #entries = new Map<string, Entry>();
+  /** The entries that are out of date, in the order of their turns. */
+  readonly #queue = new Set<Entry>();
+  readonly #existing = new Set<string>();
+  /** Topic names in order of creation, including some deleted ones. */
+  #created: string[] = [];
+  #matchesCount = 0;
+
+  /** `onChange` must lead to a call of `dropUnusedAfter`, but not before it returns. */
+  constructor(clock: Clock, limits: RegexLimits, onChange: () => void) {
+    this.#clock = clock;
+    this.#limits = limits;
+    this.#onChange = onChange;
+    this.#task = new PacedTask(clock, () => this.#runSlice());
+  }
+
+  updateTopics(created: readonly string[], deleted: readonly string[]): void {
+    if (created.length + deleted.length === 0) return;
+    for (const name of deleted) this.#existing.delete(name);
+    for (const name of created) {
+      this.#existing.add(name);
+      this.#created.push(name);
+    }
+    const isMostlyDeleted = this.#created.length > 2 * this.#existing.size;
+    if (isMostlyDeleted) this.#created = [...this.#existing];
+    for (const entry of this.#entries.values()) {
+      if (isMostlyDeleted) Object.assign(entry, { next: 0, found: [] });
+      this.#queue.add(entry);
+    }
+    if (this.#queue.size > 0) this.#task.request();
+  }
+
+  /** Returns an error message if the expression is invalid, or new while a limit is reached. */
+  check(regex: string): string | undefined {
+    const compiled = compileTopicRegex(regex);
+    if (!compiled.ok) return compiled.error;
+    const { regexesMax, matchesMax } = this.#limits;
+    if (this.#entries.has(regex) || (this.#entries.size < regexesMax && this.#matchesCount < matchesMax)) return undefined;
+    // Some entries may be unused, and then the client's next attempt succeeds.
+    this.#onChange();
+    return `The coordinator already follows ${this.#entries.size} regular expressions with ${this.#matchesCount} matching topics, which is its limit. Subscribe by name, or use an expression that other members use.`;
+  }
+
+  matching(regex: string): readonly string[] | undefined {
+    const entry = this.#entries.get(regex) ?? this.#add(regex);
+    entry.isUsed = true;
+    return entry.names;
+  }
+
+  /** Forgets the expressions for which `use` does not call `matching`. */
+  dropUnusedAfter(use: () => void): void {
+    for (const entry of this.#entries.values()) entry.isUsed = false;
+    use();
+    for (const entry of this.#entries.values()) {
+      if (entry.isUsed) continue;
+      this.#entries.delete(entry.regex);
+      this.#queue.delete(entry);
+      this.#matchesCount -= entry.names?.length ?? 0;
+    }
+  }
+
+  close(): void {
+    this.#task.cancel();
+  }
+
+  #add(regex: string): Entry {
+    const entry: Entry = { regex, names: undefined, next: 0, found: [], isUsed: true };
+    this.#entries.set(regex, entry);
+    this.#queue.add(entry);
+    this.#task.runSoonest();
+    return entry;
+  }
+
+  #runSlice(): void {
+    const endMs = this.#clock.monotonicMs() + sliceMs;
+    for (const entry of this.#queue) {
+      this.#queue.delete(entry);
+      this.#testNames(entry, endMs);
+      if (entry.next < this.#created.length) this.#queue.add(entry);
+      else this.#publish(entry);
+      if (this.#clock.monotonicMs() >= endMs) break;
+    }
+    if (this.#queue.size > 0) this.#task.request();
+  }
+
+  /** Tests at least one name. The compiled expression is not kept, because its cache of states can grow to megabytes. */
+  #testNames(entry: Entry, endMs: number): void {
+    if (entry.next === this.#created.length) return;
+    const compiled = compileTopicRegex(entry.regex);
+    do {
+      const name = this.#created[entry.next++] ?? '';
+      if (compiled.ok && compiled.value(name)) entry.found.push(name);
+    } while (entry.next < this.#created.length && this.#clock.monotonicMs() < endMs);
+  }
+
+  #publish(entry: Entry): void {
+    const before = entry.names;
+    const all = [...(before ?? []), ...entry.found].sort();
+    const names = all.filter((name, index) => name !== all[index - 1] && this.#existing.has(name));
+    entry.found = [];
+    if (before?.length === names.length && names.every((name, index) => name === before[index])) return;
+    entry.names = names;
+    this.#matchesCount += names.length - (before?.length ?? 0);
+    this.#onChange();
+  }
+}
