@@ -155,6 +155,13 @@ export const clusterTables: readonly Table[] = [
     rows: { 'cluster/transactions': '100 records, 3 replicas' },
   },
   {
+    title: 'Three nodes: group rebalance',
+    description:
+      'Time in ms from the join of a second member to its first record. Millrace has SDK members and 200 joins per run. Kafka has Java members with `group.protocol=consumer`, its default heartbeat interval of 5 s, and 4 joins per run.',
+    columns: { p50: 'ours_p50_ms', p99: 'ours_p99_ms', 'Kafka: p50': 'kafka_p50_ms', 'Kafka: worst': 'kafka_worst_ms' },
+    rows: { 'cluster/rebalance': '6 partitions, 3 replicas' },
+  },
+  {
     title: 'Three nodes: idle',
     description: 'CPU per node without clients, in percent of one core.',
     columns: { Millrace: 'ours_core_percent', Kafka: 'kafka_core_percent', 'CPU ratio': 'cpu_ratio' },

@@ -8,6 +8,7 @@ import { kafkaJars } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 import { type ClusterCase, Clusters } from './cluster/clusters.js';
 import { measureFreeze, measureKill, measureRollingRestart } from './cluster/failover.js';
+import { measureRebalance } from './cluster/rebalance.js';
 import { measureIdle, measureLatency, measureProduceRate } from './cluster/steady-state.js';
 import { measureTransactions } from './cluster/transactions.js';
 
@@ -17,6 +18,7 @@ const measurements = new Map<string, ClusterCase>([
   ['latency', measureLatency],
   ['idle', measureIdle],
   ['transactions', measureTransactions],
+  ['rebalance', measureRebalance],
   ['kill', (clusters) => measureKill(clusters, { partitions: 6, rounds: 20 })],
   ['freeze', measureFreeze],
   ['rolling restart', measureRollingRestart],
