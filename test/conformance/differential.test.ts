@@ -6,6 +6,7 @@ import { describeConfigs } from '../../ts/wire/kafka/schema/32-describe-configs.
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
 import { changedConfigs, configValues, shownConfigs } from './differential/configs.js';
+import { groupConfigs, rejectedHeartbeats } from './differential/consumer-groups.js';
 import { differencesOf } from './differential/facts.js';
 import { coordinatorsReady, members, offsets, staticMembers, unknownMembers } from './differential/groups.js';
 import { knownDifferences } from './differential/known.js';
@@ -53,7 +54,7 @@ const subjects = {
   ...{ addresses, batches, topicRules, idempotence, fetches, fetchSessions, places: offsetLookups, deletedRecords },
   ...{ creations, growth, deletions, descriptions, shownConfigs, changedConfigs },
   configValues: (broker: BrokerProbe) => configValues(broker, configNames),
-  ...{ unknownMembers, members, staticMembers, offsets },
+  ...{ unknownMembers, members, staticMembers, offsets, rejectedHeartbeats, groupConfigs },
   ...{ transactionalIds, classicTransactions, newTransactions, timedOutTransactions, transactionAdministration },
 };
 

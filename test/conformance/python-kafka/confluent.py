@@ -155,15 +155,15 @@ def is_fatal(error):
 class Member:
     """A cooperative group member that consumes and commits on its own thread until it leaves."""
 
-    def __init__(self, group, topic, sessionMs, instance=None):
+    def __init__(self, group, topic, sessionMs, instance=None, protocol="classic"):
         named = {} if instance is None else {"group.instance.id": instance}
-        self.consumer = consumer(**named, **{
-            "group.id": group,
+        classic = {
             "session.timeout.ms": sessionMs,
             "heartbeat.interval.ms": sessionMs // 10,
-            "auto.offset.reset": "earliest",
             "partition.assignment.strategy": "cooperative-sticky",
-        })
+        }
+        chosen = classic if protocol == "classic" else {"group.protocol": protocol}
+        self.consumer = consumer(**named, **chosen, **{"group.id": group, "auto.offset.reset": "earliest"})
         self.consumer.subscribe([topic], on_revoke=self.count_revocation)
         self.assigned = []
         self.values = []

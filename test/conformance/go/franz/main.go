@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -59,7 +60,7 @@ func main() {
 
 func client(more ...kgo.Opt) *kgo.Client {
 	options := []kgo.Opt{
-		kgo.SeedBrokers(os.Args[1]),
+		kgo.SeedBrokers(strings.Split(os.Args[1], ",")...),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchMaxBytes(large),
 		kgo.FetchMaxWait(50 * time.Millisecond),
@@ -280,17 +281,21 @@ func join(args lines.Args) (any, error) {
 	member := &lines.Member{}
 	session := time.Duration(args.SessionMs) * time.Millisecond
 	revoked := func(_ context.Context, _ *kgo.Client, gone map[string][]int32) { member.Revoke(gone[args.Topic]) }
-	consumer := client(
+	options := []kgo.Opt{
 		kgo.ConsumerGroup(args.Group),
 		kgo.ConsumeTopics(args.Topic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.SessionTimeout(session),
-		kgo.HeartbeatInterval(session/10),
+		kgo.HeartbeatInterval(session / 10),
 		kgo.DisableAutoCommit(),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, more map[string][]int32) { member.Assign(more[args.Topic]) }),
 		kgo.OnPartitionsRevoked(revoked),
 		kgo.OnPartitionsLost(revoked),
-	)
+	}
+	if args.Protocol == "consumer" {
+		options = append(options, kgo.ServerSideBalancer())
+	}
+	consumer := client(options...)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -42,6 +42,7 @@ type Args struct {
 	Group        string
 	Member       string
 	SessionMs    int
+	Protocol     string
 	ID           string
 	TimeoutMs    int
 	Offset       int64
