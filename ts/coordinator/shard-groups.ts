@@ -87,7 +87,12 @@ export class ShardGroups implements GroupCoordinator {
   }
 
   list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void {
-    if (this.#terms.unopenedCount > 0) queueMicrotask(() => done(failed(notOpened)));
+    const { partition } = request;
+    if (partition !== undefined) {
+      const runtime = this.#terms.runtimeOf(partition);
+      if (runtime !== undefined) runtime.list(request, done);
+      else queueMicrotask(() => done(failed({ error: this.#terms.errorFor(partition) })));
+    } else if (this.#terms.unopenedCount > 0) queueMicrotask(() => done(failed(notOpened)));
     else listGroups(this.#terms.runtimes, request, done);
   }
 

@@ -38,6 +38,7 @@ import { GatewayMetrics } from './metrics.js';
 import { MetricsSampler } from './metrics-sampler.js';
 import { Fetch } from './operations/fetch.js';
 import { GroupOffsets } from './operations/group-offsets.js';
+import { GroupRouting } from './operations/group-routing.js';
 import { Groups } from './operations/groups.js';
 import { MissingTopics } from './operations/missing-topics.js';
 import type { Operations } from './operations/operations.js';
@@ -180,6 +181,7 @@ export class Gateway implements Deadline {
       routing,
       produce: operations.produce,
       coordinators: operations.transactions.coordinators,
+      groupRouting: operations.groupRouting,
       groupOffsets: operations.groupOffsets,
       tails: this.#tails,
     });
@@ -367,6 +369,7 @@ export class Gateway implements Deadline {
     const verifications = new VerificationQueues(transactions.verifier, this.#settings.waitingSizeMax);
     const produce = new Produce({ leaders, verifications, missing, node, deadlines, batchSizeMax, clock, recordWork, count });
     const groups = new Groups({ routing, commands, coordinators });
+    const groupRouting = new GroupRouting(leaders, groups);
     return {
       routing,
       leaders,
@@ -376,7 +379,8 @@ export class Gateway implements Deadline {
       produce,
       fetch: this.#fetch,
       groups,
-      groupOffsets: new GroupOffsets(leaders, { routing, groups, transactions }),
+      groupRouting,
+      groupOffsets: new GroupOffsets(groupRouting, { routing, groups, transactions }),
       transactions,
       node,
       clock,

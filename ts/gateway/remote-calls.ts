@@ -1,12 +1,12 @@
-import type { GroupOffsetsCall } from '../model/group-offsets.js';
+import type { GroupCall } from '../model/group-calls.js';
 import type { Failure, ShardPort, SubmitStatus, TransactionMarker } from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import type { TransactionCall } from '../model/transactions.js';
 import type { RoutedPartition } from './routing.js';
 
-/** The calls for transactions that a gateway makes to the node that leads a partition. */
+/** The calls for transactions and groups that a gateway makes to the node that leads a partition. */
 export type RemoteTransactionCall =
-  | GroupOffsetsCall
+  | GroupCall
   | { readonly method: 'writeMarker'; readonly marker: TransactionMarker }
   /** For the coordinator of a partition of `__transaction_state`. */
   | { readonly method: 'coordinate'; readonly call: TransactionCall }

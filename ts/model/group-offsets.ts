@@ -1,3 +1,4 @@
+import type { TopicSelection } from './group-status.js';
 import type { Offset } from './offset.js';
 import type { TransactionalProducer } from './transactions.js';
 
@@ -13,6 +14,8 @@ export interface GroupOffset {
 export interface CommitGroupOffsets {
   readonly groupId: string;
   readonly offsets: readonly GroupOffset[];
+  /** Without this, a commit outside a transaction is accepted only while the group has no members. */
+  readonly member?: { readonly memberId: string; readonly memberEpoch: number } | undefined;
   /** If set, the group is added to this producer's transaction, and the offsets take effect when that commits. */
   readonly producer?: TransactionalProducer | undefined;
 }
@@ -20,10 +23,7 @@ export interface CommitGroupOffsets {
 export interface FetchGroupOffsets {
   readonly groupId: string;
   /** Absent for all topics. */
-  readonly topics?: readonly string[] | undefined;
+  readonly topics?: readonly TopicSelection[] | undefined;
+  /** By default, the fetch waits while a transaction may still change one of the offsets. */
+  readonly allowsUnstable?: boolean | undefined;
 }
-
-/** A call to the node that coordinates a group. It is plain JSON. */
-export type GroupOffsetsCall =
-  | { readonly method: 'commitOffsets'; readonly request: CommitGroupOffsets }
-  | { readonly method: 'fetchOffsets'; readonly request: FetchGroupOffsets };

@@ -183,6 +183,8 @@ export interface ListRequest {
   /** State filter, case-insensitive. An empty list matches all groups. */
   readonly states: readonly string[];
   readonly types: readonly string[];
+  /** Lists only this partition of the offsets topic, and fails unless it is coordinated here. */
+  readonly partition?: number;
 }
 
 export interface ListedGroup {

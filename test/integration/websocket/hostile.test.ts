@@ -4,6 +4,7 @@ import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import type { Frame } from '../../../ts/gateway/frame.js';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
+import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import { Transactions } from '../../../ts/gateway/operations/transactions.js';
@@ -111,6 +112,7 @@ class Harness implements Socket {
     });
     const nodeCommands = { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) };
     const groups = new Groups({ routing, commands: cluster, coordinators: [] });
+    const groupRouting = new GroupRouting(leaders, groups);
     const transactions = new Transactions({ leaders, commands: cluster, coordinators: [] });
     this.connection = new Connection(this, {
       operations: {
@@ -122,7 +124,8 @@ class Harness implements Socket {
         produce,
         fetch: this.fetch,
         groups,
-        groupOffsets: new GroupOffsets(leaders, { routing, groups, transactions }),
+        groupRouting,
+        groupOffsets: new GroupOffsets(groupRouting, { routing, groups, transactions }),
         transactions,
         node,
         clock,

@@ -17,6 +17,7 @@ import { noSecurity } from '../../../ts/gateway/kafka/no-security.js';
 import type { FinishedResponse, Task } from '../../../ts/gateway/kafka/pipeline.js';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
+import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
@@ -149,6 +150,7 @@ export class KafkaHarness implements Peer {
     };
     const leaders = localLeaders(routing, deadlines, clock);
     const groups = new Groups({ routing, commands, coordinators: [] });
+    const groupRouting = new GroupRouting(leaders, groups);
     const transactions = new Transactions({ leaders, commands, coordinators: [] });
     this.operations = {
       routing,
@@ -158,7 +160,8 @@ export class KafkaHarness implements Peer {
       missing,
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),
       groups,
-      groupOffsets: new GroupOffsets(leaders, { routing, groups, transactions }),
+      groupRouting,
+      groupOffsets: new GroupOffsets(groupRouting, { routing, groups, transactions }),
       transactions,
       fetch: new Fetch({
         tails,

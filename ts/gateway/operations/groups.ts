@@ -12,7 +12,7 @@ import { offsetsTopic } from '../../model/internal-topics.js';
 import { listGroups } from '../../model/list-groups.js';
 import { partitionOfGroup } from '../../model/partition-of-group.js';
 import type { ClusterCommands, PartitionRoute } from '../../model/ports.js';
-import { failed, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '../../model/result.js';
 import type { Routing } from '../routing.js';
 import { InternalTopic } from './internal-topic.js';
 import { SerialTasks } from './serial-tasks.js';
@@ -56,12 +56,16 @@ export class Groups implements GroupCoordinator {
     done: (response: GroupResponse<V>) => void,
   ): void {
     this.prepare(() => {
-      const route = this.routeOf(request.groupId);
-      const isElsewhere = route !== undefined && route.leader !== this.#routing.view.nodeId;
-      const coordinator = route === undefined || route.handle < 0 ? undefined : this.#coordinators[route.shard];
-      if (coordinator !== undefined) coordinator.send(operation, request, done);
-      else queueMicrotask(() => done(failed(isElsewhere ? notCoordinator : notAvailable)));
+      const coordinator = this.#coordinatorOf(this.routeOf(request.groupId));
+      if (coordinator.ok) coordinator.value.send(operation, request, done);
+      else queueMicrotask(() => done(coordinator));
     });
+  }
+
+  #coordinatorOf(route: PartitionRoute | undefined): Result<GroupCoordinator, GroupRejection> {
+    const isElsewhere = route !== undefined && route.leader !== this.#routing.view.nodeId;
+    const coordinator = route === undefined || route.handle < 0 ? undefined : this.#coordinators[route.shard];
+    return coordinator === undefined ? failed(isElsewhere ? notCoordinator : notAvailable) : ok(coordinator);
   }
 
   /** Returns the group's partition of the offsets topic, or `undefined` if that topic does not exist. */
@@ -72,6 +76,12 @@ export class Groups implements GroupCoordinator {
 
   /** Lists only the groups that this node coordinates. Kafka's admin clients ask every broker. */
   list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void {
-    listGroups(this.#topic.route === undefined ? [] : this.#coordinators, request, done);
+    if (request.partition === undefined) {
+      listGroups(this.#topic.route === undefined ? [] : this.#coordinators, request, done);
+      return;
+    }
+    const coordinator = this.#coordinatorOf(this.#topic.route?.partitions[request.partition]);
+    if (coordinator.ok) coordinator.value.list(request, done);
+    else queueMicrotask(() => done(coordinator));
   }
 }

@@ -4,6 +4,7 @@ import type { Routing } from '../routing.js';
 import type { SessionLimits } from '../websocket/session.js';
 import type { Fetch } from './fetch.js';
 import type { GroupOffsets } from './group-offsets.js';
+import type { GroupRouting } from './group-routing.js';
 import type { Groups } from './groups.js';
 import type { MissingTopics } from './missing-topics.js';
 import type { Produce } from './produce.js';
@@ -19,6 +20,7 @@ export interface Operations {
   readonly produce: Produce;
   readonly fetch: Fetch;
   readonly groups: Groups;
+  readonly groupRouting: GroupRouting;
   readonly groupOffsets: GroupOffsets;
   readonly transactions: Transactions;
   readonly node: NodeView;

@@ -18,7 +18,7 @@ import type { Offset } from '../../model/offset.js';
 import type { Batches, Isolation, ReadResult, Tail, TransactionContext } from '../../model/ports.js';
 import { isCount, isRecord, isText } from '../../peer/json.js';
 import type { RemoteTransactionCall } from '../remote-calls.js';
-import { offsetCalls } from './offset-calls.js';
+import { isGroupCall, isGroupResult } from './group-calls.js';
 import { isCoordinatorCall, isMarker, isTransactionContext, isTransactionResult } from './transaction-calls.js';
 
 export type Header = Readonly<Record<string, unknown>>;
@@ -98,9 +98,11 @@ function isMethod(header: Header): boolean {
       return isMarker(header['marker']);
     case 'coordinate':
       return isCoordinatorCall(header['call']);
+    case 'groupOperation':
+    case 'listGroups':
     case 'commitOffsets':
     case 'fetchOffsets':
-      return offsetCalls[method].request(header['request']);
+      return isGroupCall(header);
     case 'openTransactions':
     case 'describe':
     case 'producers':
@@ -134,9 +136,11 @@ export function isResultOf(call: Method, value: unknown, batchesSize: number): b
     case 'coordinate':
     case 'openTransactions':
       return isTransactionResult(call, value);
+    case 'groupOperation':
+    case 'listGroups':
     case 'commitOffsets':
     case 'fetchOffsets':
-      return offsetCalls[call.method].result(value);
+      return isGroupResult(call, value);
     case 'append':
       return hasCounts(value, 'base', 'next', 'logStart') && hasNumbers(value, 'leaderEpoch', 'timestampMs') && isStored(value);
     case 'read':

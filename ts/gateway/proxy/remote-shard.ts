@@ -65,6 +65,7 @@ export const formerLeaderWaitMs = 250;
 
 const moved: Failure = { error: 'not-leader', message: 'the leader of the partition has changed' };
 const disconnected: Failure = { error: 'leader-not-available', message: 'this node has no connection to the leader' };
+const tooManyPolls: Failure = { error: 'limit-exceeded', message: 'too many group members are waiting for this shard' };
 const unknownOutcome: Failure = { error: 'leader-changed' };
 
 /**
@@ -80,6 +81,7 @@ export class RemoteShard implements RemoteShardPort {
   readonly #watchesById = new Map<number, Watch>();
   readonly #inFlightSize = { append: 0, read: 0 };
   #connection: ShardConnection | undefined;
+  #longPollsCount = 0;
   #lastId = 0;
   #waiting: (() => void)[] = [];
 
@@ -119,6 +121,7 @@ export class RemoteShard implements RemoteShardPort {
     this.#pending.clear();
     this.#inFlightSize.append = 0;
     this.#inFlightSize.read = 0;
+    this.#longPollsCount = 0;
     for (const watch of [...this.#watchesById.values()]) this.#endWatch(watch, disconnected);
     for (const call of calls) complete(call, failed(call.method === 'append' ? unknownOutcome : disconnected));
     // Queued writes fail now. On the next connection they could be stored although an earlier one was lost.
@@ -139,6 +142,7 @@ export class RemoteShard implements RemoteShardPort {
       return false;
     this.#pending.delete(message.id);
     this.#inFlightSize[poolOf(call)] -= call.size;
+    if (isLongPoll(call.request)) this.#longPollsCount -= 1;
     if (call.method === 'watch') this.#onWatchResult(message.id, message.kind === 'result');
     if (message.kind !== 'result') complete(call, failed(message.failure));
     else complete(call, ok(call.method === 'read' ? withBatches(message.value as ReadHeader, batches) : message.value));
@@ -196,6 +200,9 @@ export class RemoteShard implements RemoteShardPort {
   }
 
   transactionCall<T>(handle: number, call: RemoteTransactionCall, done: Done<T>): SubmitStatus {
+    // Long polls may take only a quarter of the calls, so that they never hold up the heartbeats that end them.
+    if (isLongPoll(call) && this.#longPollsCount >= (this.#connection?.window.callsMax ?? Number.POSITIVE_INFINITY) / 4)
+      return reject(done, tooManyPolls);
     return this.#call(handle, call, done);
   }
 
@@ -227,6 +234,7 @@ export class RemoteShard implements RemoteShardPort {
     const id = ++this.#lastId;
     this.#pending.set(id, call);
     this.#inFlightSize[poolOf(call)] += size;
+    if (isLongPoll(method)) this.#longPollsCount += 1;
     connection.send({ kind: 'call', id, target, ...method }, batches);
     return 'accepted';
   }
@@ -265,6 +273,10 @@ export class RemoteShard implements RemoteShardPort {
     this.#waiting = [];
     for (const callback of waiting) callback();
   }
+}
+
+function isLongPoll(call: Method): boolean {
+  return call.method === 'groupOperation' && call.operation === 'awaitChange';
 }
 
 function poolOf({ method }: PendingCall): 'append' | 'read' {

@@ -3,6 +3,7 @@ import type { Failure, ReadResult, ShardPort, SubmitStatus } from '../../model/p
 import { failed, type Result } from '../../model/result.js';
 import type { LeaderWaits } from '../leader-waits.js';
 import type { GroupOffsets } from '../operations/group-offsets.js';
+import type { GroupRouting } from '../operations/group-routing.js';
 import { listOpenHere, writeMarker } from '../operations/partition-transactions.js';
 import type { Produce } from '../operations/produce.js';
 import type { TransactionRouting } from '../operations/transaction-routing.js';
@@ -16,6 +17,7 @@ export interface ServedGatewayPorts extends ChannelPorts {
   readonly routing: Routing;
   readonly produce: Produce;
   readonly coordinators: TransactionRouting;
+  readonly groupRouting: GroupRouting;
   readonly groupOffsets: GroupOffsets;
   readonly tails: Tails;
   /** Calls for a leader epoch that this node has not reached yet. */
@@ -34,6 +36,10 @@ const notLeader: Failure = { error: 'not-leader', message: 'the leader of the pa
 const notLeaderYet: Failure = { error: 'leader-not-available', message: 'the leader has not opened the partition yet' };
 const stopping: Failure = { error: 'leader-not-available', message: 'the leader is shutting down' };
 const unread: Failure = { error: 'overloaded', message: 'the connection to the leader has too much unread data' };
+const tooLarge: Failure = {
+  error: 'limit-exceeded',
+  message: "the response is too large to pass between nodes; send the request to the group's coordinator",
+};
 
 let connectionsCount = 0;
 
@@ -144,12 +150,14 @@ export class ServedGateway {
   #start(call: Call, routed: RoutedPartition): void {
     const { handle } = routed.route;
     const respond = (result: Result<unknown, Failure>) => this.#respond(call, 0, result);
+    const respondForGroup = (result: Result<unknown, Failure>) => respond(this.#ifSendable(result));
     const forward = (start: (port: ShardPort, done: typeof respond) => SubmitStatus) => routed.calls.call(start, respond);
     if (call.method === 'watch') this.#watches.add(call.id, routed, respond);
     else if (call.method === 'writeMarker') writeMarker(routed, call.marker, respond);
     else if (call.method === 'coordinate') this.#ports.coordinators.send(call.call, respond);
     else if (call.method === 'openTransactions') listOpenHere(this.#ports.routing, respond);
-    else if (call.method === 'commitOffsets' || call.method === 'fetchOffsets') this.#ports.groupOffsets.serve(call, respond);
+    else if (call.method === 'groupOperation' || call.method === 'listGroups') this.#ports.groupRouting.serve(call, respondForGroup);
+    else if (call.method === 'commitOffsets' || call.method === 'fetchOffsets') this.#ports.groupOffsets.serve(call, respondForGroup);
     else if (call.method === 'find') forward((port, done) => port.find(handle, call.timestampMs, done, call.isolation));
     else if (call.method === 'epochEnd') forward((port, done) => port.epochEnd(handle, call.epoch, done));
     else if (call.method === 'describe') forward((port, done) => port.describe(handle, done));
@@ -161,6 +169,13 @@ export class ServedGateway {
         (result) => this.#onRead(call, result),
       );
     }
+  }
+
+  /** The window does not bound the size of a coordinator's results. A call whose result must wait is repeated. */
+  #ifSendable(result: Result<unknown, Failure>): Result<unknown, Failure> {
+    if (!result.ok) return result;
+    if (this.#channel.unsentSize > 3 * this.#window.readSizeMax) return failed({ ...unread, error: 'coordinator-not-available' });
+    return Buffer.byteLength(JSON.stringify(result)) > 2 * headerSizeMax ? failed(tooLarge) : result;
   }
 
   #onRead(call: Call, result: Result<ReadResult, Failure>): void {

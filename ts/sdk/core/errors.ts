@@ -111,6 +111,11 @@ export class TransactionOutcomeUnknownError extends MillraceError {
   override readonly name = 'TransactionOutcomeUnknownError';
 }
 
+/** The state of a group does not allow the request: for example, the group has members, or this member is no longer in it. */
+export class GroupError extends MillraceError {
+  override readonly name = 'GroupError';
+}
+
 /** The records were sent, but the client can no longer determine whether they were stored. */
 export class DeliveryUncertainError extends MillraceError {
   override readonly name = 'DeliveryUncertainError';
@@ -206,6 +211,16 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'invalid-transaction-timeout': InvalidArgumentError,
   'transactional-id-not-found': InvalidArgumentError,
   'transaction-abortable': ProducerStateError,
+  'group-id-not-found': GroupError,
+  'non-empty-group': GroupError,
+  'unknown-member-id': GroupError,
+  'stale-member-epoch': GroupError,
+  'unreleased-instance-id': GroupError,
+  'fenced-instance-id': GroupError,
+  'unsupported-assignor': InvalidArgumentError,
+  'invalid-regular-expression': InvalidArgumentError,
+  'group-max-size-reached': LimitExceededError,
+  'inconsistent-group-protocol': GroupError,
 };
 
 const hintByRetry: Readonly<Record<Retry, string>> = {

@@ -37,6 +37,7 @@ export {
   CorruptDataError,
   DeliveryUncertainError,
   type ErrorCode,
+  GroupError,
   InvalidArgumentError,
   LimitExceededError,
   MillraceError,

@@ -28,6 +28,14 @@ const names: { readonly [Name in RequestName]: Name } = {
   listTransactions: 'listTransactions',
   describeTransaction: 'describeTransaction',
   abortTransaction: 'abortTransaction',
+  joinGroup: 'joinGroup',
+  groupHeartbeat: 'groupHeartbeat',
+  leaveGroup: 'leaveGroup',
+  commitOffsets: 'commitOffsets',
+  listGroups: 'listGroups',
+  describeGroup: 'describeGroup',
+  resetGroupOffsets: 'resetGroupOffsets',
+  deleteGroup: 'deleteGroup',
 };
 
 /** Kept separate from the handlers, so that the cluster thread can allocate the request counters without loading them. */

@@ -10,7 +10,9 @@ import { describeNode } from './describe-node.js';
 import { describeTopic } from './describe-topic.js';
 import { electLeaders } from './elect-leaders.js';
 import { fetch } from './fetch.js';
-import { fetchOffsets, sendOffsets } from './group-offsets.js';
+import { deleteGroup, describeGroup, listGroups, resetGroupOffsets } from './group-admin.js';
+import { groupHeartbeat, joinGroup, leaveGroup } from './group-members.js';
+import { commitOffsets, fetchOffsets, sendOffsets } from './group-offsets.js';
 import type { MessageContext, MessageHandler } from './handler.js';
 import { listOffsets } from './list-offsets.js';
 import { metadata } from './metadata.js';
@@ -46,6 +48,14 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   listTransactions,
   describeTransaction,
   abortTransaction,
+  joinGroup,
+  groupHeartbeat,
+  leaveGroup,
+  commitOffsets,
+  listGroups,
+  describeGroup,
+  resetGroupOffsets,
+  deleteGroup,
 };
 
 export function dispatchRequest(context: MessageContext, message: ClientMessage & { readonly body: RequestName }): void {

@@ -1,0 +1,125 @@
+import { isIsolated } from '../../model/cluster-status.js';
+import type { Failure } from '../../model/errors.js';
+import type { ForwardedOperation, GroupCall, ListGroupsCall, OperationCall } from '../../model/group-calls.js';
+import type { GroupOperations, GroupRejection, GroupResponse, ListedGroup } from '../../model/group-requests.js';
+import { offsetsTopic } from '../../model/internal-topics.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import { isLeaderFailure } from '../leader-waits.js';
+import { type Leaders, remoteShard } from '../leaders.js';
+import { callRemote } from '../remote-calls.js';
+import type { RoutedPartition } from '../routing.js';
+import { groupFailure } from './group-failures.js';
+import type { Groups } from './groups.js';
+import { mapBounded } from './map-bounded.js';
+
+type Done<T> = (result: Result<T, Failure>) => void;
+
+/** The most JSON in one request, so that it fits in a message between nodes. */
+const requestSizeMax = 1 << 20;
+
+const transientErrors: ReadonlySet<string> = new Set<Failure['error']>([
+  'not-coordinator',
+  'coordinator-not-available',
+  'coordinator-load-in-progress',
+  'unstable-offset-commit',
+]);
+
+const isolated: Failure = { error: 'coordinator-not-available', message: 'its node is cut off from the cluster' };
+
+/**
+ * Calls a group's coordinator on whichever node it runs, for WebSocket and REST clients and for share partitions. A call is
+ * repeated for a few seconds while the coordinator moves or loads, so it may overtake another. Every callback may be called
+ * synchronously.
+ */
+export class GroupRouting {
+  readonly #leaders: Leaders;
+  readonly #groups: Groups;
+
+  constructor(leaders: Leaders, groups: Groups) {
+    this.#leaders = leaders;
+    this.#groups = groups;
+  }
+
+  /** Like `Groups.send`. Fails with `coordinator-not-available` if no coordinator has responded in time. */
+  forward<V extends ForwardedOperation>(
+    operation: V,
+    request: GroupOperations[V]['request'],
+    done: (response: GroupResponse<V>) => void,
+  ): void {
+    const call: OperationCall = { method: 'groupOperation', operation, request };
+    this.follow<GroupResponse<V>>(
+      call,
+      (onResult) => this.serve(call, onResult as Done<unknown>),
+      (result) => done(result.ok ? result.value : failed(rejectionOf(result.error))),
+    );
+  }
+
+  /** Lists the groups of the whole cluster. Fails if any coordinator does, because its groups would look deleted. */
+  list(done: Done<readonly ListedGroup[]>): void {
+    const listOne = (partition: number, onListed: Done<readonly ListedGroup[]>) => {
+      const call: ListGroupsCall = { method: 'listGroups', request: { partition } };
+      this.#followPartition(partition, call, (onResult) => this.serve(call, onResult as Done<unknown>), onListed);
+    };
+    const partitions = this.#leaders.routing.topic(offsetsTopic)?.partitions.map(({ partition }) => partition) ?? [];
+    mapBounded(partitions, listOne, (results) =>
+      done(results.find((each) => !each.ok) ?? ok(results.flatMap((each) => (each.ok ? each.value : [])))),
+    );
+  }
+
+  /** Sends a call to the node that coordinates its group. `serveHere` makes an attempt if that is this node. */
+  follow<T>(call: Exclude<GroupCall, ListGroupsCall>, serveHere: (done: Done<T>) => void, done: Done<T>): void {
+    if (Buffer.byteLength(JSON.stringify(call.request)) > requestSizeMax) {
+      const message = `the request takes more than ${requestSizeMax} bytes; use fewer topics at a time`;
+      done(failed({ error: 'limit-exceeded', message }));
+      return;
+    }
+    this.#groups.prepare((failure) => {
+      const route = this.#groups.routeOf(call.request.groupId);
+      if (route === undefined) done(failed(notAvailable(failure ?? { error: 'unknown-topic' })));
+      else this.#followPartition(route.partition, call, serveHere, done);
+    });
+  }
+
+  /** Makes one attempt with a coordinator of this node. */
+  serve(call: OperationCall | ListGroupsCall, done: Done<unknown>): void {
+    if (call.method === 'listGroups') {
+      this.#groups.list({ states: [], types: [], partition: call.request.partition }, (listed) =>
+        done(listed.ok ? listed : failed(groupFailure(listed.error))),
+      );
+    } else if (call.operation === 'consumerHeartbeat' && isIsolated(this.#leaders.routing.view)) {
+      // A heartbeat writes nothing, so a coordinator that has been replaced without knowing it would go on renewing a member's
+      // lease, while its successor gives the partitions to another member.
+      done(failed(isolated));
+    } else {
+      this.#groups.send(call.operation, call.request, (response) =>
+        done(!response.ok && transientErrors.has(response.error.error) ? failed(groupFailure(response.error)) : ok(response)),
+      );
+    }
+  }
+
+  #followPartition<T>(partition: number, call: GroupCall, serveHere: (done: Done<T>) => void, done: Done<T>): void {
+    /** Why the last attempt is repeated. To `withLeader` it looks like a partition without a leader. */
+    let transient: Failure | undefined;
+    const attempt = (routed: RoutedPartition, onResult: Done<T>) => {
+      const onResponse: Done<T> = (response) => {
+        transient = !response.ok && transientErrors.has(response.error.error) ? response.error : undefined;
+        onResult(transient === undefined ? response : failed({ error: 'leader-not-available' }));
+      };
+      if (routed.route.shard === remoteShard) callRemote(routed, call, onResponse);
+      else serveHere(onResponse);
+    };
+    this.#leaders.withLeader({ topic: offsetsTopic, partition }, attempt, (result) => {
+      if (result.ok || !isLeaderFailure(result.error)) return done(result);
+      done(failed(transient?.error === 'unstable-offset-commit' ? transient : notAvailable(transient ?? result.error)));
+    });
+  }
+}
+
+function notAvailable({ error, message = error }: Failure): Failure {
+  return { error: 'coordinator-not-available', message: `the group coordinator is not available: ${message}` };
+}
+
+/** Describes a call that got no response from the coordinator. */
+function rejectionOf({ error, message = error }: Failure): GroupRejection {
+  return { error: error === 'limit-exceeded' ? 'policy-violation' : 'coordinator-not-available', message };
+}
