@@ -33,6 +33,7 @@ import { KafkaFastPath } from './kafka/fast-path.js';
 import { noSecurity } from './kafka/no-security.js';
 import { KafkaServer, type KafkaSockets } from './kafka/server.js';
 import { Leaders } from './leaders.js';
+import { Members } from './members/members.js';
 import { gatewayMetricDefinitions } from './metric-definitions.js';
 import { GatewayMetrics } from './metrics.js';
 import { MetricsSampler } from './metrics-sampler.js';
@@ -96,6 +97,8 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
 }
 
 const sweepMs = 1_000;
+/** How long a drain waits for group members to leave. The partitions of the others are held until their session timeout. */
+const membersDrainMs = 1_000;
 /** Maximum bytes of batches in one Kafka Fetch response. */
 export const fetchResponseSizeMax = 8 << 20;
 const frameHeaderMax = 256;
@@ -188,6 +191,10 @@ export class Gateway implements Deadline {
     this.#connectionPorts = {
       operations,
       subscriptions: this.#subscriptions,
+      members: new Members(
+        { groupRouting: operations.groupRouting, deadlines: this.#deadlines, clock },
+        { perConnectionMax: settings.limits.subscriptionsMax, totalMax: settings.membersMax },
+      ),
       responses: new ResponseBatcher(),
       server: `millrace/${ports.node.version}`,
       unreadSizeMax: settings.unreadSizeMax,
@@ -268,10 +275,11 @@ export class Gateway implements Deadline {
     this.#proxyServer.drain();
     this.#leaders.drain();
     this.#fetch.completeAll();
-    const endMs = this.#ports.clock.monotonicMs() + options.waitMs;
-    while (this.#hasRequestsInFlight() && this.#ports.clock.monotonicMs() < endMs) {
-      await new Promise<void>((resolve) => void this.#ports.clock.after(5, resolve));
-    }
+    const { clock } = this.#ports;
+    const startedMs = clock.monotonicMs();
+    const mustWait = (waitedMs: number) =>
+      waitedMs < options.waitMs && (this.#hasRequestsInFlight() || (waitedMs < membersDrainMs && this.#connectionPorts.members.count > 0));
+    while (mustWait(clock.monotonicMs() - startedMs)) await new Promise<void>((resolve) => void clock.after(5, resolve));
     return !this.#hasRequestsInFlight();
   }
 

@@ -81,6 +81,8 @@ export interface GatewaySettings {
   /** Maximum number of fetches waiting for data. */
   readonly waitingFetchesMax: number;
   readonly partitionsPerConnectionMax: number;
+  /** Maximum number of group members of all WebSocket connections. */
+  readonly membersMax: number;
   /** Memory budget for messages too large for the receive pool. Fragmented messages have a separate budget of the same size. */
   readonly messagesSizeMax: number;
   readonly bodySizeMax: number;
@@ -122,6 +124,7 @@ export const defaultSettings: GatewaySettings = {
   readsMax: 32,
   waitingFetchesMax: 20_000,
   partitionsPerConnectionMax: 10_000,
+  membersMax: 20_000,
   messagesSizeMax: 32 * mebibyte,
   bodySizeMax: mebibyte,
   bodiesSizeMax: 16 * mebibyte,

@@ -1,4 +1,4 @@
-import type { TopicSelection } from './group-status.js';
+import type { PartitionSelection } from './group-status.js';
 import type { Offset } from './offset.js';
 import type { TransactionalProducer } from './transactions.js';
 
@@ -23,7 +23,7 @@ export interface CommitGroupOffsets {
 export interface FetchGroupOffsets {
   readonly groupId: string;
   /** Absent for all topics. */
-  readonly topics?: readonly TopicSelection[] | undefined;
+  readonly topics?: readonly PartitionSelection[] | undefined;
   /** By default, the fetch waits while a transaction may still change one of the offsets. */
   readonly allowsUnstable?: boolean | undefined;
 }

@@ -5,7 +5,7 @@ export interface TopicPartitions {
   readonly partitions: readonly number[];
 }
 
-export interface TopicSelection {
+export interface PartitionSelection {
   readonly topic: string;
   /** By default, all of them. */
   readonly partitions?: readonly number[] | undefined;
@@ -57,7 +57,7 @@ export interface GroupReset {
   /** An offset outside a partition's log becomes the nearer end of the log. */
   readonly to: ResetTarget;
   /** By default, every partition in which the group has an offset. */
-  readonly topics?: readonly TopicSelection[] | undefined;
+  readonly topics?: readonly PartitionSelection[] | undefined;
   /** Reports the changes without making them. */
   readonly dryRun?: boolean | undefined;
 }

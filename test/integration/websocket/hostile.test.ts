@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import type { Frame } from '../../../ts/gateway/frame.js';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
+import { Members } from '../../../ts/gateway/members/members.js';
 import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
 import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
@@ -133,6 +134,7 @@ class Harness implements Socket {
         counts,
       },
       subscriptions: this.subscriptions,
+      members: new Members({ groupRouting, deadlines, clock }, { perConnectionMax: 4, totalMax: 4 }),
       responses: new ResponseBatcher(),
       server: 'test',
       unreadSizeMax: 5000,

@@ -6,6 +6,7 @@ import type { GatewaySettings } from '../settings.js';
 import type { Admission } from './admission.js';
 import { electLeaders, getCluster } from './cluster.js';
 import { listConnections } from './connections.js';
+import { groupRoutes } from './groups.js';
 import { getLogLevel, setLogLevel } from './log-level.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { healthz, metrics, node, readyz } from './node.js';
@@ -57,6 +58,7 @@ export class HttpHandler {
       readRecords,
       writeTransaction,
       ...transactionRoutes,
+      ...groupRoutes,
     ];
     this.#context = {
       operations,

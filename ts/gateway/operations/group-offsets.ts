@@ -1,7 +1,7 @@
 import type { Failure } from '../../model/errors.js';
 import type { GroupOffsetsCall } from '../../model/group-calls.js';
 import type { CommitGroupOffsets, FetchGroupOffsets, GroupOffset } from '../../model/group-offsets.js';
-import type { TopicSelection } from '../../model/group-status.js';
+import type { PartitionSelection } from '../../model/group-status.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type CommitPorts, commitOffsets } from './commit-offsets.js';
 import { type FetchOffsets, fetchOffsets } from './fetch-offsets.js';
@@ -72,7 +72,7 @@ export class GroupOffsets {
   }
 
   /** Merges repeated topics first, so that a small request cannot expand to more partitions than exist. */
-  #partitionsOf(topics: readonly TopicSelection[]): FetchOffsets['topics'] {
+  #partitionsOf(topics: readonly PartitionSelection[]): FetchOffsets['topics'] {
     return [...mergeSelections(topics)].map(([name, partitions]) => ({
       name,
       topicId: undefined,
@@ -82,7 +82,7 @@ export class GroupOffsets {
 }
 
 /** Returns each topic's distinct partitions, or `undefined` for a topic that is selected as a whole. */
-export function mergeSelections(topics: readonly TopicSelection[]): ReadonlyMap<string, ReadonlySet<number> | undefined> {
+export function mergeSelections(topics: readonly PartitionSelection[]): ReadonlyMap<string, ReadonlySet<number> | undefined> {
   const merged = new Map<string, Set<number> | undefined>();
   for (const { topic, partitions } of topics) {
     if (partitions === undefined) merged.set(topic, undefined);

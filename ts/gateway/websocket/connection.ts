@@ -5,6 +5,7 @@ import { type Draft, decodeClientMessage, encodeReply, encodeServerMessage, fetc
 import { closeCodes } from '../../wire/websocket/frames.js';
 import { clientName } from '../client-name.js';
 import { type Frame, frameOf } from '../frame.js';
+import { ConnectionMembers, type Members } from '../members/members.js';
 import type { Operations } from '../operations/operations.js';
 import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpressure.js';
 import { withBatches } from '../subscriptions/framer.js';
@@ -12,6 +13,7 @@ import type { SubscriberEvent } from '../subscriptions/ports.js';
 import { ConnectionSubscriptions, type Subscriber, type Subscriptions } from '../subscriptions/subscriptions.js';
 import { wireEvent } from './messages/event.js';
 import { wireError } from './messages/failure.js';
+import { wireMemberEvent } from './messages/group-members.js';
 import type { MessageContext } from './messages/handler.js';
 import type { RequestName } from './messages/names.js';
 import { type AppendResult, wireResult } from './messages/produce.js';
@@ -44,6 +46,7 @@ export interface ConnectionFastPath {
 export interface ConnectionPorts {
   readonly operations: Operations;
   readonly subscriptions: Subscriptions;
+  readonly members: Members;
   readonly responses: ResponseBatcher;
   /** Server name and version, such as "millrace/0.1.0". */
   readonly server: string;
@@ -72,6 +75,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   readonly #ports: ConnectionPorts;
   readonly #session: Session;
   #responses: Uint8Array[] | undefined;
+  #members: ConnectionMembers | undefined;
+  #isClosedByNode = false;
   client: string | undefined;
 
   constructor(socket: Socket, ports: ConnectionPorts) {
@@ -85,6 +90,16 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   get operations(): Operations {
     return this.#ports.operations;
+  }
+
+  /** Created on first use, because most connections have no group members. */
+  get members(): ConnectionMembers {
+    this.#members ??= new ConnectionMembers(this.#ports.members, (memberId, event) => this.#send(wireMemberEvent(memberId, event)));
+    return this.#members;
+  }
+
+  get address(): string | undefined {
+    return this.#socket.address;
   }
 
   /** `bytes` is valid only during the call. */
@@ -162,11 +177,13 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   onStalled(): void {
+    this.#isClosedByNode = true;
     const text = 'closing WebSocket connection: the client is not reading, and other connections are waiting for send memory';
     this.#ports.log.info({ address: this.#socket.address }, text);
   }
 
   onTransportClose(code: number): void {
+    this.#isClosedByNode = true;
     this.#ports.count.closed(code);
     const text = 'closing WebSocket connection: not enough memory for fragmented messages or partially received frames';
     if (code === closeCodes.tryLater) this.#ports.log.info({ address: this.#socket.address }, text);
@@ -177,6 +194,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     if (this.flow.isClosed) return;
     this.flow.isClosed = true;
     this.subscriptions.close();
+    this.#members?.close(!this.#isClosedByNode);
     this.#ports.subscriptions.sendBudget.close(this.flow);
     this.#ports.onClosed(this);
   }
@@ -286,6 +304,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   #applyVerdict(verdict: Verdict): void {
     if (verdict.do !== 'close' || this.flow.isClosed) return;
+    this.#isClosedByNode = true;
     this.#ports.count.closed(verdict.code);
     const { error: reason, message } = verdict.failure;
     this.#ports.log.debug({ code: verdict.code, reason, message }, 'WebSocket connection closed');

@@ -9,7 +9,7 @@ import type { ClientMessage } from '../../wire/proto/generated/messages.js';
 // greeting ──hello──► open ──protocol error, idle timeout or shutdown──► closing
 // ```
 //
-// After the node sends Goodbye, no new request starts, but in-flight requests still get responses.
+// After the node sends Goodbye, in-flight requests still get responses. Only group members can start new ones, to finish.
 //
 // An invalid request gets an error response. A protocol violation closes the connection.
 
@@ -52,6 +52,7 @@ export type Verdict =
 const welcome: Verdict = { do: 'welcome' };
 const begin: Verdict = { do: 'begin' };
 const nothing: Verdict = { do: 'nothing' };
+const finishesMembership: ReadonlySet<BodyName | undefined> = new Set<BodyName>(['commitOffsets', 'groupHeartbeat', 'leaveGroup']);
 const noFastPathRequests = { count: 0, size: 0, hasId: false };
 
 /** The highest protocol version, and currently the only one. */
@@ -193,7 +194,7 @@ export class Session {
       return requestId === 0 ? begin : this.onMalformed('credit must have request id 0, because it has no response');
     if (requestId === 0) return this.#outOfOrder('the request id must be greater than 0');
     if (this.#isInFlight(requestId) || fastPath.hasId) return this.#outOfOrder(`request id ${requestId} is already in flight`);
-    if (this.#isDraining) return rejected('shutting-down', 'the node is shutting down; retry on a new connection');
+    if (this.#isDraining && !finishesMembership.has(body)) return rejected('shutting-down', 'the node is shutting down; retry on a new connection');
     if (body === undefined) return rejected('invalid-request', 'unknown request type');
     if (this.requestsCount + fastPath.count >= this.#limits.requestsMax) {
       return rejected('limit-exceeded', `too many requests in flight; the limit is ${this.#limits.requestsMax}`, 'later');

@@ -1,3 +1,4 @@
+import type { GroupReset, GroupStatus, GroupSummary, OffsetChange } from '../../model/group-status.js';
 import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
 import type { ClientMessage } from '../../wire/proto/generated/messages.js';
 import type { Draft } from '../../wire/proto/messages.js';
@@ -33,6 +34,7 @@ import {
   transactionOf,
 } from './descriptions.js';
 import { connectionLost, fromWireError, MillraceError } from './errors.js';
+import { groupStatusOf, groupSummaryOf, resetRequest } from './group-admin.js';
 import { fetchStableOffsets } from './transaction/offsets.js';
 import { aName } from './transaction/options.js';
 
@@ -99,7 +101,7 @@ const hangingShape: Shape<HangingTransaction> = {
 };
 
 /**
- * Admin client for topics, offsets, transactions and cluster metadata. Read-only requests are retried. Requests that change something are
+ * Admin client for topics, offsets, groups, transactions and cluster metadata. Read-only requests are retried. Requests that change something are
  * not, because the first attempt may have succeeded, unless a node that is shutting down has refused to start them.
  */
 export class Admin {
@@ -249,6 +251,32 @@ export class Admin {
   async fetchOffsets(groupId: string): Promise<Positions> {
     checkArgument('fetchOffsets', 'groupId', groupId, aName);
     return fetchStableOffsets(this.#context, this.#timeoutMs, groupId);
+  }
+
+  /** Lists the cluster's classic, consumer and share groups, ordered by id. */
+  async listGroups(): Promise<readonly GroupSummary[]> {
+    const { groups } = await this.#query((ms) => this.#context.connection.call({ listGroups: {} }, 'listGroups', ms));
+    return groups.map(groupSummaryOf);
+  }
+
+  /** Describes a group's members, their partitions, and its offset and lag in each partition. */
+  async describeGroup(groupId: string): Promise<GroupStatus> {
+    checkArgument('describeGroup', 'groupId', groupId, aName);
+    const body = { describeGroup: { groupId } };
+    return groupStatusOf(await this.#query((ms) => this.#context.connection.call(body, 'describeGroup', ms)));
+  }
+
+  /** Resets the offsets of a group that has no members. A group that does not exist is created, if `topics` is given. */
+  async resetGroupOffsets(groupId: string, reset: GroupReset): Promise<readonly OffsetChange[]> {
+    checkArgument('resetGroupOffsets', 'groupId', groupId, aName);
+    const { changes } = await this.#change({ resetGroupOffsets: resetRequest(groupId, reset) }, 'resetGroupOffsets');
+    return changes.map(({ topic, partition, before, after }) => ({ topic, partition, before: before ?? undefined, after }));
+  }
+
+  /** Deletes a group that has no members, with its offsets. */
+  async deleteGroup(groupId: string): Promise<void> {
+    checkArgument('deleteGroup', 'groupId', groupId, aName);
+    await this.#change({ deleteGroup: { groupId } }, 'deleteGroup');
   }
 
   /** Lists the cluster's open transactions, oldest first. `includeIdle` adds the transactional ids that have none. */

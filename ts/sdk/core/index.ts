@@ -2,6 +2,7 @@
 
 export type { NodeStatus, PartitionHealth, QuorumStatus } from '../../model/cluster-status.js';
 export type { ErrorName } from '../../model/errors.js';
+export type { GroupMemberStatus, GroupPartitionStatus, GroupReset, GroupStatus, GroupSummary, OffsetChange, ResetTarget } from '../../model/group-status.js';
 export type { Isolation } from '../../model/ports.js';
 export type { HangingTransaction, TransactionPartition, TransactionStatus } from '../../model/transaction-status.js';
 export type { AckedDurability, Acks } from '../../wire/proto/enums.js';

@@ -1,32 +1,37 @@
+import type { Failure } from '../../../model/errors.js';
+import type { CommitGroupOffsets, GroupOffset } from '../../../model/group-offsets.js';
+import type { PartitionSelection } from '../../../model/group-status.js';
 import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
 import type { Offset } from '../../../model/offset.js';
+import { failed, ok, type Result } from '../../../model/result.js';
+import type { CommitOffsetsRequest, TopicPartitions } from '../../../wire/proto/generated/messages.js';
+import type { Routing } from '../../routing.js';
 import type { MessageHandler } from './handler.js';
 import { identityOf, missingProducer } from './transactions.js';
 
+export const commitOffsets: MessageHandler<'commitOffsets'> = (context, requestId, body) => {
+  const commit = commitOf(context.operations.routing, body);
+  if (!commit.ok) return context.fail(requestId, commit.error);
+  context.operations.groupOffsets.commit(commit.value, (result) => {
+    if (result.ok) context.respond(requestId, { commitOffsets: {} });
+    else context.fail(requestId, result.error);
+  });
+};
+
 export const sendOffsets: MessageHandler<'sendOffsets'> = (context, requestId, body) => {
-  const { routing, groupOffsets } = context.operations;
-  const { transactionalId, producer, groupId } = body;
-  if (producer === null) return context.fail(requestId, missingProducer);
-  const offsets = [];
-  for (const { topic, partition, position } of body.offsets) {
-    if (position === null)
-      return context.fail(requestId, { error: 'invalid-request', message: `${topic}-${partition} has no position` });
-    const currentId = routing.topic(topic)?.topicId;
-    if (position.topicId.length > 0 && currentId !== undefined && topicIdOf(position.topicId) !== currentId) {
-      const message = `the offsets belong to an earlier topic named '${topic}'`;
-      return context.fail(requestId, { error: 'stale-topic-id', message, retry: 'never' });
-    }
-    offsets.push({ topic, partition, offset: position.offset as Offset, leaderEpoch: position.leaderEpoch ?? undefined });
-  }
-  groupOffsets.commit({ groupId, offsets, producer: { transactionalId, ...identityOf(producer) } }, (result) => {
+  if (body.producer === null) return context.fail(requestId, missingProducer);
+  const commit = commitOf(context.operations.routing, body);
+  if (!commit.ok) return context.fail(requestId, commit.error);
+  const producer = { transactionalId: body.transactionalId, ...identityOf(body.producer) };
+  context.operations.groupOffsets.commit({ ...commit.value, producer }, (result) => {
     if (result.ok) context.respond(requestId, { sendOffsets: {} });
     else context.fail(requestId, result.error);
   });
 };
 
-export const fetchOffsets: MessageHandler<'fetchOffsets'> = (context, requestId, { groupId }) => {
+export const fetchOffsets: MessageHandler<'fetchOffsets'> = (context, requestId, { groupId, topics }) => {
   const { routing, groupOffsets } = context.operations;
-  groupOffsets.fetch({ groupId }, (result) => {
+  groupOffsets.fetch({ groupId, topics: selectionOf(topics) }, (result) => {
     if (!result.ok) return context.fail(requestId, result.error);
     const offsets = [];
     for (const { topic, partition, offset, leaderEpoch } of result.value) {
@@ -38,3 +43,27 @@ export const fetchOffsets: MessageHandler<'fetchOffsets'> = (context, requestId,
     context.respond(requestId, { fetchOffsets: { offsets } });
   });
 };
+
+/** On the wire, an empty list selects everything. */
+export function selectionOf(topics: readonly TopicPartitions[]): readonly PartitionSelection[] | undefined {
+  if (topics.length === 0) return undefined;
+  return topics.map(({ topic, partitions }) => ({ topic, partitions: partitions.length === 0 ? undefined : partitions }));
+}
+
+function commitOf(routing: Routing, body: CommitOffsetsRequest): Result<CommitGroupOffsets, Failure> {
+  const { groupId, memberId, memberEpoch } = body;
+  const offsets: GroupOffset[] = [];
+  for (const { topic, partition, position } of body.offsets) {
+    if (position === null) return failed({ error: 'invalid-request', message: `${topic}-${partition} has no position` });
+    const currentId = routing.topic(topic)?.topicId;
+    if (position.topicId.length > 0 && currentId !== undefined && topicIdOf(position.topicId) !== currentId) {
+      const message = `the offsets belong to an earlier topic named '${topic}'`;
+      return failed({ error: 'stale-topic-id', message, retry: 'never' });
+    }
+    const leaderEpoch = position.leaderEpoch ?? undefined;
+    if (leaderEpoch !== undefined && leaderEpoch >= 2 ** 31)
+      return failed({ error: 'invalid-request', message: `the leader epoch of ${topic}-${partition} must be below 2^31` });
+    offsets.push({ topic, partition, offset: position.offset as Offset, leaderEpoch });
+  }
+  return ok({ groupId, offsets, member: memberId === '' ? undefined : { memberId, memberEpoch } });
+}

@@ -1,6 +1,7 @@
 import type { Batches, Failure } from '../../../model/ports.js';
 import type { ClientMessage, FetchResponse, ServerMessage } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
+import type { ConnectionMembers } from '../../members/members.js';
 import type { Operations } from '../../operations/operations.js';
 import type { ConnectionSubscriptions } from '../../subscriptions/subscriptions.js';
 import type { BodyName } from '../session.js';
@@ -9,6 +10,11 @@ import type { BodyName } from '../session.js';
 export interface MessageContext {
   readonly operations: Operations;
   readonly subscriptions: ConnectionSubscriptions;
+  readonly members: ConnectionMembers;
+  /** The client's name from Hello. */
+  readonly client: string | undefined;
+  /** The client's address as host:port, or `undefined` if it has disconnected. */
+  readonly address: string | undefined;
   /** Queues a response. It is sent in a microtask, together with the connection's other responses. */
   respond(requestId: number, reply: Draft<ServerMessage>): void;
   /** Sends a response immediately, so that it precedes anything sent later. */

@@ -1,0 +1,267 @@
+// One member of a consumer group whose client is connected over WebSocket. The coordinator sees an ordinary KIP-848 member.
+//
+//   joining ──► active ──► ended ──► leaving
+//
+// While the member is active, it has either one heartbeat or one long poll at the coordinator. An ended member confirms no
+// more heartbeats, but its client may not know that yet. The partitions are therefore released only on evidence that the
+// client has stopped: it acknowledges, leaves or closes its connection, or its lease runs out.
+
+import type { Failure } from '../../model/errors.js';
+import type { ConsumerHeartbeat, HeartbeatResult } from '../../model/group-members.js';
+import { memberEpochs } from '../../model/group-members.js';
+import type { GroupResponse } from '../../model/group-requests.js';
+import type { Clock } from '../../model/ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { Deadline, Deadlines } from '../deadlines.js';
+import { groupFailure } from '../operations/group-failures.js';
+import type { GroupRouting } from '../operations/group-routing.js';
+import { type Leave, leaveGroup } from '../operations/leave-group.js';
+import { type MemberAssignment, Ownership } from './ownership.js';
+
+export interface Join extends Omit<ConsumerHeartbeat, 'memberEpoch' | 'owned' | 'rebalanceTimeoutMs' | 'topics'> {
+  readonly topics: readonly string[];
+  readonly rebalanceTimeoutMs: number;
+}
+
+export type MemberEvent =
+  | { readonly kind: 'assigned'; readonly assignment: MemberAssignment }
+  | { readonly kind: 'heartbeat-due' }
+  | { readonly kind: 'ended'; readonly failure: Failure };
+
+/** Receives the length of the client's lease, which counts from when the client sent its request. */
+export type OnConfirmed = (leaseMs: Result<number, Failure>) => void;
+
+export interface MemberPorts {
+  readonly groupRouting: Pick<GroupRouting, 'forward'>;
+  readonly deadlines: Deadlines;
+  readonly clock: Clock;
+  onEvent(event: MemberEvent): void;
+  /** Called once, when the member has left or has given up trying. */
+  onGone(): void;
+}
+
+const never = Number.POSITIVE_INFINITY;
+const retryMs = 100;
+/**
+ * The part of the session timeout that a client gets as its lease. The rest allows for clock drift, and for the seconds in
+ * which a coordinator that is cut off still confirms heartbeats although it has a successor.
+ */
+const leaseFraction = 0.9;
+/**
+ * The coordinator would hand over a slow member's partitions even if the client never received the revocation and still had a
+ * lease. So it is given no deadline, and this class enforces the client's.
+ */
+const coordinatorRebalanceTimeoutMs = 2 ** 31 - 1;
+
+export const notMember: Failure = { error: 'unknown-member-id' };
+
+export class Member implements Deadline {
+  readonly #join: Join;
+  readonly #ports: MemberPorts;
+  readonly #ownership = new Ownership();
+  #phase: 'joining' | 'active' | 'ended' | 'leaving' = 'joining';
+  #timing: Pick<HeartbeatResult, 'sessionTimeoutMs' | 'heartbeatIntervalMs'> = { sessionTimeoutMs: 0, heartbeatIntervalMs: 0 };
+  /** The client's requests that await confirmation, oldest first. Only a heartbeat that was sent after one confirms it. */
+  #unconfirmed: OnConfirmed[] = [];
+  /** The one call whose response matters. A heartbeat replaces a long poll. */
+  #call: { readonly kind: 'heartbeat' | 'poll' } | undefined;
+  /** What to do once the join has completed, if the client went away before. */
+  #afterJoin: (() => void) | undefined;
+  #lastHeardMs: number;
+  #heartbeatDueAtMs = never;
+  #retryAtMs = never;
+  #tick: number | undefined;
+
+  constructor(join: Join, ports: MemberPorts) {
+    this.#join = join;
+    this.#ports = ports;
+    this.#lastHeardMs = ports.clock.monotonicMs();
+  }
+
+  get groupId(): string {
+    return this.#join.groupId;
+  }
+
+  /** Joins the group. `done` is called before the first event. */
+  start(done: OnConfirmed): void {
+    this.#unconfirmed.push(done);
+    this.#sendHeartbeat();
+  }
+
+  /** Handles the client's heartbeat. */
+  heartbeat(acknowledgedSequence: number, done: OnConfirmed): void {
+    const rejection = this.#rejectionOf(acknowledgedSequence);
+    if (rejection !== undefined) {
+      done(failed(rejection));
+      return;
+    }
+    this.#lastHeardMs = this.#ports.clock.monotonicMs();
+    this.#heartbeatDueAtMs = this.#lastHeardMs + this.#timing.heartbeatIntervalMs;
+    this.#ownership.acknowledge(acknowledgedSequence);
+    this.#unconfirmed.push(done);
+    if (this.#call?.kind !== 'heartbeat') this.#sendHeartbeat();
+  }
+
+  /** Called when the client is known to have stopped processing. A static member may leave temporarily. */
+  leave(isTemporary: boolean, done: (result: Result<undefined, Failure>) => void = () => undefined): void {
+    if (this.#phase === 'leaving') {
+      done(ok(undefined));
+    } else if (this.#phase === 'joining') {
+      // The request to leave must not overtake the one to join.
+      this.#defer(() => this.leave(isTemporary, done));
+    } else {
+      this.#enter('leaving', notMember);
+      const { groupId, memberId, instanceId } = this.#join;
+      this.#sendLeave({ groupId, memberId, instanceId: isTemporary ? instanceId : undefined }, done);
+    }
+  }
+
+  /** Called when this node has closed the connection, which the client may not have noticed. */
+  abandon(): void {
+    if (this.#phase === 'joining') this.leave(true);
+    else if (this.#phase === 'active') this.#enter('ended', notMember);
+  }
+
+  onDeadline(): void {
+    this.#tick = undefined;
+    const nowMs = this.#ports.clock.monotonicMs();
+    if (nowMs >= this.#expiresAtMs) {
+      this.#end(`the client sent no heartbeat for ${this.#timing.sessionTimeoutMs} ms`);
+      this.leave(false);
+    } else if (nowMs >= this.#revokeByMs) {
+      this.#end(`the client did not give up its revoked partitions within ${this.#join.rebalanceTimeoutMs} ms`);
+    } else if (nowMs >= this.#heartbeatDueAtMs) {
+      this.#heartbeatDueAtMs = nowMs + this.#timing.heartbeatIntervalMs;
+      this.#ports.onEvent({ kind: 'heartbeat-due' });
+    }
+    if (this.#phase === 'active' && nowMs >= this.#retryAtMs) this.#sendHeartbeat();
+    this.#schedule();
+  }
+
+  get #expiresAtMs(): number {
+    return this.#lastHeardMs + this.#timing.sessionTimeoutMs;
+  }
+
+  get #revokeByMs(): number {
+    return this.#ownership.revokingSinceMs + this.#join.rebalanceTimeoutMs;
+  }
+
+  #rejectionOf(acknowledgedSequence: number): Failure | undefined {
+    if (this.#phase !== 'active') return notMember;
+    if (acknowledgedSequence <= this.#ownership.latest.sequence) return undefined;
+    return { error: 'invalid-request', message: `assignment ${acknowledgedSequence} has not been sent to this member` };
+  }
+
+  #defer(action: () => void): void {
+    const earlier = this.#afterJoin;
+    this.#afterJoin = () => {
+      earlier?.();
+      action();
+    };
+  }
+
+  /** Always sends a full request, which is also the right one after a lost response or a change of coordinator. */
+  #sendHeartbeat(isPrompted = false): void {
+    const confirmedCount = this.#unconfirmed.length;
+    const { latest, owned } = this.#ownership;
+    const memberEpoch = this.#phase === 'joining' ? memberEpochs.join : latest.memberEpoch;
+    const request = { ...this.#join, memberEpoch, owned, rebalanceTimeoutMs: coordinatorRebalanceTimeoutMs };
+    this.#call = { kind: 'heartbeat' };
+    this.#retryAtMs = never;
+    const call = this.#call;
+    this.#ports.groupRouting.forward('consumerHeartbeat', request, (response) => {
+      if (this.#call !== call) return;
+      this.#call = undefined;
+      if (this.#phase === 'joining') this.#onJoined(response);
+      else if (response.ok) this.#onConfirmed(response.value, confirmedCount, isPrompted);
+      else if (response.error.error === 'coordinator-not-available') this.#retryLater();
+      else this.#endWith(groupFailure(response.error));
+    });
+  }
+
+  #onJoined(response: GroupResponse<'consumerHeartbeat'>): void {
+    if (response.ok) {
+      this.#phase = 'active';
+      this.#heartbeatDueAtMs = this.#lastHeardMs + response.value.heartbeatIntervalMs;
+      this.#onConfirmed(response.value, 1, false);
+    } else {
+      const failure = groupFailure(response.error);
+      const mayHaveJoined = failure.error === 'coordinator-not-available';
+      this.#enter(mayHaveJoined ? 'ended' : 'leaving', failure);
+      if (mayHaveJoined) this.leave(true);
+      else this.#ports.onGone();
+    }
+    this.#afterJoin?.();
+    this.#afterJoin = undefined;
+  }
+
+  #onConfirmed(result: HeartbeatResult, confirmedCount: number, isPrompted: boolean): void {
+    const { memberEpoch, sessionTimeoutMs, heartbeatIntervalMs, assignment = this.#ownership.latest.topics } = result;
+    this.#timing = { sessionTimeoutMs, heartbeatIntervalMs };
+    const isChanged = this.#ownership.update(memberEpoch, assignment, this.#ports.clock.monotonicMs());
+    for (const done of this.#unconfirmed.splice(0, confirmedCount)) done(ok(Math.floor(sessionTimeoutMs * leaseFraction)));
+    if (isChanged) this.#ports.onEvent({ kind: 'assigned', assignment: this.#ownership.latest });
+    // Sending to the client may have closed its connection.
+    if (this.#phase !== 'active') return;
+    if (this.#unconfirmed.length > 0) this.#sendHeartbeat();
+    // A poll that reports a change which heartbeats do not show must not keep this thread in a loop.
+    else if (isPrompted && !isChanged) this.#retryLater();
+    else this.#poll();
+    this.#schedule();
+  }
+
+  /** If the poll is rejected for lack of capacity, the member learns of changes at its client's next heartbeat. */
+  #poll(): void {
+    const { groupId, memberId } = this.#join;
+    const request = { groupId, memberId, memberEpoch: this.#ownership.latest.memberEpoch, waitMs: this.#timing.sessionTimeoutMs };
+    this.#call = { kind: 'poll' };
+    const call = this.#call;
+    this.#ports.groupRouting.forward('awaitChange', request, (response) => {
+      if (this.#call !== call) return;
+      this.#call = undefined;
+      if (response.ok && response.value.isChanged) this.#sendHeartbeat(true);
+      else if (response.ok || response.error.error === 'coordinator-not-available') this.#retryLater();
+    });
+  }
+
+  #retryLater(): void {
+    this.#retryAtMs = this.#ports.clock.monotonicMs() + retryMs;
+    this.#schedule();
+  }
+
+  #end(reason: string): void {
+    this.#endWith({ error: 'unknown-member-id', message: `the member was removed from the group: ${reason}` });
+  }
+
+  #endWith(failure: Failure): void {
+    if (this.#phase !== 'active') return;
+    this.#enter('ended', failure);
+    this.#ports.onEvent({ kind: 'ended', failure });
+  }
+
+  #enter(phase: 'ended' | 'leaving', failure: Failure): void {
+    this.#phase = phase;
+    this.#call = undefined;
+    this.#heartbeatDueAtMs = never;
+    this.#schedule();
+    for (const done of this.#unconfirmed.splice(0)) done(failed(failure));
+  }
+
+  /** Reports the first attempt to `done`, and tries again until the coordinator would expire the member anyway. */
+  #sendLeave(leave: Leave, done?: (result: Result<undefined, Failure>) => void): void {
+    const { groupRouting, deadlines, clock } = this.#ports;
+    leaveGroup(groupRouting, leave, (result) => {
+      if (result.ok || clock.monotonicMs() >= this.#expiresAtMs) this.#ports.onGone();
+      else deadlines.add(retryMs, { onDeadline: () => this.#sendLeave(leave) });
+      done?.(result);
+    });
+  }
+
+  #schedule(): void {
+    const { deadlines, clock } = this.#ports;
+    if (this.#tick !== undefined) deadlines.remove(this.#tick, this);
+    const others = this.#phase === 'active' ? [this.#revokeByMs, this.#heartbeatDueAtMs, this.#retryAtMs] : [];
+    const delayMs = Math.min(this.#expiresAtMs, ...others) - clock.monotonicMs();
+    this.#tick = this.#phase === 'leaving' ? undefined : deadlines.add(Math.max(0, delayMs), this);
+  }
+}

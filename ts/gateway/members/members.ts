@@ -1,0 +1,85 @@
+import type { Failure } from '../../model/errors.js';
+import { failed, type Result } from '../../model/result.js';
+import { type Leave, leaveGroup } from '../operations/leave-group.js';
+import { type Join, Member, type MemberEvent, type MemberPorts, notMember, type OnConfirmed } from './member.js';
+
+const memberIdLengthMax = 64;
+
+/** What the group members of all connections of one gateway share. */
+export class Members {
+  readonly ports: Pick<MemberPorts, 'groupRouting' | 'deadlines' | 'clock'>;
+  readonly limits: { readonly perConnectionMax: number; readonly totalMax: number };
+  /** Includes the members that have lost their connection and have not left yet. */
+  count = 0;
+
+  constructor(ports: Members['ports'], limits: Members['limits']) {
+    this.ports = ports;
+    this.limits = limits;
+  }
+}
+
+/** The group members of one WebSocket connection, by member ID. Every callback may be called synchronously. */
+export class ConnectionMembers {
+  readonly #all: Members;
+  readonly #onEvent: (memberId: string, event: MemberEvent) => void;
+  readonly #members = new Map<string, Member>();
+
+  constructor(all: Members, onEvent: (memberId: string, event: MemberEvent) => void) {
+    this.#all = all;
+    this.#onEvent = onEvent;
+  }
+
+  join(join: Join, done: OnConfirmed): void {
+    const { memberId } = join;
+    const rejection = this.#rejectionOf(memberId);
+    if (rejection !== undefined) {
+      done(failed(rejection));
+      return;
+    }
+    const member = new Member(join, {
+      ...this.#all.ports,
+      onEvent: (event) => this.#onEvent(memberId, event),
+      onGone: () => {
+        this.#members.delete(memberId);
+        this.#all.count -= 1;
+      },
+    });
+    this.#members.set(memberId, member);
+    this.#all.count += 1;
+    member.start(done);
+  }
+
+  heartbeat(memberId: string, acknowledgedSequence: number, done: OnConfirmed): void {
+    const member = this.#members.get(memberId);
+    if (member === undefined) done(failed(notMember));
+    else member.heartbeat(acknowledgedSequence, done);
+  }
+
+  /** The member may have joined on another connection or node. */
+  leave(leave: Leave, done: (result: Result<undefined, Failure>) => void): void {
+    const member = this.#members.get(leave.memberId);
+    if (member?.groupId === leave.groupId) member.leave(leave.instanceId !== undefined, done);
+    else leaveGroup(this.#all.ports.groupRouting, leave, done);
+  }
+
+  /** A client that did not close the connection itself may go on processing until its leases end. */
+  close(isClosedByClient: boolean): void {
+    for (const member of [...this.#members.values()]) {
+      if (isClosedByClient) member.leave(true);
+      else member.abandon();
+    }
+  }
+
+  #rejectionOf(memberId: string): Failure | undefined {
+    const { perConnectionMax, totalMax } = this.#all.limits;
+    if (memberId === '' || memberId.length > memberIdLengthMax)
+      return { error: 'invalid-request', message: `a member ID must have 1 to ${memberIdLengthMax} characters` };
+    if (this.#members.has(memberId))
+      return { error: 'invalid-request', message: `the member ID '${memberId}' is in use; choose a new one for every join` };
+    if (this.#members.size >= perConnectionMax)
+      return { error: 'limit-exceeded', message: `a connection can have at most ${perConnectionMax} group members` };
+    if (this.#all.count >= totalMax)
+      return { error: 'overloaded', message: `this gateway already has ${totalMax} group members; try another node` };
+    return undefined;
+  }
+}

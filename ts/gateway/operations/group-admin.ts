@@ -1,0 +1,110 @@
+import type { Failure } from '../../model/errors.js';
+import type { ForwardedOperation } from '../../model/group-calls.js';
+import type { GroupOverview } from '../../model/group-members.js';
+import type { GroupOperations } from '../../model/group-requests.js';
+import type { GroupMemberStatus, GroupPartitionStatus, GroupStatus, GroupSummary } from '../../model/group-status.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import { describeTopic, type TopicUsage } from './describe-topic.js';
+import { groupFailure } from './group-failures.js';
+import { mapBoundedAsync } from './map-bounded.js';
+import type { Operations } from './operations.js';
+
+// The operator's view of groups of all types, for the WebSocket and REST handlers. Any node serves it for the whole cluster.
+
+export type GroupAdminPorts = Pick<Operations, 'routing' | 'leaders' | 'clock' | 'groups' | 'groupRouting' | 'groupOffsets'>;
+export type Outcome<T> = Promise<Result<T, Failure>>;
+
+export interface TopicPartition {
+  readonly topic: string;
+  readonly partition: number;
+}
+
+/** How far a group has come in a partition. */
+interface Progress extends TopicPartition {
+  readonly offset: number;
+  /** The offsets above `offset` that a share group has already finished. */
+  readonly finishedCount?: number;
+}
+
+export const keyOf = ({ topic, partition }: TopicPartition) => `${topic}/${partition}`;
+
+const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);
+export const byPartition = (a: TopicPartition, b: TopicPartition) => compare(a.topic, b.topic) || a.partition - b.partition;
+
+export function askCoordinator<V extends ForwardedOperation>(
+  { groupRouting }: GroupAdminPorts,
+  operation: V,
+  request: GroupOperations[V]['request'],
+): Outcome<GroupOperations[V]['response']> {
+  return new Promise((resolve) =>
+    groupRouting.forward(operation, request, (response) => {
+      if (response.ok) return resolve(response);
+      const { error } = response.error;
+      resolve(failed(error === 'group-id-not-found' ? notFound(request.groupId) : groupFailure(response.error)));
+    }),
+  );
+}
+
+function notFound(groupId: string): Failure {
+  return { error: 'group-id-not-found', message: `the group '${groupId}' does not exist` };
+}
+
+export async function listGroups({ groupRouting }: GroupAdminPorts): Outcome<readonly GroupSummary[]> {
+  const listed = await new Promise<Result<readonly GroupSummary[], Failure>>((resolve) => groupRouting.list(resolve));
+  if (!listed.ok) return listed;
+  return ok(listed.value.map(({ groupId, type, state }) => ({ groupId, type, state })).sort((a, b) => compare(a.groupId, b.groupId)));
+}
+
+export function deleteGroup(ports: GroupAdminPorts, groupId: string): Outcome<undefined> {
+  return askCoordinator(ports, 'deleteGroup', { groupId });
+}
+
+export async function describeGroup(ports: GroupAdminPorts, groupId: string): Outcome<GroupStatus> {
+  const overview = await askCoordinator(ports, 'overview', { groupId });
+  if (!overview.ok) return overview;
+  const { type, state, assignor } = overview.value;
+  const progress = await progressOf(ports, { groupId, type }, true);
+  if (!progress.ok) return progress;
+  const members = overview.value.members.map(memberOf).sort((a, b) => compare(a.memberId, b.memberId));
+  const partitions = await withLags(ports, members, progress.value);
+  const coordinatorId = ports.groups.routeOf(groupId)?.leader ?? 0;
+  return ok({ groupId, type, state, coordinatorId, assignor, members, partitions });
+}
+
+/** Returns a group's committed offsets, or a share group's start offsets. */
+export async function progressOf(
+  ports: GroupAdminPorts,
+  { groupId, type }: Pick<GroupSummary, 'groupId' | 'type'>,
+  allowsUnstable: boolean,
+): Outcome<readonly Progress[]> {
+  // SHARE-PROGRESS
+  return new Promise((resolve) => ports.groupOffsets.fetch({ groupId, allowsUnstable }, resolve));
+}
+
+function memberOf({ memberId, instanceId, clientId, clientHost, assignment }: GroupOverview['members'][number]): GroupMemberStatus {
+  const topics = assignment.filter(({ topic }) => topic !== '').map(({ topic, partitions }) => ({ topic, partitions }));
+  return { memberId, instanceId, clientId, clientHost, assignment: topics.sort((a, b) => compare(a.topic, b.topic)) };
+}
+
+/** Reads the high watermarks after the offsets, so that an offset is never ahead merely because it is more recent. */
+async function withLags(
+  ports: GroupAdminPorts,
+  members: readonly GroupMemberStatus[],
+  progress: readonly Progress[],
+): Promise<readonly GroupPartitionStatus[]> {
+  const assigned = members
+    .flatMap(({ assignment }) => assignment)
+    .flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })));
+  const all = new Map<string, TopicPartition & Partial<Progress>>([...assigned, ...progress].map((each) => [keyOf(each), each]));
+  const topics = [...new Set(Array.from(all.values(), ({ topic }) => topic))];
+  const usages = new Map(await mapBoundedAsync(topics, async (topic) => [topic, await usageOf(ports, topic)] as const));
+  return [...all.values()].sort(byPartition).map(({ topic, partition, offset, finishedCount = 0 }) => {
+    const highWatermark = usages.get(topic)?.get(partition)?.highWatermark;
+    const isKnown = offset !== undefined && highWatermark !== undefined;
+    return { topic, partition, offset, highWatermark, lag: isKnown ? Math.max(0, highWatermark - offset - finishedCount) : undefined };
+  });
+}
+
+function usageOf(ports: GroupAdminPorts, topic: string): Promise<TopicUsage['usage'] | undefined> {
+  return new Promise((resolve) => describeTopic(ports, topic, (result) => resolve(result.ok ? result.value.usage : undefined)));
+}

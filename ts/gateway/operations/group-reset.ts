@@ -1,0 +1,106 @@
+import { errors, type Failure } from '../../model/errors.js';
+import type { GroupReset, GroupSummary, OffsetChange, PartitionSelection, ResetTarget } from '../../model/group-status.js';
+import type { Offset } from '../../model/offset.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import { askCoordinator, byPartition, type GroupAdminPorts, keyOf, type Outcome, progressOf } from './group-admin.js';
+import { mergeSelections } from './group-offsets.js';
+import { type ListedOffsets, listOffsets } from './list-offsets.js';
+import { mapBoundedAsync } from './map-bounded.js';
+import type { Start } from './start.js';
+
+/**
+ * Sets the offsets of a group that has no members. Every new offset is worked out first, and all are stored in one request,
+ * which the coordinator rejects if a member has joined meanwhile.
+ */
+export async function resetOffsets(ports: GroupAdminPorts, groupId: string, reset: GroupReset): Outcome<readonly OffsetChange[]> {
+  const overview = await askCoordinator(ports, 'overview', { groupId });
+  const isNew = !overview.ok && overview.error.error === 'group-id-not-found' && reset.topics !== undefined;
+  if (!overview.ok && !isNew) return overview;
+  if (overview.ok && overview.value.members.length > 0) {
+    const message = `the group '${groupId}' is active; stop its members (${overview.value.members.length}) before resetting it`;
+    return failed({ error: 'non-empty-group', message });
+  }
+  const group = { groupId, type: overview.ok ? overview.value.type : 'consumer' } as const;
+  const progress = await progressOf(ports, group, false);
+  if (!progress.ok) return progress;
+  const selection: readonly PartitionSelection[] =
+    reset.topics ?? progress.value.map(({ topic, partition }) => ({ topic, partitions: [partition] }));
+  if (selection.length === 0)
+    return failed({ error: 'invalid-request', message: `the group '${groupId}' has no offsets; name the topics to reset` });
+  const current = new Map(progress.value.map((each) => [keyOf(each), each.offset]));
+  const planned = await mapBoundedAsync([...mergeSelections(selection)], ([topic, partitions]) =>
+    planTopic(ports, topic, [...(partitions ?? [])], reset.to, current),
+  );
+  const failure = planned.find((each) => !each.ok);
+  if (failure !== undefined) return failure;
+  const changes = planned.flatMap((each) => (each.ok ? each.value : [])).sort(byPartition);
+  const stored = reset.dryRun === true ? ok(undefined) : await store(ports, group, changes);
+  return stored.ok ? ok(changes) : stored;
+}
+
+/** An empty list of partitions means all of them. */
+async function planTopic(
+  ports: GroupAdminPorts,
+  topic: string,
+  partitions: readonly number[],
+  to: ResetTarget,
+  current: ReadonlyMap<string, number>,
+): Outcome<readonly OffsetChange[]> {
+  const find = (at: Start) => findOffsets(ports, topic, partitions, at);
+  const [starts, ends, atTime] = await Promise.all([
+    find({ at: 'beginning' }),
+    find({ at: 'end' }),
+    typeof to === 'object' && 'timestamp' in to ? find({ at: 'timestamp', timestampMs: to.timestamp }) : undefined,
+  ]);
+  if (!starts.ok) return starts;
+  if (!ends.ok) return ends;
+  if (atTime?.ok === false) return atTime;
+  const changes: OffsetChange[] = [];
+  for (const [partition, end] of ends.value) {
+    const before = current.get(keyOf({ topic, partition }));
+    const wanted = atTime === undefined ? wantedOffset(to, before) : atTime.value.get(partition);
+    if (wanted === undefined)
+      return failed({ error: 'invalid-request', message: `the group has no offset in ${topic}-${partition} to shift` });
+    changes.push({ topic, partition, before, after: Math.max(starts.value.get(partition) ?? 0, Math.min(wanted, end)) });
+  }
+  return ok(changes);
+}
+
+/** The result may lie outside the log. */
+function wantedOffset(to: ResetTarget, before: number | undefined): number | undefined {
+  if (typeof to === 'string') return to === 'earliest' ? 0 : Number.POSITIVE_INFINITY;
+  if ('offset' in to) return to.offset;
+  return 'shift' in to && before !== undefined ? before + to.shift : undefined;
+}
+
+async function findOffsets(
+  { leaders }: GroupAdminPorts,
+  topic: string,
+  partitions: readonly number[],
+  at: Start,
+): Outcome<ReadonlyMap<number, Offset>> {
+  const listed = await new Promise<Result<ListedOffsets, Failure>>((resolve) =>
+    listOffsets(leaders, { topic, partitions, at, isolation: 'read_uncommitted' }, resolve),
+  );
+  if (!listed.ok) return failed(notReset(topic, listed.error));
+  const offsets = new Map<number, Offset>();
+  for (const { partition, result } of listed.value.offsets) {
+    if (!result.ok) return failed(notReset(`${topic}-${partition}`, result.error));
+    offsets.set(partition, result.value.offset);
+  }
+  return ok(offsets);
+}
+
+function notReset(place: string, { error, message = errors[error].text }: Failure): Failure {
+  return { error, message: `no offset was reset, because of ${place}: ${message}` };
+}
+
+function store(
+  ports: GroupAdminPorts,
+  { groupId, type }: Pick<GroupSummary, 'groupId' | 'type'>,
+  changes: readonly OffsetChange[],
+): Outcome<undefined> {
+  // SHARE-STORE
+  const offsets = changes.map(({ topic, partition, after }) => ({ topic, partition, offset: after as Offset }));
+  return new Promise((resolve) => ports.groupOffsets.commit({ groupId, offsets }, resolve));
+}

@@ -1,0 +1,46 @@
+import type { ResetTarget } from '../../../model/group-status.js';
+import type { ResetGroupOffsetsRequest } from '../../../wire/proto/generated/messages.js';
+import * as admin from '../../operations/group-admin.js';
+import { resetOffsets } from '../../operations/group-reset.js';
+import { selectionOf } from './group-offsets.js';
+import type { MessageHandler } from './handler.js';
+
+export const listGroups: MessageHandler<'listGroups'> = async (context, requestId) => {
+  const result = await admin.listGroups(context.operations);
+  if (result.ok) context.respond(requestId, { listGroups: { groups: result.value } });
+  else context.fail(requestId, result.error);
+};
+
+export const describeGroup: MessageHandler<'describeGroup'> = async (context, requestId, { groupId }) => {
+  const result = await admin.describeGroup(context.operations, groupId);
+  if (result.ok) context.respond(requestId, { describeGroup: { ...result.value, group: result.value } });
+  else context.fail(requestId, result.error);
+};
+
+export const resetGroupOffsets: MessageHandler<'resetGroupOffsets'> = async (context, requestId, body) => {
+  const to = targetOf(body);
+  if (to === undefined) {
+    const message = 'a reset needs a target: the beginning, the end, an offset, a time or a shift';
+    return context.fail(requestId, { error: 'invalid-request', message });
+  }
+  const result = await resetOffsets(context.operations, body.groupId, { to, topics: selectionOf(body.topics), dryRun: body.dryRun });
+  if (result.ok) context.respond(requestId, { resetGroupOffsets: { changes: result.value } });
+  else context.fail(requestId, result.error);
+};
+
+export const deleteGroup: MessageHandler<'deleteGroup'> = async (context, requestId, { groupId }) => {
+  const result = await admin.deleteGroup(context.operations, groupId);
+  if (result.ok) context.respond(requestId, { deleteGroup: {} });
+  else context.fail(requestId, result.error);
+};
+
+function targetOf(body: ResetGroupOffsetsRequest): ResetTarget | undefined {
+  if (body.target === 'shiftForward') return { shift: body.shiftForward };
+  if (body.target === 'shiftBack') return { shift: -body.shiftBack };
+  if (body.target !== 'to') return undefined;
+  const { to } = body;
+  if (to.where === 'offset') return { offset: to.offset };
+  if (to.where === 'timestampMs') return { timestamp: to.timestampMs };
+  if (to.where === 'beginning') return 'earliest';
+  return to.where === 'end' ? 'latest' : undefined;
+}

@@ -1,0 +1,53 @@
+import { topicIdBytes } from '../../../model/ids.js';
+import type { ServerMessage } from '../../../wire/proto/generated/messages.js';
+import type { Draft } from '../../../wire/proto/messages.js';
+import { clientName } from '../../client-name.js';
+import type { MemberEvent } from '../../members/member.js';
+import { wireError } from './failure.js';
+import type { MessageHandler } from './handler.js';
+
+const defaultRebalanceTimeoutMs = 30_000;
+
+export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body) => {
+  const { groupId, memberId, topics, pattern } = body;
+  if (topics.length === 0 && pattern === '')
+    return context.fail(requestId, { error: 'invalid-request', message: 'a member needs topics or a pattern' });
+  const join = {
+    groupId,
+    memberId,
+    topics,
+    regex: pattern || undefined,
+    instanceId: body.instanceId || undefined,
+    assignor: body.assignor || undefined,
+    rebalanceTimeoutMs: body.rebalanceTimeoutMs || defaultRebalanceTimeoutMs,
+    clientId: clientName(body.clientId) || (context.client ?? ''),
+    // Kafka's format, with the leading slash of Java's `InetAddress`.
+    clientHost: `/${context.address?.replace(/:\d+$/, '') ?? ''}`,
+  };
+  context.members.join(join, (lease) => {
+    if (lease.ok) context.respondImmediately(requestId, { joinGroup: { leaseMs: lease.value } });
+    else context.fail(requestId, lease.error);
+  });
+};
+
+export const groupHeartbeat: MessageHandler<'groupHeartbeat'> = (context, requestId, { memberId, acknowledgedSequence }) => {
+  context.members.heartbeat(memberId, acknowledgedSequence, (lease) => {
+    if (lease.ok) context.respond(requestId, { groupHeartbeat: { leaseMs: lease.value } });
+    else context.fail(requestId, lease.error);
+  });
+};
+
+export const leaveGroup: MessageHandler<'leaveGroup'> = (context, requestId, { groupId, memberId, instanceId }) => {
+  context.members.leave({ groupId, memberId, instanceId: instanceId || undefined }, (result) => {
+    if (result.ok) context.respond(requestId, { leaveGroup: {} });
+    else context.fail(requestId, result.error);
+  });
+};
+
+export function wireMemberEvent(memberId: string, event: MemberEvent): Draft<ServerMessage> {
+  if (event.kind === 'heartbeat-due') return { groupHeartbeatDue: { memberId } };
+  if (event.kind === 'ended') return { groupMemberEnded: { memberId, error: wireError(event.failure) } };
+  const { memberEpoch, sequence } = event.assignment;
+  const topics = event.assignment.topics.map((each) => ({ ...each, topicId: topicIdBytes(each.topicId) }));
+  return { groupAssignment: { memberId, memberEpoch, sequence, topics } };
+}
