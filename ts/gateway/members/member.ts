@@ -7,8 +7,7 @@
 // client has stopped: it acknowledges, leaves or closes its connection, or its lease runs out.
 
 import type { Failure } from '../../model/errors.js';
-import type { ConsumerHeartbeat, HeartbeatResult } from '../../model/group-members.js';
-import { memberEpochs } from '../../model/group-members.js';
+import { type ConsumerHeartbeat, type HeartbeatResult, memberEpochs } from '../../model/group-members.js';
 import type { GroupResponse } from '../../model/group-requests.js';
 import type { Clock } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
@@ -55,7 +54,7 @@ const coordinatorRebalanceTimeoutMs = 2 ** 31 - 1;
 
 export const notMember: Failure = { error: 'unknown-member-id' };
 
-export class Member implements Deadline {
+export class Member {
   readonly #join: Join;
   readonly #ports: MemberPorts;
   readonly #ownership = new Ownership();
@@ -70,7 +69,7 @@ export class Member implements Deadline {
   #lastHeardMs: number;
   #heartbeatDueAtMs = never;
   #retryAtMs = never;
-  #tick: number | undefined;
+  #timer: (Deadline & { tick: number }) | undefined;
 
   constructor(join: Join, ports: MemberPorts) {
     this.#join = join;
@@ -122,8 +121,7 @@ export class Member implements Deadline {
     else if (this.#phase === 'active') this.#enter('ended', notMember);
   }
 
-  onDeadline(): void {
-    this.#tick = undefined;
+  #onTimer(): void {
     const nowMs = this.#ports.clock.monotonicMs();
     if (nowMs >= this.#expiresAtMs) {
       this.#end(`the client sent no heartbeat for ${this.#timing.sessionTimeoutMs} ms`);
@@ -183,6 +181,8 @@ export class Member implements Deadline {
     if (response.ok) {
       this.#phase = 'active';
       this.#heartbeatDueAtMs = this.#lastHeardMs + response.value.heartbeatIntervalMs;
+      // The first join may have waited for the offsets topic to be created.
+      this.#lastHeardMs = this.#ports.clock.monotonicMs();
       this.#onConfirmed(response.value, 1, false);
     } else {
       const failure = groupFailure(response.error);
@@ -259,9 +259,14 @@ export class Member implements Deadline {
 
   #schedule(): void {
     const { deadlines, clock } = this.#ports;
-    if (this.#tick !== undefined) deadlines.remove(this.#tick, this);
+    if (this.#timer !== undefined) deadlines.remove(this.#timer.tick, this.#timer);
+    this.#timer = undefined;
+    if (this.#phase === 'leaving') return;
     const others = this.#phase === 'active' ? [this.#revokeByMs, this.#heartbeatDueAtMs, this.#retryAtMs] : [];
     const delayMs = Math.min(this.#expiresAtMs, ...others) - clock.monotonicMs();
-    this.#tick = this.#phase === 'leaving' ? undefined : deadlines.add(Math.max(0, delayMs), this);
+    // A deadline still fires if it is removed during its own tick.
+    const timer = { tick: 0, onDeadline: (): void => (this.#timer === timer ? this.#onTimer() : undefined) };
+    timer.tick = deadlines.add(Math.max(0, delayMs), timer);
+    this.#timer = timer;
   }
 }

@@ -21,8 +21,8 @@ export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body)
     assignor: body.assignor || undefined,
     rebalanceTimeoutMs: body.rebalanceTimeoutMs || defaultRebalanceTimeoutMs,
     clientId: clientName(body.clientId) || (context.client ?? ''),
-    // Kafka's format, with the leading slash of Java's `InetAddress`.
-    clientHost: `/${context.address?.replace(/:\d+$/, '') ?? ''}`,
+    // Kafka's format, with the leading slash of Java's `InetAddress` and without the port.
+    clientHost: `/${context.address?.replace(/^(\[.*\]|[^:]*):\d+$/, '$1') ?? ''}`,
   };
   context.members.join(join, (lease) => {
     if (lease.ok) context.respondImmediately(requestId, { joinGroup: { leaseMs: lease.value } });

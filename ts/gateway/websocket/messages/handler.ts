@@ -13,7 +13,7 @@ export interface MessageContext {
   readonly members: ConnectionMembers;
   /** The client's name from Hello. */
   readonly client: string | undefined;
-  /** The client's address as host:port, or `undefined` if it has disconnected. */
+  /** The client's address, or `undefined` if it has disconnected. */
   readonly address: string | undefined;
   /** Queues a response. It is sent in a microtask, together with the connection's other responses. */
   respond(requestId: number, reply: Draft<ServerMessage>): void;
