@@ -1,0 +1,125 @@
+import type { GroupConfig } from '../../model/group-config.js';
+import type { GroupRejection } from '../../model/group-requests.js';
+import type { Offset } from '../../model/offset.js';
+import type { Failure, PartitionDescription } from '../../model/ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { SharePartitionKey, ShareState } from '../../model/share-requests.js';
+import type { GroupRouting } from '../operations/group-routing.js';
+import { findCommonOffset, findStartWithin, type Start } from '../operations/start.js';
+import type { RoutedPartition } from '../routing.js';
+import type { InFlightWindow } from './window.js';
+
+export type StateStore = Pick<GroupRouting, 'forward'>;
+type Done<T> = (result: Result<T, Failure>) => void;
+
+/** The failure of a write after the state was reset, deleted, or opened by another leader. */
+export const fenced: Failure = {
+  error: 'invalid-record-state',
+  message: 'the group was reset or the partition has a new leader, so the records may be delivered again',
+};
+
+/**
+ * A share partition's state at its group's coordinator. One write is in flight at a time, and carries the whole state. All
+ * changes that happen meanwhile share the next one.
+ */
+export class DurableState {
+  readonly #store: StateStore;
+  readonly #key: SharePartitionKey;
+  readonly #routed: RoutedPartition;
+  #stateEpoch = 0;
+  #storedVersion = 0;
+  #isWriting = false;
+  /** The callbacks of the next write. */
+  #waiting: Done<undefined>[] = [];
+
+  constructor(store: StateStore, groupId: string, routed: RoutedPartition) {
+    const { topicId, partition } = routed.route;
+    this.#store = store;
+    this.#key = { groupId, topicId, partition };
+    this.#routed = routed;
+  }
+
+  /** The latest version of the window that is known to be durable. */
+  get storedVersion(): number {
+    return this.#storedVersion;
+  }
+
+  /** Fences all earlier writers, and returns the state to continue from. */
+  open(config: GroupConfig, wallMs: number, done: Done<ShareState>): void {
+    this.#store.forward('openShareState', { ...this.#key, leaderEpoch: this.#routed.route.leaderEpoch }, (opened) => {
+      if (!opened.ok) return done(failed(failureOf(opened.error, this.#key)));
+      const { stateEpoch, state } = opened.value;
+      this.#stateEpoch = stateEpoch;
+      if (state === undefined) findInitialState(this.#routed, config, wallMs, done);
+      else truncateToLog(this.#routed, state, done);
+    });
+  }
+
+  /**
+   * Calls back once a write that started after this call has succeeded. If the window has not changed, the coordinator stores
+   * nothing, and only confirms that the state epoch is current.
+   */
+  write(window: InFlightWindow, done: Done<undefined>): void {
+    this.#waiting.push(done);
+    if (!this.#isWriting) this.#start(window);
+  }
+
+  #start(window: InFlightWindow): void {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    this.#isWriting = true;
+    const { version } = window;
+    const state = { ...window.state, leaderEpoch: this.#routed.route.leaderEpoch };
+    this.#store.forward('writeShareState', { ...this.#key, stateEpoch: this.#stateEpoch, version, state }, (written) => {
+      if (written.ok) this.#storedVersion = version;
+      const result = written.ok ? written : failed(writeFailureOf(written.error, this.#key));
+      for (const done of waiting) done(result);
+      this.#isWriting = false;
+      if (this.#waiting.length > 0) this.#start(window);
+    });
+  }
+}
+
+function findInitialState(routed: RoutedPartition, config: GroupConfig, wallMs: number, done: Done<ShareState>): void {
+  const lookup = { routed, start: startOf(config, wallMs), isolation: config.shareIsolationLevel, hasCaughtUp: true };
+  routed.calls.call<PartitionDescription>(
+    (port, onDescribed) => port.describe(routed.route.handle, onDescribed),
+    (log) => {
+      if (!log.ok) return done(log);
+      findStartWithin(lookup, log.value, (start) => done(start.ok ? ok({ nextOffset: start.value.offset, unfinished: [] }) : start));
+    },
+  );
+}
+
+function startOf({ shareAutoOffsetReset: reset }: GroupConfig, wallMs: number): Start {
+  if (reset.kind === 'by_duration') return { at: 'timestamp', timestampMs: Math.max(0, wallMs - reset.durationMs) };
+  return { at: reset.kind === 'earliest' ? 'beginning' : 'end' };
+}
+
+/** After an unclean election, offsets that the group has finished may belong to other records, which must be delivered. */
+function truncateToLog(routed: RoutedPartition, state: ShareState, done: Done<ShareState>): void {
+  findCommonOffset(routed, state.nextOffset, state.leaderEpoch ?? routed.route.leaderEpoch, (common) => {
+    if (!common.ok) return done(common);
+    const nextOffset = common.value;
+    const kept = state.unfinished.filter(({ first }) => first < nextOffset);
+    done(ok({ nextOffset, unfinished: kept.map((each) => ({ ...each, last: Math.min(each.last, nextOffset - 1) as Offset })) }));
+  });
+}
+
+function writeFailureOf(rejection: GroupRejection, key: SharePartitionKey): Failure {
+  return rejection.error === 'fenced-state-epoch' || rejection.error === 'group-id-not-found' ? fenced : failureOf(rejection, key);
+}
+
+function failureOf({ error }: GroupRejection, { groupId }: SharePartitionKey): Failure {
+  switch (error) {
+    case 'fenced-leader-epoch':
+      return { error: 'not-leader' };
+    case 'group-id-not-found':
+    case 'invalid-group-id':
+      return { error: 'group-id-not-found', message: `there is no share group ${groupId.slice(0, 200)}; join it first` };
+    case 'policy-violation':
+      return { error: 'limit-exceeded', message: 'the coordinator has no room for more share partitions; delete unused groups' };
+    default:
+      return { error: 'coordinator-not-available' };
+  }
+}

@@ -1,0 +1,281 @@
+import type { GroupConfig } from '../../model/group-config.js';
+import type { Offset } from '../../model/offset.js';
+import type { Clock, CopyInto, Failure, PartitionOffsets } from '../../model/ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { Acknowledgement, AcquiredRecords, AcquireLimits } from '../../model/share-records.js';
+import type { Deadlines } from '../deadlines.js';
+import { visibleEndOf } from '../isolation.js';
+import type { RoutedPartition } from '../routing.js';
+import type { TailFollower, Tails } from '../tails.js';
+import { Alarm } from './alarm.js';
+import { DurableState, fenced, type StateStore } from './durable-state.js';
+import { LogReader } from './log-reader.js';
+import { Waiters } from './waiters.js';
+import { type CountRecords, InFlightWindow, type Lock } from './window.js';
+
+export interface SharePartitionPorts {
+  readonly store: StateStore;
+  readonly tails: Pick<Tails, 'follow' | 'unfollow' | 'ends'>;
+  readonly deadlines: Deadlines;
+  readonly clock: Clock;
+  readonly copy: CopyInto;
+  readonly count: CountRecords;
+  configOf(groupId: string): GroupConfig;
+}
+
+type Done<T> = (result: Result<T, Failure>) => void;
+
+interface Acquirer {
+  readonly memberId: string;
+  readonly limits: AcquireLimits;
+  readonly done: Done<AcquiredRecords | undefined>;
+}
+
+/** How often a share partition confirms its state epoch, or closes if no member has used it. */
+export const reviewIntervalMs = 10_000;
+const retryDelayMs = 500;
+/** The members that a share partition remembers. Beyond that, all of them are admitted again. */
+const membersMax = 10_000;
+
+export function notHeld(offset: number): Failure {
+  const message = `the member does not hold offset ${offset}: its lock has expired, or the partition has a new leader`;
+  return { error: 'invalid-record-state', message };
+}
+
+/**
+ * One partition as consumed by one share group, for one leader epoch and one state epoch. It connects the in-flight window to
+ * the log, the coordinator and the clock. Runs on the thread of the shard that leads the partition.
+ *
+ * The coordinator does not announce that a group was reset or deleted. Both need an empty group, so a member that this share
+ * partition has not seen is admitted only after a write has confirmed the state epoch.
+ */
+export class SharePartition implements TailFollower {
+  readonly waiters: Waiters;
+  /** Why the share partition has closed. Absent if a new one can replace it at once. */
+  failure: Failure | undefined;
+  readonly #groupId: string;
+  readonly #routed: RoutedPartition;
+  readonly #ports: SharePartitionPorts;
+  readonly #onClosed: () => void;
+  readonly #durable: DurableState;
+  readonly #reader: LogReader;
+  readonly #lockAlarm: Alarm;
+  readonly #reviewAlarm: Alarm;
+  readonly #members = new Map<string, { isAdmitted: boolean; isActive: boolean }>();
+  /** Members acquire in turn, because concurrent reads would all return the same batches. */
+  readonly #acquirers: Acquirer[] = [];
+  /** Absent until the state has been loaded, and after the close. */
+  #window: InFlightWindow | undefined;
+  #lockAlarmMs = Number.POSITIVE_INFINITY;
+  #isReading = false;
+  #isClosed = false;
+
+  constructor(groupId: string, routed: RoutedPartition, ports: SharePartitionPorts, onClosed: () => void) {
+    this.#groupId = groupId;
+    this.#routed = routed;
+    this.#ports = ports;
+    this.#onClosed = onClosed;
+    this.#durable = new DurableState(ports.store, groupId, routed);
+    this.#reader = new LogReader(routed, ports.copy);
+    this.waiters = new Waiters(ports.deadlines, (memberId) => this.#isAdmitted(memberId) && this.#firstAvailable() !== undefined);
+    this.#lockAlarm = new Alarm(ports.deadlines, () => this.#expireLocks());
+    this.#reviewAlarm = new Alarm(ports.deadlines, () => this.#review());
+  }
+
+  start(): void {
+    this.#ports.tails.follow(this.#routed, this);
+  }
+
+  onOpened(ends: Result<PartitionOffsets, Failure>): void {
+    if (!ends.ok) {
+      this.close(ends.error);
+      return;
+    }
+    this.#durable.open(this.#config, this.#ports.clock.wallMs(), (state) => {
+      if (this.#isClosed) return;
+      if (!state.ok) return this.close(state.error);
+      this.#window = new InFlightWindow(state.value, this.#ports.count);
+      this.#reviewAlarm.set(reviewIntervalMs);
+      this.#admit([...this.#members.keys()]);
+    });
+  }
+
+  onTail(): void {
+    this.#wakeNext();
+  }
+
+  /** Whether `acquire` would return records or a failure. Starts to admit the member if it is new. */
+  isReadyFor(memberId: string): boolean {
+    if (this.#isClosed) return true;
+    const member = this.#members.get(memberId);
+    if (member !== undefined) member.isActive = true;
+    else {
+      if (this.#members.size >= membersMax) this.#members.clear();
+      this.#members.set(memberId, { isAdmitted: false, isActive: true });
+      this.#admit([memberId]);
+    }
+    return this.#isClosed || (this.#isAdmitted(memberId) && this.#firstAvailable() !== undefined);
+  }
+
+  /** The result is `undefined` if no record is available to the member now. */
+  acquire(memberId: string, limits: AcquireLimits, done: Acquirer['done']): void {
+    if (!this.isReadyFor(memberId)) done(ok(undefined));
+    else {
+      this.#acquirers.push({ memberId, limits, done });
+      this.#serveAcquirers();
+    }
+  }
+
+  /** Succeeds once the outcome is durable. Renewed locks are never durable, so they need no write. */
+  acknowledge(memberId: string, acknowledgements: readonly Acknowledgement[], done: Done<undefined>): void {
+    const window = this.#window;
+    const version = window?.version;
+    const lock = this.#newLock(memberId);
+    const offset = window === undefined ? acknowledgements[0]?.first : window.acknowledge(acknowledgements, lock, this.#config);
+    if (offset !== undefined) done(failed(notHeld(offset)));
+    else if (window?.version !== version) this.#onChanged(done);
+    else done(ok(undefined));
+    this.#watchLock(lock.endMs);
+  }
+
+  /** Makes all of the member's records available to others. */
+  release(memberId: string, done: Done<undefined>): void {
+    this.#members.delete(memberId);
+    const version = this.#window?.version;
+    this.#window?.release(memberId, this.#config);
+    if (this.#window?.version !== version) this.#onChanged(done);
+    else done(ok(undefined));
+  }
+
+  close(failure: Failure | undefined): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.failure = failure;
+    this.#window = undefined;
+    this.#lockAlarm.cancel();
+    this.#reviewAlarm.cancel();
+    this.#ports.tails.unfollow(this.#routed, this);
+    this.#onClosed();
+    this.#serveAcquirers();
+    this.waiters.close();
+  }
+
+  get #config(): GroupConfig {
+    return this.#ports.configOf(this.#groupId);
+  }
+
+  #visibleEnd({ shareIsolationLevel }: GroupConfig): Offset {
+    const ends = this.#ports.tails.ends(this.#routed);
+    return ends === undefined ? (0 as Offset) : visibleEndOf(ends, shareIsolationLevel);
+  }
+
+  #firstAvailable(config = this.#config): Offset | undefined {
+    return this.#window?.firstAvailable(this.#visibleEnd(config), config);
+  }
+
+  #newLock(memberId: string): Lock {
+    return { memberId, endMs: this.#ports.clock.monotonicMs() + this.#config.shareRecordLockDurationMs };
+  }
+
+  #isAdmitted(memberId: string): boolean {
+    return this.#members.get(memberId)?.isAdmitted === true;
+  }
+
+  /** The first write also makes the start offset durable before any record is delivered. */
+  #admit(memberIds: readonly string[]): void {
+    const members = memberIds.flatMap((memberId) => this.#members.get(memberId) ?? []);
+    this.#write((written) => {
+      if (written.ok) for (const member of members) member.isAdmitted = true;
+      else if (!this.#isClosed) this.#reviewAlarm.set(retryDelayMs);
+      this.#wakeNext();
+    });
+  }
+
+  #serveAcquirers(): void {
+    while (!this.#isReading) {
+      const acquirer = this.#acquirers.shift();
+      if (acquirer === undefined) return;
+      const config = this.#config;
+      const [window, from] = [this.#window, this.#firstAvailable(config)];
+      if (window !== undefined && from !== undefined) this.#read(acquirer, window, from, config);
+      else acquirer.done(this.#nothing());
+    }
+  }
+
+  #read({ memberId, limits, done }: Acquirer, window: InFlightWindow, from: Offset, config: GroupConfig): void {
+    this.#isReading = true;
+    const { version } = window;
+    const claim = () => {
+      const lock = this.#newLock(memberId);
+      this.#watchLock(lock.endMs);
+      return { ...limits, lock };
+    };
+    const read = { ...limits, window, from, end: this.#visibleEnd(config), isolation: config.shareIsolationLevel };
+    this.#reader.acquire({ ...read, rules: config, claim }, (result) => {
+      // The shard's reply holds a lease until this callback returns, and the next read takes one of its own.
+      queueMicrotask(() => {
+        this.#isReading = false;
+        // Skipped offsets become durable with the acknowledgement of the records beside them, if there are any.
+        if (result.ok && result.value === undefined && window.version !== version) this.#write(() => undefined);
+        done(this.#isClosed ? this.#nothing() : result);
+        this.#serveAcquirers();
+        this.#wakeNext();
+      });
+    });
+  }
+
+  #nothing(): Result<undefined, Failure> {
+    return this.failure === undefined ? ok(undefined) : failed(this.failure);
+  }
+
+  /** A read in progress wakes the next member when it has finished, if it leaves any records. */
+  #wakeNext(): void {
+    if (!this.#isReading && this.#firstAvailable() !== undefined) this.waiters.wakeNext();
+  }
+
+  #onChanged(done: Done<undefined>): void {
+    this.#write(done);
+    this.#wakeNext();
+  }
+
+  /** Does nothing while there is no window. After a failure, the next write or review includes the change. */
+  #write(done: Done<undefined>): void {
+    if (this.#window === undefined) return;
+    this.#durable.write(this.#window, (written) => {
+      if (!written.ok && written.error === fenced) this.close(undefined);
+      done(written);
+    });
+  }
+
+  #watchLock(endMs: number): void {
+    if (endMs >= this.#lockAlarmMs || this.#window === undefined) return;
+    this.#lockAlarmMs = endMs;
+    this.#lockAlarm.set(endMs - this.#ports.clock.monotonicMs());
+  }
+
+  #expireLocks(): void {
+    const window = this.#window;
+    if (window === undefined) return;
+    const { version } = window;
+    window.expire(this.#ports.clock.monotonicMs(), this.#config);
+    this.#lockAlarmMs = Number.POSITIVE_INFINITY;
+    this.#watchLock(window.nextLockEndMs);
+    if (window.version !== version) this.#onChanged(() => undefined);
+  }
+
+  #review(): void {
+    const waiting = new Set(this.waiters.memberIds);
+    for (const [memberId, member] of this.#members) {
+      if (member.isActive || waiting.has(memberId)) member.isActive = false;
+      else this.#members.delete(memberId);
+    }
+    const isStored = this.#window?.version === this.#durable.storedVersion;
+    if (this.#members.size === 0 && isStored && this.#window?.nextLockEndMs === Number.POSITIVE_INFINITY) {
+      this.close(undefined);
+      return;
+    }
+    this.#reviewAlarm.set(reviewIntervalMs);
+    // This repeats a write that has failed, and wakes members after a change of the group's configs.
+    this.#admit([...this.#members.keys()]);
+  }
+}
