@@ -12,6 +12,7 @@ import type { NodeSetting } from '../model/node-settings.js';
 import type { ClusterWatch, ConnectionUsage, CopyInto, NodeView, SystemClock } from '../model/ports.js';
 import { formatAddress } from '../model/quantities.js';
 import { ok, type Result } from '../model/result.js';
+import type { ShareHost } from '../model/share-records.js';
 import { describeConfigs } from '../model/topic-config.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
 import { recordWork } from '../native/codec.js';
@@ -32,6 +33,7 @@ import { openGatewayLinks } from './threads/gateway-links.js';
 import type { CommandCall, GatewayAddresses, NodeHealth } from './threads/messages.js';
 import { RemoteCommands } from './threads/remote-commands.js';
 import { RemoteGroups } from './threads/remote-groups.js';
+import { remoteShares } from './threads/remote-shares.js';
 import { remoteTransactions } from './threads/remote-transactions.js';
 import type { ThreadLog } from './threads/thread-log.js';
 import type { TickLoop } from './threads/tick-loop.js';
@@ -131,6 +133,7 @@ export class GatewaySubsystem {
       transactionCoordinators: wiring.links.map(
         ({ memory, transactions }) => options.localTransactions(memory.shard) ?? remoteTransactions(transactions),
       ),
+      shareHosts: wiring.links.map(({ shares }) => remoteShares(shares)),
       commands: this.commands,
       nodeCommands: this.commands,
       log,
@@ -172,6 +175,10 @@ export class GatewaySubsystem {
   /** The gateway's operations, for other listeners on this thread. */
   get operations(): Operations {
     return this.#gateway.operations;
+  }
+
+  get sharePartitions(): ShareHost {
+    return this.#gateway.sharePartitions;
   }
 
   #registry(wiring: GatewayWiring, metricsBuffers: readonly MetricsBuffer[]): MetricsRegistry {

@@ -20,6 +20,7 @@ import type {
   TopicRoute,
 } from '../model/ports.js';
 import type { Result } from '../model/result.js';
+import type { ShareHost } from '../model/share-records.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
 import { withLeases } from '../ring/link/held.js';
 import { MemoryBudget } from '../ring/memory-budget.js';
@@ -51,6 +52,8 @@ import { ProxyServer } from './proxy/server.js';
 import { type RoutedPartition, Routing } from './routing.js';
 import type { GatewaySettings } from './settings.js';
 import { ShardCalls } from './shard-calls.js';
+import { SharePartitions } from './share/share-partitions.js';
+import { Shares } from './share/shares.js';
 import { SendBudget } from './subscriptions/backpressure.js';
 import { Framer } from './subscriptions/framer.js';
 import { Subscriptions } from './subscriptions/subscriptions.js';
@@ -69,6 +72,8 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   readonly coordinators: readonly GroupCoordinator[];
   /** Indexed by shard number. */
   readonly transactionCoordinators: readonly TransactionCoordinator[];
+  /** The share partitions of other threads, indexed by shard number. This thread's own entry is ignored. */
+  readonly shareHosts: readonly ShareHost[];
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly log: DebugLog;
@@ -120,6 +125,8 @@ const directMax = 2;
 export class Gateway implements Deadline {
   /** The protocol-independent operations, exposed for other listeners on this thread. */
   readonly operations: Operations;
+  /** The share partitions of this thread's shard, exposed for the gateways of other threads. */
+  readonly sharePartitions: SharePartitions;
   readonly #settings: GatewaySettings;
   readonly #ports: GatewayPorts;
   readonly #deadlines: Deadlines;
@@ -177,6 +184,15 @@ export class Gateway implements Deadline {
       waitingMax: settings.waitingFetchesMax,
       allowsZeroCopy: settings.sendsFiles,
     });
+    this.sharePartitions = new SharePartitions({
+      ...proxy,
+      routing,
+      shard: gateway,
+      store: { forward: (operation, request, done) => this.operations.groupRouting.forward(operation, request, done) },
+      tails: this.#tails,
+      count: this.#metrics.shareRecords,
+      configOf: (groupId) => routing.view.groupConfigOf(groupId),
+    });
     const operations = this.#createOperations(routing);
     this.operations = operations;
     this.#proxyServer = new ProxyServer(settings, {
@@ -186,6 +202,7 @@ export class Gateway implements Deadline {
       coordinators: operations.transactions.coordinators,
       groupRouting: operations.groupRouting,
       groupOffsets: operations.groupOffsets,
+      sharePartitions: this.sharePartitions,
       tails: this.#tails,
     });
     this.#connectionPorts = {
@@ -227,6 +244,7 @@ export class Gateway implements Deadline {
       sendBudget: this.#sendBudget,
       subscriptions: this.#subscriptions,
       fetch: this.#fetch,
+      sharePartitions: this.sharePartitions,
       connectionsCount: () => this.#connections.size,
     });
     ports.cluster.onChange((changed) => this.#onViewChanged(changed));
@@ -275,6 +293,8 @@ export class Gateway implements Deadline {
     this.#proxyServer.drain();
     this.#leaders.drain();
     this.#fetch.completeAll();
+    this.operations.shares.drain();
+    this.operations.localShares.drain();
     const { clock } = this.#ports;
     const startedMs = clock.monotonicMs();
     const mustWait = (waitedMs: number) =>
@@ -294,6 +314,7 @@ export class Gateway implements Deadline {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.sharePartitions.close();
     for (const connection of [...this.#connections]) connection.closeForRestart();
     this.#listener.close();
     this.kafkaServer?.close();
@@ -378,6 +399,8 @@ export class Gateway implements Deadline {
     const produce = new Produce({ leaders, verifications, missing, node, deadlines, batchSizeMax, clock, recordWork, count });
     const groups = new Groups({ routing, commands, coordinators });
     const groupRouting = new GroupRouting(leaders, groups);
+    const hosts = [...this.#ports.shareHosts];
+    hosts[this.#ports.gateway] = this.sharePartitions;
     return {
       routing,
       leaders,
@@ -389,6 +412,8 @@ export class Gateway implements Deadline {
       groups,
       groupRouting,
       groupOffsets: new GroupOffsets(groupRouting, { routing, groups, transactions }),
+      shares: new Shares({ leaders, deadlines, hosts }, true),
+      localShares: new Shares({ leaders, deadlines, hosts }, false),
       transactions,
       node,
       clock,

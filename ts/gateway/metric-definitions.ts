@@ -1,6 +1,7 @@
 import { counter, gauge, histogram, latencyBounds, valuesOf } from '../metrics/definitions.js';
 import type { ErrorName } from '../model/errors.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
+import { recordEvents } from './share/window.js';
 import { rejectionKinds } from './websocket/listener.js';
 import { requestNames } from './websocket/messages/names.js';
 
@@ -193,6 +194,17 @@ export const gatewayMetricDefinitions = {
     'gateway_proxy_connections_lost',
     'none',
     'Connections to a leader on another node that ended or fell silent while requests or subscriptions used them.',
+  ),
+  sharePartitions: gauge(
+    'gateway_share_partitions',
+    'none',
+    'Partitions that share groups are consuming from this thread, counted once per group.',
+  ),
+  shareRecords: counter(
+    'gateway_share_records',
+    'none',
+    'Records of share groups, by event: acquired, accepted, rejected, released, expired (the lock timed out) and discarded (released or expired at the delivery limit).',
+    valuesOf('event', recordEvents),
   ),
   kafkaRejected: counter(
     'gateway_kafka_connections_rejected',

@@ -18,6 +18,7 @@ export interface MetricsSources {
   readonly sendBudget: SendBudget;
   readonly subscriptions: Subscriptions;
   readonly fetch: Fetch;
+  readonly sharePartitions: { readonly count: number };
   readonly connectionsCount: () => number;
 }
 
@@ -78,6 +79,7 @@ export class MetricsSampler {
     metrics.set('kafkaMemoryBlocked', kafkaServer?.postponedCount ?? 0);
     metrics.set('kafkaFetchSessions', kafkaServer?.sessions.count ?? 0);
     metrics.set('kafkaFetchSessionsSize', kafkaServer?.sessions.size ?? 0);
+    metrics.set('sharePartitions', this.#sources.sharePartitions.count);
     metrics.set('delayedFetches', fetch.waiting.size + (fastPath?.waiting ?? 0));
     metrics.set(
       'queuedAppends',

@@ -6,6 +6,7 @@ import type { KafkaServerMetrics, NetCounters } from './kafka/server.js';
 import { copySites, gatewayMetricDefinitions, proxyDirections, proxyRoles, rejectionErrors } from './metric-definitions.js';
 import type { ProduceCounts } from './operations/produce.js';
 import type { ProxyCounts } from './proxy/channel.js';
+import { type CountRecords, recordEvents } from './share/window.js';
 import type { ConnectionCounts } from './websocket/connection.js';
 import { type Rejection, rejectionKinds } from './websocket/listener.js';
 import { type RequestName, requestNames } from './websocket/messages/names.js';
@@ -39,6 +40,7 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly #produceTime;
   readonly kafka: KafkaServerMetrics;
   readonly proxy: ProxyCounts;
+  readonly shareRecords: CountRecords;
   /** Bytes of fast-path messages already added to the `received` counter. */
   #messagesSize = 0;
 
@@ -59,6 +61,8 @@ export class GatewayMetrics implements ConnectionCounts {
     this.produce = { recordLatency: (ms) => this.#produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
     this.kafka = kafkaServerMetrics(writer);
     this.proxy = proxyCounts(writer);
+    const shareRecords = recordEvents.map((_, index) => writer.counter('shareRecords', index));
+    this.shareRecords = (event, count) => shareRecords[recordEvents.indexOf(event)]?.add(count);
   }
 
   received(size: number): void {
@@ -96,6 +100,7 @@ export class GatewayMetrics implements ConnectionCounts {
       | 'queuedAppends'
       | 'waitingSize'
       | 'delayedFetches'
+      | 'sharePartitions'
       | 'kafkaRequestMemory'
       | 'kafkaMemoryBlocked'
       | 'kafkaFetchSessions'

@@ -1,12 +1,14 @@
 import type { GroupCall } from '../model/group-calls.js';
 import type { Failure, ShardPort, SubmitStatus, TransactionMarker } from '../model/ports.js';
 import type { Result } from '../model/result.js';
+import type { ShareCall } from '../model/share-records.js';
 import type { TransactionCall } from '../model/transactions.js';
 import type { RoutedPartition } from './routing.js';
 
 /** The calls for transactions and groups that a gateway makes to the node that leads a partition. */
 export type RemoteTransactionCall =
   | GroupCall
+  | { readonly method: 'share'; readonly call: ShareCall }
   | { readonly method: 'writeMarker'; readonly marker: TransactionMarker }
   /** For the coordinator of a partition of `__transaction_state`. */
   | { readonly method: 'coordinate'; readonly call: TransactionCall }

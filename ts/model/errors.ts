@@ -186,6 +186,13 @@ export const errors = {
   'invalid-regular-expression': { code: 87, kafka: 128, retry: 'never', text: 'the regular expression is invalid' },
   'group-max-size-reached': { code: 88, kafka: 81, retry: 'never', text: 'the group has reached its maximum number of members' },
   'inconsistent-group-protocol': { code: 89, kafka: 23, retry: 'never', text: "the group's members use another protocol" },
+
+  'invalid-record-state': {
+    code: 100,
+    kafka: 121,
+    retry: 'never',
+    text: 'the member does not hold the record, because its lock has expired or the partition has a new leader',
+  },
 } as const satisfies Readonly<Record<string, ErrorRow>>;
 
 export type ErrorName = keyof typeof errors;

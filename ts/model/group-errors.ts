@@ -20,6 +20,7 @@ export const groupErrors = {
   'no-transaction': 48,
   'non-empty-group': 68,
   'group-id-not-found': 69,
+  'fenced-leader-epoch': 74,
   'member-id-required': 79,
   'group-max-size-reached': 81,
   'fenced-instance-id': 82,
@@ -29,6 +30,7 @@ export const groupErrors = {
   'unreleased-instance-id': 111,
   'unsupported-assignor': 112,
   'stale-member-epoch': 113,
+  'fenced-state-epoch': 124,
   'invalid-regular-expression': 128,
 } as const satisfies Readonly<Record<string, number>>;
 

@@ -13,6 +13,7 @@ import type { TopicId } from './ids.js';
 import type { Offset } from './offset.js';
 import type { ProducerIdentity } from './ports.js';
 import type { Result } from './result.js';
+import type { ShareOperations } from './share-requests.js';
 
 // Protocol-independent requests and responses of the group coordinator. Differences between Kafka API versions are expressed
 // as client capabilities, never as version numbers.
@@ -212,7 +213,7 @@ export interface DescribedGroup {
 }
 
 /** Maps each group operation to its request and response types. */
-export interface GroupOperations {
+export interface GroupOperations extends ShareOperations {
   readonly join: { readonly request: JoinRequest; readonly response: JoinResult };
   readonly sync: { readonly request: SyncRequest; readonly response: SyncResult };
   readonly heartbeat: { readonly request: MemberClaim; readonly response: undefined };

@@ -161,6 +161,7 @@ export class TestGateway {
         shards: [this.shard],
         coordinators: [],
         transactionCoordinators: [],
+        shareHosts: [],
         commands: this.cluster,
         nodeCommands: {
           listConnections: async () => ok([]),

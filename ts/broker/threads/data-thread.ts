@@ -20,6 +20,7 @@ import { GatewaySubsystem, type StaticNodeInfo } from '../gateway-subsystem.js';
 import { type ShardSubsystem, startShard } from '../shard-subsystem.js';
 import type { CommandCall, FromDataThread, NodeHealth, ToDataThread } from './messages.js';
 import { serveCleaning } from './remote-cleaning.js';
+import { serveShares } from './remote-shares.js';
 import { serveTransactions } from './remote-transactions.js';
 import { ThreadLog } from './thread-log.js';
 import { TickLoop } from './tick-loop.js';
@@ -94,6 +95,7 @@ export class DataThread {
       sendCommand,
     };
     this.gateways = wiring.gateways.map((each) => new GatewaySubsystem(each, common));
+    for (const { shares } of wiring.shards.flatMap(({ links }) => links)) serveShares(shares, this.#gateway.sharePartitions);
     this.#reportUsage(clock);
     send({ kind: 'opened' });
   }

@@ -223,6 +223,6 @@ export class DataThreadHost {
 /** The message ports to transfer along with a thread's wiring. */
 export function portsOf({ shards, gateways }: ThreadWiring): readonly MessagePort[] {
   return [...shards, ...gateways].flatMap(({ links }) =>
-    links.flatMap(({ port, groups, transactions }) => [port, groups, transactions]),
+    links.flatMap(({ port, groups, transactions, shares }) => [port, groups, transactions, shares]),
   );
 }

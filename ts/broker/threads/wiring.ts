@@ -35,6 +35,8 @@ export interface LinkEndWiring {
   readonly groups: MessagePort;
   /** The same for calls to transaction coordinators. */
   readonly transactions: MessagePort;
+  /** The same for calls to share partitions. */
+  readonly shares: MessagePort;
   /** Doorbell of the thread at the other end. */
   readonly doorbell: number;
 }
@@ -116,13 +118,14 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
       links: links.flatMap((row) => {
         const link = row[shard];
         if (link === undefined) return [];
-        const { memory, ports, groups, transactions } = link;
+        const { memory, ports, groups, transactions, shares } = link;
         return [
           {
             memory,
             port: ports.port2,
             groups: groups.port2,
             transactions: transactions.port2,
+            shares: shares.port2,
             doorbell: doorbellOf('gateways', memory.gateway),
           },
         ];
@@ -131,12 +134,13 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
     gateways: thread.gateways.map((gateway) => ({
       gateway,
       metricsBuffer: gatewayBuffers[gateway] ?? createMetricsBuffer(gatewayMetricDefinitions),
-      links: (links[gateway] ?? []).map(({ memory, ports, groups, transactions }) => {
+      links: (links[gateway] ?? []).map(({ memory, ports, groups, transactions, shares }) => {
         return {
           memory,
           port: ports.port1,
           groups: groups.port1,
           transactions: transactions.port1,
+          shares: shares.port1,
           doorbell: doorbellOf('shards', memory.shard),
         };
       }),
@@ -157,5 +161,5 @@ function createLink(gateway: number, shard: number, gatewaysCount: number, memor
     replies: ring(memory.replyRingCapacity, 0),
     responsesSizeMax: memory.responsesSizeMax,
   };
-  return { memory: link, ports: new MessageChannel(), groups: new MessageChannel(), transactions: new MessageChannel() };
+  return { memory: link, ports: new MessageChannel(), groups: new MessageChannel(), transactions: new MessageChannel(), shares: new MessageChannel() };
 }

@@ -119,6 +119,7 @@ export class KafkaConnection {
     this.isClosing = true;
     this.#pipeline.drop();
     this.outbox.drop();
+    this.context.shareSessions.close();
     this.memory.close();
   }
 }

@@ -72,9 +72,9 @@ function decodeAndHandle(
     }
     reply({ encoded, sent });
   };
-  const { operations, listener, clientHost, identity, runInOrder, sessions, failoverWaits, sequenceGuard } = context;
+  const { operations, listener, clientHost, identity, runInOrder, sessions, shareSessions, failoverWaits, sequenceGuard } = context;
   handler.handle(
-    { operations, listener, clientHost, identity, runInOrder, sessions, failoverWaits, sequenceGuard, clientId, close },
+    { operations, listener, clientHost, identity, runInOrder, sessions, shareSessions, failoverWaits, sequenceGuard, clientId, close },
     request,
     (value, sent = noop) => {
       if (value === undefined) reply({ encoded: undefined, sent });

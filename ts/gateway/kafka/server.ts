@@ -25,6 +25,7 @@ import { FailoverWaits } from './failover-waits.js';
 import type { KafkaFastPath } from './fast-path.js';
 import { FetchSessions, type FetchSessionsLimits } from './fetch-sessions.js';
 import { RequestMemoryLimiter } from './request-memory.js';
+import { ShareSessionBudget, ShareSessions } from './share-sessions.js';
 
 export type { NetCounters };
 
@@ -93,6 +94,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
   readonly #connectionPorts: ConnectionPorts;
   readonly #oversizeBuffers: OversizeBuffers;
   readonly sessions: FetchSessions;
+  readonly #shareSessionBudget = new ShareSessionBudget();
   readonly #failoverWaits: FailoverWaits;
   readonly #requestMemory: RequestMemoryLimiter;
   /** Connections with frames waiting for request memory. */
@@ -290,6 +292,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
       clientHost,
       identity,
       sessions: this.sessions,
+      shareSessions: new ShareSessions(operations.localShares, this.#shareSessionBudget),
       failoverWaits: this.#failoverWaits,
       sequenceGuard,
     };

@@ -1,6 +1,7 @@
 import type { Clock, ClusterCommands, NodeCommands, NodeView } from '../../model/ports.js';
 import type { Leaders } from '../leaders.js';
 import type { Routing } from '../routing.js';
+import type { Shares } from '../share/shares.js';
 import type { SessionLimits } from '../websocket/session.js';
 import type { Fetch } from './fetch.js';
 import type { GroupOffsets } from './group-offsets.js';
@@ -22,6 +23,10 @@ export interface Operations {
   readonly groups: Groups;
   readonly groupRouting: GroupRouting;
   readonly groupOffsets: GroupOffsets;
+  /** Share fetches and acknowledgements for partitions on any node. */
+  readonly shares: Shares;
+  /** The same for Kafka clients, which connect to each partition's leader. */
+  readonly localShares: Shares;
   readonly transactions: Transactions;
   readonly node: NodeView;
   readonly clock: Clock;

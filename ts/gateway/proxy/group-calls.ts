@@ -5,6 +5,7 @@ import { groupErrors } from '../../model/group-errors.js';
 import { isTopicId } from '../../model/ids.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../peer/json.js';
 import type { Header } from './protocol.js';
+import { isDeliveredRanges } from './share-calls.js';
 
 interface Checks {
   readonly request: Check;
@@ -31,6 +32,10 @@ const isHeartbeatResult = shape({
 });
 const summary = { ...group, type: isText, state: isText };
 
+const sharePartition = { topicId: isId, partition: isCount };
+const shareOffset = { ...sharePartition, topic: isText, startOffset: isCount };
+const isShareState = shape({ nextOffset: isCount, unfinished: isDeliveredRanges, leaderEpoch: optional(isCount) });
+
 const operations: Readonly<Record<ForwardedOperation, Checks>> = {
   consumerHeartbeat: {
     request: shape({
@@ -54,6 +59,16 @@ const operations: Readonly<Record<ForwardedOperation, Checks>> = {
     }),
   },
   deleteGroup: { request: shape(group), result: isNothing },
+  describeShareOffsets: { request: shape(group), result: listOf(shape({ ...shareOffset, finishedCount: isCount })) },
+  alterShareOffsets: { request: shape({ ...group, offsets: listOf(shape(shareOffset)) }), result: isNothing },
+  openShareState: {
+    request: shape({ ...group, ...sharePartition, leaderEpoch: isCount }),
+    result: shape({ stateEpoch: isCount, state: optional(isShareState) }),
+  },
+  writeShareState: {
+    request: shape({ ...group, ...sharePartition, stateEpoch: isCount, version: isCount, state: isShareState }),
+    result: isNothing,
+  },
 };
 
 const isOffsets = listOf(

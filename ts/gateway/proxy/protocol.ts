@@ -19,6 +19,7 @@ import type { Batches, Isolation, ReadResult, Tail, TransactionContext } from '.
 import { isCount, isRecord, isText } from '../../peer/json.js';
 import type { RemoteTransactionCall } from '../remote-calls.js';
 import { isGroupCall, isGroupResult } from './group-calls.js';
+import { isShareCall, isShareResult } from './share-calls.js';
 import { isCoordinatorCall, isMarker, isTransactionContext, isTransactionResult } from './transaction-calls.js';
 
 export type Header = Readonly<Record<string, unknown>>;
@@ -98,6 +99,8 @@ function isMethod(header: Header): boolean {
       return isMarker(header['marker']);
     case 'coordinate':
       return isCoordinatorCall(header['call']);
+    case 'share':
+      return isShareCall(header['call']);
     case 'groupOperation':
     case 'listGroups':
     case 'commitOffsets':
@@ -136,6 +139,8 @@ export function isResultOf(call: Method, value: unknown, batchesSize: number): b
     case 'coordinate':
     case 'openTransactions':
       return isTransactionResult(call, value);
+    case 'share':
+      return isShareResult(call.call, value, batchesSize, isFailure);
     case 'groupOperation':
     case 'listGroups':
     case 'commitOffsets':

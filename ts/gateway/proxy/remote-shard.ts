@@ -33,6 +33,7 @@ import {
   type ToLeader,
   type Window,
 } from './protocol.js';
+import { joinFetched } from './share-calls.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;
 
@@ -145,7 +146,7 @@ export class RemoteShard implements RemoteShardPort {
     if (isLongPoll(call.request)) this.#longPollsCount -= 1;
     if (call.method === 'watch') this.#onWatchResult(message.id, message.kind === 'result');
     if (message.kind !== 'result') complete(call, failed(message.failure));
-    else complete(call, ok(call.method === 'read' ? withBatches(message.value as ReadHeader, batches) : message.value));
+    else complete(call, ok(resultOf(call.request, message.value, batches)));
     this.#wakeWaiting();
     return true;
   }
@@ -203,7 +204,8 @@ export class RemoteShard implements RemoteShardPort {
     // Long polls may take only a quarter of the calls, so that they never hold up the heartbeats that end them.
     if (isLongPoll(call) && this.#longPollsCount >= (this.#connection?.window.callsMax ?? Number.POSITIVE_INFINITY) / 4)
       return reject(done, tooManyPolls);
-    return this.#call(handle, call, done);
+    const size = call.method === 'share' && call.call.operation === 'acquire' ? call.call.request.sizeMax : 0;
+    return this.#call(handle, call, done, size);
   }
 
   watch(handle: number, tail: Watch['tail'], done: Done<PartitionOffsets>, ended?: Watch['ended']): SubmitStatus {
@@ -275,7 +277,13 @@ export class RemoteShard implements RemoteShardPort {
   }
 }
 
+function resultOf(call: Method, value: unknown, batches: Uint8Array): unknown {
+  if (call.method === 'read') return withBatches(value as ReadHeader, batches);
+  return call.method === 'share' && call.call.operation === 'acquire' ? joinFetched(value, batches) : value;
+}
+
 function isLongPoll(call: Method): boolean {
+  if (call.method === 'share') return call.call.operation === 'wait';
   return call.method === 'groupOperation' && call.operation === 'awaitChange';
 }
 

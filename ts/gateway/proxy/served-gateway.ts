@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Failure, ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
+import type { FetchedShare, ShareCall, ShareHost } from '../../model/share-records.js';
 import type { LeaderWaits } from '../leader-waits.js';
 import type { GroupOffsets } from '../operations/group-offsets.js';
 import type { GroupRouting } from '../operations/group-routing.js';
@@ -12,6 +13,7 @@ import type { Tails } from '../tails.js';
 import { Channel, type ChannelPorts } from './channel.js';
 import { type Call, type Header, headerSizeMax, isToLeader, type Target, type ToGateway, type Window } from './protocol.js';
 import { readHeaderOf, ServedWatches } from './served-watches.js';
+import { splitFetched } from './share-calls.js';
 
 export interface ServedGatewayPorts extends ChannelPorts {
   readonly routing: Routing;
@@ -19,6 +21,7 @@ export interface ServedGatewayPorts extends ChannelPorts {
   readonly coordinators: TransactionRouting;
   readonly groupRouting: GroupRouting;
   readonly groupOffsets: GroupOffsets;
+  readonly sharePartitions: ShareHost;
   readonly tails: Tails;
   /** Calls for a leader epoch that this node has not reached yet. */
   readonly waits: LeaderWaits;
@@ -155,6 +158,7 @@ export class ServedGateway {
     if (call.method === 'watch') this.#watches.add(call.id, routed, respond);
     else if (call.method === 'writeMarker') writeMarker(routed, call.marker, respond);
     else if (call.method === 'coordinate') this.#ports.coordinators.send(call.call, respond);
+    else if (call.method === 'share') this.#share(call, call.call);
     else if (call.method === 'openTransactions') listOpenHere(this.#ports.routing, respond);
     else if (call.method === 'groupOperation' || call.method === 'listGroups') this.#ports.groupRouting.serve(call, respondForGroup);
     else if (call.method === 'commitOffsets' || call.method === 'fetchOffsets') this.#ports.groupOffsets.serve(call, respondForGroup);
@@ -176,6 +180,20 @@ export class ServedGateway {
     if (!result.ok) return result;
     if (this.#channel.unsentSize > 3 * this.#window.readSizeMax) return failed({ ...unread, error: 'coordinator-not-available' });
     return Buffer.byteLength(JSON.stringify(result)) > 2 * headerSizeMax ? failed(tooLarge) : result;
+  }
+
+  /** Records that were acquired must be sent, so the check for unread data comes first. */
+  #share(call: Call, shareCall: ShareCall): void {
+    const acquires = shareCall.operation === 'acquire';
+    if (acquires && this.#channel.unsentSize > 2 * this.#window.readSizeMax) {
+      this.#respond(call, 0, failed(unread));
+      return;
+    }
+    this.#ports.sharePartitions.send(shareCall, (result) => {
+      if (!acquires || !result.ok) return this.#respond(call, 0, result);
+      const { header, batches } = splitFetched(result.value as readonly FetchedShare[]);
+      this.#respond(call, 0, { ok: true, value: header }, batches);
+    });
   }
 
   #onRead(call: Call, result: Result<ReadResult, Failure>): void {

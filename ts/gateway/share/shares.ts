@@ -1,7 +1,6 @@
 import type { Failure, TopicRoute } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import {
-  type Acknowledgement,
   type FetchedShare,
   type PartitionAcknowledgements,
   type ShareCall,
@@ -17,6 +16,7 @@ import { mapBounded } from '../operations/map-bounded.js';
 import { callRemote } from '../remote-calls.js';
 import type { RoutedPartition } from '../routing.js';
 import type { ShardCalls } from '../shard-calls.js';
+import { problemOf } from './acknowledgements.js';
 import { type HostedPartitions, ShareFetch, type ShareFetchPorts } from './share-fetch.js';
 
 export interface SharesPorts {
@@ -155,18 +155,4 @@ export class Shares {
 
 function clamp(value: number, min: number, max: number): number {
   return Math.max(min, Math.min(Math.floor(value), max));
-}
-
-/** Returns why the acknowledgements are malformed, if they are. */
-export function problemOf(acknowledgements: readonly Acknowledgement[]): string | undefined {
-  const { acknowledgementsMax } = shareLimits;
-  if (acknowledgements.length === 0 || acknowledgements.length > acknowledgementsMax)
-    return `a partition needs 1 to ${acknowledgementsMax} ranges of acknowledged offsets`;
-  let next = 0;
-  for (const { first, last } of acknowledgements) {
-    if (!Number.isSafeInteger(first) || !Number.isSafeInteger(last) || first < next || last < first)
-      return `the acknowledged offsets ${first} to ${last} are invalid; ranges must ascend and must not overlap`;
-    next = last + 1;
-  }
-  return undefined;
 }

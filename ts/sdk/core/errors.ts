@@ -221,6 +221,7 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'invalid-regular-expression': InvalidArgumentError,
   'group-max-size-reached': LimitExceededError,
   'inconsistent-group-protocol': GroupError,
+  'invalid-record-state': GroupError,
 };
 
 const hintByRetry: Readonly<Record<Retry, string>> = {

@@ -46,6 +46,13 @@ import { consumerGroupHeartbeat } from './schema/68-consumer-group-heartbeat.js'
 import { consumerGroupDescribe } from './schema/69-consumer-group-describe.js';
 import { listConfigResources } from './schema/74-list-config-resources.js';
 import { describeTopicPartitions } from './schema/75-describe-topic-partitions.js';
+import { shareGroupHeartbeat } from './schema/76-share-group-heartbeat.js';
+import { shareGroupDescribe } from './schema/77-share-group-describe.js';
+import { shareFetch } from './schema/78-share-fetch.js';
+import { shareAcknowledge } from './schema/79-share-acknowledge.js';
+import { describeShareGroupOffsets } from './schema/90-describe-share-group-offsets.js';
+import { alterShareGroupOffsets } from './schema/91-alter-share-group-offsets.js';
+import { deleteShareGroupOffsets } from './schema/92-delete-share-group-offsets.js';
 
 /** Every API that has a schema, ordered by key. The tuple type lets dispatch tables be checked for completeness. */
 export const apis = [
@@ -96,6 +103,13 @@ export const apis = [
   consumerGroupDescribe,
   listConfigResources,
   describeTopicPartitions,
+  shareGroupHeartbeat,
+  shareGroupDescribe,
+  shareFetch,
+  shareAcknowledge,
+  describeShareGroupOffsets,
+  alterShareGroupOffsets,
+  deleteShareGroupOffsets,
 ] as const satisfies readonly Api[];
 
 const byKey: ReadonlyMap<number, Api> = new Map<number, Api>(apis.map((api) => [api.key, api]));

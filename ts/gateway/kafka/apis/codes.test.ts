@@ -61,6 +61,7 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'invalid-producer-id-mapping': 'INVALID_PRODUCER_ID_MAPPING',
   'invalid-transaction-timeout': 'INVALID_TRANSACTION_TIMEOUT',
   'transactional-id-not-found': 'TRANSACTIONAL_ID_NOT_FOUND',
+  'invalid-record-state': 'INVALID_RECORD_STATE',
   'transaction-abortable': 'TRANSACTION_ABORTABLE',
   'unstable-offset-commit': 'UNSTABLE_OFFSET_COMMIT',
 };

@@ -10,6 +10,7 @@ import type { Listener } from '../brokers.js';
 import type { FailoverWaits } from '../failover-waits.js';
 import type { FetchSessions } from '../fetch-sessions.js';
 import type { Task } from '../pipeline.js';
+import type { ShareSessions } from '../share-sessions.js';
 
 /** What a handler needs to serve a request: the client's identity, its connection's state and the broker's operations. */
 export interface RequestContext {
@@ -25,6 +26,8 @@ export interface RequestContext {
   readonly runInOrder: (task: Task) => void;
   /** The fetch session cache, shared by all connections on this thread. */
   readonly sessions: FetchSessions;
+  /** This connection's share sessions. */
+  readonly shareSessions: ShareSessions;
   /** Holds responses during a failover. Shared by all connections on this thread. */
   readonly failoverWaits: Pick<FailoverWaits, 'whenSettled'>;
   /** This connection's guard against producer sequence gaps. */

@@ -1,0 +1,78 @@
+import type { DescribedShareOffset } from '../../../model/share-requests.js';
+import { noTopicId } from '../../../wire/kafka/field.js';
+import { describeShareGroupOffsets } from '../../../wire/kafka/schema/90-describe-share-group-offsets.js';
+import { listOffsets } from '../../operations/list-offsets.js';
+import { mapBounded } from '../../operations/map-bounded.js';
+import type { Operations } from '../../operations/operations.js';
+import { distinct, distinctPartitions, type RequestedPartitions } from './distinct.js';
+import { groupErrorOf } from './group-codes.js';
+import { apiHandler } from './handler.js';
+
+type GroupResult = (typeof describeShareGroupOffsets)['response']['fields']['groups']['in'][number];
+type TopicResult = GroupResult['topics'][number];
+/** The offsets of one topic, by partition. */
+type TopicOffsets = ReadonlyMap<number, DescribedShareOffset>;
+
+export const describeShareGroupOffsetsHandler = apiHandler(describeShareGroupOffsets, ({ operations }, request, respond) => {
+  const groups = distinct(request.groups, ({ groupId }) => groupId).map(({ groupId, topics }) => ({
+    groupId,
+    requested: topics && distinctPartitions(topics.map(({ topicName: name, partitions }) => ({ name, partitions }))),
+  }));
+  mapBounded<(typeof groups)[number], GroupResult>(
+    groups,
+    ({ groupId, requested }, done) => describeGroup(operations, groupId, requested, done),
+    (described) => respond({ groups: described }),
+  );
+});
+
+/** A missing group has no offsets, like a missing group in OffsetFetch. */
+function describeGroup(
+  operations: Operations,
+  groupId: string,
+  requested: readonly RequestedPartitions[] | null,
+  done: (result: GroupResult) => void,
+): void {
+  operations.groups.send('describeShareOffsets', { groupId }, (described) => {
+    if (!described.ok && described.error.error !== 'group-id-not-found')
+      return done({ groupId, topics: [], ...groupErrorOf(described.error) });
+    const byTopic = new Map<string, Map<number, DescribedShareOffset>>();
+    for (const each of described.ok ? described.value : [])
+      byTopic.set(each.topic, (byTopic.get(each.topic) ?? new Map()).set(each.partition, each));
+    mapBounded<RequestedPartitions, TopicResult>(
+      requested ?? Array.from(byTopic, ([name, offsets]) => ({ name, partitions: [...offsets.keys()] })),
+      (topic, onTopic) => describeTopic(operations, groupId, topic, byTopic.get(topic.name) ?? new Map(), onTopic),
+      (topics) => done({ groupId, topics, errorCode: 0 }),
+    );
+  });
+}
+
+/** The lag is unknown (-1) for a partition without a start offset or without a leader. */
+function describeTopic(
+  { leaders, routing }: Operations,
+  groupId: string,
+  { name, partitions }: RequestedPartitions,
+  offsets: TopicOffsets,
+  done: (result: TopicResult) => void,
+): void {
+  const respond = (ends: ReadonlyMap<number, number>) =>
+    done({
+      topicName: name,
+      topicId: routing.topic(name)?.topicId ?? noTopicId,
+      partitions: partitions.map((partitionIndex) => {
+        const { startOffset = -1, leaderEpoch = -1, finishedCount = 0 } = offsets.get(partitionIndex) ?? {};
+        const end = ends.get(partitionIndex);
+        const lag = end === undefined ? -1 : Math.max(0, end - startOffset - finishedCount);
+        return { partitionIndex, startOffset, leaderEpoch, lag, errorCode: 0 };
+      }),
+    });
+  const started = partitions.filter((partition) => offsets.has(partition));
+  if (started.length === 0) {
+    respond(new Map());
+    return;
+  }
+  const isolation = routing.view.groupConfigOf(groupId).shareIsolationLevel;
+  listOffsets(leaders, { topic: name, partitions: started, at: { at: 'end' }, isolation }, (listed) => {
+    const ends = listed.ok ? listed.value.offsets : [];
+    respond(new Map(ends.flatMap(({ partition, result }) => (result.ok ? [[partition, result.value.offset] as const] : []))));
+  });
+}

@@ -1,0 +1,120 @@
+// What ShareFetch and ShareAcknowledge have in common: the member, acknowledgements, and responses by partition.
+
+import type { TopicId } from '../../../model/ids.js';
+import type { Offset } from '../../../model/offset.js';
+import type { Failure } from '../../../model/ports.js';
+import { failed, ok, type Result } from '../../../model/result.js';
+import {
+  type Acknowledgement,
+  acknowledgeTypes,
+  type PartitionAcknowledgements,
+  partitionKeyOf,
+  type SharedPartition,
+  type ShareMember,
+} from '../../../model/share-records.js';
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import type { acknowledgedTopics } from '../../../wire/kafka/schema/78-share-fetch.js';
+import { consumerCodeOf, messageOf, type RequestContext } from './handler.js';
+import { LeaderHints } from './leadership.js';
+
+export interface ShareRequest {
+  readonly groupId: string | null;
+  readonly memberId: string | null;
+  readonly isRenewAck: boolean;
+  readonly topics: (typeof acknowledgedTopics)['out'];
+}
+
+type Batch = ShareRequest['topics'][number]['partitions'][number]['acknowledgementBatches'][number];
+
+export interface Acknowledged extends SharedPartition {
+  readonly failure: Failure | undefined;
+}
+
+/** The longest IDs that a coordinator accepts. */
+const idLengthMax = 8_000;
+const noLeader = { leaderId: -1, leaderEpoch: -1 };
+const noPartitions = { responses: [], nodeEndpoints: [] } as const;
+
+export const invalidMember = invalidRequest(`The group ID and the member ID must have 1 to ${idLengthMax} characters.`);
+
+export function invalidRequest(errorMessage: string) {
+  return { errorCode: kafkaErrors.INVALID_REQUEST.code, errorMessage, ...noPartitions };
+}
+
+export function sessionError(errorCode: number) {
+  return { errorCode, ...noPartitions };
+}
+
+export function memberOf({ groupId, memberId }: ShareRequest): ShareMember | undefined {
+  const isId = (id: string | null): id is string => id !== null && id !== '' && id.length <= idLengthMax;
+  return isId(groupId) && isId(memberId) ? { groupId, memberId } : undefined;
+}
+
+export function partitionsIn({ topics }: ShareRequest) {
+  return topics.flatMap(({ topicId, partitions }) =>
+    partitions.map(({ partitionIndex: partition, acknowledgementBatches: batches }) => ({ topicId, partition, batches })),
+  );
+}
+
+/** Applies a request's acknowledgements, and returns the outcome of each partition that has any. */
+export function acknowledge(
+  { operations }: RequestContext,
+  member: ShareMember,
+  request: ShareRequest,
+  done: (outcomes: readonly Acknowledged[]) => void,
+): void {
+  const valid: PartitionAcknowledgements[] = [];
+  const invalid: Acknowledged[] = [];
+  for (const { batches, ...key } of partitionsIn(request).filter(({ batches }) => batches.length > 0)) {
+    const decoded = acknowledgementsOf(batches, request.isRenewAck);
+    if (decoded.ok) valid.push({ ...key, acknowledgements: decoded.value });
+    else invalid.push({ ...key, failure: { error: 'invalid-request', message: decoded.error } });
+  }
+  operations.localShares.acknowledge(member, valid, (failures) =>
+    done([...valid.map(({ topicId, partition }, index) => ({ topicId, partition, failure: failures[index] })), ...invalid]),
+  );
+}
+
+/** A batch has one type for all its offsets, or one type for each. */
+function acknowledgementsOf(batches: readonly Batch[], mayRenew: boolean): Result<readonly Acknowledgement[], string> {
+  const all: Acknowledgement[] = [];
+  for (const { firstOffset, lastOffset, acknowledgeTypes: codes } of batches) {
+    if (codes.length === 0 || (codes.length > 1 && codes.length !== lastOffset - firstOffset + 1))
+      return failed(`the offsets ${firstOffset} to ${lastOffset} have ${codes.length} acknowledge types`);
+    for (let start = 0, end = 1; start < codes.length; start = end++) {
+      while (codes[end] === codes[start]) end += 1;
+      const type = acknowledgeTypes[codes[start] ?? -1];
+      if (type === undefined || (type === 'renew' && !mayRenew)) return failed(`the acknowledge type ${codes[start]} is invalid`);
+      const last = end === codes.length ? lastOffset : firstOffset + end - 1;
+      all.push({ first: (firstOffset + start) as Offset, last: last as Offset, type });
+    }
+  }
+  return ok(all);
+}
+
+/** The Java client fails on a partition error that it does not expect, and a missing group is one. */
+export function shareErrorOf(failure: Failure | undefined): { errorCode: number; errorMessage: string | null } {
+  if (failure === undefined) return { errorCode: 0, errorMessage: null };
+  const isGroupMissing = failure.error === 'group-id-not-found';
+  const errorCode = isGroupMissing ? kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code : consumerCodeOf(failure);
+  return { errorCode, errorMessage: messageOf(failure) };
+}
+
+/** Groups partition responses by topic, and names the leader of each partition that has moved. */
+export function byTopic<P extends { readonly errorCode: number; readonly acknowledgeErrorCode?: number }>(
+  { operations, listener }: RequestContext,
+  entries: Iterable<readonly [SharedPartition, P]>,
+) {
+  const { view } = operations.routing;
+  const hints = new LeaderHints(view, listener);
+  const topics = new Map<TopicId, Map<string, P & { partitionIndex: number; currentLeader: typeof noLeader }>>();
+  for (const [key, response] of entries) {
+    const route = view.topicById(key.topicId)?.partitions[key.partition];
+    const hint = hints.hintFor(response.errorCode, route) ?? hints.hintFor(response.acknowledgeErrorCode ?? 0, route);
+    const partitions = topics.get(key.topicId) ?? new Map();
+    partitions.set(partitionKeyOf(key), { ...response, partitionIndex: key.partition, currentLeader: hint ?? noLeader });
+    topics.set(key.topicId, partitions);
+  }
+  const responses = Array.from(topics, ([topicId, partitions]) => ({ topicId, partitions: [...partitions.values()] }));
+  return { responses, nodeEndpoints: hints.nodeEndpoints };
+}

@@ -1,0 +1,62 @@
+import { api } from '../api.js';
+import { boolean, int8, int16, int32, int64, list, records, rows, string, struct, topicId } from '../field.js';
+
+// ShareFetch acquires records for a member of a share group, and may acknowledge earlier ones. A share session holds the
+// partitions to fetch, so a request lists only the changes.
+//
+// ```
+//   1   the first stable version
+//   2   a strict limit on the number of records, and acknowledgements that renew a lock
+// ```
+
+export const acknowledgedTopics = rows({
+  topicId,
+  partitions: rows({
+    partitionIndex: int32,
+    acknowledgementBatches: rows({ firstOffset: int64, lastOffset: int64, acknowledgeTypes: list(int8) }),
+  }),
+});
+
+export const currentLeader = struct({ leaderId: int32, leaderEpoch: int32 });
+export const nodeEndpoints = rows({ nodeId: int32, host: string, port: int32, rack: string.nullable().default(null) });
+
+export const shareFetch = api({
+  key: 78,
+  name: 'ShareFetch',
+  served: [1, 2],
+  flexibleFrom: 0,
+  request: {
+    groupId: string.nullable().default(null),
+    memberId: string.nullable(),
+    shareSessionEpoch: int32,
+    maxWaitMs: int32,
+    minBytes: int32,
+    maxBytes: int32.default(0x7fffffff),
+    maxRecords: int32,
+    batchSize: int32,
+    shareAcquireMode: int8.since(2).ignorable(),
+    isRenewAck: boolean.since(2),
+    topics: acknowledgedTopics,
+    forgottenTopicsData: rows({ topicId, partitions: list(int32) }),
+  },
+  response: {
+    throttleTimeMs: int32.default(0),
+    errorCode: int16,
+    errorMessage: string.nullable().default(null),
+    acquisitionLockTimeoutMs: int32.default(0),
+    responses: rows({
+      topicId,
+      partitions: rows({
+        partitionIndex: int32,
+        errorCode: int16,
+        errorMessage: string.nullable().default(null),
+        acknowledgeErrorCode: int16,
+        acknowledgeErrorMessage: string.nullable().default(null),
+        currentLeader,
+        records: records.nullable(Number.POSITIVE_INFINITY),
+        acquiredRecords: rows({ firstOffset: int64, lastOffset: int64, deliveryCount: int16 }),
+      }),
+    }),
+    nodeEndpoints,
+  },
+});
