@@ -31,7 +31,10 @@ import type { BrokerConfig } from '../../../ts/model/broker-config.js';
 import { readBrokerConfig } from '../../../ts/model/broker-config-reader.js';
 import { nodeSettings } from '../../../ts/model/node-settings.js';
 import type { ClusterWatch, Failure, SystemClock } from '../../../ts/model/ports.js';
-import { ok } from '../../../ts/model/result.js';
+import { failed, ok } from '../../../ts/model/result.js';
+import type { ShareHost } from '../../../ts/model/share-records.js';
+import { Shares } from '../../../ts/gateway/share/shares.js';
+import { ShareSessionBudget, ShareSessions } from '../../../ts/gateway/kafka/share-sessions.js';
 import { topicDefaultsOf } from '../../../ts/model/topic-defaults.js';
 import { copierOf } from '../../../ts/native/copy.js';
 import { watchDoorbell } from '../../../ts/native/wakeup.js';
@@ -152,6 +155,7 @@ export class KafkaHarness implements Peer {
     const groups = new Groups({ routing, commands, coordinators: [] });
     const groupRouting = new GroupRouting(leaders, groups);
     const transactions = new Transactions({ leaders, commands, coordinators: [] });
+    const hosts = links.map((): ShareHost => ({ send: (_call, done) => done(failed({ error: 'not-leader' })) }));
     this.operations = {
       routing,
       leaders,
@@ -162,6 +166,8 @@ export class KafkaHarness implements Peer {
       groups,
       groupRouting,
       groupOffsets: new GroupOffsets(groupRouting, { routing, groups, transactions }),
+      shares: new Shares({ leaders, deadlines, hosts }, true),
+      localShares: new Shares({ leaders, deadlines, hosts }, false),
       transactions,
       fetch: new Fetch({
         tails,
@@ -227,6 +233,7 @@ export class KafkaHarness implements Peer {
         identity,
         runInOrder,
         sessions: this.#sessions,
+        shareSessions: new ShareSessions(operations.localShares, new ShareSessionBudget()),
         sequenceGuard,
       };
       const reply = ({ encoded }: FinishedResponse) => {

@@ -38,6 +38,9 @@ interface Range {
   readonly lock?: Lock | undefined;
 }
 
+/** Overrides a higher setting, so that the state always fits in one record and in one message between nodes. */
+const unfinishedMax = 10_000;
+
 /**
  * The records of one share partition that are in flight: a pure state machine over ranges of offsets.
  *
@@ -168,7 +171,7 @@ export class InFlightWindow {
       if (range.first > last) return undefined;
       if (range.lock === undefined) return { ...range, first: Math.max(first, range.first), last: Math.min(last, range.last) };
     }
-    const room = rules.sharePartitionMaxRecordLocks - this.#unfinishedCount;
+    const room = Math.min(rules.sharePartitionMaxRecordLocks, unfinishedMax) - this.#unfinishedCount;
     if (room <= 0 || this.#nextOffset > last) return undefined;
     return { first: this.#nextOffset, last: Math.min(last, this.#nextOffset + room - 1), deliveryCount: 0 };
   }

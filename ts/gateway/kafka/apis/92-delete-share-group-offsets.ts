@@ -4,7 +4,7 @@ import { deleteShareGroupOffsets } from '../../../wire/kafka/schema/92-delete-sh
 import { distinct } from './distinct.js';
 import { groupErrorOf } from './group-codes.js';
 import { apiHandler } from './handler.js';
-import { outcomeOf } from './outcome.js';
+import { outcomeOf, succeeded } from './outcome.js';
 
 const noOffsets: Failure = { error: 'unknown-topic', message: 'There is no offset information to delete.' };
 
@@ -19,7 +19,7 @@ export const deleteShareGroupOffsetsHandler = apiHandler(deleteShareGroupOffsets
     const found = new Set(deleted.value);
     const responses = topics.map((each) => {
       const failure: Failure = each.topicId === noTopicId ? { error: 'unknown-topic' } : noOffsets;
-      return { ...each, ...outcomeOf(found.has(each.topicId) ? undefined : failure) };
+      return { ...each, ...(found.has(each.topicId) ? succeeded : outcomeOf(failure)) };
     });
     respond({ errorCode: 0, responses });
   });

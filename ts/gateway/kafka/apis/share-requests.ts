@@ -16,6 +16,7 @@ import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { acknowledgedTopics } from '../../../wire/kafka/schema/78-share-fetch.js';
 import { consumerCodeOf, messageOf, type RequestContext } from './handler.js';
 import { LeaderHints } from './leadership.js';
+import { type Outcome, succeeded } from './outcome.js';
 
 export interface ShareRequest {
   readonly groupId: string | null;
@@ -93,8 +94,8 @@ function acknowledgementsOf(batches: readonly Batch[], mayRenew: boolean): Resul
 }
 
 /** The Java client fails on a partition error that it does not expect, and a missing group is one. */
-export function shareErrorOf(failure: Failure | undefined): { errorCode: number; errorMessage: string | null } {
-  if (failure === undefined) return { errorCode: 0, errorMessage: null };
+export function shareErrorOf(failure: Failure | undefined): Outcome {
+  if (failure === undefined) return succeeded;
   const isGroupMissing = failure.error === 'group-id-not-found';
   const errorCode = isGroupMissing ? kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code : consumerCodeOf(failure);
   return { errorCode, errorMessage: messageOf(failure) };

@@ -1,0 +1,71 @@
+import { isOffset, type Offset } from '../../model/offset.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { SharePartitionKey, ShareState } from '../../model/share-requests.js';
+import { int32, int64, rows, string, topicId } from '../../wire/kafka/field.js';
+import { VersionedCodec } from './stored.js';
+
+// The state of a share partition. Kafka keeps this in a topic of its own, so the record type is ours. It lies far above
+// Kafka's types, and Kafka's tools skip it like any unknown type.
+
+/** A share partition's state and the fences for its writer. */
+export interface StoredShare {
+  /** The highest epoch of a leader that has opened the state, or -1. */
+  readonly leaderEpoch: number;
+  readonly stateEpoch: number;
+  /** The version of `state` within the state epoch, or 0 if it is from an earlier one. */
+  readonly version: number;
+  /** Absent until the leader has chosen the start offset. */
+  readonly state: ShareState | undefined;
+}
+
+export interface ShareStateRecord extends SharePartitionKey {
+  readonly kind: 'share-state';
+  /** `undefined` for a tombstone. */
+  readonly stored: StoredShare | undefined;
+}
+
+export const shareStateType = 1000;
+
+const keyCodec = new VersionedCodec('share state key', { groupId: string, topicId, partition: int32 }, { last: shareStateType });
+const valueCodec = new VersionedCodec(
+  'share state',
+  {
+    leaderEpoch: int32,
+    stateEpoch: int64,
+    version: int64,
+    /** -1 if there is no state. */
+    nextOffset: int64,
+    logEpoch: int32,
+    unfinished: rows({ first: int64, count: int32, deliveryCount: int32 }),
+  },
+  { last: 0, flexibleFrom: 0 },
+);
+
+export function encodeShareState({ stored, ...key }: ShareStateRecord): { key: Uint8Array; value: Uint8Array | undefined } {
+  const { nextOffset = -1, leaderEpoch: logEpoch = -1, unfinished: ranges = [] } = stored?.state ?? {};
+  const unfinished = ranges.map(({ first, last, deliveryCount }) => ({ first, count: last - first + 1, deliveryCount }));
+  return {
+    key: keyCodec.encode(shareStateType, key),
+    value: stored && valueCodec.encode(0, { ...stored, nextOffset, logEpoch, unfinished }),
+  };
+}
+
+export function decodeShareState(keyBytes: Uint8Array, value: Uint8Array | undefined): Result<ShareStateRecord, string> {
+  const key = { kind: 'share-state', ...keyCodec.decode(keyBytes) } as const;
+  if (value === undefined) return ok({ ...key, stored: undefined });
+  const { nextOffset, logEpoch, unfinished: ranges, ...fences } = valueCodec.decode(value);
+  if (nextOffset === -1) return ok({ ...key, stored: { ...fences, state: undefined } });
+  const unfinished = ranges.map(({ first, count, deliveryCount }) => ({
+    first: first as Offset,
+    last: (first + count - 1) as Offset,
+    deliveryCount,
+  }));
+  const state = { nextOffset: nextOffset as Offset, unfinished, leaderEpoch: logEpoch < 0 ? undefined : logEpoch };
+  if (!isValidShareState(state)) return failed(`invalid share state for partition ${key.partition} of topic ${key.topicId}`);
+  return ok({ ...key, stored: { ...fences, state } });
+}
+
+export function isValidShareState({ nextOffset, unfinished }: ShareState): boolean {
+  const isInOrder = unfinished.every(({ first, last }, index) => first > (unfinished[index - 1]?.last ?? -1) && last >= first);
+  return isOffset(nextOffset) && isInOrder && (unfinished.at(-1)?.last ?? -1) < nextOffset;
+}

@@ -1,0 +1,40 @@
+import { partitionKeyOf, type SharedPartition } from '../../model/share-records.js';
+import type { ShareStateRecord, StoredShare } from '../records/share-state.js';
+
+/** The durable state of one share group's partitions. Like the rest of a `StoredGroup`, it changes only by records. */
+export class StoredShares {
+  /** The latest record of each partition. None is a tombstone. */
+  readonly #records = new Map<string, ShareStateRecord>();
+  #size = 0;
+
+  get count(): number {
+    return this.#records.size;
+  }
+
+  /** Approximate memory use in bytes. */
+  get size(): number {
+    return this.#size;
+  }
+
+  get records(): readonly ShareStateRecord[] {
+    return [...this.#records.values()];
+  }
+
+  get(partition: SharedPartition): StoredShare | undefined {
+    return this.#records.get(partitionKeyOf(partition))?.stored;
+  }
+
+  apply(record: ShareStateRecord): void {
+    this.#size += sizeOf(record.stored) - sizeOf(this.get(record));
+    if (record.stored === undefined) this.#records.delete(partitionKeyOf(record));
+    else this.#records.set(partitionKeyOf(record), record);
+  }
+
+  tombstones(): readonly ShareStateRecord[] {
+    return this.records.map((record) => ({ ...record, stored: undefined }));
+  }
+}
+
+function sizeOf(stored: StoredShare | undefined): number {
+  return stored === undefined ? 0 : 320 + 64 * (stored.state?.unfinished.length ?? 0);
+}

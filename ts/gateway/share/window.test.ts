@@ -1,0 +1,207 @@
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import type { Offset } from '../../model/offset.js';
+import { type Acknowledgement, acknowledgeTypes, type DeliveredRange } from '../../model/share-records.js';
+import type { ShareState } from '../../model/share-requests.js';
+import { type BatchSpan, type Claim, InFlightWindow, type Lock, type WindowRules } from './window.js';
+
+const empty: ShareState = { nextOffset: 0 as Offset, unfinished: [] };
+const rules: WindowRules = { shareDeliveryCountLimit: 3, sharePartitionMaxRecordLocks: 100 };
+const noCount = () => undefined;
+const batch = (first: number, last: number): BatchSpan => ({ first, last, isDeliverable: true });
+const ack = (first: number, last: number, type: Acknowledgement['type']) => ({ first, last, type }) as Acknowledgement;
+const lockOf = (memberId: string, endMs = 10): Lock => ({ memberId, endMs });
+const claim = (memberId: string, recordsMax = 1000, isRecordsMaxStrict = false): Claim => ({
+  recordsMax,
+  isRecordsMaxStrict,
+  lock: lockOf(memberId),
+});
+
+/** One entry per offset. */
+const expand = (ranges: readonly DeliveredRange[]) =>
+  ranges.flatMap(({ first, last, deliveryCount }) => Array.from({ length: last - first + 1 }, (_, at) => [first + at, deliveryCount]));
+
+test('many small batches become one range', () => {
+  const window = new InFlightWindow(empty, noCount);
+  const batches = Array.from({ length: 50 }, (_, offset) => batch(offset, offset));
+  expect(window.acquire(0, batches, claim('a'), rules)).toEqual([{ first: 0, last: 49, deliveryCount: 1 }]);
+  expect(window.state).toEqual({ nextOffset: 50, unfinished: [{ first: 0, last: 49, deliveryCount: 0 }] });
+});
+
+test('the record limit ends with a whole batch unless it is strict, and the lock limit is always strict', () => {
+  const window = new InFlightWindow(empty, noCount);
+  const batches = [batch(0, 9), batch(10, 999)];
+  expect(window.acquire(0, batches, claim('a', 3, true), rules)).toEqual([{ first: 0, last: 2, deliveryCount: 1 }]);
+  expect(window.acquire(3, batches, claim('b', 3), rules)).toEqual([{ first: 3, last: 9, deliveryCount: 1 }]);
+  expect(window.acquire(10, batches.slice(1), claim('c', 3), rules)).toEqual([{ first: 10, last: 99, deliveryCount: 1 }]);
+  expect(window.firstAvailable(1000, rules)).toBeUndefined();
+  window.acknowledge([ack(50, 59, 'accept')], lockOf('c'), rules);
+  expect(window.acquire(100, batches.slice(1), claim('c'), rules)).toEqual([{ first: 100, last: 109, deliveryCount: 1 }]);
+});
+
+test('the last attempt delivers one record alone, so a record that crashes its consumer is the only one discarded', () => {
+  const window = new InFlightWindow(empty, noCount);
+  const accepted: number[] = [];
+  for (let from = window.firstAvailable(5, rules); from !== undefined; from = window.firstAvailable(5, rules)) {
+    const offsets = expand(window.acquire(from, [batch(0, 4)], claim('a'), rules)).map(([offset]) => offset as number);
+    if (offsets.includes(2)) window.release('a', rules);
+    else for (const offset of offsets) if (!window.acknowledge([ack(offset, offset, 'accept')], lockOf('a'), rules)) accepted.push(offset);
+  }
+  expect(accepted).toEqual([0, 1, 3, 4]);
+  expect(window.state).toEqual({ nextOffset: 5, unfinished: [] });
+});
+
+interface ModelRecord {
+  isFinished: boolean;
+  deliveryCount: number;
+  lock: Lock | undefined;
+}
+
+/** The same rules, one offset at a time. `records` has an entry for each offset below the next one. */
+class Model {
+  records: ModelRecord[] = [];
+  readonly rules: WindowRules;
+
+  constructor(rules: WindowRules) {
+    this.rules = rules;
+  }
+
+  isAvailable(offset: number): boolean {
+    const record = this.records[offset];
+    if (record !== undefined) return !record.isFinished && record.lock === undefined;
+    const unfinishedCount = this.records.filter(({ isFinished }) => !isFinished).length;
+    return offset === this.records.length && unfinishedCount < this.rules.sharePartitionMaxRecordLocks;
+  }
+
+  recordAt(offset: number): ModelRecord {
+    this.records[offset] ??= { isFinished: false, deliveryCount: 0, lock: undefined };
+    return this.records[offset];
+  }
+
+  skip(first: number, last: number): void {
+    for (let offset = first; offset <= last; offset++) this.recordAt(offset).isFinished ||= this.recordAt(offset).lock === undefined;
+  }
+
+  acquire(from: number, batches: readonly BatchSpan[], { recordsMax, isRecordsMaxStrict, lock }: Claim): number[][] {
+    const acquired: number[][] = [];
+    const limit = this.rules.shareDeliveryCountLimit;
+    let at = from;
+    for (const { first, last, isDeliverable } of batches) {
+      this.skip(at, isDeliverable ? first - 1 : last);
+      for (let offset = Math.max(at, first); isDeliverable && offset <= last; offset++) {
+        if (!this.isAvailable(offset)) continue;
+        const record = this.recordAt(offset);
+        const isLast = limit > 2 && record.deliveryCount === limit - 1;
+        if (isLast && acquired.length > 0) return acquired;
+        record.lock = lock;
+        acquired.push([offset, ++record.deliveryCount]);
+        if (isLast || (isRecordsMaxStrict && acquired.length === recordsMax)) return acquired;
+      }
+      if (isDeliverable && (acquired.length >= recordsMax || this.records.length <= last)) break;
+      at = last + 1;
+    }
+    return acquired;
+  }
+
+  acknowledge(acknowledgements: readonly Acknowledgement[], lock: Lock): number | undefined {
+    const each = acknowledgements.flatMap(({ first, last, type }) =>
+      Array.from({ length: last - first + 1 }, (_, at) => ({ offset: first + at, type })),
+    );
+    const notHeld = each.find(({ offset }) => this.records[offset]?.lock?.memberId !== lock.memberId);
+    if (notHeld !== undefined) return notHeld.offset;
+    for (const { offset, type } of each) {
+      if (type === 'release') this.unlock(this.recordAt(offset));
+      else Object.assign(this.recordAt(offset), type === 'renew' ? { lock } : { lock: undefined, isFinished: true });
+    }
+    return undefined;
+  }
+
+  unlock(record: ModelRecord): void {
+    record.lock = undefined;
+    record.isFinished = record.deliveryCount >= this.rules.shareDeliveryCountLimit;
+  }
+
+  /** What a new leader would continue from. */
+  get durable(): ModelRecord[] {
+    return this.records.map((each) => ({ ...each, deliveryCount: each.deliveryCount - (each.lock ? 1 : 0), lock: undefined }));
+  }
+}
+
+const member = fc.constantFrom('a', 'b');
+const small = (min: number, max: number) => fc.integer({ min, max });
+const kind = <K extends string>(name: K) => fc.constant(name);
+const step = fc.oneof(
+  { weight: 5, arbitrary: fc.record({ kind: kind('acquire'), member, batchesCount: small(1, 4), recordsMax: small(1, 9), isStrict: fc.boolean() }) },
+  {
+    weight: 8,
+    arbitrary: fc.record({
+      kind: kind('acknowledge'),
+      member,
+      pick: fc.nat(),
+      ranges: fc.array(fc.record({ gap: small(0, 1), size: small(1, 3), type: fc.constantFrom(...acknowledgeTypes) }), { minLength: 1, maxLength: 2 }),
+    }),
+  },
+  { weight: 2, arbitrary: fc.record({ kind: kind('release'), member }) },
+  { weight: 2, arbitrary: fc.record({ kind: kind('time'), ms: small(1, 8) }) },
+  { weight: 1, arbitrary: fc.record({ kind: kind('failover') }) },
+);
+const scenario = fc.record({
+  rules: fc.record({ shareDeliveryCountLimit: small(2, 4), sharePartitionMaxRecordLocks: small(3, 15) }),
+  shapes: fc.array(fc.record({ gap: fc.constantFrom(0, 0, 0, 2), size: small(1, 6), isDeliverable: fc.constantFrom(true, true, true, false) }), { minLength: 15, maxLength: 15 }),
+  steps: fc.array(step, { minLength: 20, maxLength: 60 }),
+});
+
+/** Lays ranges out one after the other. */
+function placed<T extends { readonly gap: number; readonly size: number }>(start: number, shapes: readonly T[]) {
+  let next = start;
+  return shapes.map((shape) => {
+    next += shape.gap + shape.size;
+    return { ...shape, first: (next - shape.size) as Offset, last: (next - 1) as Offset };
+  });
+}
+
+test('the window agrees with a model of single records, and its version changes whenever a record is finished or unlocked', () => {
+  const seen = new Set<string>();
+  const property = fc.property(scenario, ({ rules, shapes, steps }) => {
+    const log = placed(0, shapes);
+    const end = (log.at(-1)?.last ?? 0) + 1;
+    const model = new Model(rules);
+    const count = (event: string, size: number) => void (size > 0 && seen.add(event));
+    const outcomes = () => JSON.stringify(model.durable.flatMap((each, offset) => (each.isFinished || each.deliveryCount > 0 ? [offset, each] : [])));
+    let window = new InFlightWindow(empty, count);
+    let nowMs = 0;
+    for (const each of steps) {
+      const before = { version: window.version, outcomes: outcomes() };
+      const from = window.firstAvailable(end, rules);
+      expect(from).toBe(Array.from({ length: end }, (_, offset) => offset).find((offset) => model.isAvailable(offset)));
+      if (each.kind === 'acquire' && from !== undefined) {
+        const batches = log.filter(({ last }) => last >= from).slice(0, each.batchesCount);
+        const wanted = { ...claim(each.member, each.recordsMax, each.isStrict), lock: lockOf(each.member, nowMs + 10) };
+        expect(expand(window.acquire(from, batches, wanted, rules))).toEqual(model.acquire(from, batches, wanted));
+      } else if (each.kind === 'acknowledge') {
+        const locked = model.records.flatMap(({ lock }, offset) => (lock === undefined ? [] : [offset]));
+        const [ranges, lock] = [placed(locked[each.pick % locked.length] ?? 0, each.ranges), lockOf(each.member, nowMs + 10)];
+        expect(window.acknowledge(ranges, lock, rules)).toBe(model.acknowledge(ranges, lock));
+      } else if (each.kind === 'release') {
+        window.release(each.member, rules);
+        for (const record of model.records) if (record.lock?.memberId === each.member) model.unlock(record);
+      } else if (each.kind === 'time') {
+        nowMs += each.ms;
+        window.expire(nowMs, rules);
+        for (const record of model.records) if (record.lock !== undefined && record.lock.endMs <= nowMs) model.unlock(record);
+      } else if (each.kind === 'failover') {
+        window = new InFlightWindow(window.state, count);
+        model.records = model.durable;
+      }
+      const { nextOffset, unfinished } = window.state;
+      const expected = model.durable.flatMap(({ isFinished, deliveryCount }, offset) => (isFinished ? [] : [[offset, deliveryCount]]));
+      const lockEndMs = Math.min(...model.records.map(({ lock }) => lock?.endMs ?? Number.POSITIVE_INFINITY));
+      const isChanged = each.kind !== 'failover' && window.version > before.version;
+      expect(JSON.stringify([nextOffset, expand(unfinished), window.nextLockEndMs, isChanged])).toBe(
+        JSON.stringify([model.records.length, expected, lockEndMs, outcomes() !== before.outcomes]),
+      );
+    }
+  });
+  fc.assert(property, { numRuns: 200 });
+  expect([...seen].sort()).toEqual(['accepted', 'acquired', 'discarded', 'expired', 'rejected', 'released']);
+});
