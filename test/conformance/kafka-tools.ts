@@ -22,6 +22,7 @@ const mainClasses = {
   'kafka-configs': 'kafka.admin.ConfigCommand',
   'kafka-console-consumer': `${tools}.consumer.ConsoleConsumer`,
   'kafka-console-producer': `${tools}.ConsoleProducer`,
+  'kafka-console-share-consumer': `${tools}.consumer.ConsoleShareConsumer`,
   'kafka-consumer-groups': `${tools}.consumer.group.ConsumerGroupCommand`,
   'kafka-consumer-perf-test': `${tools}.ConsumerPerformance`,
   'kafka-delegation-tokens': `${tools}.DelegationTokenCommand`,
