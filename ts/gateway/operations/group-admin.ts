@@ -77,8 +77,9 @@ export async function progressOf(
   { groupId, type }: Pick<GroupSummary, 'groupId' | 'type'>,
   allowsUnstable: boolean,
 ): Outcome<readonly Progress[]> {
-  // SHARE-PROGRESS
-  return new Promise((resolve) => ports.groupOffsets.fetch({ groupId, allowsUnstable }, resolve));
+  if (type !== 'share') return new Promise((resolve) => ports.groupOffsets.fetch({ groupId, allowsUnstable }, resolve));
+  const described = await askCoordinator(ports, 'describeShareOffsets', { groupId });
+  return described.ok ? ok(described.value.map((each) => ({ ...each, offset: each.startOffset }))) : described;
 }
 
 function memberOf({ memberId, instanceId, clientId, clientHost, assignment }: GroupOverview['members'][number]): GroupMemberStatus {

@@ -100,7 +100,14 @@ function store(
   { groupId, type }: Pick<GroupSummary, 'groupId' | 'type'>,
   changes: readonly OffsetChange[],
 ): Outcome<undefined> {
-  // SHARE-STORE
+  if (type === 'share') {
+    // A topic that was deleted meanwhile needs no offsets.
+    const offsets = changes.flatMap(({ topic, partition, after }) => {
+      const topicId = ports.routing.topic(topic)?.topicId;
+      return topicId === undefined ? [] : [{ topic, topicId, partition, startOffset: after as Offset }];
+    });
+    return askCoordinator(ports, 'alterShareOffsets', { groupId, offsets });
+  }
   const offsets = changes.map(({ topic, partition, after }) => ({ topic, partition, offset: after as Offset }));
   return new Promise((resolve) => ports.groupOffsets.commit({ groupId, offsets }, resolve));
 }
