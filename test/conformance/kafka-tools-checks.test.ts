@@ -73,7 +73,7 @@ test('kafka-console-consumer decodes __consumer_offsets with Kafka’s own forma
   expect(groups).toMatch(/"group":"checkers"\}\},"value":\{"version":\d,"data":\{"protocolType":"consumer"/);
 });
 
-test('lists no client metrics, share groups or Streams groups, which the node does not support', async () => {
+test('lists no share groups on a node without any, and no client metrics or Streams groups, which are unsupported', async () => {
   for (const tool of ['kafka-client-metrics', 'kafka-share-groups', 'kafka-streams-groups'] as const)
     expect((await tools.expectSuccess(tool, ['--list'])).trim()).toBe('');
   const alterArgs = ['--alter', '--name', 'any', '--interval', '1000', '--metrics', 'org.apache'];
