@@ -89,7 +89,8 @@ test('consume reads all partitions by default, and only one with --partition', a
 test.each([
   [['consume', 'hours', '--from', 'yesterday'], 2, '--from must be beginning, end, an offset, -N, @MILLISECONDS or @ISO8601'],
   [['consume', 'hours', '--from', '@yesterday'], 2, 'expected a value such as @1700000000000'],
-  [['consume', 'hours', '--group', 'g'], 2, '--group is not supported yet'],
+  [['consume', 'hours', '--group', 'g', '--partition', '0'], 2, '--partition cannot be combined with --group'],
+  [['consume', 'hours', '--group', 'g', '--from', '-1'], 2, '--from -1 cannot be combined with --group'],
   [['consume', 'hours', '--idle-exit', 'soon'], 2, '--idle-exit must be a positive number of seconds'],
   [['consume', 'hours', '--max', '-1'], 2, '--max'],
   [['consume', 'hours', '--form', 'end'], 2, 'unknown option --form; did you mean --from?'],

@@ -201,6 +201,18 @@ test('the exactly-once example writes one invoice per order, although it is kill
   await client.close();
 });
 
+test('a second copy of the group example continues where the first stopped', async () => {
+  const client = await connect(node.gateway);
+  await placeOrders(client, 3);
+  await runUntil('group.mjs', /packed order 2$/m, 'SIGINT');
+  await client.producer().send({ topic: 'shop-orders', value: '{"number":3}' });
+  const { child, ended, waitForOutput } = start(process.execPath, 'group.mjs');
+  await waitForOutput(/packed order 3$/m);
+  child.kill('SIGINT');
+  expect(await ended).toEqual({ status: 0, output: 'took over partitions 0\npacked order 3\ngave up partitions 0\n' });
+  await client.close();
+});
+
 test('the typed example prints its reading', async () => {
   // Strips the types, as Node 22.18 does. They are checked with the rest of the repository.
   const { code } = transformSync(readFileSync(join(folder, 'typed.ts'), 'utf8'), { loader: 'ts', format: 'esm' });

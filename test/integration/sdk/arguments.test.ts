@@ -59,7 +59,16 @@ test.each<readonly [string, Call]>([
   ['writeBatch: records must be a BatchWriter, not an array', (client) => client.producer().writeBatch('t', 0, [])],
   ['partitionCount: the topic must be a string', (client) => client.producer().partitionCount({ topic: 't' })],
 
-  ['consumer groups are not in this SDK yet', (client) => client.consumer({ groupId: 'g' })],
+  ["unknown option 'groupId'; did you mean 'group'?", (client) => client.consumer({ groupId: 'g' })],
+  ['group must be a non-empty string, not undefined', (client) => client.consumer({ topics: ['t'], autoCommit: false })],
+  ["unknown option 'resumeToken'", (client) => client.consumer({ group: 'g', topics: ['t'], resumeToken: '' })],
+  ['topics must be an array of names or regular expressions', (client) => client.consumer({ group: 'g', topics: [{ topic: 't' }] })],
+  ["the group's config consumer.session.timeout.ms", (client) => client.consumer({ group: 'g', topics: ['t'], sessionTimeout: 1 })],
+  ["did you mean 'autoCommit'?", (client) => client.consumer({ group: 'g', topics: ['t'], 'enable.auto.commit': false })],
+  [
+    "delivery 'at-most-once' needs autoCommit",
+    (client) => client.consumer({ group: 'g', topics: ['t'], delivery: 'at-most-once', autoCommit: false }),
+  ],
   ["fromBeginning is not supported; use from: 'beginning'", (client) => client.consumer({ topics: ['t'], fromBeginning: true })],
   ["use from: 'beginning'", (client) => client.consumer({ topics: [{ topic: 't', fromBeginning: true }] })],
   ["unknown option 'topic'; did you mean 'topics'?", (client) => client.consumer({ topic: 't' })],

@@ -114,7 +114,12 @@ export class ModelServer {
   }
 
   goodbye(reconnectAfterMs: number): void {
-    for (const { session } of [...this.#connections]) session.send({ goodbye: { reason: 'restart', reconnectAfterMs } });
+    this.notify({ goodbye: { reason: 'restart', reconnectAfterMs } });
+  }
+
+  /** Sends a message to all connections. */
+  notify(message: Draft<ServerMessage>): void {
+    for (const { session } of [...this.#connections]) session.send(message);
   }
 
   allocate(): number {

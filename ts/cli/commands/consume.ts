@@ -1,5 +1,5 @@
 import type { ExitReason } from '../../model/exit-codes.js';
-import type { Client, Consumer, ConsumerEvent, Isolation, RawBatch, TopicDescription } from '../../sdk/node/index.js';
+import type { Client, ConsumerEvent, Isolation, TopicDescription } from '../../sdk/node/index.js';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { Progress } from '../client/progress.js';
@@ -9,6 +9,7 @@ import { ConsumeTracker } from '../consume/consume-tracker.js';
 import { type From, isLast, offsetRanges, parseFrom } from '../consume/from.js';
 import { Output } from '../consume/output.js';
 import { Printer } from '../consume/printer.js';
+import { groupSource, plainSource, type Source } from '../consume/sources.js';
 import { UsageError } from '../usage-error.js';
 
 const options = {
@@ -28,7 +29,12 @@ const options = {
     default: 'read_committed',
     help: 'read_uncommitted also prints the records of open and aborted transactions',
   },
-  group: { kind: 'text', value: 'G', help: 'not supported yet; use a Kafka client to consume in a group' },
+  group: {
+    kind: 'text',
+    short: 'g',
+    value: 'GROUP',
+    help: "join this consumer group: share the partitions with its other members, continue at its committed offsets, and commit what is printed; --from applies only where it has no offset",
+  },
   json: {
     kind: 'flag',
     short: 'j',
@@ -42,6 +48,7 @@ type Options = Invocation<typeof options>['options'];
 interface ConsumeSettings {
   readonly from: From;
   readonly partition: number | undefined;
+  readonly group: string | undefined;
   readonly max: number;
   readonly idleMs: number | undefined;
   readonly isolation: Isolation;
@@ -60,13 +67,14 @@ export const command = defineCommand({
 });
 
 function parseSettings(flags: Options): ConsumeSettings {
-  if (flags.group !== undefined) {
-    throw new UsageError(
-      '--group is not supported yet; use --from to set the start position, or a Kafka client such as kafka-console-consumer --group',
-    );
-  }
-  const { partition, isolation, json, max = Number.POSITIVE_INFINITY } = flags;
-  return { from: parseFrom(flags.from), partition, max, idleMs: parseIdleMs(flags['idle-exit']), isolation, json };
+  const { partition, group, isolation, json, max = Number.POSITIVE_INFINITY } = flags;
+  const from = parseFrom(flags.from);
+  if (group === '') throw new UsageError('--group must not be empty');
+  if (group !== undefined && partition !== undefined)
+    throw new UsageError('--partition cannot be combined with --group, because the group assigns the partitions');
+  if (group !== undefined && isLast(from))
+    throw new UsageError(`--from ${flags.from} cannot be combined with --group; to move a group, use millrace group reset`);
+  return { from, partition, group, max, idleMs: parseIdleMs(flags['idle-exit']), isolation, json };
 }
 
 function parseIdleMs(text: string | undefined): number | undefined {
@@ -78,23 +86,23 @@ function parseIdleMs(text: string | undefined): number | undefined {
 
 async function consume(client: Client, name: string, settings: ConsumeSettings, terminal: Terminal): Promise<ExitReason> {
   const topic = await existingTopic(client, name);
-  const { from, partition, max, isolation } = settings;
+  const { from, partition, group, max, isolation } = settings;
   const chosen = partition === undefined ? [] : [checkedPartition(topic, partition)];
   if (max === 0) return 'done';
   const total = terminal.isStderrTty && !terminal.isStdoutTty ? await expectedRecordCount(client, topic, settings) : undefined;
-  const lastRecords = isLast(from) ? await offsetRanges(client, name, from, chosen, isolation) : [];
+  const starts = isLast(from) ? await offsetRanges(client, name, from, chosen, isolation) : [];
   const events = new EventPrinter(terminal);
-  const tracker: ConsumeTracker = new ConsumeTracker(max, settings.idleMs, () => isAtEnd(client, consumer, name, settings));
-  const consumer = client.consumer({
-    topics: [{ topic: name, from: isLast(from) ? 'end' : from, ...(chosen.length > 0 && { partitions: chosen }) }],
+  const tracker: ConsumeTracker = new ConsumeTracker(max, settings.idleMs, () => source.isAtEnd());
+  const reading = {
+    topic: name,
+    from: isLast(from) ? ('end' as const) : from,
     isolation,
-    maxBufferedBytes: 8 << 20,
     signal: tracker.signal,
-    onEvent: (event) => events.print(event),
-  });
-  // Seeking instead of listing the partitions keeps those that are added later in the subscription.
-  for (const range of lastRecords) consumer.seek(name, range.partition, { offset: range.start });
-  consumer.ready().then(() => tracker.startIdleTimer());
+    onEvent: (event: ConsumerEvent) => events.print(event),
+  };
+  const source: Source = group === undefined ? plainSource(client, reading, chosen, starts) : groupSource(client, reading, group, terminal);
+  // The loop below throws the same error.
+  source.ready.then(() => tracker.startIdleTimer(), () => undefined);
   let isInterrupted = false;
   terminal.onInterrupt(() => {
     isInterrupted = true;
@@ -103,7 +111,7 @@ async function consume(client: Client, name: string, settings: ConsumeSettings, 
   const output = new Output(terminal);
   const progress = new Progress(terminal, () => tracker.snapshot(total), { prints: true });
   try {
-    await printAll(consumer.rawBatches(), new Printer(output, settings.json), tracker, output);
+    await source.printAll(new Printer(output, settings.json), tracker, output);
   } finally {
     tracker.end();
     output.flush();
@@ -117,42 +125,17 @@ async function consume(client: Client, name: string, settings: ConsumeSettings, 
   return events.isDeleted || tracker.isIncomplete ? 'failed' : 'done';
 }
 
-/** Whether the consumer has reached the end offset of every partition it reads. */
-async function isAtEnd(
-  client: Client,
-  consumer: Consumer,
-  topic: string,
-  { partition, isolation }: ConsumeSettings,
-): Promise<boolean> {
-  const ends = await client.admin.listOffsets(topic, 'end', partition === undefined ? [] : [partition], { isolation });
-  return ends.every((end) => (consumer.position(topic, end.partition)?.offset ?? end.offset) >= end.offset);
-}
-
-async function printAll(
-  batches: AsyncIterable<RawBatch>,
-  printer: Printer,
-  tracker: ConsumeTracker,
-  output: Output,
-): Promise<void> {
-  for await (const batch of batches) {
-    tracker.addRecords(printer.print(batch, tracker.remaining));
-    if (tracker.remaining === 0) return;
-    output.flushSoon();
-    const drained = output.backpressure();
-    if (drained !== undefined) await tracker.pauseUntil(drained);
-  }
-}
-
 /**
  * The expected record count for the progress bar: `--max`, or the records between the start position and the current end.
- * Undefined if there are none.
+ * Undefined if there are none, or if a group decides what is read.
  */
 async function expectedRecordCount(
   client: Client,
   topic: TopicDescription,
-  { from, partition, max, isolation }: ConsumeSettings,
+  { from, partition, group, max, isolation }: ConsumeSettings,
 ): Promise<number | undefined> {
   if (max < Number.POSITIVE_INFINITY) return max;
+  if (group !== undefined) return undefined;
   const ranges = await offsetRanges(client, topic.name, from, partition === undefined ? [] : [partition], isolation);
   const total = ranges.reduce((sum, { start, end }) => sum + Math.max(0, end - start), 0);
   return total > 0 ? total : undefined;

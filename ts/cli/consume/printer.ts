@@ -6,6 +6,8 @@ import type { Output } from './output.js';
 export class Printer {
   readonly #output: Output;
   readonly #json: boolean;
+  /** If `print` stopped at its limit: the offset after the last printed record. */
+  stoppedAt: number | undefined;
 
   constructor(output: Output, json: boolean) {
     this.#output = output;
@@ -23,7 +25,9 @@ export class Printer {
     for (let scan = batch.next(); scan !== undefined; scan = batch.next()) {
       // A null value prints as an empty line. Use `--json` to distinguish it from an empty value.
       output.line(scan.bytes, scan.valueFrom, Math.max(scan.valueFrom, scan.valueEnd));
-      if (++count === limit) break;
+      if (++count < limit) continue;
+      this.stoppedAt = scan.offset + 1;
+      break;
     }
     return count;
   }
@@ -33,7 +37,9 @@ export class Printer {
     let count = 0;
     for (let scan = batch.next(); scan !== undefined; scan = batch.next()) {
       this.#output.text(jsonLine(topic, partition, scan, readHeaders(scan)));
-      if (++count === limit) break;
+      if (++count < limit) continue;
+      this.stoppedAt = scan.offset + 1;
+      break;
     }
     return count;
   }

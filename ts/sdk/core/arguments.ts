@@ -77,14 +77,16 @@ export function checkOptions(method: string, options: unknown, shape: Readonly<R
 }
 
 const useAddress = "pass the gateway addresses (not the Kafka ports) as the first argument: connect(['127.0.0.1:9080'])";
+const useGroupConfig = "the server decides it, from the group's config consumer.session.timeout.ms";
 
 /** Options of Kafka clients that have no counterpart here, and what to do instead. */
 const unsupported: ReadonlyMap<string, string> = new Map([
   ['messages', 'pass one record per call, as { topic, key, value }, and the producer batches them'],
-  ['groupId', 'consumer groups are not in this SDK yet: save consumer.resumeToken(), or use a Kafka client'],
   ['fromBeginning', "use from: 'beginning'"],
   ['autoOffsetReset', "use from: 'beginning' or from: 'end'"],
-  ['eachMessage', 'iterate instead: for await (const record of consumer)'],
+  ['eachMessage', 'iterate over the consumer, or set a group and call consumer.run({ eachMessage })'],
+  ['sessionTimeout', useGroupConfig],
+  ['sessionTimeoutMs', useGroupConfig],
   ['brokers', useAddress],
   ['bootstrapServers', useAddress],
 ]);
@@ -101,6 +103,12 @@ const counterparts: ReadonlyMap<string, readonly string[]> = new Map([
   ['isolationLevel', ['isolation']],
   ['readUncommitted', ['isolation']],
   ['consumerGroupId', ['groupId']],
+  ['groupId', ['group']],
+  ['enableAutoCommit', ['autoCommit']],
+  ['maxPollIntervalMs', ['rebalanceTimeoutMs']],
+  ['partitionAssigners', ['assignor']],
+  ['groupRemoteAssignor', ['assignor']],
+  ['partitionsConsumedConcurrently', ['concurrency']],
   ['batchSize', ['maxBatchSize']],
   ['bufferMemory', ['maxBufferedBytes']],
   ['enableIdempotence', ['idempotent']],

@@ -27,6 +27,8 @@ import type { ConsumerOptions } from './consumer/options.js';
 import { checkRangeOptions, type RangeOptions, readRange } from './consumer/range.js';
 import type { Context } from './context.js';
 import { ConnectionError, invalidArgument, MillraceError, moreSevere, ProtocolError, toMillraceError } from './errors.js';
+import { GroupConsumer } from './group/group-consumer.js';
+import { type GroupConsumerOptions, hasGroupOptions } from './group/options.js';
 import type { Observer } from './observer.js';
 import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
@@ -119,6 +121,7 @@ export class Client {
   readonly #removeWakeListener: () => void;
   readonly #producers = new Set<{ close(): Promise<void>; destroy(): void }>();
   readonly #consumers = new Set<{ close(): Promise<void> }>();
+  readonly #groupConsumers = new Set<{ close(): Promise<void> }>();
 
   /** Internal. Use `connect` to create a client. */
   constructor(addresses: GatewayAddresses, options: ConnectOptions, runtime: Runtime) {
@@ -190,7 +193,17 @@ export class Client {
     return producer;
   }
 
-  consumer<Key = Uint8Array | null, Value = Uint8Array | null>(options: ConsumerOptions<Key, Value>): Consumer<Key, Value> {
+  /** Joins a consumer group, whose members share the partitions of their topics and store their offsets in the cluster. */
+  consumer<Key = Uint8Array | null, Value = Uint8Array | null>(options: GroupConsumerOptions<Key, Value>): GroupConsumer<Key, Value>;
+  /** Reads topics without a group. The cluster does not store this consumer's position. */
+  consumer<Key = Uint8Array | null, Value = Uint8Array | null>(options: ConsumerOptions<Key, Value>): Consumer<Key, Value>;
+  consumer<Key, Value>(options: ConsumerOptions<Key, Value> | GroupConsumerOptions<Key, Value>) {
+    if (hasGroupOptions(options)) {
+      const ports = { context: this.#context, connectionPool: this.#connectionPool, admin: this.admin };
+      const member: GroupConsumer<Key, Value> = new GroupConsumer(options, ports, () => this.#groupConsumers.delete(member));
+      this.#groupConsumers.add(member);
+      return member;
+    }
     const consumer: Consumer<Key, Value> = new Consumer(this.#context, this.#connectionPool, options, {
       onClosed: () => this.#consumers.delete(consumer),
     });
@@ -237,6 +250,8 @@ export class Client {
 
   /** Flushes producers, closes consumers, then closes the connection. Rejects if any records could not be sent. */
   async close(): Promise<void> {
+    // Group members go first, because the handlers that they wait for may still produce.
+    if (this.#groupConsumers.size > 0) await Promise.all([...this.#groupConsumers].map((member) => member.close()));
     // They share the connection, so wait for all of them even if one fails.
     const results = await Promise.allSettled([...this.#consumers, ...this.#producers].map((one) => one.close()));
     this.#disconnect();
@@ -249,7 +264,7 @@ export class Client {
   async destroy(): Promise<void> {
     for (const producer of [...this.#producers]) producer.destroy();
     // Close consumers before the connection, so that loops iterating over them finish without an error.
-    const consumers = [...this.#consumers].map((consumer) => consumer.close());
+    const consumers = [...this.#groupConsumers, ...this.#consumers].map((consumer) => consumer.close());
     this.#disconnect();
     await Promise.all(consumers);
   }

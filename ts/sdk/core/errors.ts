@@ -7,6 +7,7 @@ type LocalCode =
   | 'buffer-full'
   | 'closed'
   | 'cluster-changed'
+  | 'commit-failed'
   | 'connection-failed'
   | 'connection-lost'
   | 'connection-rejected'
@@ -114,6 +115,11 @@ export class TransactionOutcomeUnknownError extends MillraceError {
 /** The state of a group does not allow the request: for example, the group has members, or this member is no longer in it. */
 export class GroupError extends MillraceError {
   override readonly name = 'GroupError';
+}
+
+/** A member of a group could not commit, because it no longer owns the partition. The next owner may repeat the work. */
+export class CommitFailedError extends MillraceError {
+  override readonly name = 'CommitFailedError';
 }
 
 /** The records were sent, but the client can no longer determine whether they were stored. */
@@ -323,6 +329,8 @@ export function moreSevere(first: MillraceError | undefined, second: MillraceErr
   const isMoreSevere = second instanceof DeliveryUncertainError && !(first instanceof DeliveryUncertainError);
   return first === undefined || isMoreSevere ? second : first;
 }
+
+export const commitFailed = (why: string) => new CommitFailedError('commit-failed', `the commit failed: ${why}`);
 
 export const closedError = (what: string) => new ClosedError('closed', `${what} is closed`);
 

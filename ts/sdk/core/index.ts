@@ -13,7 +13,7 @@ export { partitionOfKey as partitionForKey } from '../../wire/records/murmur2.js
 export { absent as nullLength, type RecordScan } from '../../wire/records/scan.js';
 export type { Admin, ElectionOptions, ElectionResult, ListedOffset, NewTopic } from './admin.js';
 export type { Client, ConnectOptions, GatewayAddresses } from './client.js';
-export type { ConsumerBatch, ConsumerHeader, ConsumerRecord, RawBatch } from './consumer/batch.js';
+export type { ConsumerBatch, ConsumerHeader, ConsumerRecord, RawBatch, TopicPartition } from './consumer/batch.js';
 export type { Consumer } from './consumer/consumer.js';
 export type { ConsumerEvent, Skip } from './consumer/events.js';
 export type { FetchOptions, FetchResult } from './consumer/fetch.js';
@@ -34,6 +34,7 @@ export {
   BatchRejectedError,
   ClosedError,
   ClusterChangedError,
+  CommitFailedError,
   ConnectionError,
   CorruptDataError,
   DeliveryUncertainError,
@@ -54,6 +55,8 @@ export {
   UnavailableError,
   UnknownTopicError,
 } from './errors.js';
+export type { GroupConsumer, PartitionLag } from './group/group-consumer.js';
+export type { GroupConsumerOptions, RunOptions } from './group/options.js';
 export type { InstrumentationEvents } from './observer.js';
 export type { BatchMetadata } from './producer/open-batch.js';
 export type { BatchFailure, ProducerCallbacks, ProducerOptions } from './producer/options.js';

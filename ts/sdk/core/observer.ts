@@ -1,3 +1,5 @@
+import type { GroupOffset } from './transaction/offsets.js';
+
 /**
  * Instrumentation events for tracing and metrics. Event names are stable, but payloads may gain fields. Observers are
  * called synchronously.
@@ -22,6 +24,9 @@ export interface InstrumentationEvents {
   };
   readonly 'consumer.push': { readonly topic: string; readonly partition: number; readonly size: number };
   readonly 'consumer.subscribe': { readonly topic: string; readonly partitions: number };
+  readonly 'group.join': { readonly group: string; readonly memberId: string };
+  readonly 'group.end': { readonly group: string; readonly memberId: string; readonly reason: string };
+  readonly 'group.commit': { readonly group: string; readonly offsets: readonly GroupOffset[] };
 }
 
 export type Observer = <Name extends keyof InstrumentationEvents>(name: Name, detail: InstrumentationEvents[Name]) => void;

@@ -40,6 +40,10 @@ export const optionalTools = {
     probe: ['sh', '-c', 'mvn --version && javac -version'],
     install: 'apt-get install maven default-jdk-headless, JDK 17 or later',
   },
+  jvmAndChromium: {
+    probe: ['sh', '-c', 'mvn --version && javac -version && "$0" --version', chromiumPath()],
+    install: 'apt-get install maven default-jdk-headless chromium',
+  },
   // Go modules are downloaded, and they declare the Go version that they need.
   go: {
     probe: ['sh', '-c', 'cd test/conformance/go && go list -m'],

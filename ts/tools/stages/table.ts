@@ -103,6 +103,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('cluster-node', ['cluster-node'], 'kcat'),
   conformanceStage('cluster-python', ['cluster-python'], 'python311'),
   conformanceStage('cluster-go', ['cluster-go'], 'go'),
+  conformanceStage('mixed-group', ['mixed-group'], 'jvmAndChromium'),
   // Transactions and compaction on three nodes, with nodes and clients killed.
   conformanceStage('transactions-java', ['transactions-java', 'transactions-tools'], 'jvm'),
   conformanceStage('transactions-frameworks', ['transactions-frameworks'], 'jvm'),

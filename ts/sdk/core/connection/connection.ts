@@ -64,6 +64,10 @@ export interface Listener {
   onLost?(): void;
   onPush?(push: Push): void;
   onEvent?(event: SubscriptionEvent): void;
+  /** Receives the other messages that respond to no request, such as a group's assignments. */
+  onNotification?(message: ServerMessage): void;
+  /** The node is shutting down. The connection is kept for a few seconds, or until the returned promise resolves. */
+  onGoodbye?(): Promise<unknown>;
   /** The connection is closed permanently and will not reconnect. */
   onEnd?(error: Error): void;
 }
@@ -100,6 +104,8 @@ export class Connection {
   #session = 0;
   /** The reason that the node gave for closing the current transport. */
   #goodbye: string | undefined;
+  /** Set while listeners finish their work after a goodbye. */
+  #farewell: Promise<unknown> | undefined;
   #closeError: Error | undefined;
   readonly #addresses: Addresses;
   /** Set while the connection is open, if there are other addresses. */
@@ -204,6 +210,12 @@ export class Connection {
     return this.#sendRequest(body, responseType, timeoutMs, onReply as ((reply: unknown) => void) | undefined) as Promise<
       Reply<Name>
     >;
+  }
+
+  /** Like `request`, but also works while the connection is kept for `Listener.onGoodbye`. */
+  requestUntilLost<Name extends Body>(body: Draft<ClientMessage>, responseType: Name): Promise<Reply<Name>> {
+    if (this.#phase.name !== 'draining') return this.request(body, responseType);
+    return this.#sendRequest(body, responseType, this.#settings.requestTimeoutMs) as Promise<Reply<Name>>;
   }
 
   /** Sends a message that has no response. Returns false if the connection is not open. */
@@ -424,8 +436,18 @@ export class Connection {
   #finishDraining(): void {
     if (this.#phase.name !== 'draining') return;
     queueMicrotask(() => {
-      if (this.#pending.count === 0) this.#handleEvent({ type: 'drained' });
+      if (this.#pending.count === 0 && this.#farewell === undefined) this.#handleEvent({ type: 'drained' });
     });
+  }
+
+  #awaitListeners(): void {
+    const waits = [...this.#listeners].flatMap((listener) => listener.onGoodbye?.() ?? []);
+    if (waits.length === 0) return;
+    const farewell = Promise.all(waits).then(() => {
+      if (this.#farewell === farewell) this.#farewell = undefined;
+      this.#finishDraining();
+    });
+    this.#farewell = farewell;
   }
 
   #handleNotification(message: ServerMessage): void {
@@ -440,6 +462,7 @@ export class Connection {
         this.#goodbye = message.goodbye.reason;
         this.#addresses.recordFailure(this.#goodbye);
         this.#handleEvent({ type: 'goodbye', reconnectAfterMs: message.goodbye.reconnectAfterMs });
+        this.#awaitListeners();
         if (this.#pending.count === 0) this.#finishDraining();
         return;
       case 'error': {
@@ -450,7 +473,8 @@ export class Connection {
         return;
       }
       default:
-        // A message type from a newer server. Version 1 clients may ignore it.
+        // This includes message types from a newer server, which version 1 clients may ignore.
+        for (const listener of [...this.#listeners]) listener.onNotification?.(message);
         return;
     }
   }

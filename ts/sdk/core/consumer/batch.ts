@@ -65,8 +65,7 @@ export class RawBatch {
   }
 }
 
-/** The partition that a batch belongs to. */
-interface TopicPartition {
+export interface TopicPartition {
   readonly topic: string;
   readonly partition: number;
 }

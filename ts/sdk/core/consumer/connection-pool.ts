@@ -8,7 +8,8 @@ import { closedError, LimitExceededError } from '../errors.js';
 /** A consumer's claim to read a set of topics on one connection. */
 export interface ConnectionLease {
   readonly connection: Connection;
-  readonly topics: ReadonlySet<string>;
+  /** Undefined claims every topic, for a consumer that subscribes by pattern. */
+  readonly topics: ReadonlySet<string> | undefined;
 }
 
 /** Far more than an application should need. Reaching it usually means that consumers are not being closed. */
@@ -32,9 +33,9 @@ export class ConnectionPool {
    * Leases a connection on which none of `topics` is being read. The lease `replacing` is ignored, because it is about to
    * be released.
    */
-  acquire(topics: Iterable<string>, replacing?: ConnectionLease): ConnectionLease {
+  acquire(topics: Iterable<string> | undefined, replacing?: ConnectionLease): ConnectionLease {
     if (this.#isClosed) throw closedError('the client');
-    const wanted = new Set(topics);
+    const wanted = topics && new Set(topics);
     const lease = { connection: this.#findFree(wanted, replacing) ?? this.#openConnection(), topics: wanted };
     const existing = this.#leases.get(lease.connection);
     if (existing === undefined) this.#leases.set(lease.connection, new Set([lease]));
@@ -61,11 +62,9 @@ export class ConnectionPool {
     for (const connection of this.#leases.keys()) connection.close();
   }
 
-  #findFree(topics: ReadonlySet<string>, replacing: ConnectionLease | undefined): Connection | undefined {
+  #findFree(topics: ReadonlySet<string> | undefined, replacing: ConnectionLease | undefined): Connection | undefined {
     for (const [connection, leases] of this.#leases) {
-      const hasConflict = [...leases].some(
-        (lease) => lease !== replacing && [...lease.topics].some((topic) => topics.has(topic)),
-      );
+      const hasConflict = [...leases].some((lease) => lease !== replacing && overlap(lease.topics, topics));
       if (!hasConflict && (connection === this.#primary || !connection.isClosed)) return connection;
     }
     return undefined;
@@ -81,4 +80,8 @@ export class ConnectionPool {
       hint,
     );
   }
+}
+
+function overlap(some: ConnectionLease['topics'], others: ConnectionLease['topics']): boolean {
+  return some === undefined || others === undefined || [...some].some((topic) => others.has(topic));
 }

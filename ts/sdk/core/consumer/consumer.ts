@@ -25,10 +25,23 @@ import { TopicReader } from './topic-reader.js';
 
 const windowMin = 64 * 1024;
 
-/** The client or table that created a consumer. */
+/** The client, table or group member that created a consumer. */
 interface ConsumerOwner {
+  readonly group?: GroupHooks;
   onClosed?(): void;
   onConnectionLost?(): void;
+}
+
+/** Makes a consumer read for a group member. It starts without partitions, and the member adds and removes them. */
+export interface GroupHooks {
+  /** The topics that may be added. Undefined if any may. */
+  readonly topics: readonly string[] | undefined;
+  /** Awaited before a batch is returned, whole or record by record. If it removes the partition, the batch is dropped. */
+  admit(batch: DecodedBatch): Promise<void>;
+  /** Called just before the partition's position moves past a returned record, or past a batch. */
+  onDelivery(partition: PartitionReader, record?: BatchRecord): void;
+  /** Receives the retriable errors that would otherwise be thrown from the loop. */
+  onError(error: MillraceError): void;
 }
 
 /**
@@ -62,8 +75,9 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#connectionPool = connectionPool;
     this.#owner = owner;
     this.#settings = consumerSettings(options);
-    const selections = selectionsOf(options.topics, options.from, options.resumeToken);
-    this.#lease = connectionPool.acquire(topicsOf(selections));
+    const { group } = owner;
+    const selections = group ? [] : selectionsOf(options.topics, options.from, options.resumeToken);
+    this.#lease = connectionPool.acquire(group ? group.topics : topicsOf(selections));
     this.#createReaders(selections);
     this.#stopListening = this.#listen();
     const { signal } = options;
@@ -98,15 +112,41 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       this.#stopListening();
       this.#stopListening = this.#listen();
     }
-    this.#previousUnsubscribed = Promise.all([this.#previousUnsubscribed, this.#closeReaders(previousLease)]).then(
-      () => undefined,
-    );
+    this.#awaitUnsubscribe(this.#closeReaders(previousLease));
     this.#discardBuffered();
     this.#createReaders(selections);
     const readers = this.#readers;
     this.#previousUnsubscribed.then(() => {
       for (const reader of readers) reader.start();
     });
+  }
+
+  /** @internal Starts reading a partition for a group member. */
+  addPartition(topic: string, partition: number, from: StartPosition | Position, isPaused: boolean): PartitionReader {
+    const reader = this.#findReader(topic) ?? this.#addReader(topic);
+    reader.setPaused([partition], isPaused);
+    return reader.seek(partition, from);
+  }
+
+  /** @internal Stops reading a partition. None of its records is returned after this call. */
+  removePartition(partition: PartitionReader): void {
+    const reader = this.#getReader(partition.topic);
+    reader.remove(partition);
+    if ([...reader.partitions.values()].some(({ isRemoved }) => !isRemoved)) return;
+    this.#readers = this.#readers.filter((other) => other !== reader);
+    this.#awaitUnsubscribe(reader.close());
+  }
+
+  #addReader(topic: string): TopicReader {
+    const selection: Selection = { topic, partitions: new Map(), from: 'beginning', positions: new Map() };
+    const reader = this.#createReader(selection, this.#lease.topics?.size ?? this.#readers.length + 1);
+    this.#readers.push(reader);
+    this.#previousUnsubscribed.then(() => reader.start());
+    return reader;
+  }
+
+  #awaitUnsubscribe(unsubscribed: Promise<void>): void {
+    this.#previousUnsubscribed = this.#previousUnsubscribed.then(() => unsubscribed);
   }
 
   /** Moves a partition to a new position and discards its buffered records. */
@@ -142,7 +182,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   position(topic: string, partition: number): Position | undefined {
     checkTopicName('position', topic);
     checkArgument('position', 'the partition', partition, aCount);
-    return this.#readers.find(({ selection }) => selection.topic === topic)?.partitions.get(partition)?.delivered;
+    return this.#findReader(topic)?.partitions.get(partition)?.delivered;
   }
 
   positions(): Positions {
@@ -209,8 +249,12 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   #batchesAs<T>(read: (current: DecodedBatch) => T): AsyncIterableIterator<T> {
     return this.#iterator(async () => {
-      const current = this.#takeRemainder() ?? (await this.#nextBatch());
-      if (current === undefined) return { done: true, value: undefined };
+      let current = this.#takeRemainder();
+      while (current === undefined || current.partition.generation !== current.generation) {
+        current = await this.#nextBatch();
+        if (current === undefined) return { done: true, value: undefined };
+      }
+      this.#owner.group?.onDelivery(current.partition);
       current.partition.delivered = current.end;
       return { done: false, value: read(current) };
     });
@@ -260,6 +304,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       if (partition.generation === generation) partition.delivered = end;
       return undefined;
     }
+    this.#owner.group?.onDelivery(partition, record);
     partition.delivered = { topicId: end.topicId, offset: record.offset + 1, leaderEpoch: end.leaderEpoch };
     return deserializeRecord(record, partition, this.#settings) as ConsumerRecord<Key, Value>;
   }
@@ -292,8 +337,10 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
         pushReader.release();
       } else {
         const current = await pushReader.next(this.#settings.onSkip);
-        // The consumer may have been closed or reassigned during decompression.
-        if (current !== undefined && this.#pushReader === pushReader) return current;
+        if (current === undefined) continue;
+        if (this.#owner.group) await this.#owner.group.admit(current);
+        // The consumer may have been closed or reassigned meanwhile.
+        if (this.#pushReader === pushReader) return current;
       }
     }
   }
@@ -301,29 +348,32 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   /** Processes the next inbox item, or waits for one. Returns false if nothing more will arrive. */
   async #advance(): Promise<boolean> {
     for (const reader of this.#readers) reader.resumeAfterError();
+    const { group } = this.#owner;
     const item = this.#inbox.take();
     if (item === undefined) {
       if (this.#connectionError !== undefined) throw this.#connectionError;
-      if (this.#readers.every(({ isFinished }) => isFinished)) return false;
+      if (!group && this.#readers.every(({ isFinished }) => isFinished)) return false;
       await this.#inbox.waitForItem();
     } else if (item.kind === 'push') this.#pushReader = new PushReader(item, this.#context);
     else if (item.onReached()) {
-      if (item.kind === 'failure') throw item.error;
-      this.#settings.onEvent(item.event);
+      if (item.kind === 'event') this.#settings.onEvent(item.event);
+      else if (group && item.error.retriable) group.onError(item.error);
+      else throw item.error;
     }
     return true;
   }
 
   #createReaders(selections: readonly Selection[]): void {
+    this.#readers = selections.map((selection) => this.#createReader(selection, selections.length));
+    this.#isStarted = selections.length === 0;
+  }
+
+  #createReader(selection: Selection, topicsCount: number): TopicReader {
     const { connection } = this.#lease;
-    const context = { ...this.#context, connection };
-    const window = Math.max(windowMin, Math.floor(this.#settings.maxBufferedBytes / selections.length));
+    const { isolation, maxBufferedBytes } = this.#settings;
+    const window = Math.max(windowMin, Math.floor(maxBufferedBytes / topicsCount));
     const newId = () => nextSubscriptionId(connection);
-    const { isolation } = this.#settings;
-    this.#readers = selections.map(
-      (selection) => new TopicReader({ ...selection, isolation }, window, context, this.#inbox, newId),
-    );
-    this.#isStarted = false;
+    return new TopicReader({ ...selection, isolation }, window, { ...this.#context, connection }, this.#inbox, newId);
   }
 
   #listen(): () => void {
@@ -349,14 +399,18 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    */
   async #closeReaders(lease: ConnectionLease): Promise<void> {
     try {
-      await Promise.all(this.#readers.map((reader) => reader.close()));
+      await Promise.all([this.#previousUnsubscribed, ...this.#readers.map((reader) => reader.close())]);
     } finally {
       this.#connectionPool.release(lease);
     }
   }
 
+  #findReader(topic: string): TopicReader | undefined {
+    return this.#readers.find(({ selection }) => selection.topic === topic);
+  }
+
   #getReader(topic: string): TopicReader {
-    const reader = this.#readers.find(({ selection }) => selection.topic === topic);
+    const reader = this.#findReader(topic);
     if (reader === undefined) throw invalidArgument(`topic '${topic}' is not assigned to this consumer`);
     if (this.#isClosed) throw closedError('the consumer');
     return reader;

@@ -53,7 +53,7 @@ export type AssignOptions = Pick<ConsumerOptions<unknown, unknown>, 'from' | 're
 
 export const assignShape: Shape<AssignOptions> = { from: checkedLater, resumeToken: aString };
 
-const consumerShape: Shape<ConsumerOptions<unknown, unknown>> = {
+export const consumerShape: Shape<ConsumerOptions<unknown, unknown>> = {
   topics: required(anArray),
   ...assignShape,
   keyDeserializer: aFunction,

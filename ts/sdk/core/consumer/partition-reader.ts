@@ -15,6 +15,8 @@ export class PartitionReader {
   generation = 0;
   /** The generation for which the current subscription was requested. */
   subscribedGeneration = 0;
+  /** The consumer's group has taken the partition away. The reader is kept, so that its generation identifies late pushes. */
+  isRemoved = false;
 
   constructor(topic: string, partition: number, at: StartPosition | Position) {
     this.topic = topic;

@@ -182,12 +182,22 @@ export class TopicReader {
     else this.#handlePositionChange(partition, event);
   }
 
-  seek(number: number, from: StartPosition | Position): void {
+  /** Moves a partition, and adds it if it is not being read. */
+  seek(number: number, from: StartPosition | Position): PartitionReader {
     const partition = this.partitions.get(number) ?? new PartitionReader(this.selection.topic, number, from);
     this.partitions.set(number, partition);
     partition.generation++;
+    partition.isRemoved = false;
     this.#failureCount = 0;
     partition.moveTo(from);
+    this.sync();
+    return partition;
+  }
+
+  /** Stops reading a partition. Its buffered records become stale, and those of the other partitions are kept. */
+  remove(partition: PartitionReader): void {
+    partition.generation++;
+    partition.isRemoved = true;
     this.sync();
   }
 
@@ -215,6 +225,9 @@ export class TopicReader {
       if (welcome === undefined || this.#isDeleted) return;
       try {
         await this.#unsubscribe();
+        if (this.#isClosed) return;
+        // The new subscription includes the changes made meanwhile.
+        this.#needsSync = false;
         this.#creditMax = welcome.limits?.creditMax || Number.POSITIVE_INFINITY;
         await this.#subscribe();
         this.#attempts = 0;
@@ -241,7 +254,9 @@ export class TopicReader {
     // The first subscription includes paused partitions in order to resolve their positions. If any are paused, it grants no
     // credit and is then replaced by one that omits them.
     const isPositionLookup = !this.#hasPositions && !this.#pauses.isEmpty;
-    const wanted = [...this.partitions.values()].filter(({ partition }) => isPositionLookup || !this.#pauses.has(partition));
+    const wanted = [...this.partitions.values()].filter(
+      ({ partition, isRemoved }) => !isRemoved && (isPositionLookup || !this.#pauses.has(partition)),
+    );
     const isAll = this.selection.partitions === undefined && (isPositionLookup || this.#pauses.isEmpty);
     if (wanted.length === 0 && !isAll) return;
     const subscriptionId = this.#newSubscriptionId();

@@ -1,5 +1,5 @@
 import { assert } from '../../../model/assert.js';
-import type { ClientMessage, GroupOffset } from '../../../wire/proto/generated/messages.js';
+import type { ClientMessage } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import type { Body, Reply } from '../connection/connection.js';
 import { type Context, withRetries } from '../context.js';
@@ -13,6 +13,7 @@ import {
 } from '../errors.js';
 import type { TransactionScope } from '../producer/dispatch.js';
 import type { ProducerIdentity } from '../producer/partition-sender.js';
+import type { PendingOffsets } from './offsets.js';
 import type { TransactionSettings } from './options.js';
 
 /** Errors that mean that the coordinator will not commit the transaction: it timed out, or the producer was fenced or expired. */
@@ -75,8 +76,8 @@ export class CoordinatorSession implements TransactionScope {
   }
 
   /** Retries until `signal` reports that the transaction has failed or timed out. */
-  async sendOffsets(groupId: string, offsets: readonly Draft<GroupOffset>[], signal: AbortSignal): Promise<void> {
-    const sendOffsets = { transactionalId: this.transactionalId, producer: this.#identity, groupId, offsets };
+  async sendOffsets({ groupId, memberId, memberEpoch, offsets }: PendingOffsets, signal: AbortSignal): Promise<void> {
+    const sendOffsets = { transactionalId: this.transactionalId, producer: this.#identity, groupId, memberId, memberEpoch, offsets };
     await this.#call({ sendOffsets }, 'sendOffsets', this.#settings.timeoutMs, () => {
       if (signal.aborted) throw closedError('the transaction');
     });

@@ -1,11 +1,17 @@
-import type { GroupOffset } from '../../../wire/proto/generated/messages.js';
-import type { Draft } from '../../../wire/proto/messages.js';
+import { checkOptions, required, rule } from '../arguments.js';
 import { ClosedError, type MillraceError, transactionAborted } from '../errors.js';
+import { GroupConsumer } from '../group/group-consumer.js';
 import type { Producer } from '../producer/producer.js';
 import type { ProducerRecord, RecordMetadata } from '../producer/record.js';
 import type { Bytes } from '../serde.js';
 import type { CoordinatorSession } from './coordinator-session.js';
-import { type ConsumedOffsets, wireOffsets } from './offsets.js';
+import { type ConsumedOffsets, type PendingOffsets, pendingOffsets } from './offsets.js';
+
+interface MemberOffsets {
+  readonly consumer: GroupConsumer<unknown, unknown>;
+}
+
+const aMember = rule('a consumer with a group', (value) => value instanceof GroupConsumer);
 
 /** What the callback of `producer.transaction` receives. It cannot be used after the callback has finished. */
 export interface Transaction<Key = Bytes, Value = Bytes> {
@@ -16,8 +22,13 @@ export interface Transaction<Key = Bytes, Value = Bytes> {
   send(record: ProducerRecord<Key, Value>): Promise<RecordMetadata>;
   /** Like `Producer.write`: creates no promise per record, and returns one to await only if the buffer is full. */
   write(record: ProducerRecord<Key, Value>): Promise<void> | undefined;
-  /** Commits a consumer group's offsets with the transaction. A later call overrides the offsets of the same partitions. */
-  sendOffsets(consumed: ConsumedOffsets): void;
+  /**
+   * Commits a consumer group's offsets with the transaction. A later call overrides the offsets of the same partitions.
+   *
+   * `{ consumer }` takes the positions of a member of the group, and aborts the transaction if it has lost a partition from which
+   * it has read since its last commit.
+   */
+  sendOffsets(consumed: MemberOffsets | ConsumedOffsets): void;
   /** Signals that the transaction can no longer commit, for example after a timeout, so that the callback can stop its work. */
   readonly signal: AbortSignal;
 }
@@ -26,8 +37,8 @@ export interface Transaction<Key = Bytes, Value = Bytes> {
 export class OpenTransaction<Key, Value> {
   readonly #producer: Producer<Key, Value>;
   readonly #controller = new AbortController();
-  /** By group, and then by partition and topic. They are sent once, at the end, so that retries cannot reorder them. */
-  readonly #offsets = new Map<string, Map<string, Draft<GroupOffset>>>();
+  /** By group and member. They are sent once, at the end, so that retries cannot reorder them. */
+  readonly #offsets = new Map<string, PendingOffsets>();
   /** The sends that have not settled. `flush` alone could resolve before the failure of one is known here. */
   readonly #sends = new Set<Promise<unknown>>();
   #hasRecords = false;
@@ -53,6 +64,11 @@ export class OpenTransaction<Key, Value> {
     if (this.failure !== undefined) return;
     this.#controller.abort(transactionAborted(cause));
     this.#producer.destroy();
+  }
+
+  /** Tells group members that their offsets are committed. */
+  confirm(): void {
+    for (const pending of this.#offsets.values()) pending.onCommitted?.();
   }
 
   /** Like `fail`, without waiting for the callback. */
@@ -87,7 +103,7 @@ export class OpenTransaction<Key, Value> {
       this.#isCallbackRunning = false;
     }
     signal.throwIfAborted();
-    const offsets = [...this.#offsets].map(([groupId, rows]) => session.sendOffsets(groupId, [...rows.values()], signal));
+    const offsets = [...this.#offsets.values()].map((pending) => session.sendOffsets(pending, signal));
     await Promise.all([this.#producer.flush(), ...offsets, ...this.#sends]).catch((error: unknown) => this.fail(error));
     signal.throwIfAborted();
     return result;
@@ -111,11 +127,15 @@ export class OpenTransaction<Key, Value> {
     return sent;
   }
 
-  #addOffsets(consumed: ConsumedOffsets): void {
-    for (const offset of wireOffsets(consumed)) {
-      const rows = this.#offsets.get(consumed.groupId) ?? new Map();
-      this.#offsets.set(consumed.groupId, rows.set(`${offset.partition} ${offset.topic}`, offset));
-    }
+  #addOffsets(consumed: MemberOffsets | ConsumedOffsets): void {
+    const isMember = 'consumer' in Object(consumed);
+    if (isMember) checkOptions('sendOffsets', consumed, { consumer: required(aMember) });
+    const added = isMember ? (consumed as MemberOffsets).consumer.pendingOffsets() : pendingOffsets(consumed as ConsumedOffsets);
+    if (added.offsets.length === 0) return;
+    const key = `${added.memberId} ${added.groupId}`;
+    const all = [...(this.#offsets.get(key)?.offsets ?? []), ...added.offsets];
+    const latest = new Map(all.map((offset) => [`${offset.partition} ${offset.topic}`, offset]));
+    this.#offsets.set(key, { ...added, offsets: [...latest.values()] });
   }
 
   #use<T>(write: () => T): T {

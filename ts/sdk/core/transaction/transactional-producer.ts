@@ -108,6 +108,7 @@ export class TransactionalProducer<Key = Bytes, Value = Bytes> {
       throw error === open.failure ? (this.#session.fenced ?? error) : error;
     }
     if (!open.isEmpty) await this.#session.commit();
+    open.confirm();
     return result;
   }
 

@@ -1,0 +1,472 @@
+import { describe, expect, test } from 'vitest';
+import { deferred } from '../../../ts/sdk/core/deferred.js';
+import { CommitFailedError, TransactionAbortedError } from '../../../ts/sdk/core/index.js';
+import { until } from './model-client.js';
+import { joinModelGroup } from './model-group.js';
+
+// The group consumer against a scripted coordinator. test/e2e/cluster/sdk-groups.test.ts uses the real one.
+
+describe('commit points (anomaly 30)', () => {
+  test('an automatic commit passes a record only after the loop has asked for the next one', async () => {
+    const { group, append, next, settle } = await joinModelGroup({ autoCommitIntervalMs: 1 });
+    await append(0, 'abc');
+    group.assign(0);
+    expect([await next(), await next()]).toEqual(['0@0', '0@1']);
+    await until(() => group.committed.get(0) === 1);
+    await settle();
+    expect(group.committed.get(0)).toBe(1);
+    expect(await next()).toBe('0@2');
+    void next();
+    await until(() => group.committed.get(0) === 3);
+  });
+
+  test('closing after a loop has thrown does not commit the record that it threw on, even from onPartitionsRevoked', async () => {
+    const { group, consumer, append } = await joinModelGroup({ onPartitionsRevoked: (): Promise<void> => consumer.commit() });
+    await append(0, 'abc');
+    group.assign(0);
+    const loop = async () => {
+      for await (const { value } of consumer) if (value === 'b') throw new Error('failed');
+    };
+    await expect(loop()).rejects.toThrow('failed');
+    await consumer.close();
+    expect(group.log).toEqual(['commit 0@1', 'leave 1']);
+  });
+
+  test('a record whose deserializer throws is not committed', async () => {
+    const valueDeserializer = (bytes: Uint8Array | null) => (bytes?.[0] === 98 ? JSON.parse('') : '');
+    const { group, consumer, append, next } = await joinModelGroup({ valueDeserializer }, { closeTimeoutMs: 3_600_000 });
+    await append(0, 'abc');
+    group.assign(0);
+    await next();
+    await expect(next()).rejects.toThrow(SyntaxError);
+    await consumer.close();
+    expect(group.committed.get(0)).toBe(1);
+  });
+
+  test('without autoCommit only commit() stores offsets, and it includes the current record', async () => {
+    const { group, consumer, append, next } = await joinModelGroup({ autoCommit: false, autoCommitIntervalMs: 1 });
+    await append(0, 'abc');
+    group.assign(0);
+    await next();
+    await consumer.commit();
+    expect([await next(), await next()]).toEqual(['0@1', '0@2']);
+    await expect(consumer.commit([{ topic: 't', partition: 1, offset: 1 }])).rejects.toThrow(CommitFailedError);
+    await consumer.close();
+    expect(group.log).toEqual(['commit 0@1', 'revoked 0', 'leave 1']);
+  });
+
+  test('commits that are requested while one is in flight are merged, and a given offset survives the close', async () => {
+    const { group, consumer, append, next } = await joinModelGroup();
+    await append(0, 'abcdef');
+    group.assign(0);
+    await next();
+    const first = consumer.commit([{ topic: 't', partition: 0, offset: 1 }]);
+    await Promise.resolve();
+    await Promise.all([first, ...[2, 3, 4].map((offset) => consumer.commit([{ topic: 't', partition: 0, offset }]))]);
+    await consumer.close();
+    expect(group.log).toEqual(['commit 0@1', 'commit 0@4', 'revoked 0', 'leave 1']);
+  });
+
+  test('at most once, a batch is committed before its first record, and a handover returns the undelivered rest', async () => {
+    const { group, append, next, settle } = await joinModelGroup({ delivery: 'at-most-once' });
+    await append(0, 'abcd');
+    group.errors.set('commitOffsets', 'coordinator-not-available');
+    group.assign(0);
+    const first = next();
+    await settle();
+    await settle();
+    expect(await Promise.race([first, 'waiting'])).toBe('waiting');
+    group.errors.clear();
+    expect([await first, group.committed.get(0)]).toEqual(['0@0', 4]);
+    group.assign();
+    await settle();
+    void next();
+    await group.acknowledged();
+    expect(group.log).toEqual(['commit 0@4', 'revoked 0', 'commit 0@1', 'ack 2']);
+  });
+
+  test("with from: 'end', the start position is committed before any record is read (anomaly 10)", async () => {
+    const { group, consumer, append } = await joinModelGroup({ from: 'end' });
+    await append(0, 'ab');
+    await append(1, 'ab');
+    group.committed.set(1, 1);
+    group.assign(0, 1);
+    await consumer.ready();
+    expect(group.log).toEqual(['commit 0@2']);
+    expect(await consumer.lag()).toEqual([
+      { topic: 't', partition: 0, position: 2, endOffset: 2, lag: 0 },
+      { topic: 't', partition: 1, position: 1, endOffset: 2, lag: 1 },
+    ]);
+  });
+});
+
+describe('rebalances', () => {
+  test('a revocation waits for the current record, commits it, and only then is acknowledged', async () => {
+    const { group, consumer, append, next, settle } = await joinModelGroup();
+    await append(0, 'abc');
+    group.assign(0, 1);
+    await next();
+    const signal = consumer.signal('t', 0);
+    await append(1, 'x');
+    group.assign(1);
+    await settle();
+    expect([group.log, signal.aborted]).toEqual([[], false]);
+    expect(await next()).toBe('1@0');
+    await group.acknowledged();
+    expect(group.log).toEqual(['revoked 0', 'commit 0@1', 'ack 2']);
+    expect([signal.aborted, consumer.signal('t', 1).aborted]).toEqual([true, false]);
+    expect(consumer.assignment()).toEqual([{ topic: 't', partition: 1 }]);
+  });
+
+  test('a record that outlasts the rebalance timeout has its signal aborted and is not committed', async () => {
+    const { group, consumer, append, next } = await joinModelGroup({ rebalanceTimeoutMs: 1 });
+    await append(0, 'abc');
+    group.assign(0, 1);
+    await next();
+    await next();
+    const signal = consumer.signal('t', 0);
+    group.assign(1);
+    await group.acknowledged();
+    expect([group.log, signal.aborted]).toEqual([['revoked 0', 'commit 0@1', 'ack 2'], true]);
+    await expect(consumer.commit()).rejects.toThrow('t-0 is no longer assigned');
+    expect([group.committed.get(0), group.joins.length]).toEqual([1, 1]);
+  });
+
+  test('partitions that stay are neither skipped nor repeated while others come and go (anomalies 10 and 11)', async () => {
+    const { group, consumer, append } = await joinModelGroup();
+    const seen: number[][] = [[], []];
+    void consumer.run({ eachMessage: ({ partition, offset }) => seen[partition]?.push(offset) });
+    for (let round = 0; round < 20; round++) {
+      group.assign(0, 1);
+      await Promise.all([append(0, 'abc'), append(1, 'abc')]);
+      group.assign(0);
+      if (round % 2 === 0) await group.acknowledged();
+    }
+    group.assign(0, 1);
+    await until(() => seen.every((offsets) => offsets.at(-1) === 59));
+    const all = Array.from({ length: 60 }, (_, offset) => offset);
+    expect(seen).toEqual([all, all]);
+  });
+
+  test('a partition that returns starts at the offset that another member committed meanwhile', async () => {
+    const { group, append, next, settle } = await joinModelGroup();
+    await append(0, 'abcdef');
+    group.assign(0, 1);
+    await next();
+    group.assign(1);
+    await settle();
+    const pending = next();
+    await group.acknowledged();
+    group.committed.set(0, 4);
+    group.assign(0, 1);
+    expect(await pending).toBe('0@4');
+  });
+
+  test('records wait for onPartitionsAssigned, which can seek', async () => {
+    const loaded = deferred();
+    const onPartitionsAssigned = async () => {
+      await loaded.promise;
+      consumer.seek('t', 0, { offset: 2 });
+    };
+    const { group, consumer, append, next, settle } = await joinModelGroup({ onPartitionsAssigned });
+    await append(0, 'abc');
+    group.assign(0);
+    const first = next();
+    await settle();
+    loaded.resolve();
+    expect(await first).toBe('0@2');
+  });
+
+  test('a partition that waits for an open transaction can be revoked without any callback', async () => {
+    const { group } = await joinModelGroup();
+    group.errors.set('fetchOffsets', 'unstable-offset-commit');
+    group.assign(0);
+    group.assign();
+    await group.acknowledged();
+    expect(group.log).toEqual(['ack 2']);
+  });
+
+  test('a pause applies to partitions that are assigned later', async () => {
+    const { group, consumer, append, next, settle } = await joinModelGroup();
+    await append(0, 'a');
+    consumer.pause('t');
+    group.assign(0);
+    const first = next();
+    await settle();
+    await settle();
+    expect(await Promise.race([first, 'waiting'])).toBe('waiting');
+    consumer.resume('t', [0]);
+    expect(await first).toBe('0@0');
+  });
+
+  test('an error thrown by a callback ends the loop, and the consumer leaves', async () => {
+    const { group, next } = await joinModelGroup({ onPartitionsAssigned: () => Promise.reject(new Error('no database')) });
+    group.assign(0);
+    await expect(next()).rejects.toThrow('no database');
+    expect(group.log.at(-1)).toBe('leave 1');
+  });
+});
+
+describe('the end of a membership', () => {
+  type Setup = Awaited<ReturnType<typeof joinModelGroup>>;
+  test.each<[string, (setup: Setup) => unknown]>([
+    ['connection-lost', ({ server }) => server.dropAllConnections()],
+    ['unknown-member-id', ({ group }) => group.endMembership('unknown-member-id')],
+  ])('after %s, buffered records are dropped, and the consumer frees its partitions and joins again', async (code, fault) => {
+    const setup = await joinModelGroup();
+    const { group, consumer, append, next, errors, joined } = setup;
+    await append(0, 'abc');
+    group.assign(0);
+    await next();
+    await next();
+    const signal = consumer.signal('t', 0);
+    fault(setup);
+    await joined(2);
+    expect([group.log, errors, signal.aborted]).toEqual([['lost 0', 'leave 1'], [code], true]);
+    await expect(consumer.commit()).rejects.toThrow(CommitFailedError);
+    group.assign(0);
+    expect(await next()).toBe('0@0');
+  });
+
+  test.each(['monotonicMs', 'wallMs'] as const)(
+    'a process that was paused beyond its lease, by %s, delivers no buffered record although no timer has fired',
+    async (clock) => {
+      const { group, append, next, skipped, joined } = await joinModelGroup();
+      await append(0, 'abc');
+      group.assign(0);
+      await next();
+      skipped[clock] += group.leaseMs;
+      const second = next();
+      await joined(2);
+      expect(group.log).toEqual(['lost 0', 'leave 1']);
+      group.assign(0);
+      expect(await second).toBe('0@0');
+    },
+  );
+
+  test('only a confirmed heartbeat extends the lease, and from when it was sent', async () => {
+    const { server, group, consumer, append, next, skipped, settle, joined } = await joinModelGroup();
+    await append(0, 'abc');
+    group.assign(0);
+    await next();
+    skipped.wallMs = 30_000;
+    const respond = server.intercept;
+    server.intercept = (message) => {
+      if (message.body === 'groupHeartbeat') skipped.wallMs += 5_000;
+      return respond(message);
+    };
+    group.askForHeartbeat();
+    await settle();
+    skipped.wallMs = 50_000;
+    expect(await next()).toBe('0@1');
+    group.errors.set('groupHeartbeat', 'coordinator-not-available');
+    group.askForHeartbeat();
+    await settle();
+    skipped.wallMs = 71_000;
+    void next();
+    await joined(2);
+    expect(consumer.assignment()).toEqual([]);
+  });
+
+  test('an idle consumer aborts its signals when its lease ends', async () => {
+    const { group, consumer, skipped, settle, joined, errors } = await joinModelGroup();
+    group.assign(0);
+    await consumer.ready();
+    const signal = consumer.signal('t', 0);
+    skipped.wallMs = group.leaseMs - 20;
+    // A heartbeat that grants nothing only makes the client set its timer by the new time.
+    group.leaseMs = 0;
+    group.askForHeartbeat();
+    await settle();
+    group.leaseMs = 40_000;
+    await joined(2);
+    expect([signal.aborted, errors]).toEqual([true, ['timed-out']]);
+  });
+
+  test('a loop that never waits for I/O still notices a revocation', async () => {
+    const { group, append, next, skipped } = await joinModelGroup();
+    await append(0, 'a'.repeat(200));
+    group.assign(0);
+    await next();
+    group.assign();
+    const loop = async () => {
+      while ((await next()) !== 'done') skipped.monotonicMs += 100;
+    };
+    void loop();
+    await group.acknowledged();
+    expect(group.committed.get(0)).toBeLessThan(200);
+  });
+
+  test('when its node shuts down, the consumer commits before it leaves, and then joins again', async () => {
+    const { server, group, append, next, settle, joined, errors } = await joinModelGroup();
+    await append(0, 'a');
+    group.assign(0);
+    await next();
+    await settle();
+    server.goodbye(0);
+    void next();
+    await joined(2);
+    expect([group.log.slice(0, 3), errors]).toEqual([['revoked 0', 'commit 0@1', 'leave 1'], []]);
+  });
+
+  test('records of a recreated topic are not delivered under the assignment of the old one', async () => {
+    const { server, group, client, append, next, joined } = await joinModelGroup();
+    await append(0, 'a');
+    group.assign(0);
+    await next();
+    server.replace('t', 1);
+    await client.producer().send({ topic: 't', value: 'new' });
+    const second = next();
+    await joined(2);
+    expect(await Promise.race([second, 'waiting'])).toBe('waiting');
+    expect(group.log).toEqual(['lost 0', 'leave 1']);
+  });
+
+  test('an error that joining again cannot fix ends the loop', async () => {
+    const { group, consumer, next } = await joinModelGroup({ groupInstanceId: 'i' });
+    group.endMembership('fenced-instance-id');
+    await expect(next()).rejects.toMatchObject({ code: 'fenced-instance-id' });
+    await expect(consumer.ready()).rejects.toMatchObject({ code: 'fenced-instance-id' });
+    expect(group.joins.length).toBe(1);
+  });
+
+  test('client.close lets a handler finish and produce, and destroy does not wait for one', async () => {
+    for (const method of ['close', 'destroy'] as const) {
+      const { group, client, consumer, append, settle } = await joinModelGroup({}, { closeTimeoutMs: 3_600_000 });
+      await append(0, 'ab');
+      group.assign(0);
+      const [started, resumed] = [deferred(), deferred()];
+      const eachMessage = async () => {
+        started.resolve();
+        await resumed.promise;
+        await append(1, 'x');
+      };
+      const running = consumer.run({ eachMessage });
+      await started.promise;
+      const closed = client[method]();
+      if (method === 'close') await settle().then(() => resumed.resolve());
+      await Promise.all([closed, running]);
+      expect(group.log).toEqual(method === 'close' ? ['revoked 0', 'commit 0@1', 'leave 1'] : ['lost 0']);
+    }
+  });
+});
+
+describe('concurrent processing', () => {
+  /** Runs handlers that end only when the test says so. */
+  async function runByHand(keys: string, concurrency: number, options: Parameters<typeof joinModelGroup>[0] = {}) {
+    const setup = await joinModelGroup(options, { closeTimeoutMs: 3_600_000 });
+    await setup.append(0, keys);
+    setup.group.assign(0);
+    const handlers = new Map<number, (outcome: Promise<void>) => void>();
+    const eachMessage = ({ offset }: { offset: number }) => new Promise<void>((resolve) => handlers.set(offset, resolve));
+    const outcome = setup.consumer.run({ eachMessage, concurrency }).catch((error: Error) => error.message);
+    /** Ends a handler, and returns the offsets that are then being processed. */
+    const end = async (offset?: number, error?: Error) => {
+      handlers.get(offset ?? -1)?.(error ? Promise.reject(error) : Promise.resolve());
+      handlers.delete(offset ?? -1);
+      await setup.settle();
+      return [...handlers.keys()].sort();
+    };
+    await until(() => handlers.size > 0);
+    return { ...setup, end, outcome };
+  }
+
+  test('keys run in parallel up to the limit, each in order, and commits stop at the oldest unfinished record', async () => {
+    const { group, client, consumer, end } = await runByHand('aabcb', 2);
+    expect(await end()).toEqual([0, 2]);
+    expect(await end(2)).toEqual([0, 3]);
+    expect(await end(3)).toEqual([0, 4]);
+    await consumer.commit();
+    expect(await end(0)).toEqual([1, 4]);
+    await consumer.commit();
+    expect(await end(1)).toEqual([4]);
+    await consumer.commit();
+    expect(group.log).toEqual(['commit 0@0', 'commit 0@1', 'commit 0@4']);
+    await client.destroy();
+  });
+
+  test('a handover finishes the queued records before the last started one, so that nothing is repeated', async () => {
+    const { group, end } = await runByHand('aabbb', 3);
+    expect(await end()).toEqual([0, 2]);
+    group.assign();
+    await end();
+    expect(await end(2)).toEqual([0]);
+    expect(await end(0)).toEqual([1]);
+    expect(group.log).toEqual([]);
+    expect(await end(1)).toEqual([]);
+    expect(group.log).toEqual(['revoked 0', 'commit 0@3', 'ack 2']);
+  });
+
+  test('when a handler throws, its key goes no further, and run rejects after committing up to that record', async () => {
+    const { group, end, outcome } = await runByHand('abbc', 3);
+    expect(await end()).toEqual([0, 1, 3]);
+    expect(await end(1, new Error('failed'))).toEqual([0, 3]);
+    await end(0);
+    expect(await end(3)).toEqual([]);
+    expect(await outcome).toBe('failed');
+    expect(group.log).toEqual(['revoked 0', 'commit 0@1', 'leave 1']);
+  });
+
+  test('after a loss, queued records do not start, a failing handler is ignored, and a key still runs once at a time', async () => {
+    const { group, client, end, joined } = await runByHand('aab', 3);
+    expect(await end()).toEqual([0, 2]);
+    expect(await end(2)).toEqual([0]);
+    group.endMembership('unknown-member-id');
+    await joined(2);
+    group.committed.set(0, 1);
+    group.assign(0);
+    await end();
+    expect(await end()).toEqual([0, 2]);
+    expect(await end(0, new Error('aborted'))).toEqual([1, 2]);
+    expect(await end(1)).toEqual([2]);
+    await client.destroy();
+  });
+
+  test('behind a stuck key, at most 1000 records are read ahead', async () => {
+    const { client, consumer, end } = await runByHand('a'.repeat(1500), 2);
+    await until(() => (consumer.position('t', 0)?.offset ?? 0) >= 1000);
+    await end();
+    expect(consumer.position('t', 0)?.offset).toBe(1000);
+    await client.destroy();
+  });
+});
+
+describe('transactions', () => {
+  test('a transaction sends the partitions that were read, with the member epoch', async () => {
+    const { group, client, consumer, append, next } = await joinModelGroup({ autoCommit: false });
+    const producer = client.producer({ transactionalId: 'id' });
+    group.assign(0, 1);
+    for (const partition of [0, 1]) {
+      await append(partition, 'a');
+      await next();
+      await producer.transaction((tx) => tx.sendOffsets({ consumer }));
+    }
+    expect(group.log).toEqual(['send with epoch 1', 'commit 0@1', 'send with epoch 1', 'commit 1@1']);
+  });
+
+  test('a transaction aborts if records came from a partition that has since been lost, until the consumer has rewound', async () => {
+    const { group, client, consumer, append, next, joined } = await joinModelGroup({ autoCommit: false });
+    const producer = client.producer({ transactionalId: 'id' });
+    const commit = () => producer.transaction((tx) => tx.sendOffsets({ consumer }));
+    await append(0, 'a');
+    await append(1, 'ab');
+    group.assign(0);
+    await next();
+    group.endMembership('unknown-member-id');
+    await joined(2);
+    group.assign(1);
+    expect(await next()).toBe('1@0');
+    const error = await commit().catch((thrown: Error) => thrown);
+    expect([error, error?.cause]).toEqual([expect.any(TransactionAbortedError), expect.any(CommitFailedError)]);
+    await consumer.seekToCommitted();
+    expect(await next()).toBe('1@0');
+    await commit();
+    expect([...group.committed]).toEqual([[1, 1]]);
+  });
+
+  test('a consumer that commits automatically cannot be used in a transaction', async () => {
+    const { client, consumer } = await joinModelGroup();
+    const transaction = client.producer({ transactionalId: 'id' }).transaction((tx) => tx.sendOffsets({ consumer }));
+    await expect(transaction).rejects.toThrow('the consumer needs autoCommit: false');
+  });
+});

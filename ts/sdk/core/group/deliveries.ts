@@ -1,0 +1,124 @@
+import { murmur2 } from '../../../wire/records/murmur2.js';
+import type { BatchRecord } from '../../../wire/records/iterate.js';
+import { type Context, sleep } from '../context.js';
+import { Lanes } from './lanes.js';
+import { keyOf, type OwnedPartition, type Work } from './owned-partition.js';
+
+export interface DeliveriesHost {
+  readonly context: Context;
+  /** Ends the membership if its lease is over, which drops its partitions. */
+  checkLease(): void;
+  onFailed(error: unknown): void;
+}
+
+const yieldIntervalMs = 100;
+
+/** Hands a member's records to the application's loop or handlers, and tracks when they are finished. */
+export class Deliveries {
+  /** What was delivered last, until it is finished. */
+  current: Work | undefined;
+  /** Set by `run`. */
+  concurrency: number | undefined;
+  readonly #host: DeliveriesHost;
+  #record: BatchRecord | undefined;
+  #yieldedAt = 0;
+  #yielding: Promise<void> | undefined;
+
+  constructor(host: DeliveriesHost) {
+    this.#host = host;
+  }
+
+  /** Registers the record or batch that the underlying iterator is about to return. */
+  add(partition: OwnedPartition, record: BatchRecord | undefined): void {
+    const isLoop = this.concurrency === undefined;
+    if (isLoop) this.#finish();
+    this.current = partition.deliver();
+    this.#record = record;
+    if (isLoop) partition.start(this.current);
+  }
+
+  /** The next item for a loop. Asking for it shows that the previous one is finished. */
+  next<T>(items: AsyncIterator<T>): Promise<IteratorResult<T>> {
+    this.#finish();
+    return this.#read(items);
+  }
+
+  /** The loop has ended, and may have thrown. A handover does not wait for its last item, and does not commit it. */
+  interrupt(): void {
+    this.current?.partition.settle(this.current, false);
+  }
+
+  /** Runs `handle` for every record until `records` ends. */
+  async run<T>(
+    records: AsyncIterator<T>,
+    concurrency: number,
+    sizeMax: number,
+    handle: (record: T, context: { readonly signal: AbortSignal }) => unknown,
+  ): Promise<void> {
+    this.concurrency = concurrency;
+    const lanes = new Lanes(concurrency, sizeMax);
+    for (;;) {
+      this.current = undefined;
+      const { done, value } = await this.#read(records);
+      if (done) return;
+      const work = this.current as unknown as Work;
+      const { key, value: bytes } = this.#record as BatchRecord;
+      // Keys whose hashes collide merely share a lane.
+      await lanes.add(key === null ? work : `${keyOf(work.partition)} ${murmur2(key)}`, {
+        size: (key?.length ?? 0) + (bytes?.length ?? 0),
+        run: () => this.#process(work, (signal) => handle(value, { signal })),
+        cancel: () => work.partition.settle(work, false),
+      });
+    }
+  }
+
+  async #process(work: Work, handle: (signal: AbortSignal) => unknown): Promise<boolean> {
+    const { partition } = work;
+    await this.#yieldIfDue();
+    this.#host.checkLease();
+    if (!partition.start(work)) return true;
+    try {
+      await handle(partition.signal);
+      partition.settle(work, true);
+      return true;
+    } catch (error) {
+      // A handler may well fail because of its signal. The next owner processes the record.
+      const isExpected = partition.signal.aborted;
+      if (!isExpected) this.#host.onFailed(error);
+      partition.settle(work, false);
+      return isExpected;
+    }
+  }
+
+  async #read<T>(items: AsyncIterator<T>): Promise<IteratorResult<T>> {
+    const yielded = this.#yieldIfDue();
+    if (yielded !== undefined) await yielded;
+    this.#host.checkLease();
+    try {
+      return await items.next();
+    } catch (error) {
+      // A deserializer may have failed on a record that was already registered.
+      this.interrupt();
+      throw error;
+    }
+  }
+
+  #finish(): void {
+    this.current?.partition.settle(this.current, true);
+    this.current = undefined;
+  }
+
+  /**
+   * Buffered records are delivered in microtasks, so an application that never waits for I/O would keep heartbeats and
+   * revocations from being received. A hidden tab delays timers, but not the response to a ping.
+   */
+  #yieldIfDue(): Promise<void> | undefined {
+    const { clock, connection } = this.#host.context;
+    if (clock.monotonicMs() - this.#yieldedAt < yieldIntervalMs) return undefined;
+    this.#yielding ??= Promise.race([connection.request({ ping: {} }, 'pong').catch(() => undefined), sleep(clock, 0)]).then(() => {
+      this.#yieldedAt = clock.monotonicMs();
+      this.#yielding = undefined;
+    });
+    return this.#yielding;
+  }
+}

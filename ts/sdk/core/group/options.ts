@@ -1,0 +1,129 @@
+import {
+  aBoolean,
+  aFunction,
+  aNumber,
+  arrayOf,
+  checkOptions,
+  checkRange,
+  isPlainObject,
+  oneOf,
+  requestTimeoutMsMax,
+  required,
+  rule,
+  type Shape,
+} from '../arguments.js';
+import type { ConsumerRecord, TopicPartition } from '../consumer/batch.js';
+import { type ConsumerOptions, consumerShape } from '../consumer/options.js';
+import { type StartPosition, startAt } from '../consumer/start.js';
+import { invalidArgument, type MillraceError } from '../errors.js';
+import { aName } from '../transaction/options.js';
+
+type RebalanceListener = (partitions: readonly TopicPartition[]) => unknown;
+
+interface GroupOptions {
+  /** The group id. */
+  readonly group: string;
+  /** Topic names, or regular expressions that also match topics created later. The server evaluates those, in RE2 syntax. */
+  readonly topics: readonly (string | RegExp)[];
+  /** Where to start in a partition for which the group has no committed offset. Default: `end` (new records only). */
+  readonly from?: StartPosition;
+  /** Commits what has been processed: periodically, before a partition moves, and on close. Default: true. */
+  readonly autoCommit?: boolean;
+  /** Default: 5 s. */
+  readonly autoCommitIntervalMs?: number;
+  /** `at-most-once` commits each batch before any of its records is processed. Default: `at-least-once`. */
+  readonly delivery?: 'at-least-once' | 'at-most-once';
+  /** Makes the member static: if it returns within the session timeout, it gets its partitions back without a rebalance. */
+  readonly groupInstanceId?: string;
+  /** The server-side assignor that this member votes for. Default: the group's, or else `uniform`. */
+  readonly assignor?: 'uniform' | 'range';
+  /** How long a revoked partition waits for records that are being processed. Default: 30 s. */
+  readonly rebalanceTimeoutMs?: number;
+  /** Receives the added partitions. Their records wait until it has finished, so it can `seek`. */
+  readonly onPartitionsAssigned?: RebalanceListener;
+  /** Receives partitions that are about to move, once their records have been processed. It can still `commit`. */
+  readonly onPartitionsRevoked?: RebalanceListener;
+  /** Receives partitions that may already have another owner. It is not awaited. Default: `onPartitionsRevoked`. */
+  readonly onPartitionsLost?: RebalanceListener;
+  /** Receives the errors from which the consumer recovers by itself, such as a failed automatic commit or a lost membership. */
+  readonly onError?: (error: MillraceError) => void;
+}
+
+export interface GroupConsumerOptions<Key, Value>
+  extends GroupOptions,
+    Omit<ConsumerOptions<Key, Value>, 'topics' | 'from' | 'resumeToken'> {}
+
+export interface RunOptions<Key, Value> {
+  /**
+   * Processes one record, which counts as processed once the returned promise resolves. `signal` aborts when the consumer no
+   * longer owns the record's partition.
+   */
+  readonly eachMessage: (record: ConsumerRecord<Key, Value>, context: { readonly signal: AbortSignal }) => unknown;
+  /** How many records are processed at once. Records with the same partition and key stay in order. Default: 1. */
+  readonly concurrency?: number;
+}
+
+export const runShape: Shape<RunOptions<unknown, unknown>> = { eachMessage: required(aFunction), concurrency: aNumber };
+
+/** The options that only a member of a group has. */
+const memberShape: Shape<Omit<GroupOptions, 'topics' | 'from'>> = {
+  group: required(aName),
+  autoCommit: aBoolean,
+  autoCommitIntervalMs: aNumber,
+  delivery: oneOf('at-least-once', 'at-most-once'),
+  groupInstanceId: aName,
+  assignor: aName,
+  rebalanceTimeoutMs: aNumber,
+  onPartitionsAssigned: aFunction,
+  onPartitionsRevoked: aFunction,
+  onPartitionsLost: aFunction,
+  onError: aFunction,
+};
+
+const aTopic = rule('', (value) => aName.test(value) || value instanceof RegExp);
+
+export interface GroupSettings extends Omit<GroupOptions, 'topics' | 'delivery'> {
+  readonly topics: readonly string[];
+  /** In RE2 syntax. Empty if there are only names. */
+  readonly pattern: string;
+  readonly from: StartPosition;
+  readonly autoCommit: boolean;
+  readonly autoCommitIntervalMs: number;
+  readonly isAtMostOnce: boolean;
+  readonly rebalanceTimeoutMs: number;
+}
+
+/** Whether the options ask for a group. Kafka's `groupId` counts, so that its error can name the right option. */
+export function hasGroupOptions<Key, Value>(options: object): options is GroupConsumerOptions<Key, Value> {
+  return isPlainObject(options) && Object.keys(options).some((name) => name.startsWith('group') || Object.hasOwn(memberShape, name));
+}
+
+/** Splits the options into those of the member and those of the consumer that reads its partitions. */
+export function splitGroupOptions<Key, Value>(
+  options: GroupConsumerOptions<Key, Value>,
+): readonly [GroupSettings, ConsumerOptions<Key, Value>] {
+  const { resumeToken: _, ...shared } = consumerShape;
+  checkOptions('consumer', options, { ...shared, ...memberShape, topics: required(arrayOf('names or regular expressions', aTopic)) });
+  const { topics, from = 'end', autoCommit = true, autoCommitIntervalMs = 5_000, rebalanceTimeoutMs = 30_000 } = options;
+  const isAtMostOnce = options.delivery === 'at-most-once';
+  if (topics.length === 0) throw invalidArgument('a consumer needs at least one topic');
+  if (isAtMostOnce && !autoCommit) throw invalidArgument("consumer: delivery 'at-most-once' needs autoCommit");
+  startAt(from);
+  const settings = {
+    ...options,
+    topics: topics.filter((topic) => typeof topic === 'string'),
+    pattern: topics.flatMap((topic) => (topic instanceof RegExp ? wholeNamePattern(topic) : [])).join('|'),
+    from,
+    autoCommit,
+    autoCommitIntervalMs: checkRange('autoCommitIntervalMs', autoCommitIntervalMs, 1, requestTimeoutMsMax),
+    isAtMostOnce,
+    rebalanceTimeoutMs: checkRange('rebalanceTimeoutMs', rebalanceTimeoutMs, 0, requestTimeoutMsMax),
+  };
+  const reading = Object.entries(options).filter(([name]) => name in shared && name !== 'signal');
+  return [settings, { ...Object.fromEntries(reading), topics: [] }];
+}
+
+/** The server matches whole names, whereas a JavaScript expression may match any part of one. */
+function wholeNamePattern({ source, ignoreCase }: RegExp): string {
+  return `.*(?${ignoreCase ? 'i' : ''}:${source}).*`;
+}
