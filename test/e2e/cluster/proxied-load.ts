@@ -29,7 +29,9 @@ export class ProxiedLoad {
   #isRunning = true;
 
   static async start(cluster: ProcessCluster, topic: string): Promise<ProxiedLoad> {
-    const clients = await Promise.all([1, 2].map((nodeId) => connect(cluster.addressesOf(nodeId).gateway)));
+    const clients = await Promise.all(
+      [1, 2].map((nodeId) => connect(cluster.addressesOf(nodeId).gateway, { directConnections: false })),
+    );
     const load = new ProxiedLoad(clients, topic);
     await clients[0]?.admin.createTopic(topic, { partitions: partitions.length, replicationFactor: 3 });
     await poll(async () => (await clients[1]?.admin.listTopics([topic]))?.length).toBe(1);

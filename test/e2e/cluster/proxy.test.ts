@@ -2,8 +2,10 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect, text } from '../../../ts/sdk/node/index.js';
 import type { ProcessCluster } from '../../support/cluster-process.mjs';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll } from '../../support/node-process.mjs';
 import { ProxiedLoad, partitions, poll, startCluster } from './proxied-load.js';
+import { SdkLoad } from './sdk-load.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -38,7 +40,7 @@ test.each([1, 3])('every node writes, reads and describes every partition over R
 });
 
 test('a resume token from one node continues on the next, also with batches larger than a read', async () => {
-  const clients = await Promise.all(cluster.gateways.map((gateway) => connect(gateway)));
+  const clients = await Promise.all(cluster.gateways.map((gateway) => connect(gateway, { directConnections: false })));
   await clients[0]?.admin.createTopic('resumed', { configs: { 'max.message.bytes': '4000000' } });
   const [values, received] = [['a', 'b'.repeat(3 << 20), 'c'.repeat(3 << 20), 'd'.repeat(3 << 20)], [] as unknown[]];
   let resume = {};
@@ -52,6 +54,21 @@ test('a resume token from one node continues on the next, also with batches larg
   }
   expect(received.map((value, index) => value === values[index])).toEqual(values.map(() => true));
   await Promise.all(clients.map((client) => client.close()));
+});
+
+test('with direct connections, the node that a client was given stops forwarding its records', async () => {
+  const client = await connect(cluster.addressesOf(1).gateway);
+  await client.admin.createTopic('direct', { partitions: 3 });
+  const forwarded = async () => totalOf('millrace_gateway_proxy_bytes_total', await currentMetricsOf(cluster.node(1).url));
+  const load = new SdkLoad(client, 'direct', 3);
+  const forwardedDuringProgress = async () => {
+    const before = await forwarded();
+    await load.progress();
+    return (await forwarded()) - before;
+  };
+  await poll(forwardedDuringProgress).toBe(0);
+  await load.finish();
+  await client.close();
 });
 
 test('clients of the other nodes see no gap, repeat or error when a leader is killed, returns and is stopped', async () => {

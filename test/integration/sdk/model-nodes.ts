@@ -2,9 +2,11 @@ import { afterEach } from 'vitest';
 import { Client, type ConnectOptions } from '../../../ts/sdk/core/client.js';
 import { codecLoaders } from '../../../ts/sdk/core/compression/loaders.js';
 import type { Dial, TransportEvents } from '../../../ts/sdk/core/connection/transport.js';
-import { decodeServerMessage, encodeServerMessage } from '../../../ts/wire/proto/messages.js';
+import { DirectConnection } from '../../../ts/sdk/core/direct/direct-connection.js';
+import { decodeClientMessage, decodeServerMessage, encodeServerMessage } from '../../../ts/wire/proto/messages.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 import { ModelServer } from './model-server.js';
+import { wireError } from './model-session.js';
 
 // Several nodes in front of one model server, on a clock that the test advances. They serve the same data, as gateways do.
 
@@ -20,6 +22,11 @@ class ModelNode {
   isIsolated = false;
   clusterId = 'model';
   dialsCount = 0;
+  /** Whether the node has not learned of any topic yet, and rejects subscriptions. */
+  isLagging = false;
+  /** The partitions of the batches that this node has received and pushed. */
+  readonly produced = new Set<number>();
+  readonly pushed = new Set<number>();
   readonly links = new Set<Link>();
 
   kill(): void {
@@ -62,7 +69,12 @@ export class ModelNodes {
   /** The reasons of all `connection.lost` events. */
   readonly losses: string[] = [];
 
+  /** The reasons of all `direct.lost` events. */
+  readonly directLosses: string[] = [];
+  readonly dialed: string[] = [];
+
   readonly #dial: Dial = (url, events) => {
+    this.dialed.push(url);
     const nodeId = Number(new URL(url).port);
     const node = this.nodes[nodeId - 1];
     if (node === undefined) throw new Error(`no node at ${url}`);
@@ -85,26 +97,44 @@ export class ModelNodes {
     };
     const link: Link = { events, held: undefined, close };
     node.links.add(link);
-    return { send: (bytes) => node.state === 'up' && transport.send(bytes), close };
+    const send = (bytes: Uint8Array) => {
+      const decoded = decodeClientMessage(bytes);
+      if (node.state !== 'up' || !decoded.ok) return;
+      const message = decoded.value;
+      if (message.body === 'produce') for (const { partition } of message.produce.entries) node.produced.add(partition);
+      if (message.body !== 'subscribe' || !node.isLagging) return transport.send(bytes);
+      setImmediate(() =>
+        events.onMessage(encodeServerMessage({ requestId: message.requestId, error: wireError('unknown-topic') })),
+      );
+    };
+    return { send, close };
   };
 
-  /** Creates a client of all three nodes, without waiting for its connection. */
-  newClient(options: ConnectOptions = {}): Client {
-    const client = new Client('node:1, node:2,node:3', options, {
-      name: 'test',
-      dial: this.#dial,
-      clock: this.clock,
-      random: () => 0.5,
-      codecs: codecLoaders,
-      observe: (name, detail) => name === 'connection.lost' && 'reason' in detail && this.losses.push(detail.reason),
-      onWake: () => () => undefined,
-    });
+  /** Creates a client, without waiting for its connection. By default it uses one node at a time, as a browser does. */
+  newClient(options: ConnectOptions = {}, addresses = 'node:1, node:2,node:3'): Client {
+    const client = new Client(
+      addresses,
+      { directConnections: false, ...options },
+      {
+        name: 'test',
+        dial: this.#dial,
+        clock: this.clock,
+        random: () => 0.5,
+        codecs: codecLoaders,
+        observe: (name, detail) => {
+          if (name === 'connection.lost' && 'reason' in detail) this.losses.push(detail.reason);
+          if (name === 'direct.lost' && 'reason' in detail) this.directLosses.push(detail.reason);
+        },
+        directConnection: DirectConnection,
+        onWake: () => () => undefined,
+      },
+    );
     clients.push(client);
     return client;
   }
 
-  async connect(options: ConnectOptions = {}): Promise<Client> {
-    const client = this.newClient(options);
+  async connect(options: ConnectOptions = {}, addresses?: string): Promise<Client> {
+    const client = this.newClient(options, addresses);
     await this.run(0);
     return client;
   }
@@ -121,11 +151,12 @@ export class ModelNodes {
   }
 }
 
-function asSentBy({ clusterId, isIsolated }: ModelNode, nodeId: number, bytes: Uint8Array): Uint8Array {
+function asSentBy({ clusterId, isIsolated, pushed }: ModelNode, nodeId: number, bytes: Uint8Array): Uint8Array {
   const decoded = decodeServerMessage(bytes);
   if (!decoded.ok) throw new Error(decoded.error);
   const message = decoded.value;
   const { requestId } = message;
+  if (message.body === 'push') pushed.add(message.push.partition);
   if (message.body === 'pong') return encodeServerMessage({ requestId, pong: { isIsolated } });
   if (message.body !== 'welcome') return bytes;
   return encodeServerMessage({ requestId, welcome: { ...message.welcome, nodeId, clusterId, isIsolated } });

@@ -92,7 +92,8 @@ export class ModelSession {
   onPartitionsAdded(name: string, topic: ModelTopic): void {
     for (const subscription of this.#subscriptions.values()) {
       if (subscription.request.topic !== name || !subscription.request.includeNewPartitions) continue;
-      for (let partition = subscription.partitions.length; partition < topic.partitions.length; partition++) {
+      const known = subscription.partitions.length + subscription.request.excludedPartitions.length;
+      for (let partition = known; partition < topic.partitions.length; partition++) {
         subscription.partitions.push({ topicName: name, topic, partition, offset: 0 });
         this.send({ event: { subscriptionId: subscription.id, topicId: topic.topicIdBytes, partition, added: { offset: 0 } } });
       }
@@ -221,7 +222,9 @@ export class ModelSession {
     if (topic === undefined) return { error: wireError('unknown-topic') };
     const named = new Map(request.partitions.map((one) => [one.partition, one.start]));
     const isAll = request.includeNewPartitions || named.size === 0;
-    const numbers = [...new Set([...named.keys(), ...(isAll ? topic.partitions.keys() : [])])];
+    const numbers = [...new Set([...named.keys(), ...(isAll ? topic.partitions.keys() : [])])].filter(
+      (number) => !request.excludedPartitions.includes(number),
+    );
     const subscription: Subscription = { id: request.subscriptionId, partitions: [], request, credit: request.credit };
     const events: Draft<ServerMessage>[] = [];
     const others = [...this.#subscriptions.values()].flatMap(({ partitions }) => partitions);

@@ -72,13 +72,19 @@ class Client implements SocketWriter {
     // This test only needs to observe `terminate`.
   }
 
-  subscribe(start: Start, credit: number, partitions: readonly number[], includesNew = false): void {
+  subscribe(
+    start: Start,
+    credit: number,
+    partitions: readonly number[],
+    includesNew = false,
+    excluded: readonly number[] = [],
+  ): void {
     if (this.state !== 'new') return;
     this.state = 'requested';
     this.credit = credit;
     this.readsAll = includesNew;
     const named = partitions.map((partition) => ({ partition, start: undefined }));
-    const request = { id: 1, topic: 't', partitions: named, start, credit, includesNew };
+    const request = { id: 1, topic: 't', partitions: named, start, credit, includesNew, excluded };
     this.subscriptions.subscribe(request, (result) => {
       this.state = result.ok ? 'subscribed' : 'failed';
       if (!result.ok) return;
@@ -586,4 +592,19 @@ test('an offline partition does not block the others, and is added once it is on
   harness.cluster.grow('t', 2);
   await harness.settle();
   expect(all.events.map(({ detail, partition }) => `${detail.kind} ${partition}`)).toEqual(['added 1']);
+});
+
+test('excluded partitions are left out, and a subscription that excludes all of them still gets new ones', async () => {
+  const harness = new Harness({ partitions: 2, budget: 1e6, directMax: 0, round: 4000, isDelegated: false });
+  const clients = [[0], [0, 1]].map((excluded) => {
+    const client = harness.client();
+    client.subscribe({ at: 'beginning' }, 1000, [], true, excluded);
+    return client;
+  });
+  await harness.settle();
+  expect(clients.map(({ state, expected }) => [state, ...expected.keys()])).toEqual([['subscribed', 1], ['subscribed']]);
+  harness.cluster.grow('t', 3);
+  await harness.settle();
+  for (const { events } of clients)
+    expect(events.map(({ detail, partition }) => `${detail.kind} ${partition}`)).toEqual(['added 2']);
 });

@@ -24,6 +24,8 @@ export interface SubscribeRequest {
   readonly start: Start;
   readonly credit: number;
   readonly includesNew: boolean;
+  /** Partitions that `includesNew` leaves out, because the client reads them on other connections. */
+  readonly excluded?: readonly number[];
   /** Defaults to `read_uncommitted`. */
   readonly isolation?: Isolation | undefined;
 }
@@ -42,7 +44,8 @@ export function coversAllPartitions({ partitions, includesNew }: SubscribeReques
 export function partitionsToRead(request: SubscribeRequest, topic: TopicRoute): readonly RequestedPartition[] {
   if (!coversAllPartitions(request)) return request.partitions;
   const named = new Set(request.partitions.map(({ partition }) => partition));
-  const others = topic.partitions.filter(({ partition }) => !named.has(partition));
+  const excluded = new Set(request.includesNew ? request.excluded : []);
+  const others = topic.partitions.filter(({ partition }) => !named.has(partition) && !excluded.has(partition));
   return [...request.partitions, ...others.map(({ partition }) => ({ partition, start: undefined }))];
 }
 
@@ -67,6 +70,7 @@ export class Subscription implements ReaderOwner, Deadline {
   isStarved = false;
   readonly #owner: SubscriptionOwner;
   readonly #includesNew: boolean;
+  readonly #excluded: readonly number[] | undefined;
   // An array is enough, because there is usually one reader and lookups by partition are rare.
   #readers: Reader[] = [];
   #topicId: TopicId;
@@ -90,6 +94,7 @@ export class Subscription implements ReaderOwner, Deadline {
     this.#owner = owner;
     this.#topicId = topic.topicId;
     this.#includesNew = request.includesNew;
+    this.#excluded = request.excluded;
   }
 
   get topicId(): TopicId {
@@ -126,7 +131,8 @@ export class Subscription implements ReaderOwner, Deadline {
     }
     this.#named = request.partitions;
     this.#starting = new Set(this.#readers);
-    for (const reader of [...this.#readers]) reader.open();
+    if (this.#readers.length === 0) this.#start();
+    else for (const reader of [...this.#readers]) reader.open();
   }
 
   addCredit(size: number): void {
@@ -271,7 +277,7 @@ export class Subscription implements ReaderOwner, Deadline {
   }
 
   #openAll(request: SubscribeRequest, topic: TopicRoute, requested: readonly RequestedPartition[]): Failure | undefined {
-    let unopened: Failure = { error: 'unknown-partition' };
+    let unopened: Failure | undefined;
     for (const [index, { partition, start }] of requested.entries()) {
       const failure = this.#openReader(topic, partition, start ?? request.start);
       if (failure === undefined) continue;
@@ -292,7 +298,11 @@ export class Subscription implements ReaderOwner, Deadline {
   }
 
   #addNew(topic: TopicRoute): void {
-    const known = new Set([...this.#readers.map(({ partition }) => partition), ...(this.#failed ?? [])]);
+    const known = new Set([
+      ...this.#readers.map(({ partition }) => partition),
+      ...(this.#failed ?? []),
+      ...(this.#excluded ?? []),
+    ]);
     const soleReader = this.isSingle ? this.#readers[0] : undefined;
     for (const { partition } of topic.partitions) {
       if (known.has(partition) || this.#openReader(topic, partition, { at: 'beginning' }) !== undefined) continue;

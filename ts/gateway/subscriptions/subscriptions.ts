@@ -241,7 +241,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     const partitionCount = subscriptions.reduce((sum, { readers }) => sum + readers.length, 0);
     if (subscriptions.length >= subscriptionsMax)
       return { error: 'limit-exceeded', message: `a connection may have at most ${subscriptionsMax} subscriptions` };
-    if (partitionCount + partitions > partitionsMax) {
+    if (partitionCount + partitions > partitionsMax || (request.excluded?.length ?? 0) > partitionsMax) {
       return { error: 'limit-exceeded', message: `a connection may subscribe to at most ${partitionsMax} partitions in total` };
     }
     const wanted = new Set(request.partitions.map(({ partition }) => partition));

@@ -2,6 +2,7 @@ import type { Clock } from '../../model/ports.js';
 import { crc32c } from '../../wire/records/crc32c.js';
 import { Admin } from './admin.js';
 import {
+  aBoolean,
   aNumber,
   anObject,
   arrayOf,
@@ -58,6 +59,11 @@ export interface ConnectOptions {
   readonly maxDecompressedBytes?: number;
   /** Backoff after every address has been tried. It starts at `initialMs` and doubles up to `maxMs`. Default: 100 ms to 5 s. */
   readonly reconnect?: { readonly initialMs?: number; readonly maxMs?: number };
+  /**
+   * Whether producers and consumers connect to partition leaders, at their advertised addresses. A leader that cannot be reached is
+   * used through the client's own node. Default: true. Browsers ignore this and keep one connection.
+   */
+  readonly directConnections?: boolean;
 }
 
 const connectShape: Shape<ConnectOptions> = {
@@ -67,6 +73,7 @@ const connectShape: Shape<ConnectOptions> = {
   closeTimeoutMs: aNumber,
   maxDecompressedBytes: aNumber,
   reconnect: anObject,
+  directConnections: aBoolean,
 };
 
 /** Platform services that the SDK depends on. The Node and browser entry points each supply an implementation. */
@@ -77,6 +84,8 @@ export interface Runtime {
   readonly random: Random;
   readonly codecs: CodecLoaders;
   readonly observe: Observer;
+  /** The kind of connection that also connects to partition leaders, if the platform has one. */
+  readonly directConnection?: typeof Connection;
   /**
    * Registers a callback for when the platform reports that the network may be back. Returns a function that unregisters
    * it.
@@ -111,7 +120,7 @@ function gatewayUrls(addresses: GatewayAddresses): readonly string[] {
 
 /**
  * A client for one cluster. The producers and consumers created from it share one connection. Extra connections are opened
- * only when several consumers read the same topic.
+ * when several consumers read the same topic and, in Node, to partition leaders.
  */
 export class Client {
   readonly admin: Admin;
@@ -142,7 +151,8 @@ export class Client {
       pingTimeoutMs,
     };
     const cluster: KnownCluster = { id: undefined };
-    const connect = () => new Connection(settings, runtime, cluster);
+    const ConnectionType = (options.directConnections !== false && runtime.directConnection) || Connection;
+    const connect = () => new ConnectionType(settings, runtime, cluster);
     const connection = connect();
     this.#connectionPool = new ConnectionPool(connection, connect);
     const { clock, random, observe } = runtime;

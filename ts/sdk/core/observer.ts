@@ -8,6 +8,10 @@ export interface InstrumentationEvents {
   readonly 'connection.connecting': { readonly url: string };
   readonly 'connection.open': { readonly url: string; readonly nodeId: number; readonly clusterId: string };
   readonly 'connection.lost': { readonly url: string; readonly code: number; readonly reason: string };
+  /** A connection to a partition leader has opened. */
+  readonly 'direct.open': { readonly url: string; readonly nodeId: number };
+  /** A connection to a partition leader has ended or could not be opened. Its partitions now use the client's own node. */
+  readonly 'direct.lost': { readonly url: string; readonly nodeId: number; readonly reason: string };
   readonly 'request.end': { readonly body: string; readonly durationMs: number; readonly error?: string };
   readonly 'producer.batch': {
     readonly topic: string;

@@ -3,6 +3,7 @@
 import { type Client, type ConnectOptions, connectWith, type GatewayAddresses, type Runtime } from '../core/client.js';
 import { systemClock } from '../core/clock.js';
 import { codecLoaders } from '../core/compression/loaders.js';
+import { DirectConnection } from '../core/direct/direct-connection.js';
 import { version } from '../core/version.js';
 import { observe } from './diagnostics.js';
 import { gzip } from './gzip.js';
@@ -17,6 +18,7 @@ const runtime: Runtime = {
   random: Math.random,
   codecs: { ...codecLoaders, gzip: async () => gzip },
   observe,
+  directConnection: DirectConnection,
   onWake: () => () => undefined,
 };
 

@@ -32,6 +32,7 @@ function requestOf(body: WireRequest): Result<SubscribeRequest, Failure> {
     start: start.value ?? { at: 'end' },
     credit: body.credit,
     includesNew: body.includeNewPartitions,
+    excluded: body.excludedPartitions,
     isolation: isolationOf(body.isolation),
   });
 }

@@ -68,6 +68,8 @@ export interface Listener {
   onNotification?(message: ServerMessage): void;
   /** The node is shutting down. The connection is kept for a few seconds, or until the returned promise resolves. */
   onGoodbye?(): Promise<unknown>;
+  /** The subscription should be replaced, because some of its partitions are now read through another node. */
+  onReroute?(subscriptionId: number): void;
   /** The connection is closed permanently and will not reconnect. */
   onEnd?(error: Error): void;
 }
@@ -225,6 +227,16 @@ export class Connection {
     return true;
   }
 
+  /** The connection on which to write to a partition. Any node serves every partition, so this one will always do. */
+  connectionFor(_topic: string, _partition: number): Connection {
+    return this;
+  }
+
+  /** Reports a leader epoch that a response carried. A newer one shows that the partition's leader may have changed. */
+  noteLeaderEpoch(_topic: string, _partition: number, _leaderEpoch: number): void {
+    // Only a `DirectConnection` keeps track of leaders.
+  }
+
   /** Signals that the network may be available again. */
   wake(): void {
     this.#handleEvent({ type: 'wake' });
@@ -247,6 +259,18 @@ export class Connection {
     this.#pending.failAll(error);
     for (const waiter of [...this.#waiters]) waiter.reject(error);
     for (const listener of [...this.#listeners]) listener.onEnd?.(error);
+  }
+
+  protected get listeners(): Iterable<Listener> {
+    return this.#listeners;
+  }
+
+  protected handlePush(push: Push): void {
+    for (const listener of this.#listeners) listener.onPush?.(push);
+  }
+
+  protected handleSubscriptionEvent(event: SubscriptionEvent): void {
+    for (const listener of this.#listeners) listener.onEvent?.(event);
   }
 
   #sendRequest(
@@ -453,10 +477,10 @@ export class Connection {
   #handleNotification(message: ServerMessage): void {
     switch (message.body) {
       case 'push':
-        for (const listener of this.#listeners) listener.onPush?.(message.push);
+        this.handlePush(message.push);
         return;
       case 'event':
-        for (const listener of this.#listeners) listener.onEvent?.(message.event);
+        this.handleSubscriptionEvent(message.event);
         return;
       case 'goodbye':
         this.#goodbye = message.goodbye.reason;

@@ -385,6 +385,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       },
       onPush: (push) => this.#handlePush(push),
       onEvent: (event) => this.#handleEvent(event),
+      onReroute: (id) => this.#readers.find(({ subscriptionId }) => subscriptionId === id)?.sync(),
       onEnd: (error) => {
         this.#connectionError = error;
         for (const reader of this.#readers) reader.close();

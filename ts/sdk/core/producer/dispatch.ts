@@ -1,6 +1,7 @@
 import { acks, durabilities } from '../../../wire/proto/enums.js';
-import type { Limits, ProduceResponse } from '../../../wire/proto/generated/messages.js';
+import type { ProduceResponse } from '../../../wire/proto/generated/messages.js';
 import { backoffMs } from '../backoff.js';
+import type { Connection } from '../connection/connection.js';
 import { type Context, retryDelayMs } from '../context.js';
 import { errorForName, MillraceError, ProtocolError, toMillraceError } from '../errors.js';
 import type { OpenBatch } from './open-batch.js';
@@ -13,6 +14,17 @@ interface RequestBatch {
   readonly queue: PartitionQueue;
   readonly entry: Entry<OpenBatch>;
   readonly bytes: Uint8Array;
+}
+
+/** The producer's use of one connection, until that connection is lost. */
+interface Destination {
+  readonly connection: Connection;
+  /** The partitions that have batches waiting to be sent on this connection, in round-robin order. */
+  readonly waiting: Set<PartitionQueue>;
+  bytesInFlight: number;
+  /** Set on a connection loss and on close. Responses to earlier requests are then ignored. */
+  isAbandoned: boolean;
+  stopListening(): void;
 }
 
 /** The transaction that a producer's batches belong to. It changes only while none of them is unsettled. */
@@ -42,13 +54,9 @@ export class ProduceDispatcher {
   readonly #onSettled: (queue: PartitionQueue, settled: readonly Settled<OpenBatch>[]) => void;
   readonly #onUnknownTopic: (topic: string) => void;
   readonly #transaction: TransactionScope | undefined;
-  /** Partitions that have unsettled batches. */
-  readonly #active = new Set<PartitionQueue>();
-  /** The active partitions that have batches waiting to be sent, in round-robin order. */
-  readonly #waiting = new Set<PartitionQueue>();
-  #bytesInFlight = 0;
-  /** Incremented on every connection loss and on close. Responses to requests from an earlier epoch are ignored. */
-  #epoch = 0;
+  /** Partitions that have unsettled batches. All of a partition's in-flight batches use one connection, which keeps their order. */
+  readonly #active = new Map<PartitionQueue, Destination>();
+  readonly #destinations = new Map<Connection, Destination>();
   #sharedIdentity: Promise<ProducerIdentity> | undefined;
   #isDrainScheduled = false;
   #cancelDrainTimer: () => void = () => undefined;
@@ -78,18 +86,8 @@ export class ProduceDispatcher {
     });
   }
 
-  handleConnectionLost(): void {
-    this.#epoch++;
-    this.#bytesInFlight = 0;
-    for (const queue of [...this.#active]) {
-      queue.isRequestingIdentity = false;
-      this.#onSettled(queue, queue.sender.handleConnectionLost());
-      this.#updateMembership(queue);
-    }
-  }
-
   expire(now: number): void {
-    for (const queue of [...this.#active]) {
+    for (const queue of [...this.#active.keys()]) {
       this.#onSettled(queue, queue.sender.expire(now));
       this.#updateMembership(queue);
     }
@@ -98,46 +96,59 @@ export class ProduceDispatcher {
 
   /** Whether any unacknowledged batch may have been stored. */
   get isUncertain(): boolean {
-    return [...this.#active].some(({ sender }) => sender.isUncertain);
+    return [...this.#active.keys()].some(({ sender }) => sender.isUncertain);
   }
 
   failAll(error: MillraceError): void {
-    this.#epoch++;
+    for (const destination of this.#destinations.values()) this.#abandon(destination);
     this.#cancelDrainTimer();
-    for (const queue of [...this.#active]) this.#onSettled(queue, queue.sender.failAll(error));
+    for (const queue of [...this.#active.keys()]) this.#onSettled(queue, queue.sender.failAll(error));
     this.#active.clear();
-    this.#waiting.clear();
   }
 
-  #drain(): void {
-    for (;;) {
-      const limits = this.#context.connection.welcome?.limits;
-      if (this.#context.connection.welcome === undefined || this.#isAtLimit(limits)) return;
-      const sent = this.#collectBatches(limits);
-      if (sent.length === 0) return;
-      this.#send(sent);
+  #handleConnectionLost(destination: Destination): void {
+    this.#abandon(destination);
+    for (const [queue, used] of [...this.#active]) {
+      if (used !== destination) continue;
+      queue.isRequestingIdentity = false;
+      this.#onSettled(queue, queue.sender.handleConnectionLost());
+      this.scheduleSend(queue);
     }
   }
 
-  #isAtLimit(limits: Limits | null | undefined): boolean {
-    const requestsMax = Math.max(1, (limits?.requestsMax || 64) - requestsReserved);
-    const sizeMax = limits?.produceSizeInFlightMax || Number.POSITIVE_INFINITY;
-    return (
-      this.#context.connection.pendingRequestCount >= requestsMax || (this.#bytesInFlight > 0 && this.#bytesInFlight >= sizeMax)
-    );
+  #abandon(destination: Destination): void {
+    destination.isAbandoned = true;
+    destination.stopListening();
+    this.#destinations.delete(destination.connection);
   }
 
-  #collectBatches(limits: Limits | null | undefined): RequestBatch[] {
+  #drain(): void {
     const now = this.#context.clock.monotonicMs();
+    let retryAt = Number.POSITIVE_INFINITY;
+    for (const destination of this.#destinations.values()) {
+      while (canSend(destination)) {
+        const { sent, notBefore } = this.#collectBatches(destination, now);
+        if (sent.length === 0) {
+          retryAt = Math.min(retryAt, notBefore);
+          break;
+        }
+        this.#send(destination, sent);
+      }
+    }
+    if (retryAt < Number.POSITIVE_INFINITY) this.#drainAfter(retryAt - now);
+  }
+
+  /** Takes the batches for one request. `notBefore` is the earliest end of a backoff among the partitions that were visited. */
+  #collectBatches({ connection: { limits }, waiting, bytesInFlight }: Destination, now: number) {
     const inFlightMax = limits?.produceSizeInFlightMax || Number.POSITIVE_INFINITY;
-    const maxRequestSize = Math.min(requestSizeMax, limits?.messageSizeMax || requestSizeMax, inFlightMax - this.#bytesInFlight);
+    const maxRequestSize = Math.min(requestSizeMax, limits?.messageSizeMax || requestSizeMax, inFlightMax - bytesInFlight);
     // A single batch may exceed the request size limit, but not the remaining in-flight budget while other requests are in
     // flight.
-    const maxSingleBatchSize = this.#bytesInFlight === 0 ? Number.POSITIVE_INFINITY : inFlightMax - this.#bytesInFlight;
+    const maxSingleBatchSize = bytesInFlight === 0 ? Number.POSITIVE_INFINITY : inFlightMax - bytesInFlight;
     const sent: RequestBatch[] = [];
     let size = requestOverhead;
     let notBefore = Number.POSITIVE_INFINITY;
-    for (const queue of this.#waiting) {
+    for (const queue of waiting) {
       const { sender } = queue;
       if (this.#transaction !== undefined) queue.joinTransaction(this.#transaction.identity());
       else if (sender.needsIdentity) this.#requestIdentity(queue);
@@ -154,19 +165,35 @@ export class ProduceDispatcher {
     }
     // Move the partitions that were served to the back of the queue, so that none starves.
     for (const { queue } of sent) {
-      this.#waiting.delete(queue);
+      waiting.delete(queue);
       this.#updateMembership(queue);
     }
-    if (sent.length === 0 && notBefore < Number.POSITIVE_INFINITY) this.#drainAfter(notBefore - now);
-    return sent;
+    return { sent, notBefore };
   }
 
+  /** Files a partition under its connection. To change connections, it sends nothing until its in-flight batches have responses. */
   #updateMembership(queue: PartitionQueue): void {
-    const { isEmpty, waitingCount } = queue.sender;
-    if (isEmpty) this.#active.delete(queue);
-    else this.#active.add(queue);
-    if (waitingCount === 0) this.#waiting.delete(queue);
-    else this.#waiting.add(queue);
+    const { isEmpty, waitingCount, inFlightCount } = queue.sender;
+    const current = this.#active.get(queue);
+    const wanted = isEmpty ? undefined : this.#destinationOf(queue);
+    if (wanted !== current || waitingCount === 0) current?.waiting.delete(queue);
+    if (wanted === undefined) this.#active.delete(queue);
+    else if (wanted === current || inFlightCount === 0) {
+      this.#active.set(queue, wanted);
+      if (waitingCount > 0) wanted.waiting.add(queue);
+    }
+  }
+
+  #destinationOf({ topic, partition }: PartitionQueue): Destination {
+    const { connection: own } = this.#context;
+    // Without acknowledgements, a batch on a new connection could overtake one that a node is still forwarding.
+    const connection = this.#settings.acks === 'none' ? own : own.connectionFor(topic, partition);
+    const known = this.#destinations.get(connection);
+    if (known !== undefined) return known;
+    const stopListening = connection.listen({ onLost: () => this.#handleConnectionLost(destination) });
+    const destination: Destination = { connection, waiting: new Set(), bytesInFlight: 0, isAbandoned: false, stopListening };
+    this.#destinations.set(connection, destination);
+    return destination;
   }
 
   #drainAfter(delayMs: number): void {
@@ -174,13 +201,12 @@ export class ProduceDispatcher {
     this.#cancelDrainTimer = this.#context.clock.after(delayMs, () => this.#drain());
   }
 
-  #send(sent: readonly RequestBatch[]): void {
-    const epoch = this.#epoch;
+  #send(destination: Destination, sent: readonly RequestBatch[]): void {
     const size = sent.reduce(
       (sum, { bytes, queue }) => sum + bytes.length + entryOverhead + queue.topic.length * 3,
       requestOverhead,
     );
-    this.#bytesInFlight += size;
+    destination.bytesInFlight += size;
     const produce = {
       acks: acks[this.#settings.acks],
       timeoutMs: this.#settings.requestTimeoutMs,
@@ -190,34 +216,35 @@ export class ProduceDispatcher {
     };
     const onResponse = (handle: () => void) => {
       // Batches in flight on a lost connection were already returned to their senders.
-      if (this.#epoch !== epoch) return;
-      this.#bytesInFlight -= size;
+      if (destination.isAbandoned) return;
+      destination.bytesInFlight -= size;
       handle();
       this.scheduleSend();
     };
-    this.#context.connection.request({ produce }, 'produce', this.#settings.requestTimeoutMs * 2).then(
-      (reply) => onResponse(() => this.#handleResponse(sent, reply)),
-      (error: unknown) => onResponse(() => this.#handleFailure(sent, error)),
+    destination.connection.request({ produce }, 'produce', this.#settings.requestTimeoutMs * 2).then(
+      (reply) => onResponse(() => this.#handleResponse(destination, sent, reply)),
+      (error: unknown) => onResponse(() => this.#handleFailure(destination, sent, error)),
     );
   }
 
-  #handleResponse(sent: readonly RequestBatch[], { results }: ProduceResponse): void {
+  #handleResponse(destination: Destination, sent: readonly RequestBatch[], { results }: ProduceResponse): void {
     if (results.length !== sent.length) {
-      this.#context.connection.reset(`the produce response has ${results.length} results for ${sent.length} batches`);
+      destination.connection.reset(`the produce response has ${results.length} results for ${sent.length} batches`);
       return;
     }
-    this.#applyOutcomes(sent, results.map(outcomeOf));
+    this.#applyOutcomes(destination, sent, results.map(outcomeOf));
   }
 
-  #handleFailure(sent: readonly RequestBatch[], error: unknown): void {
+  #handleFailure(destination: Destination, sent: readonly RequestBatch[], error: unknown): void {
     if (error instanceof MillraceError && connectionLossCodes.has(error.code)) return;
     if (error instanceof ProtocolError || (error instanceof MillraceError && error.code === 'timed-out')) {
       // Reconnect. Resending on the new connection determines whether the batches were stored.
-      this.#context.connection.reset(error.message);
+      destination.connection.reset(error.message);
       return;
     }
     const outcome = outcomeOfError(toMillraceError(error));
     this.#applyOutcomes(
+      destination,
       sent,
       sent.map(() => outcome),
     );
@@ -227,19 +254,20 @@ export class ProduceDispatcher {
    * Applies each batch's outcome. A delivery callback may close the producer, after which the remaining outcomes are
    * skipped.
    */
-  #applyOutcomes(sent: readonly RequestBatch[], outcomes: readonly Outcome[]): void {
-    const epoch = this.#epoch;
+  #applyOutcomes(destination: Destination, sent: readonly RequestBatch[], outcomes: readonly Outcome[]): void {
     for (const [index, batch] of sent.entries()) {
       const outcome = outcomes[index];
-      if (outcome !== undefined && this.#epoch === epoch) this.#applyOutcome(batch, outcome);
+      if (outcome !== undefined && !destination.isAbandoned) this.#applyOutcome(batch, outcome);
     }
   }
 
   #applyOutcome({ queue, entry }: RequestBatch, outcome: Outcome): void {
-    const { clock, observe } = this.#context;
+    const { clock, observe, connection } = this.#context;
     let retryAt = 0;
-    if (outcome.kind === 'stored') queue.attempts = 0;
-    else {
+    if (outcome.kind === 'stored') {
+      queue.attempts = 0;
+      connection.noteLeaderEpoch(queue.topic, queue.partition, outcome.result?.leaderEpoch ?? 0);
+    } else {
       const delay = retryDelayMs(this.#context, outcome.error, queue.attempts++);
       retryAt = outcome.kind === 'retry' ? clock.monotonicMs() + delay : 0;
       observe('producer.retry', { topic: queue.topic, partition: queue.partition, reason: outcome.error.code });
@@ -292,6 +320,14 @@ export class ProduceDispatcher {
     // id is 0.
     return { producerId: reply.producerId, producerEpoch: reply.producerEpoch };
   }
+}
+
+/** Whether the connection is open and within the server's limits on requests and bytes in flight. */
+function canSend({ connection, bytesInFlight }: Destination): boolean {
+  const { welcome, limits, pendingRequestCount } = connection;
+  const requestsMax = Math.max(1, (limits?.requestsMax || 64) - requestsReserved);
+  const sizeMax = limits?.produceSizeInFlightMax || Number.POSITIVE_INFINITY;
+  return welcome !== undefined && pendingRequestCount < requestsMax && bytesInFlight < sizeMax;
 }
 
 const refreshCodes: ReadonlySet<string> = new Set(['unknown-topic', 'unknown-partition', 'stale-topic-id']);

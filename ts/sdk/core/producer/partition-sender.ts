@@ -114,6 +114,10 @@ export class PartitionSender<Batch extends SentBatch> {
     return this.#entries.length === 0;
   }
 
+  get inFlightCount(): number {
+    return this.#inFlightCount;
+  }
+
   /** Number of batches waiting to be sent or resent. */
   get waitingCount(): number {
     return this.#entries.length - this.#inFlightCount;

@@ -92,7 +92,6 @@ export class Producer<Key = Bytes, Value = Bytes> {
     );
     this.#stopListening = context.connection.listen({
       onOpen: () => this.#dispatch.scheduleSend(),
-      onLost: () => this.#dispatch.handleConnectionLost(),
       onEnd: (error) => this.#shutDown(error instanceof MillraceError ? error : closedError('the client')),
     });
   }

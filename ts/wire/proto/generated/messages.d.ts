@@ -565,6 +565,8 @@ export interface SubscribeRequest {
   /** Pushes all partitions of the topic, not only those listed. Existing partitions that are not listed start at `start`. Partitions added later start at their beginning, and each is announced by PartitionAdded. A reconnecting consumer should list the partitions it knows with their positions and set `start` to `beginning`, so that it misses nothing in partitions added while it was disconnected. */
   readonly includeNewPartitions: boolean;
   readonly isolation: number;
+  /** Partitions that `include_new_partitions` leaves out, because the client reads them from their leaders on other connections. If that leaves none, the subscription only waits for new partitions. */
+  readonly excludedPartitions: readonly number[];
 }
 
 export interface PartitionStart {

@@ -6211,6 +6211,7 @@ export const millrace = $root.millrace = (() => {
 
             const SubscribeRequest = function (properties) {
                 this.partitions = [];
+                this.excludedPartitions = [];
                 if (properties)
                     for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
                         if (properties[keys[i]] != null && keys[i] !== "__proto__")
@@ -6224,6 +6225,7 @@ export const millrace = $root.millrace = (() => {
             SubscribeRequest.prototype.credit = 0;
             SubscribeRequest.prototype.includeNewPartitions = false;
             SubscribeRequest.prototype.isolation = 0;
+            SubscribeRequest.prototype.excludedPartitions = $util.emptyArray;
 
             SubscribeRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -6247,6 +6249,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(48).bool(message.includeNewPartitions);
                 if (message.isolation != null && $Object.hasOwnProperty.call(message, "isolation") && message.isolation !== 0)
                     writer.uint32(56).int32(message.isolation);
+                if (message.excludedPartitions != null && message.excludedPartitions.length)
+                    writer.uint32(66).uint32s(message.excludedPartitions);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -6337,6 +6341,20 @@ export const millrace = $root.millrace = (() => {
                                 message.isolation = value;
                             else
                                 delete message.isolation;
+                            continue;
+                        }
+                    case 8: {
+                            if (wireType === 2) {
+                                if (!(message.excludedPartitions && message.excludedPartitions.length))
+                                    message.excludedPartitions = [];
+                                reader.uint32s(message.excludedPartitions);
+                                continue;
+                            }
+                            if (wireType !== 0)
+                                break;
+                            if (!(message.excludedPartitions && message.excludedPartitions.length))
+                                message.excludedPartitions = [];
+                            message.excludedPartitions.push(reader.uint32());
                             continue;
                         }
                     }
