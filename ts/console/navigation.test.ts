@@ -10,7 +10,7 @@ test('parses URL hashes into routes', () => {
   expect(routeOf(hashOf({ view: 'cluster' }))).toEqual({ view: 'cluster' });
   expect(routeOf('#/node')).toEqual({ view: 'node' });
   expect(routeOf('#/topics/a%2Fb')).toEqual({ view: 'topic', topic: 'a/b', tab: 'records' });
-  for (const wrong of ['#/x', '#/topics/a/b', '#/topics/a/records/x', '#/topics/%zz', '#/node/x']) {
+  for (const wrong of ['#/x', '#/topics/a/b', '#/topics/a/records/x', '#/topics/%zz', '#/node/x', '#/groups/a/b']) {
     expect(routeOf(wrong)).toEqual({ view: 'not-found' });
   }
 });
@@ -19,6 +19,15 @@ test('a topic route round-trips through its URL hash', () => {
   fc.assert(
     fc.property(fc.string({ minLength: 1, unit: 'grapheme' }), fc.constantFrom(...tabs), (topic, tab) => {
       expect(routeOf(hashOf({ view: 'topic', topic, tab }))).toEqual({ view: 'topic', topic, tab });
+    }),
+  );
+});
+
+test('a group route round-trips through its URL hash', () => {
+  expect(routeOf('#/groups')).toEqual({ view: 'groups' });
+  fc.assert(
+    fc.property(fc.string({ minLength: 1, unit: 'grapheme' }), (groupId) => {
+      expect(routeOf(hashOf({ view: 'group', groupId }))).toEqual({ view: 'group', groupId });
     }),
   );
 });

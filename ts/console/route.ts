@@ -4,6 +4,8 @@ export type Tab = (typeof tabs)[number];
 export type Route =
   | { readonly view: 'topics' }
   | { readonly view: 'topic'; readonly topic: string; readonly tab: Tab }
+  | { readonly view: 'groups' }
+  | { readonly view: 'group'; readonly groupId: string }
   | { readonly view: 'transactions' }
   | { readonly view: 'cluster' }
   | { readonly view: 'node' }
@@ -14,7 +16,9 @@ export function routeOf(hash: string): Route {
   const [first = '', name = '', tab = 'records', ...more] = hash.replace(/^#?\/?/, '').split('/');
   if (more.length > 0) return { view: 'not-found' };
   if (first === '' || (first === 'topics' && name === '')) return { view: 'topics' };
-  if ((first === 'node' || first === 'cluster' || first === 'transactions') && name === '') return { view: first };
+  if ((first === 'node' || first === 'cluster' || first === 'transactions' || first === 'groups') && name === '') return { view: first };
+  const groupId = first === 'groups' && hash.endsWith(`/${name}`) ? decoded(name) : undefined;
+  if (groupId !== undefined) return { view: 'group', groupId };
   const topic = decoded(name);
   if (first !== 'topics' || topic === undefined || !isTab(tab)) return { view: 'not-found' };
   return { view: 'topic', topic, tab };
@@ -22,6 +26,7 @@ export function routeOf(hash: string): Route {
 
 export function hashOf(route: Route): string {
   if (route.view === 'topic') return `#/topics/${encodeURIComponent(route.topic)}/${route.tab}`;
+  if (route.view === 'group') return `#/groups/${encodeURIComponent(route.groupId)}`;
   return route.view === 'not-found' ? '#/topics' : `#/${route.view}`;
 }
 

@@ -2,6 +2,7 @@ import type { Route } from './route.js';
 
 export type Action =
   | 'topics'
+  | 'groups'
   | 'transactions'
   | 'cluster'
   | 'node'
@@ -28,6 +29,7 @@ interface Shortcut {
 /** The shortcuts listed by `?`. Keys are `KeyboardEvent.key` values. */
 export const shortcuts: readonly Shortcut[] = [
   { keys: ['t'], action: 'topics', description: 'Go to topics' },
+  { keys: ['o'], action: 'groups', description: 'Go to groups' },
   { keys: ['x'], action: 'transactions', description: 'Go to open transactions' },
   { keys: ['l'], action: 'cluster', description: 'Go to cluster status' },
   { keys: ['n'], action: 'node', description: 'Go to node status' },

@@ -24,7 +24,7 @@ export function plainRows(rows: readonly (readonly Cell[])[]): string {
 }
 
 /** Replaces control characters, so that untrusted names cannot inject newlines or terminal escape sequences. */
-function printable(text: string): string {
+export function printable(text: string): string {
   return text.replaceAll(/\p{Cc}/gu, ' ');
 }
 

@@ -14,16 +14,17 @@ export function parseFrom(text: string): From {
   if (offset !== undefined) return { offset };
   const last = text.startsWith('-') ? parseCount(text.slice(1)) : undefined;
   if (last !== undefined) return { last };
-  if (text.startsWith('@')) return { time: parseTime(text) };
+  if (text.startsWith('@')) return { time: parseTime('--from', text) };
   throw new UsageError(`--from must be ${forms}, not "${text}"`);
 }
 
-function parseTime(text: string): number {
+/** Parses `@MILLISECONDS` or `@ISO8601`. */
+export function parseTime(option: string, text: string): number {
   const written = text.slice(1);
   const time = parseCount(written) ?? (/^\d{4}-\d{2}/.test(written) ? Date.parse(written) : Number.NaN);
   if (Number.isSafeInteger(time) && time >= 0) return time;
   const example = new Date(1_700_000_000_000).toISOString();
-  throw new UsageError(`invalid time in --from ${text}: expected a value such as @1700000000000 or @${example}`);
+  throw new UsageError(`invalid time in ${option} ${text}: expected a value such as @1700000000000 or @${example}`);
 }
 
 export function isLast(from: From): from is { readonly last: number } {

@@ -6,7 +6,7 @@ import { GatewayConnection } from './gateway-connection.js';
 import { NodeMonitor } from './node-monitor.js';
 import { ThemePreference } from './theme.js';
 
-export type DialogName = 'abort' | 'create' | 'delete' | 'produce' | 'shortcuts';
+export type DialogName = 'abort' | 'create' | 'delete' | 'produce' | 'reset' | 'shortcuts';
 
 /** Application state shared by all views. One instance exists for the lifetime of the page. */
 export class Console {
@@ -72,6 +72,7 @@ export class Console {
   #performGlobalAction(action: Action): boolean {
     switch (action) {
       case 'topics':
+      case 'groups':
       case 'transactions':
       case 'cluster':
       case 'node':

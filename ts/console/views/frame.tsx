@@ -3,6 +3,8 @@ import { actionOf } from '../shortcuts.js';
 import { ClusterView, ConsoleLink } from './cluster-view.js';
 import { useConsole } from './context.js';
 import { CreateTopic } from './create-topic.js';
+import { GroupView } from './group-view.js';
+import { GroupsView } from './groups-view.js';
 import { Header } from './header.js';
 import { NodeView } from './node-view.js';
 import { Shortcuts } from './shortcuts-list.js';
@@ -52,6 +54,10 @@ function View() {
       return <TopicsView />;
     case 'topic':
       return <TopicView key={route.topic} topic={route.topic} tab={route.tab} />;
+    case 'groups':
+      return <GroupsView />;
+    case 'group':
+      return <GroupView key={route.groupId} groupId={route.groupId} />;
     case 'transactions':
       return <TransactionsView />;
     case 'cluster':

@@ -26,6 +26,9 @@ export function Header() {
         <a href="#/topics" aria-current={ariaCurrent(view === 'topics' || view === 'topic')}>
           Topics
         </a>
+        <a href="#/groups" aria-current={ariaCurrent(view === 'groups' || view === 'group')}>
+          Groups
+        </a>
         <a href="#/transactions" aria-current={ariaCurrent(view === 'transactions')}>
           Transactions
         </a>
