@@ -66,9 +66,9 @@ export interface ShareOperations {
     readonly request: { readonly groupId: string };
     readonly response: readonly DescribedShareOffset[];
   };
-  /** Creates the group if it does not exist. It must have no members. */
+  /** Creates the group if it does not exist. It must have no members, unless `isOnlyMissing` skips the partitions with state. */
   readonly alterShareOffsets: {
-    readonly request: { readonly groupId: string; readonly offsets: readonly ShareOffset[] };
+    readonly request: { readonly groupId: string; readonly offsets: readonly ShareOffset[]; readonly isOnlyMissing?: true };
     readonly response: undefined;
   };
   /** The group must have no members. The response lists the topics that had state. */

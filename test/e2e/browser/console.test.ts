@@ -468,3 +468,33 @@ test('the transactions page shows what a transaction holds back and aborts it, a
   await waitUntilLive(page);
   expect(await offsetsOf(page)).toEqual(['0']);
 });
+
+test("the group pages show a group's members and lag, preview a reset before making it, and delete the group", async () => {
+  await client.admin.createTopic('parcels', { partitions: 1 });
+  const producer = client.producer();
+  await Promise.all(['a', 'b', 'c'].map((value) => producer.send({ topic: 'parcels', value })));
+  await client.admin.resetGroupOffsets('couriers/1', { to: { offset: 1 }, topics: [{ topic: 'parcels' }] });
+  const member = client.consumer({ group: 'couriers/1', topics: ['parcels'] });
+  await page.getByRole('link', { name: 'Groups' }).click();
+  await page.getByRole('link', { name: 'couriers/1' }).click();
+  await page.getByRole('table', { name: 'Members' }).getByText('parcels:0').waitFor();
+  const lag = page.getByRole('figure', { name: 'Lag' });
+  await lag.getByText('Total 2').waitFor();
+  expect(await page.getByRole('button', { name: 'Reset offsets' }).isDisabled()).toBe(true);
+  await member.close();
+
+  await page.getByRole('button', { name: 'Reset offsets' }).click();
+  const dialog = page.getByRole('dialog');
+  await dialog.getByLabel('Reset to').selectOption('A shift');
+  await dialog.getByLabel('Records').fill('-1');
+  await dialog.getByRole('button', { name: 'Preview' }).click();
+  await dialog.getByRole('row', { name: 'parcels-0 1 0 -1' }).waitFor();
+  expect((await client.admin.describeGroup('couriers/1')).partitions).toMatchObject([{ offset: 1 }]);
+  await dialog.getByRole('button', { name: 'Reset', exact: true }).click();
+  await lag.getByText('Total 3').waitFor();
+
+  await page.getByRole('button', { name: 'Delete group' }).click();
+  await dialog.getByRole('button', { name: 'Delete', exact: true }).click();
+  await page.getByRole('heading', { name: 'Groups', level: 1 }).waitFor();
+  expect((await client.admin.listGroups()).map(({ groupId }) => groupId)).not.toContain('couriers/1');
+});

@@ -63,12 +63,13 @@ function write(context: StepContext, request: Request<'writeShareState'>): Group
   return ok(undefined);
 }
 
-function alterOffsets(context: StepContext, { offsets }: Request<'alterShareOffsets'>): GroupResponse<'alterShareOffsets'> {
-  const isActive = typeOf(context.group) === 'share' && hasMembers(context.group);
+function alterOffsets(context: StepContext, { offsets, isOnlyMissing }: Request<'alterShareOffsets'>): GroupResponse<'alterShareOffsets'> {
+  const isActive = !isOnlyMissing && typeOf(context.group) === 'share' && hasMembers(context.group);
   const rejection = isActive ? notEmpty : (rejectionOfPartitions(context, offsets) ?? ensureModernGroup(context, 'share'));
   if (rejection !== undefined) return failed(rejection);
   for (const offset of offsets) {
     const stored = context.group.stored.shares.get(offset);
+    if (isOnlyMissing && stored?.state !== undefined) continue;
     const fences = { leaderEpoch: stored?.leaderEpoch ?? -1, stateEpoch: nextStateEpoch(context, stored), version: 0 };
     store(context, offset, { ...fences, state: { nextOffset: offset.startOffset, unfinished: [], leaderEpoch: undefined } });
   }

@@ -16,6 +16,20 @@ export class Members {
     this.ports = ports;
     this.limits = limits;
   }
+
+  /** Why a connection that has `members` cannot add this one, if it cannot. */
+  rejectionOf(memberId: string, members: ReadonlyMap<string, unknown>): Failure | undefined {
+    const { perConnectionMax, totalMax } = this.limits;
+    if (memberId === '' || memberId.length > memberIdLengthMax)
+      return { error: 'invalid-request', message: `a member ID must have 1 to ${memberIdLengthMax} characters` };
+    if (members.has(memberId))
+      return { error: 'invalid-request', message: `the member ID '${memberId}' is in use; choose a new one for every join` };
+    if (members.size >= perConnectionMax)
+      return { error: 'limit-exceeded', message: `a connection can have at most ${perConnectionMax} group members` };
+    if (this.count >= totalMax)
+      return { error: 'overloaded', message: `this gateway already has ${totalMax} group members; try another node` };
+    return undefined;
+  }
 }
 
 /** The group members of one WebSocket connection, by member ID. Every callback may be called synchronously. */
@@ -31,7 +45,7 @@ export class ConnectionMembers {
 
   join(join: Join, done: OnConfirmed): void {
     const { memberId } = join;
-    const rejection = this.#rejectionOf(memberId);
+    const rejection = this.#all.rejectionOf(memberId, this.#members);
     if (rejection !== undefined) {
       done(failed(rejection));
       return;
@@ -68,18 +82,5 @@ export class ConnectionMembers {
       if (isClosedByClient) member.leave(true);
       else member.abandon();
     }
-  }
-
-  #rejectionOf(memberId: string): Failure | undefined {
-    const { perConnectionMax, totalMax } = this.#all.limits;
-    if (memberId === '' || memberId.length > memberIdLengthMax)
-      return { error: 'invalid-request', message: `a member ID must have 1 to ${memberIdLengthMax} characters` };
-    if (this.#members.has(memberId))
-      return { error: 'invalid-request', message: `the member ID '${memberId}' is in use; choose a new one for every join` };
-    if (this.#members.size >= perConnectionMax)
-      return { error: 'limit-exceeded', message: `a connection can have at most ${perConnectionMax} group members` };
-    if (this.#all.count >= totalMax)
-      return { error: 'overloaded', message: `this gateway already has ${totalMax} group members; try another node` };
-    return undefined;
   }
 }

@@ -81,7 +81,7 @@ export class DurableState {
 }
 
 function findInitialState(routed: RoutedPartition, config: GroupConfig, wallMs: number, done: Done<ShareState>): void {
-  const lookup = { routed, start: startOf(config, wallMs), isolation: config.shareIsolationLevel, hasCaughtUp: true };
+  const lookup = { routed, start: configuredStart(config, wallMs), isolation: config.shareIsolationLevel, hasCaughtUp: true };
   routed.calls.call<PartitionDescription>(
     (port, onDescribed) => port.describe(routed.route.handle, onDescribed),
     (log) => {
@@ -91,7 +91,8 @@ function findInitialState(routed: RoutedPartition, config: GroupConfig, wallMs: 
   );
 }
 
-function startOf({ shareAutoOffsetReset: reset }: GroupConfig, wallMs: number): Start {
+/** Where a group starts in a partition for which it has no state. */
+export function configuredStart({ shareAutoOffsetReset: reset }: GroupConfig, wallMs: number): Start {
   if (reset.kind === 'by_duration') return { at: 'timestamp', timestampMs: Math.max(0, wallMs - reset.durationMs) };
   return { at: reset.kind === 'earliest' ? 'beginning' : 'end' };
 }

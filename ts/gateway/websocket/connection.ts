@@ -7,6 +7,7 @@ import { clientName } from '../client-name.js';
 import { type Frame, frameOf } from '../frame.js';
 import { ConnectionMembers, type Members } from '../members/members.js';
 import type { Operations } from '../operations/operations.js';
+import { ConnectionQueues } from '../queues/connection-queues.js';
 import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpressure.js';
 import { withBatches } from '../subscriptions/framer.js';
 import type { SubscriberEvent } from '../subscriptions/ports.js';
@@ -76,6 +77,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   readonly #session: Session;
   #responses: Uint8Array[] | undefined;
   #members: ConnectionMembers | undefined;
+  #queues: ConnectionQueues | undefined;
   #isClosedByNode = false;
   client: string | undefined;
 
@@ -96,6 +98,11 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   get members(): ConnectionMembers {
     this.#members ??= new ConnectionMembers(this.#ports.members, (memberId, event) => this.#send(wireMemberEvent(memberId, event)));
     return this.#members;
+  }
+
+  get queues(): ConnectionQueues {
+    this.#queues ??= new ConnectionQueues(this.#ports.members, this.operations);
+    return this.#queues;
   }
 
   get address(): string | undefined {
@@ -195,6 +202,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.flow.isClosed = true;
     this.subscriptions.close();
     this.#members?.close(!this.#isClosedByNode);
+    this.#queues?.close();
     this.#ports.subscriptions.sendBudget.close(this.flow);
     this.#ports.onClosed(this);
   }
@@ -235,6 +243,10 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   // Implementation of `MessageContext`.
 
+  canSend(size: number): boolean {
+    return this.#ports.subscriptions.sendBudget.canSendResponse(this.flow, size);
+  }
+
   respond(requestId: number, reply: Draft<ServerMessage>): void {
     this.#onResponded(requestId);
     if (this.flow.isClosed || this.#session.isClosing) return;
@@ -272,7 +284,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
       this.respond(requestId, { fetch: reply });
       return;
     }
-    if (!this.#ports.subscriptions.sendBudget.canSendResponse(this.flow, batches.size)) {
+    if (!this.canSend(batches.size)) {
       this.fail(requestId, {
         error: 'overloaded',
         message: 'too much unread data is buffered; read earlier responses and retry',

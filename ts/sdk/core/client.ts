@@ -33,6 +33,8 @@ import { type GroupConsumerOptions, hasGroupOptions } from './group/options.js';
 import type { Observer } from './observer.js';
 import type { ProducerOptions } from './producer/options.js';
 import { Producer } from './producer/producer.js';
+import type { QueueOptions } from './queue/options.js';
+import { Queue } from './queue/queue.js';
 import { RecentTopics } from './recent-topics.js';
 import type { Bytes } from './serde.js';
 import type { TableKey, TableOptions } from './table/options.js';
@@ -219,6 +221,13 @@ export class Client {
     });
     this.#consumers.add(consumer);
     return consumer;
+  }
+
+  /** Joins a share group, in which each record goes to one member at a time until it is acknowledged. */
+  queue<Key = Uint8Array | null, Value = Uint8Array | null>(options: QueueOptions<Key, Value>): Queue<Key, Value> {
+    const queue: Queue<Key, Value> = new Queue(this.#context, options, () => this.#groupConsumers.delete(queue));
+    this.#groupConsumers.add(queue);
+    return queue;
   }
 
   /** Opens a live view of the latest value of each key of a topic. Await its `ready()` before reading it. */

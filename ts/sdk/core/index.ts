@@ -72,3 +72,5 @@ export type { TransactionalProducerOptions } from './transaction/options.js';
 export type { Transaction } from './transaction/transaction.js';
 export type { TransactionalProducer } from './transaction/transactional-producer.js';
 export { version } from './version.js';
+export type { QueueOptions, QueueRecord, QueueRunOptions } from './queue/options.js';
+export type { Queue } from './queue/queue.js';

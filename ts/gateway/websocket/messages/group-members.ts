@@ -4,9 +4,14 @@ import type { Draft } from '../../../wire/proto/messages.js';
 import { clientName } from '../../client-name.js';
 import type { MemberEvent } from '../../members/member.js';
 import { wireError } from './failure.js';
-import type { MessageHandler } from './handler.js';
+import type { MessageContext, MessageHandler } from './handler.js';
 
 const defaultRebalanceTimeoutMs = 30_000;
+
+/** Kafka's format, with the leading slash of Java's `InetAddress` and without the port. */
+export function clientHostOf({ address }: MessageContext): string {
+  return `/${address?.replace(/^(\[.*\]|[^:]*):\d+$/, '$1') ?? ''}`;
+}
 
 export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body) => {
   const { groupId, memberId, topics, pattern } = body;
@@ -21,8 +26,7 @@ export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body)
     assignor: body.assignor || undefined,
     rebalanceTimeoutMs: body.rebalanceTimeoutMs || defaultRebalanceTimeoutMs,
     clientId: clientName(body.clientId) || (context.client ?? ''),
-    // Kafka's format, with the leading slash of Java's `InetAddress` and without the port.
-    clientHost: `/${context.address?.replace(/^(\[.*\]|[^:]*):\d+$/, '$1') ?? ''}`,
+    clientHost: clientHostOf(context),
   };
   context.members.join(join, (lease) => {
     if (lease.ok) context.respondImmediately(requestId, { joinGroup: { leaseMs: lease.value } });

@@ -3,6 +3,7 @@ import type { ClientMessage, FetchResponse, ServerMessage } from '../../../wire/
 import type { Draft } from '../../../wire/proto/messages.js';
 import type { ConnectionMembers } from '../../members/members.js';
 import type { Operations } from '../../operations/operations.js';
+import type { ConnectionQueues } from '../../queues/connection-queues.js';
 import type { ConnectionSubscriptions } from '../../subscriptions/subscriptions.js';
 import type { BodyName } from '../session.js';
 
@@ -11,10 +12,13 @@ export interface MessageContext {
   readonly operations: Operations;
   readonly subscriptions: ConnectionSubscriptions;
   readonly members: ConnectionMembers;
+  readonly queues: ConnectionQueues;
   /** The client's name from Hello. */
   readonly client: string | undefined;
   /** The client's address, or `undefined` if it has disconnected. */
   readonly address: string | undefined;
+  /** Whether there is memory for a response of this size. */
+  canSend(size: number): boolean;
   /** Queues a response. It is sent in a microtask, together with the connection's other responses. */
   respond(requestId: number, reply: Draft<ServerMessage>): void;
   /** Sends a response immediately, so that it precedes anything sent later. */

@@ -36,6 +36,10 @@ const names: { readonly [Name in RequestName]: Name } = {
   describeGroup: 'describeGroup',
   resetGroupOffsets: 'resetGroupOffsets',
   deleteGroup: 'deleteGroup',
+  joinQueue: 'joinQueue',
+  acquire: 'acquire',
+  acknowledge: 'acknowledge',
+  leaveQueue: 'leaveQueue',
 };
 
 /** Kept separate from the handlers, so that the cluster thread can allocate the request counters without loading them. */

@@ -19,6 +19,7 @@ import { metadata } from './metadata.js';
 import type { RequestName } from './names.js';
 import { ping } from './ping.js';
 import { produce } from './produce.js';
+import { acknowledge, acquire, joinQueue, leaveQueue } from './queues.js';
 import { subscribe } from './subscribe.js';
 import { abortTransaction, describeTransaction, endTransaction, initTransactions, listTransactions } from './transactions.js';
 import { unsubscribe } from './unsubscribe.js';
@@ -56,6 +57,10 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   describeGroup,
   resetGroupOffsets,
   deleteGroup,
+  joinQueue,
+  acquire,
+  acknowledge,
+  leaveQueue,
 };
 
 export function dispatchRequest(context: MessageContext, message: ClientMessage & { readonly body: RequestName }): void {

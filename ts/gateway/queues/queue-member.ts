@@ -1,0 +1,159 @@
+import type { Failure } from '../../model/errors.js';
+import { type HeartbeatResult, type MemberHeartbeat, memberEpochs, type NamedPartitions } from '../../model/group-members.js';
+import type { GroupOperations, GroupResponse } from '../../model/group-requests.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember } from '../../model/share-records.js';
+import { groupFailure } from '../operations/group-failures.js';
+import type { Operations } from '../operations/operations.js';
+import type { Start } from '../operations/start.js';
+import { ensureStartOffsets } from './start-offsets.js';
+
+export type QueuePorts = Pick<Operations, 'leaders' | 'groupRouting' | 'routing' | 'clock' | 'shares'>;
+
+export interface QueueJoin extends Omit<MemberHeartbeat, 'memberEpoch'> {
+  readonly start: Start | undefined;
+}
+
+export interface AcquireRequest {
+  readonly recordsMax: number;
+  readonly sizeMax: number;
+  readonly waitMs: number;
+}
+
+const retryMs = 200;
+export const notQueueMember: Failure = { error: 'unknown-member-id', message: 'the member is not in the share group; join again' };
+
+/** One member of a share group whose client is connected over WebSocket. It has one heartbeat or long poll at the coordinator. */
+export class QueueMember {
+  readonly #ports: QueuePorts;
+  readonly #member: ShareMember;
+  readonly #heartbeat: Omit<MemberHeartbeat, 'memberEpoch'>;
+  readonly #start: Start | undefined;
+  /** The assigned partitions that are fetched from. */
+  #partitions = new Map<string, SharedPartition>();
+  /** Every partition from which the member has acquired records. It may still hold some after its assignment has changed. */
+  readonly #used = new Map<string, SharedPartition>();
+  #joining: Promise<unknown> | undefined;
+  #fetch: { readonly done: Promise<unknown>; stop(): void } | undefined;
+  /** Set once the coordinator has removed the member, or it has begun to leave. */
+  #hasEnded = false;
+  #leaving: Promise<Failure | undefined> | undefined;
+
+  constructor({ start, ...heartbeat }: QueueJoin, ports: QueuePorts) {
+    this.#ports = ports;
+    this.#member = { groupId: heartbeat.groupId, memberId: heartbeat.memberId };
+    this.#heartbeat = heartbeat;
+    this.#start = start;
+  }
+
+  get groupId(): string {
+    return this.#member.groupId;
+  }
+
+  /** After a failure the caller must still call `leave`, because the coordinator may have added the member. */
+  async join(): Promise<Failure | undefined> {
+    const joining = this.#call('shareHeartbeat', { ...this.#heartbeat, memberEpoch: memberEpochs.join });
+    this.#joining = joining;
+    const joined = await joining;
+    if (!joined.ok) return groupFailure(joined.error);
+    const assignment = joined.value.assignment ?? [];
+    const failure = await this.#adopt(assignment);
+    void this.#stayInGroup(joined.value, assignment, failure === undefined);
+    return undefined;
+  }
+
+  async acquire(request: AcquireRequest): Promise<Result<readonly FetchedShare[], Failure>> {
+    if (this.#hasEnded) return failed(notQueueMember);
+    if (this.#fetch !== undefined) return failed({ error: 'invalid-request', message: 'the member is already waiting for records' });
+    const fetch = { ...this.#member, ...request, partitions: [...this.#partitions.values()], isRecordsMaxStrict: true };
+    let stop: () => void = () => undefined;
+    const done = new Promise<readonly FetchedShare[]>((resolve) => {
+      stop = this.#ports.shares.fetch(fetch, (fetched) => {
+        for (const { topicId, partition, result } of fetched)
+          if (result.ok) this.#used.set(partitionKeyOf({ topicId, partition }), { topicId, partition });
+        resolve(fetched);
+      });
+    });
+    this.#fetch = { done, stop };
+    const fetched = await done;
+    this.#fetch = undefined;
+    return this.#leaving === undefined ? ok(fetched) : failed(notQueueMember);
+  }
+
+  /** With `keepsRecords`, the records stay locked, so that the client can acknowledge them through another node. */
+  leave(keepsRecords: boolean): Promise<Failure | undefined> {
+    this.#leaving ??= this.#leave(keepsRecords);
+    return this.#leaving;
+  }
+
+  async #leave(keepsRecords: boolean): Promise<Failure | undefined> {
+    this.#end();
+    // The request to leave must not overtake the one to join, nor the release an acquisition.
+    await Promise.all([this.#joining, this.#fetch?.done]);
+    const held = keepsRecords ? [] : [...this.#used.values()];
+    const released = new Promise<void>((resolve) => this.#ports.shares.release(this.#member, held, resolve));
+    const [failure] = await Promise.all([leaveShareGroup(this.#ports, this.#member), released]);
+    return failure;
+  }
+
+  #end(): void {
+    this.#hasEnded = true;
+    this.#fetch?.stop();
+  }
+
+  /** Sends a heartbeat whenever the coordinator has news, and at least once per interval. */
+  async #stayInGroup(joined: HeartbeatResult, firstAssignment: readonly NamedPartitions[], isFirstAdopted: boolean): Promise<void> {
+    let [last, assignment, isSettled] = [joined, firstAssignment, isFirstAdopted];
+    while (!this.#hasEnded) {
+      const { memberEpoch, heartbeatIntervalMs: waitMs } = last;
+      const polled = isSettled ? await this.#call('awaitChange', { ...this.#member, memberEpoch, waitMs }) : undefined;
+      if (polled?.ok !== true) await this.#pause();
+      if (this.#hasEnded) return;
+      const response = await this.#call('shareHeartbeat', { ...this.#heartbeat, memberEpoch });
+      if (!response.ok && response.error.error !== 'coordinator-not-available') this.#end();
+      isSettled = false;
+      if (!response.ok || this.#hasEnded) continue;
+      last = response.value;
+      assignment = last.assignment ?? assignment;
+      // A poll that reports a change which heartbeats do not show must not keep this thread in a loop.
+      const isFalseAlarm = polled?.ok === true && polled.value.isChanged && last.memberEpoch === memberEpoch;
+      isSettled = (await this.#adopt(assignment)) === undefined && !isFalseAlarm;
+    }
+  }
+
+  /** Starts fetching from an assignment. After a failure, the affected partitions wait for the next call. */
+  async #adopt(assignment: readonly NamedPartitions[]): Promise<Failure | undefined> {
+    const isKnown = (partition: SharedPartition) => this.#partitions.has(partitionKeyOf(partition));
+    const existing = assignment.filter(({ topic }) => topic !== '');
+    const added = existing
+      .map((each) => ({ ...each, partitions: each.partitions.filter((partition) => !isKnown({ ...each, partition })) }))
+      .filter(({ partitions }) => partitions.length > 0);
+    const { ready, failure } = await ensureStartOffsets(this.#ports, this.groupId, this.#start, added);
+    const assigned = existing.flatMap(({ topicId, partitions }) => partitions.map((partition) => ({ topicId, partition })));
+    const usable = [...assigned.filter(isKnown), ...ready];
+    if (ready.length > 0 || usable.length < this.#partitions.size) {
+      this.#partitions = new Map(usable.map((each) => [partitionKeyOf(each), each]));
+      this.#fetch?.stop();
+    }
+    return failure;
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => this.#ports.clock.after(retryMs, resolve));
+  }
+
+  #call<V extends 'shareHeartbeat' | 'awaitChange'>(operation: V, request: GroupOperations[V]['request']): Promise<GroupResponse<V>> {
+    return new Promise((resolve) => this.#ports.groupRouting.forward(operation, request, resolve));
+  }
+}
+
+/** Removes a member from a share group. Succeeds if it is already gone. */
+export function leaveShareGroup({ groupRouting }: QueuePorts, member: ShareMember): Promise<Failure | undefined> {
+  const request = { ...member, memberEpoch: memberEpochs.leave, clientId: '', clientHost: '' };
+  return new Promise((resolve) =>
+    groupRouting.forward('shareHeartbeat', request, (left) => {
+      const isGone = left.ok || left.error.error === 'unknown-member-id' || left.error.error === 'group-id-not-found';
+      resolve(isGone ? undefined : groupFailure(left.error));
+    }),
+  );
+}

@@ -1,0 +1,44 @@
+import type { Failure } from '../../model/errors.js';
+import type { NamedPartitions } from '../../model/group-members.js';
+import type { Result } from '../../model/result.js';
+import type { SharedPartition } from '../../model/share-records.js';
+import { groupFailure } from '../operations/group-failures.js';
+import { type ListedOffsets, listOffsets } from '../operations/list-offsets.js';
+import { mapBoundedAsync } from '../operations/map-bounded.js';
+import type { Operations } from '../operations/operations.js';
+import type { Start } from '../operations/start.js';
+import { configuredStart } from '../share/durable-state.js';
+
+/**
+ * Gives a share group a start offset in those of the partitions where it has none. A partition's leader would do that only at the
+ * first fetch, and from the group's config. `ready` lists the partitions that now have one, and `failure` says why any others do not.
+ */
+export async function ensureStartOffsets(
+  { leaders, groupRouting, routing, clock }: Pick<Operations, 'leaders' | 'groupRouting' | 'routing' | 'clock'>,
+  groupId: string,
+  start: Start | undefined,
+  topics: readonly NamedPartitions[],
+): Promise<{ readonly ready: readonly SharedPartition[]; readonly failure: Failure | undefined }> {
+  const ready: SharedPartition[] = [];
+  const config = routing.view.groupConfigOf(groupId);
+  const at = start ?? configuredStart(config, clock.wallMs());
+  const failures = await mapBoundedAsync(topics, async ({ topic, topicId, partitions }): Promise<Failure | undefined> => {
+    const listed = await new Promise<Result<ListedOffsets, Failure>>((resolve) =>
+      listOffsets(leaders, { topic, partitions, at, isolation: config.shareIsolationLevel }, resolve),
+    );
+    if (!listed.ok) return listed.error;
+    if (listed.value.topicId !== topicId) return { error: 'stale-topic-id' };
+    const found = listed.value.offsets;
+    const offsets = found.flatMap(({ partition, result }) =>
+      result.ok ? [{ topic, topicId, partition, startOffset: result.value.offset }] : [],
+    );
+    const [unlisted] = found.flatMap(({ result }) => (result.ok ? [] : [result.error]));
+    return new Promise((resolve) =>
+      groupRouting.forward('alterShareOffsets', { groupId, offsets, isOnlyMissing: true }, (stored) => {
+        if (stored.ok) for (const { partition } of offsets) ready.push({ topicId, partition });
+        resolve(stored.ok ? unlisted : groupFailure(stored.error));
+      }),
+    );
+  });
+  return { ready, failure: failures.find((failure) => failure !== undefined) };
+}

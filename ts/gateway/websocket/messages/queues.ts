@@ -1,0 +1,63 @@
+import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
+import type { Offset } from '../../../model/offset.js';
+import { acknowledgeTypes, type PartitionAcknowledgements, shareLimits } from '../../../model/share-records.js';
+import { wireError } from './failure.js';
+import { clientHostOf } from './group-members.js';
+import type { MessageHandler } from './handler.js';
+import { startOf } from './starts.js';
+
+const rangesMax = 1_000;
+
+export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, { groupId, memberId, topics, start: wireStart }) => {
+  const start = startOf(wireStart);
+  if (!start.ok) return context.fail(requestId, start.error);
+  if (topics.length === 0) return context.fail(requestId, { error: 'invalid-request', message: 'a member needs topics' });
+  if (start.value?.at === 'offset' || start.value?.at === 'position')
+    return context.fail(requestId, { error: 'invalid-request', message: 'a queue starts at the beginning, the end or a time' });
+  const join = { groupId, memberId, topics, start: start.value, clientId: context.client ?? '', clientHost: clientHostOf(context) };
+  void context.queues
+    .join(join)
+    .then((failure) => (failure === undefined ? context.respond(requestId, { joinQueue: {} }) : context.fail(requestId, failure)));
+};
+
+export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberId, maxRecords, maxWaitMs }) => {
+  const { limits, routing } = context.operations;
+  const sizeMax = Math.min(limits.fetchSizeMax, shareLimits.sizeMax);
+  // Checked beforehand, because giving acquired records back would use up one of their deliveries.
+  if (!context.canSend(sizeMax))
+    return context.fail(requestId, { error: 'overloaded', message: 'too much unread data is buffered; retry shortly' });
+  const groupId = context.queues.groupOf(memberId);
+  void context.queues.acquire(memberId, { recordsMax: maxRecords, sizeMax, waitMs: maxWaitMs }).then((fetched) => {
+    if (!fetched.ok) return context.fail(requestId, fetched.error);
+    const { view } = routing;
+    const partitions = fetched.value.map(({ topicId, partition, result }) => ({
+      topic: view.topicById(topicId)?.name,
+      topicId: topicIdBytes(topicId),
+      partition,
+      ...(result.ok ? result.value : { error: wireError(result.error) }),
+    }));
+    context.respond(requestId, { acquire: { partitions, lockMs: view.groupConfigOf(groupId).shareRecordLockDurationMs } });
+  });
+};
+
+export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, { groupId, memberId, ranges }) => {
+  if (ranges.length > rangesMax)
+    return context.fail(requestId, { error: 'limit-exceeded', message: `a request may contain at most ${rangesMax} ranges` });
+  const partitions: PartitionAcknowledgements[] = [];
+  for (const range of ranges) {
+    const [topicId, type] = [topicIdOf(range.topicId), acknowledgeTypes[range.type]];
+    if (topicId === undefined || type === undefined)
+      return context.fail(requestId, { error: 'invalid-request', message: 'a range needs a topic id of 16 bytes and a type from 0 to 4' });
+    const acknowledgements = [{ first: range.first as Offset, last: range.last as Offset, type }];
+    partitions.push({ topicId, partition: range.partition, acknowledgements });
+  }
+  context.operations.shares.acknowledge({ groupId, memberId }, partitions, (failures) =>
+    context.respond(requestId, { acknowledge: { results: failures.map((failure) => ({ error: failure && wireError(failure) })) } }),
+  );
+};
+
+export const leaveQueue: MessageHandler<'leaveQueue'> = (context, requestId, { groupId, memberId }) => {
+  void context.queues
+    .leave({ groupId, memberId })
+    .then((failure) => (failure === undefined ? context.respond(requestId, { leaveQueue: {} }) : context.fail(requestId, failure)));
+};

@@ -1,0 +1,55 @@
+import { aFunction, aNumber, aSignal, arrayOf, checkedLater, required, type Shape } from '../arguments.js';
+import type { ConsumerRecord } from '../consumer/batch.js';
+import type { Deserializer } from '../serde.js';
+import { aName } from '../transaction/options.js';
+
+export interface QueueOptions<Key, Value> {
+  /** The id of the share group. */
+  readonly group: string;
+  readonly topics: readonly string[];
+  /** Where the group starts in a partition that it has never read. Default: its `share.auto.offset.reset`, which is the end. */
+  readonly from?: 'beginning' | 'end' | { readonly time: number | Date };
+  /** How many records to acquire at once. Their locks run while they wait to be processed. Default: 1. */
+  readonly prefetch?: number;
+  readonly keyDeserializer?: Deserializer<Key>;
+  readonly valueDeserializer?: Deserializer<Value>;
+  /** Receives the errors that the queue continues after: from `eachMessage`, a deserializer, an acknowledgement or a partition. */
+  readonly onError?: (error: unknown) => void;
+  /** Aborting closes the queue without an error. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * A record that is locked for this member. Each method resolves once the cluster has stored the outcome. If it rejects, the record
+ * may be delivered again. Only the first of `acknowledge`, `release` and `reject` has an effect.
+ */
+export interface QueueRecord<Key = Uint8Array | null, Value = Uint8Array | null> extends ConsumerRecord<Key, Value> {
+  /** 1 for the first delivery. */
+  readonly deliveryCount: number;
+  /** The record is done. */
+  acknowledge(): Promise<void>;
+  /** Makes the record available again, unless it has reached the group's delivery limit. */
+  release(): Promise<void>;
+  /** The record cannot be processed, and is never delivered again. */
+  reject(): Promise<void>;
+  /** Restarts the lock timeout, for work that takes longer. */
+  renew(): Promise<void>;
+}
+
+export interface QueueRunOptions<Key, Value> {
+  /** Processes one record. Returning acknowledges it and throwing releases it, unless the function has settled it itself. */
+  readonly eachMessage: (record: QueueRecord<Key, Value>) => unknown;
+  /** How many records are processed at once, in no particular order. Default: 1. */
+  readonly concurrency?: number;
+}
+
+export const queueShape: Shape<QueueOptions<unknown, unknown>> = {
+  group: required(aName),
+  topics: required(arrayOf('topic names', aName)),
+  from: checkedLater,
+  prefetch: aNumber,
+  keyDeserializer: aFunction,
+  valueDeserializer: aFunction,
+  onError: aFunction,
+  signal: aSignal,
+};

@@ -1,0 +1,228 @@
+import type { AcknowledgeType } from '../../../model/share-records.js';
+import type { AcquiredPartition } from '../../../wire/proto/generated/messages.js';
+import { checkOptions, checkRange } from '../arguments.js';
+import { invokeCallback } from '../callbacks.js';
+import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
+import { type ConsumerRecord, deserializeRecord } from '../consumer/batch.js';
+import { startAt } from '../consumer/start.js';
+import type { Context } from '../context.js';
+import { deferred } from '../deferred.js';
+import { fromWireError, invalidArgument } from '../errors.js';
+import { runShape } from '../group/options.js';
+import { defaultDeserializer } from '../serde.js';
+import { Acknowledgements, type Lock } from './acknowledgements.js';
+import { type AcquiredRecords, readAcquired } from './acquired.js';
+import { QueueMembership } from './membership.js';
+import { type QueueOptions, type QueueRecord, type QueueRunOptions, queueShape } from './options.js';
+
+/** An acquired record that the application has not asked for yet. */
+interface Buffered extends Readonly<AcquiredRecords['records'][number]> {
+  readonly topic: string;
+  readonly lock: Lock;
+  readonly lockedUntil: number;
+}
+
+/** The server's limit on the records of one request. */
+const recordsMax = 5_000;
+
+/**
+ * A member of a share group. Each record goes to one member at a time, which acknowledges, releases or rejects it. Use `run`, or
+ * iterate with `for await` and settle each record yourself.
+ */
+export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
+  readonly #context: Context;
+  readonly #options: QueueOptions<Key, Value>;
+  readonly #prefetch: number;
+  readonly #membership: QueueMembership;
+  readonly #acknowledgements: Acknowledgements;
+  readonly #onClosed: () => void;
+  readonly #stopListening: () => void;
+  #buffered: Buffered[] = [];
+  /** The calls that wait for a record, oldest first. They get undefined when the queue closes. */
+  readonly #takers: ((record: QueueRecord<Key, Value> | undefined | Promise<never>) => void)[] = [];
+  readonly #handlers = new Set<Promise<unknown>>();
+  #isAcquiring = false;
+  #lockMs = 0;
+  #closing: Promise<void> | undefined;
+
+  /** Internal. Use `Client.queue`. */
+  constructor(context: Context, options: QueueOptions<Key, Value>, onClosed: () => void) {
+    checkOptions('queue', options, queueShape);
+    const { group: groupId, topics, from, signal } = options;
+    if (topics.length === 0) throw invalidArgument('a queue needs at least one topic');
+    this.#context = context;
+    this.#options = options;
+    this.#prefetch = checkRange('prefetch', options.prefetch ?? 1, 1, recordsMax);
+    this.#acknowledgements = new Acknowledgements(context, groupId);
+    const onLost = () => this.#releaseBuffered();
+    this.#membership = new QueueMembership(context, { groupId, topics, start: from && startAt(from) }, onLost);
+    this.#onClosed = onClosed;
+    const close = () => void this.close();
+    const stopListening = context.connection.listen({ onLost });
+    signal?.addEventListener('abort', close);
+    this.#stopListening = () => {
+      stopListening();
+      signal?.removeEventListener('abort', close);
+    };
+    if (signal?.aborted) queueMicrotask(close);
+    else this.ready().catch(() => undefined);
+  }
+
+  /** Resolves once this member is in the group. Records that are produced from then on are not skipped by a start at the end. */
+  async ready(): Promise<void> {
+    await this.#membership.join();
+  }
+
+  [Symbol.asyncIterator](): AsyncIterableIterator<QueueRecord<Key, Value>> {
+    const iterator: AsyncIterableIterator<QueueRecord<Key, Value>> = {
+      next: () => this.#take().then((value) => (value === undefined ? { done: true, value } : { done: false, value })),
+      [Symbol.asyncIterator]: () => iterator,
+    };
+    return iterator;
+  }
+
+  /** Calls `eachMessage` for every record until the queue is closed. Rejects only if the queue cannot be read at all. */
+  async run(options: QueueRunOptions<Key, Value>): Promise<void> {
+    checkOptions('run', options, runShape);
+    const length = checkRange('concurrency', options.concurrency ?? 1, 1, recordsMax);
+    const handle = async (record: QueueRecord<Key, Value>) => {
+      try {
+        await options.eachMessage(record);
+        void record.acknowledge();
+      } catch (error) {
+        void record.release();
+        this.#report(error);
+      }
+    };
+    const work = async () => {
+      for await (const record of this) {
+        const handler = handle(record);
+        this.#handlers.add(handler);
+        await handler;
+        this.#handlers.delete(handler);
+      }
+    };
+    await Promise.all(Array.from({ length }, work));
+    await this.#closing;
+  }
+
+  /**
+   * Ends the loops, waits for the calls of `eachMessage` and for the acknowledgements, and releases all other records. It waits at
+   * most for the lock duration, and `closeTimeoutMs` without a connection. Do not await it inside `eachMessage`.
+   */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    const { connection, clock, closeTimeoutMs } = this.#context;
+    this.#stopListening();
+    for (const taker of this.#takers.splice(0)) taker(undefined);
+    this.#releaseBuffered();
+    const { promise: gaveUp, resolve } = deferred();
+    const giveUp = () => resolve();
+    const cancels = [
+      clock.after(this.#lockMs, giveUp),
+      whenDisconnectedFor(connection, clock, closeTimeoutMs, giveUp),
+      connection.listen({ onEnd: giveUp }),
+    ];
+    // A handler may be closing the queue before it has been registered.
+    await Promise.resolve();
+    await Promise.race([Promise.all(this.#handlers).then(() => this.#acknowledgements.flush()), gaveUp]);
+    for (const cancel of cancels) cancel();
+    await this.#membership.close();
+    this.#onClosed();
+  }
+
+  #take(): Promise<QueueRecord<Key, Value> | undefined> {
+    if (this.#closing !== undefined) return Promise.resolve(undefined);
+    const taken = new Promise<QueueRecord<Key, Value> | undefined>((resolve) => this.#takers.push(resolve));
+    this.#handOut();
+    if (this.#takers.length > 0 && !this.#isAcquiring) void this.#acquire();
+    return taken;
+  }
+
+  #handOut(): void {
+    const now = this.#context.clock.monotonicMs();
+    while (this.#takers.length > 0) {
+      const next = this.#buffered.shift();
+      if (next === undefined) return;
+      // A record whose lock has expired may already be with another member.
+      const record = now < next.lockedUntil ? this.#deliver(next) : undefined;
+      if (record !== undefined) this.#takers.shift()?.(record);
+    }
+  }
+
+  /** Records are acquired only while the application waits for one, so a busy member leaves them to the others. */
+  async #acquire(): Promise<void> {
+    this.#isAcquiring = true;
+    try {
+      while (this.#takers.length > 0) {
+        const [memberId, { partitions, lockMs }] = await this.#membership.acquire(() => Math.max(this.#prefetch, this.#takers.length));
+        const lockedUntil = this.#context.clock.monotonicMs() + lockMs;
+        this.#lockMs = lockMs;
+        for (const acquired of partitions) {
+          const { topicId, partition } = acquired;
+          await this.#buffer(acquired, { memberId, topicId, partition, durationMs: lockMs }, lockedUntil);
+        }
+        if (this.#closing === undefined) this.#handOut();
+        else this.#releaseBuffered();
+      }
+    } catch (error) {
+      for (const taker of this.#takers.splice(0)) taker(Promise.reject(error));
+    }
+    this.#isAcquiring = false;
+  }
+
+  /** Records that cannot be read stay locked, so that their deliveries are not used up in an instant. */
+  async #buffer(acquired: AcquiredPartition, lock: Lock, lockedUntil: number): Promise<void> {
+    const { topic, partition, error } = acquired;
+    try {
+      if (error !== null) throw fromWireError(error, `${topic}-${partition}`);
+      const { records, gaps } = await readAcquired(acquired, this.#context);
+      for (const [first, last] of gaps) void this.#acknowledgements.add(lock, first, last, 'gap');
+      for (const each of records) this.#buffered.push({ ...each, topic, lock, lockedUntil });
+    } catch (failure) {
+      this.#report(failure);
+    }
+  }
+
+  /** Returns undefined if a deserializer throws. The record is then released, as another member may be able to read it. */
+  #deliver({ record, deliveryCount, topic, lock: sharedLock }: Buffered): QueueRecord<Key, Value> | undefined {
+    const { keyDeserializer: key = defaultDeserializer, valueDeserializer: value = defaultDeserializer } = this.#options;
+    let lock = sharedLock;
+    let settled: Promise<void> | undefined;
+    const send = (type: AcknowledgeType) => {
+      const sent = this.#acknowledgements.add(lock, record.offset, record.offset, type);
+      sent.catch((error) => this.#report(error));
+      return sent;
+    };
+    const settle = (type: AcknowledgeType) => () => {
+      settled ??= send(type);
+      return settled;
+    };
+    const renew = () => {
+      // The record's lock no longer ends with those of its neighbors.
+      lock = { ...lock };
+      return settled ?? send('renew');
+    };
+    const methods = { acknowledge: settle('accept'), release: settle('release'), reject: settle('reject'), renew };
+    try {
+      const fields = deserializeRecord(record, { topic, partition: lock.partition }, { key, value }) as ConsumerRecord<Key, Value>;
+      return { ...fields, deliveryCount, ...methods };
+    } catch (error) {
+      void methods.release();
+      this.#report(error);
+      return undefined;
+    }
+  }
+
+  #releaseBuffered(): void {
+    for (const { lock, record } of this.#buffered.splice(0)) void this.#acknowledgements.add(lock, record.offset, record.offset, 'release');
+  }
+
+  #report(error: unknown): void {
+    invokeCallback(this.#options.onError, error);
+  }
+}
