@@ -75,7 +75,7 @@ const rules = [
   },
   {
     name: 'pure-groups',
-    from: { path: '^ts/coordinator/(assignors|group|modern|records)/', pathNot: '\\.test\\.ts$' },
+    from: { path: '^ts/coordinator/(assignors|group|modern|records|share)/', pathNot: '\\.test\\.ts$' },
     to: { path: '^(ts/coordinator/[^/]+$|ts/model/ports\\.|(node:)?(timers|perf_hooks)$)' },
   },
   {

@@ -5,8 +5,8 @@ import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { type Driver, killDrivers } from '../support/driver.mjs';
 import { eventually, KafkaCluster } from '../support/kafka/cluster.js';
 import { killAll } from '../support/node-process.mjs';
-import type { ClientUnderTest } from './client-suite.js';
 import { confluentKafka, franzGo, java } from './client-libraries.js';
+import type { ClientUnderTest } from './client-suite.js';
 import { createTopic, kcat } from './kafka-clients.js';
 import { KafkaTools, killKafkaTools } from './kafka-tools.js';
 import { bootstrapOf, crashNode } from './transaction-cluster.js';
@@ -135,7 +135,9 @@ test('a classic group migrates while it runs, and back', { timeout: testMs }, as
   await group.expectNoRepeats();
 });
 
-test('kafka-groups and kafka-consumer-groups show a group, and change it only once it is empty', { timeout: testMs }, async () => {
+test('kafka-groups and kafka-consumer-groups show a group, and change it only once it is empty', {
+  timeout: testMs,
+}, async () => {
   const tools = new KafkaTools(bootstrapOf(cluster));
   const run = (...args: readonly string[]) => tools.run('kafka-consumer-groups', ['--group', 'shown', ...args]);
   const output = async (...args: readonly string[]) => Object.values(await run(...args)).join('\n');

@@ -45,8 +45,10 @@ async function produce(isOver: () => boolean): Promise<readonly number[]> {
   const producer = client.producer();
   const endOffsets = Array.from({ length: partitionsCount }, () => 0);
   for (let round = 0; isRunning && !isOver(); round++) {
-    const sends = endOffsets.map((_, partition) => producer.send({ topic: 'mixed', partition, key: `k${round % 3}`, value: 'x' }));
-    for (const { partition, offset } of await Promise.all(sends)) endOffsets[partition] = offset + 1;
+    const sends = endOffsets.map((_, partition) =>
+      producer.send({ topic: 'mixed', partition, key: `k${round % 3}`, value: 'x' }),
+    );
+    for (const { partition, offset = Number.NaN } of await Promise.all(sends)) endOffsets[partition] = offset + 1;
     await sleep(60);
   }
   return endOffsets;
@@ -71,10 +73,13 @@ async function expectWorking(expected: readonly RunningMember[]): Promise<void> 
   const since = Date.now();
   const progress = () => {
     const owners = new Map<number, string>();
-    for (const event of members.events) if (event.type === 'processed' && event.at > since) owners.set(event.partition, event.member);
+    for (const event of members.events)
+      if (event.type === 'processed' && event.at > since) owners.set(event.partition, event.member);
     return { partitionsCount: owners.size, names: [...new Set(owners.values())].sort(), failures: members.failures };
   };
-  await expect.poll(progress, patience).toEqual({ partitionsCount, names: expected.map(({ name }) => name).sort(), failures: [] });
+  await expect
+    .poll(progress, patience)
+    .toEqual({ partitionsCount, names: expected.map(({ name }) => name).sort(), failures: [] });
 }
 
 test('every record is processed, none again after its commit, and no partition has two owners', async () => {

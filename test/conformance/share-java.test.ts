@@ -41,8 +41,12 @@ beforeAll(async () => {
 async function newQueue(name: string, partitions: number, groupConfigs: Readonly<Record<string, string>> = {}): Promise<void> {
   await createTopic(cluster.processes.node(1).gateway, name, {}, partitions);
   const all = Object.entries({ 'share.auto.offset.reset': 'earliest', ...groupConfigs });
-  const resources = [{ resourceType: 32, resourceName: name, configs: all.map(([name, value]) => ({ name, configOperation: 0, value })) }];
-  expect((await cluster.request(1, incrementalAlterConfigs, { resources, validateOnly: false })).responses).toMatchObject([{ errorCode: 0 }]);
+  const resources = [
+    { resourceType: 32, resourceName: name, configs: all.map(([name, value]) => ({ name, configOperation: 0, value })) },
+  ];
+  expect((await cluster.request(1, incrementalAlterConfigs, { resources, validateOnly: false })).responses).toMatchObject([
+    { errorCode: 0 },
+  ]);
   await cluster.untilMetadataApplied();
 }
 
@@ -87,7 +91,11 @@ test('a committed group skips aborted transactions, and `record_limit` splits a 
   await newQueue('committed', 1, { 'share.isolation.level': 'read_committed' });
   const target = { name: 'committed', leader: (await cluster.partitionOf('committed'))?.leaderId ?? -1 };
   const producer = await RawProducer.start(cluster, 'producer', 'KIP-890');
-  for (const [letter, outcome] of [['x', 'abort'], ['a', 'commit'], ['y', 'abort']] as const) {
+  for (const [letter, outcome] of [
+    ['x', 'abort'],
+    ['a', 'commit'],
+    ['y', 'abort'],
+  ] as const) {
     await producer.write(letter.charCodeAt(0), target);
     await producer.end(outcome);
   }

@@ -15,6 +15,7 @@ import type { Result } from '../../ts/model/result.js';
 import { copierOf } from '../../ts/native/copy.js';
 import { watchDoorbell } from '../../ts/native/wakeup.js';
 import { newDirectory } from './directory.js';
+import { FakeGroupCluster } from './fake-group-cluster.js';
 import { openDirectory, opened } from './store.js';
 
 export const settings = {
@@ -53,6 +54,7 @@ export async function startLink(memory = 64 << 20) {
     onOffline: () => undefined,
     onNoSpace: () => undefined,
     coordinators: coordinatorDefaults,
+    cluster: new FakeGroupCluster(),
     onGroupsProblem: () => undefined,
     log: { debug: () => undefined, info: () => undefined },
   };

@@ -1,4 +1,3 @@
-import { groupConfigSettingsOf } from '../model/group-config.js';
 import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
@@ -9,6 +8,7 @@ import { selectBusiest } from '../gateway/traffic.js';
 import { assert } from '../model/assert.js';
 import type { HostResult, PartitionName } from '../model/assignment.js';
 import type { BrokerConfig } from '../model/broker-config.js';
+import { groupConfigSettingsOf } from '../model/group-config.js';
 import type { TopicId } from '../model/ids.js';
 import { offsetsTopic, transactionsTopic } from '../model/internal-topics.js';
 import type { LogLevel } from '../model/log-level.js';

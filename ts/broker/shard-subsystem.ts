@@ -1,8 +1,8 @@
-import type { GroupCluster } from '../model/group-cluster.js';
 import type { CoordinatorSettings } from '../coordinator/settings.js';
 import { ShardGroups } from '../coordinator/shard-groups.js';
 import { assert } from '../model/assert.js';
 import type { PartitionName } from '../model/assignment.js';
+import type { GroupCluster } from '../model/group-cluster.js';
 import type { Clock, DebugLog } from '../model/ports.js';
 import type { IsrProposal, RoleUpdate } from '../model/replication.js';
 import { LogStore } from '../native/log.js';

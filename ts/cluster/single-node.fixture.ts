@@ -1,5 +1,5 @@
-import { defaultGroupConfigSettings } from '../model/group-config.js';
 import { metadataVersions } from '../model/cluster.js';
+import { defaultGroupConfigSettings } from '../model/group-config.js';
 import type { Clock } from '../model/ports.js';
 import type { TopicDefaults } from '../model/topic-config.js';
 import type { ControlPlaneEvents, ControlPlaneOptions } from './control-plane.js';
@@ -38,7 +38,7 @@ export function singleNodeOptions(node: SingleNode): ControlPlaneOptions {
       defaults: { partitions, replicationFactor: 1, partitionsMax: 1000 },
       offsetsTopic,
       transactionsTopic: { configs: {} },
- groupSettings: defaultGroupConfigSettings,
+      groupSettings: defaultGroupConfigSettings,
     },
   };
 }

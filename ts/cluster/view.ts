@@ -1,6 +1,6 @@
+import { type ClusterNode, noNode } from '../model/cluster.js';
 import type { GroupConfig, GroupConfigSettings } from '../model/group-config.js';
 import { type GroupConfigChanges, GroupConfigTable } from '../model/group-config-table.js';
-import { type ClusterNode, noNode } from '../model/cluster.js';
 import type { TopicId } from '../model/ids.js';
 import type { ClusterView, TopicRoute } from '../model/ports.js';
 import type { TopicConfigs, TopicDefaults } from '../model/topic-config.js';

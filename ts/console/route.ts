@@ -16,7 +16,8 @@ export function routeOf(hash: string): Route {
   const [first = '', name = '', tab = 'records', ...more] = hash.replace(/^#?\/?/, '').split('/');
   if (more.length > 0) return { view: 'not-found' };
   if (first === '' || (first === 'topics' && name === '')) return { view: 'topics' };
-  if ((first === 'node' || first === 'cluster' || first === 'transactions' || first === 'groups') && name === '') return { view: first };
+  if ((first === 'node' || first === 'cluster' || first === 'transactions' || first === 'groups') && name === '')
+    return { view: first };
   const groupId = first === 'groups' && hash.endsWith(`/${name}`) ? decoded(name) : undefined;
   if (groupId !== undefined) return { view: 'group', groupId };
   const topic = decoded(name);

@@ -7,7 +7,16 @@ import type { Clock, ProducerIdentity } from '../model/ports.js';
 import { failed } from '../model/result.js';
 import type { CoordinatorCounters } from './counters.js';
 import { matchesFilter, toListedGroup } from './group/describe.js';
-import { canDiscard, type Group, hasMembers, membersCountOf, newGroup, nextDeadline, type RequestId, restoreGroup } from './group/group.js';
+import {
+  canDiscard,
+  type Group,
+  hasMembers,
+  membersCountOf,
+  newGroup,
+  nextDeadline,
+  type RequestId,
+  restoreGroup,
+} from './group/group.js';
 import { responseForMissingGroup } from './group/missing.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { type GroupEvent, step } from './group/step.js';
@@ -132,7 +141,7 @@ export class Serving {
     const group = this.#groups.get(groupId)?.group;
     if (group === undefined) return sizeMax;
     if (operation === 'commit') return 2 * sizeMax;
-    return group.stored.offsetsCount > 0 ? 3 * sizeMax : sizeMax;
+    return group.stored.offsetsCount + group.stored.shares.count > 0 ? 3 * sizeMax : sizeMax;
   }
 
   /** Calls back once the listed state is durable. */
@@ -146,7 +155,7 @@ export class Serving {
   /** Removes a deleted topic's offsets and calls back once the removal is durable. */
   forgetTopic(deleted: DeletedTopic, done: () => void): void {
     for (const entry of this.#groups.values())
-      if (entry.group.stored.offsets.has(deleted.topic) || this.#inTransactions.has(entry))
+      if (entry.group.stored.offsets.has(deleted.topic) || entry.group.stored.shares.count > 0 || this.#inTransactions.has(entry))
         this.#step(entry, { kind: 'topic-deleted', ...deleted });
     this.#appender.after(this.#appender.appended, done);
   }
@@ -293,6 +302,9 @@ function epochOf({ stored, generationId }: Group): number {
 }
 
 function addsToGroup(request: GroupRequest, group: Group | undefined): boolean {
+  if (request.operation === 'openShareState') return group !== undefined && group.stored.shares.get(request) === undefined;
+  if (request.operation === 'alterShareOffsets')
+    return request.offsets.some((each) => group?.stored.shares.get(each) === undefined) || group === undefined;
   const members = group?.stored.modern?.members;
   if (request.operation === 'join') return request.memberId === '' || members?.has(request.memberId) === false;
   if (request.operation !== 'consumerHeartbeat' && request.operation !== 'shareHeartbeat') return request.operation === 'commit';

@@ -298,7 +298,8 @@ export class Gateway implements Deadline {
     const { clock } = this.#ports;
     const startedMs = clock.monotonicMs();
     const mustWait = (waitedMs: number) =>
-      waitedMs < options.waitMs && (this.#hasRequestsInFlight() || (waitedMs < membersDrainMs && this.#connectionPorts.members.count > 0));
+      waitedMs < options.waitMs &&
+      (this.#hasRequestsInFlight() || (waitedMs < membersDrainMs && this.#connectionPorts.members.count > 0));
     while (mustWait(clock.monotonicMs() - startedMs)) await new Promise<void>((resolve) => void clock.after(5, resolve));
     return !this.#hasRequestsInFlight();
   }

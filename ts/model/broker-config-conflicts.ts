@@ -1,7 +1,7 @@
 // Checks that individually valid broker settings are consistent with each other.
 
-import { groupConfigSettingsConflict } from './group-config.js';
 import type { BrokerConfig, BrokerSettingName } from './broker-config.js';
+import { groupConfigSettingsConflict } from './group-config.js';
 import { type Address, formatAddress, isWildcard } from './quantities.js';
 import { topicDefaultsConflict } from './topic-defaults.js';
 
@@ -15,7 +15,9 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
   const exposed = [...config.kafka, config.gateway, peer].find((address) => address !== undefined && !isLoopback(address.host));
   if (exposed !== undefined && !insecure)
     return `${formatAddress(exposed)} is not a loopback address and no security is configured: bind to 127.0.0.1, or pass --insecure`;
-  return advertisedConflict(config) ?? groupConfigSettingsConflict(config) ?? topicDefaultsConflict(config, config['message-size-max']);
+  return (
+    advertisedConflict(config) ?? groupConfigSettingsConflict(config) ?? topicDefaultsConflict(config, config['message-size-max'])
+  );
 }
 
 function clusterConflict(config: BrokerConfig): string | undefined {

@@ -178,9 +178,24 @@ export const errors = {
 
   'group-id-not-found': { code: 80, kafka: 69, retry: 'never', text: 'the group does not exist' },
   'non-empty-group': { code: 81, kafka: 68, retry: 'never', text: 'the group has members; stop them first' },
-  'unknown-member-id': { code: 82, kafka: 25, retry: 'never', text: 'the member is no longer in the group and has lost its partitions; join again' },
-  'stale-member-epoch': { code: 83, kafka: 113, retry: 'never', text: 'the member epoch is stale; the partition may have moved to another member' },
-  'unreleased-instance-id': { code: 84, kafka: 111, retry: 'later', text: 'another member of the group still has this instance ID' },
+  'unknown-member-id': {
+    code: 82,
+    kafka: 25,
+    retry: 'never',
+    text: 'the member is no longer in the group and has lost its partitions; join again',
+  },
+  'stale-member-epoch': {
+    code: 83,
+    kafka: 113,
+    retry: 'never',
+    text: 'the member epoch is stale; the partition may have moved to another member',
+  },
+  'unreleased-instance-id': {
+    code: 84,
+    kafka: 111,
+    retry: 'later',
+    text: 'another member of the group still has this instance ID',
+  },
   'fenced-instance-id': { code: 85, kafka: 82, retry: 'never', text: 'another member has taken over this instance ID' },
   'unsupported-assignor': { code: 86, kafka: 112, retry: 'never', text: 'the assignor is unknown; use uniform or range' },
   'invalid-regular-expression': { code: 87, kafka: 128, retry: 'never', text: 'the regular expression is invalid' },

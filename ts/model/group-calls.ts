@@ -4,7 +4,16 @@ import type { CommitGroupOffsets, FetchGroupOffsets } from './group-offsets.js';
 import type { GroupOperations } from './group-requests.js';
 
 /** The operations that any node can send to a coordinator. Each is safe to repeat, and has a row in proxy/group-calls.ts. */
-export type ForwardedOperation = 'consumerHeartbeat' | 'shareHeartbeat' | 'awaitChange' | 'overview' | 'deleteGroup' | 'describeShareOffsets' | 'alterShareOffsets' | 'openShareState' | 'writeShareState';
+export type ForwardedOperation =
+  | 'consumerHeartbeat'
+  | 'shareHeartbeat'
+  | 'awaitChange'
+  | 'overview'
+  | 'deleteGroup'
+  | 'describeShareOffsets'
+  | 'alterShareOffsets'
+  | 'openShareState'
+  | 'writeShareState';
 
 /** Its result is the coordinator's response, even if that is a rejection. */
 export interface OperationCall {

@@ -1,7 +1,7 @@
-import type { GroupConfig } from './group-config.js';
-import type { GroupConfigTable } from './group-config-table.js';
 import type { ClusterNode, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from './cluster.js';
 import type { Failure } from './errors.js';
+import type { GroupConfig } from './group-config.js';
+import type { GroupConfigTable } from './group-config-table.js';
 import type { TopicId } from './ids.js';
 import type { LogLevel } from './log-level.js';
 import type { NodeSetting } from './node-settings.js';

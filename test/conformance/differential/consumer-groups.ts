@@ -29,7 +29,8 @@ export async function rejectedHeartbeats(broker: BrokerProbe): Promise<void> {
     'the instance ID of another member': { instanceId: 'static', memberEpoch: 1 },
     'a static leave without an instance ID': { memberEpoch: -2 },
   };
-  for (const [label, change] of Object.entries(changes)) await broker.probe(label, consumerGroupHeartbeat, { ...join, ...change });
+  for (const [label, change] of Object.entries(changes))
+    await broker.probe(label, consumerGroupHeartbeat, { ...join, ...change });
   await broker.probe('missing groups', consumerGroupDescribe, { groupIds: ['unknown', ''], includeAuthorizedOperations: false });
 }
 

@@ -24,7 +24,9 @@ async function connectTo(...nodeIds: number[]): Promise<Client> {
 }
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start(await newDirectory(), { options: [...smallInternalTopics, '--group-share-record-lock-duration-ms', '3000'] });
+  cluster = await ProcessCluster.start(await newDirectory(), {
+    options: [...smallInternalTopics, '--group-share-record-lock-duration-ms', '3000'],
+  });
   client = await connectTo(1);
 }, 60_000);
 
@@ -61,7 +63,8 @@ test('members on different nodes share the records, and each is processed once',
   const queues = members.map((member) => queueOf(member, 'shared', { prefetch: 5, onError: (error) => errors.push(error) }));
   const seen = queues.map((): unknown[] => []);
   const runs = queues.map((queue, index) => queue.run({ concurrency: 3, eachMessage: ({ value }) => seen[index]?.push(value) }));
-  const assigned = async () => (await client.admin.describeGroup('shared')).members.map(({ assignment }) => assignment[0]?.partitions.length);
+  const assigned = async () =>
+    (await client.admin.describeGroup('shared')).members.map(({ assignment }) => assignment[0]?.partitions.length);
   await expect.poll(assigned, patience).toEqual([1, 1, 1]);
   await fill('shared', numbers(90), 3);
   await expect.poll(() => lagsOf('shared'), patience).toEqual([0, 0, 0]);
@@ -136,7 +139,9 @@ test('the group commands show a group, refuse to change it while it is active, a
     cli.run(['group', 'reset', 'cli', '--to=-5']),
   ]);
   expect(list).toContain('cli\tshare\tStable\t1\t3\n');
-  expect(described).toMatch(/^share group cli: Stable, 1 member, lag 3, .*\n\nmember .*\n\w+ .* cli:0\n\ntopic .*\ncli +0 +1 +4 +3 +\w+\n$/);
+  expect(described).toMatch(
+    /^share group cli: Stable, 1 member, lag 3, .*\n\nmember .*\n\w+ .* cli:0\n\ntopic .*\ncli +0 +1 +4 +3 +\w+\n$/,
+  );
   expect([active, missing, wrong]).toMatchObject([
     { status: 1, stderr: expect.stringContaining('is active') },
     { status: 1, stderr: expect.stringMatching(/'clii' does not exist.*cli/) },

@@ -58,7 +58,8 @@ function join(client: Client, name: string, seen: number[], options: Partial<Gro
 }
 
 const sorted = (numbers: readonly number[]) => numbers.toSorted((a, b) => a - b);
-const expectAll = (seen: readonly number[], numbers: readonly number[]) => expect.poll(() => sorted(seen), patience).toEqual(numbers);
+const expectAll = (seen: readonly number[], numbers: readonly number[]) =>
+  expect.poll(() => sorted(seen), patience).toEqual(numbers);
 
 test('members on different nodes share a topic, only moving partitions are revoked, and clean handovers repeat nothing', async () => {
   const append = await numbersTopic('shared', 6);
@@ -124,7 +125,11 @@ test('the coordinator rejects the transaction of a former owner, so each record 
   await numbersTopic('output', 1);
   await append(3);
   const options = { group: 'copiers', topics: ['input'], from: 'beginning', autoCommit: false } as const;
-  const copyOneBatch = async (client: Client, transactionalId: string, beforeCommit?: (consumer: GroupConsumer) => Promise<void>) => {
+  const copyOneBatch = async (
+    client: Client,
+    transactionalId: string,
+    beforeCommit?: (consumer: GroupConsumer) => Promise<void>,
+  ) => {
     const consumer = client.consumer(options);
     for await (const { records } of consumer.batches()) {
       await client.producer({ transactionalId }).transaction(async (tx) => {
@@ -152,7 +157,9 @@ test('the coordinator rejects the transaction of a former owner, so each record 
 test('consume --group continues exactly after the last record that the previous run printed', async () => {
   const numbers = await (await numbersTopic('printed', 2))(10);
   const consume = async (...args: readonly string[]) =>
-    linesOf(await commandsAt(cluster.gateways[1] ?? '').out(['consume', 'printed', '--group', 'cli', '--from', 'beginning', ...args]));
+    linesOf(
+      await commandsAt(cluster.gateways[1] ?? '').out(['consume', 'printed', '--group', 'cli', '--from', 'beginning', ...args]),
+    );
   const first = await consume('--max', '7');
   const rest = await consume('--idle-exit', '0.05');
   expect([first.length, sorted([...first, ...rest].map(Number))]).toEqual([7, numbers]);

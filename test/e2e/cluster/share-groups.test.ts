@@ -46,7 +46,12 @@ async function newQueue(leader: number, letters: string, partitionsCount = 1) {
     topicId,
     append: async (values: string, index = 0) => {
       const topicData = [{ name, partitionData: [{ index, records: batchOf([...values], Date.now()) }] }];
-      const { responses } = await cluster.request(leader, produce, { transactionalId: null, acks: -1, timeoutMs: 30_000, topicData }, 12);
+      const { responses } = await cluster.request(
+        leader,
+        produce,
+        { transactionalId: null, acks: -1, timeoutMs: 30_000, topicData },
+        12,
+      );
       expect(responses[0]?.partitionResponses[0]?.errorCode).toBe(0);
     },
     reset: async (startOffset: number) => {
@@ -54,10 +59,13 @@ async function newQueue(leader: number, letters: string, partitionsCount = 1) {
       return errorName((await cluster.request(coordinator, alterShareGroupOffsets, { groupId: name, topics })).errorCode);
     },
     offsets: async () => {
-      const { groups } = await cluster.request(coordinator, describeShareGroupOffsets, { groups: [{ groupId: name, topics: null }] });
+      const { groups } = await cluster.request(coordinator, describeShareGroupOffsets, {
+        groups: [{ groupId: name, topics: null }],
+      });
       return groups[0]?.topics.flatMap((topic) => topic.partitions.map(({ startOffset, lag }) => ({ startOffset, lag })));
     },
-    open: (memberId: string, nodeId = leader) => RawShareSession.open(cluster.addressOf(nodeId), name, memberId, topicId, partitions),
+    open: (memberId: string, nodeId = leader) =>
+      RawShareSession.open(cluster.addressOf(nodeId), name, memberId, topicId, partitions),
   };
   await eventually(async () => expect(await queue.reset(0)).toBe('NONE'));
   if (letters !== '') await queue.append(letters);
@@ -137,7 +145,10 @@ test('a group is described, and is reset or loses its offsets only while it has 
   expect(await (await queue.open('member')).deliveries()).toEqual(['b/1', 'c/1']);
   const topics = [{ topicName: name }, { topicName: 'missing' }];
   const { responses } = await cluster.request(coordinator, deleteShareGroupOffsets, { groupId: name, topics });
-  expect([responses.map(({ errorCode }) => errorName(errorCode)), await queue.offsets()]).toEqual([['NONE', 'UNKNOWN_TOPIC_OR_PARTITION'], []]);
+  expect([responses.map(({ errorCode }) => errorName(errorCode)), await queue.offsets()]).toEqual([
+    ['NONE', 'UNKNOWN_TOPIC_OR_PARTITION'],
+    [],
+  ]);
 });
 
 test('outcomes and delivery counts survive the death of the node that is both leader and coordinator', async () => {

@@ -19,7 +19,9 @@ async function startGroup(sessionTimeoutMs: number, ...options: readonly string[
   await client.request({ createTopic: { name: 't', partitions: 6 } });
   // Creates the offsets topic before any session is running.
   await client.request({ fetchOffsets: { groupId: 'g' } });
-  const all = await Promise.all(cluster.gateways.map((gateway) => WebSocketMember.join(gateway, { groupId: 'g', topics: ['t'] })));
+  const all = await Promise.all(
+    cluster.gateways.map((gateway) => WebSocketMember.join(gateway, { groupId: 'g', topics: ['t'] })),
+  );
   await expect.poll(() => all.map(({ owned }) => owned.length), { timeout: 30_000 }).toEqual([2, 2, 2]);
   const described = await client.request({ describeGroup: { groupId: 'g' } });
   const coordinatorId = described.body === 'describeGroup' ? described.describeGroup.coordinatorId : expect.unreachable();

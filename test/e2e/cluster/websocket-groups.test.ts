@@ -43,7 +43,7 @@ const all = [0, 1, 2, 3, 4, 5].map((partition) => `t-${partition}`);
 const ownedBy = (...owners: readonly WebSocketMember[]) => owners.flatMap(({ owned }) => owned).sort();
 
 async function join(nodeId: number, groupId: string, request: Draft<JoinGroupRequest> = {}): Promise<WebSocketMember> {
-  const member = await WebSocketMember.join(cluster.addressesOf(nodeId).gateway, { groupId, topics: ['t'], ...request });
+  const member = await WebSocketMember.join(cluster.addressesOf(nodeId).gateway, { topics: ['t'], ...request, groupId });
   members.push(member);
   return member;
 }
@@ -51,7 +51,9 @@ async function join(nodeId: number, groupId: string, request: Draft<JoinGroupReq
 /** Joins one member through each of the nodes, and waits until they share the topic evenly. */
 async function joinEach(groupId: string, nodeIds: readonly number[]): Promise<readonly WebSocketMember[]> {
   const joined = await Promise.all(nodeIds.map((nodeId) => join(nodeId, groupId)));
-  await expect.poll(() => joined.map(({ owned }) => owned.length), { timeout: 30_000 }).toEqual(joined.map(() => 6 / joined.length));
+  await expect
+    .poll(() => joined.map(({ owned }) => owned.length), { timeout: 30_000 })
+    .toEqual(joined.map(() => 6 / joined.length));
   expect(ownedBy(...joined)).toEqual(all);
   return joined;
 }
@@ -80,7 +82,11 @@ describe('members', () => {
     await first.untilAssigned(3);
     const moving = all.find((place) => !first.assigned.includes(place)) ?? '';
     const epoch = first.assignment?.memberEpoch;
-    expect([await first.heartbeat(), await second.heartbeat(), second.assigned]).toEqual(['groupHeartbeat', 'groupHeartbeat', []]);
+    expect([await first.heartbeat(), await second.heartbeat(), second.assigned]).toEqual([
+      'groupHeartbeat',
+      'groupHeartbeat',
+      [],
+    ]);
     expect(await first.commit(moving, 1)).toBe('commitOffsets');
     await first.acknowledge();
     await second.untilAssigned(3);
@@ -92,12 +98,16 @@ describe('members', () => {
     const producer = init.body === 'initTransactions' ? init.initTransactions.producer : expect.unreachable();
     const send = async (place: string) => {
       const claim = { groupId: 'handover', memberId: first.memberId, memberEpoch: epoch };
-      return outcomeOf(await first.client.request({ sendOffsets: { transactionalId, producer, ...claim, offsets: [at(place, 4)] } }));
+      return outcomeOf(
+        await first.client.request({ sendOffsets: { transactionalId, producer, ...claim, offsets: [at(place, 4)] } }),
+      );
     };
     expect([await send(moving), await send(first.assigned[0] ?? '')]).toEqual(['stale-member-epoch', 'sendOffsets']);
     // The open transaction holds up only the partition that it has an offset for.
     const { topic, partition } = at(moving, 0);
-    expect(await second.client.request({ fetchOffsets: { groupId: 'handover', topics: [{ topic, partitions: [partition] }] } })).toMatchObject({
+    expect(
+      await second.client.request({ fetchOffsets: { groupId: 'handover', topics: [{ topic, partitions: [partition] }] } }),
+    ).toMatchObject({
       fetchOffsets: { offsets: [{ position: { offset: 1 } }] },
     });
   });
@@ -135,9 +145,21 @@ describe('members', () => {
   });
 
   test.each([1, 2, 3])('an invalid join through node %i gets a clear error and creates no group', async (nodeId) => {
-    const requests = [{ pattern: '(' }, { assignor: 'other' }, { topics: [] }, { groupId: '' }, { topics: ['x'.repeat(2 << 20)] }];
+    const requests = [
+      { pattern: '(' },
+      { assignor: 'other' },
+      { topics: [] },
+      { groupId: '' },
+      { topics: ['x'.repeat(2 << 20)] },
+    ];
     const joined = await Promise.all(requests.map(async (request) => (await join(nodeId, 'invalid', request)).joined));
-    expect(joined).toEqual(['invalid-regular-expression', 'unsupported-assignor', 'invalid-request', 'invalid-request', 'limit-exceeded']);
+    expect(joined).toEqual([
+      'invalid-regular-expression',
+      'unsupported-assignor',
+      'invalid-request',
+      'invalid-request',
+      'limit-exceeded',
+    ]);
     await expect(adminOf(nodeId).describeGroup('invalid')).rejects.toMatchObject({ code: 'group-id-not-found' });
   });
 });
@@ -169,7 +191,9 @@ describe('administration', () => {
       await expect(admin.deleteGroup('a/b')).rejects.toMatchObject(active);
       expect((await rest(nodeId, 'POST', '/a%2Fb/reset', { to: 'latest', dryRun: true }))[0]).toBe(409);
     }
-    expect(outcomeOf(await member.client.request({ commitOffsets: { groupId: 'a/b', offsets: [at('t-0', 2)] } }))).toBe('non-empty-group');
+    expect(outcomeOf(await member.client.request({ commitOffsets: { groupId: 'a/b', offsets: [at('t-0', 2)] } }))).toBe(
+      'non-empty-group',
+    );
     expect((await offsetsOf('a/b'))[0]).toBe(1);
   });
 
@@ -205,7 +229,9 @@ describe('administration', () => {
   test('an invalid reset gets a clear error and changes nothing', async () => {
     await adminOf(1).resetGroupOffsets('kept', { to: { offset: 2 }, topics });
     const codeOf = (groupId: string, reset: object) =>
-      adminOf(2).resetGroupOffsets(groupId, reset as GroupReset).catch(({ code }) => code);
+      adminOf(2)
+        .resetGroupOffsets(groupId, reset as GroupReset)
+        .catch(({ code }) => code);
     expect([
       await codeOf('kept', { to: 'latest', topics: [...topics, { topic: 'missing' }] }),
       await codeOf('kept', { to: 'latest', topics: [{ topic: 't', partitions: [0, 6] }] }),

@@ -33,7 +33,9 @@ function outcomeOf<T>(start: (done: (result: Result<T, Failure>) => void) => voi
 const at = (value: number, topic = 'orders', partition = 0): GroupOffset => ({ topic, partition, offset: offset(value) });
 const commit = (request: CommitGroupOffsets) => outcomeOf<undefined>((done) => operations.groupOffsets.commit(request, done));
 const fetch = (groupId: string, topics?: readonly string[]) =>
-  outcomeOf<readonly GroupOffset[]>((done) => operations.groupOffsets.fetch({ groupId, topics: topics?.map((topic) => ({ topic })) }, done));
+  outcomeOf<readonly GroupOffset[]>((done) =>
+    operations.groupOffsets.fetch({ groupId, topics: topics?.map((topic) => ({ topic })) }, done),
+  );
 
 async function init(transactionalId: string): Promise<TransactionalProducer> {
   const identity = await outcomeOf((done) =>

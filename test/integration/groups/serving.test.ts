@@ -1,4 +1,3 @@
-import { FakeGroupCluster } from '../../support/fake-group-cluster.js';
 import { expect, test } from 'vitest';
 import { CoordinatorCounters } from '../../../ts/coordinator/counters.js';
 import { coordinatorMetrics } from '../../../ts/coordinator/metrics.js';
@@ -10,6 +9,7 @@ import type { CoordinatorLog } from '../../../ts/model/group-ports.js';
 import type { GroupRequest, GroupResponse } from '../../../ts/model/group-requests.js';
 import { offset } from '../../../ts/model/offset.js';
 import { ok } from '../../../ts/model/result.js';
+import { FakeGroupCluster } from '../../support/fake-group-cluster.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 
 const unused = () => {
@@ -31,7 +31,7 @@ function createHarness() {
   const responses: GroupResponse[] = [];
   const serving = new Serving(
     {
-cluster: new FakeGroupCluster(),
+      cluster: new FakeGroupCluster(),
       log,
       clock,
       settings: { ...coordinatorDefaults, group: { ...coordinatorDefaults.group, initialRebalanceDelayMs: 0 } },

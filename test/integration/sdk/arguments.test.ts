@@ -62,8 +62,14 @@ test.each<readonly [string, Call]>([
   ["unknown option 'groupId'; did you mean 'group'?", (client) => client.consumer({ groupId: 'g' })],
   ['group must be a non-empty string, not undefined', (client) => client.consumer({ topics: ['t'], autoCommit: false })],
   ["unknown option 'resumeToken'", (client) => client.consumer({ group: 'g', topics: ['t'], resumeToken: '' })],
-  ['topics must be an array of names or regular expressions', (client) => client.consumer({ group: 'g', topics: [{ topic: 't' }] })],
-  ["the group's config consumer.session.timeout.ms", (client) => client.consumer({ group: 'g', topics: ['t'], sessionTimeout: 1 })],
+  [
+    'topics must be an array of names or regular expressions',
+    (client) => client.consumer({ group: 'g', topics: [{ topic: 't' }] }),
+  ],
+  [
+    "the group's config consumer.session.timeout.ms",
+    (client) => client.consumer({ group: 'g', topics: ['t'], sessionTimeout: 1 }),
+  ],
   ["did you mean 'autoCommit'?", (client) => client.consumer({ group: 'g', topics: ['t'], 'enable.auto.commit': false })],
   [
     "delivery 'at-most-once' needs autoCommit",

@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import type { Frame } from '../../../ts/gateway/frame.js';
-import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { Members } from '../../../ts/gateway/members/members.js';
+import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
 import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
@@ -12,13 +12,14 @@ import { Transactions } from '../../../ts/gateway/operations/transactions.js';
 import { Routing } from '../../../ts/gateway/routing.js';
 import { defaultLimits } from '../../../ts/gateway/settings.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
+import { Shares } from '../../../ts/gateway/share/shares.js';
 import { SendBudget } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
 import { Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Tails } from '../../../ts/gateway/tails.js';
 import { Connection, type Socket } from '../../../ts/gateway/websocket/connection.js';
 import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.js';
-import { ok } from '../../../ts/model/result.js';
+import { failed, ok } from '../../../ts/model/result.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
@@ -115,6 +116,10 @@ class Harness implements Socket {
     const groups = new Groups({ routing, commands: cluster, coordinators: [] });
     const groupRouting = new GroupRouting(leaders, groups);
     const transactions = new Transactions({ leaders, commands: cluster, coordinators: [] });
+    const shares = new Shares(
+      { leaders, deadlines, hosts: [{ send: (_call, done) => done(failed({ error: 'not-leader' })) }] },
+      true,
+    );
     this.connection = new Connection(this, {
       operations: {
         routing,
@@ -126,6 +131,8 @@ class Harness implements Socket {
         fetch: this.fetch,
         groups,
         groupRouting,
+        shares,
+        localShares: shares,
         groupOffsets: new GroupOffsets(groupRouting, { routing, groups, transactions }),
         transactions,
         node,

@@ -45,7 +45,10 @@ const record = (result: Result<number | undefined, Failure>) => void received.pu
 const last = () => calls.at(-1) ?? expect.unreachable();
 const heartbeats = () => calls.filter(({ operation }) => operation === 'consumerHeartbeat').map(({ request }) => request);
 const leaves = () => heartbeats().flatMap(({ memberEpoch }) => (memberEpoch < 0 ? memberEpoch : []));
-const ownedInLast = () => heartbeats().at(-1)?.owned?.flatMap(({ partitions }) => partitions.toSorted());
+const ownedInLast = () =>
+  heartbeats()
+    .at(-1)
+    ?.owned?.flatMap(({ partitions }) => partitions.toSorted());
 const reject = (error: GroupError) => last().done(failed({ error }));
 const reportChange = () => last().done(ok({ isChanged: true }));
 const assign = (memberEpoch: number, partitions: readonly number[], topic = 't') =>

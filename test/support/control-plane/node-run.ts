@@ -1,10 +1,10 @@
 // One run of a node: the shipped control plane and Raft on a real directory, with stand-ins for shards and gateways.
 
-import { defaultGroupConfigSettings } from '../../../ts/model/group-config.js';
 import { ControlPlane, type ControlPlaneEvents } from '../../../ts/cluster/control-plane.js';
 import { View } from '../../../ts/cluster/view.js';
 import type { PartitionName, ShardAssignment } from '../../../ts/model/assignment.js';
 import { metadataVersions } from '../../../ts/model/cluster.js';
+import { defaultGroupConfigSettings } from '../../../ts/model/group-config.js';
 import type { PartitionRole, RoleUpdate } from '../../../ts/model/replication.js';
 import type { DataDirectory } from '../../../ts/native/log.js';
 import type { Consensus } from '../../../ts/native/raft.js';
@@ -71,7 +71,7 @@ export class NodeRun {
           defaults: { partitions: 2, replicationFactor: undefined, partitionsMax: 1000 },
           offsetsTopic: { configs: {} },
           transactionsTopic: { configs: {} },
- groupSettings: defaultGroupConfigSettings,
+          groupSettings: defaultGroupConfigSettings,
         },
         peers: {
           network: network.endpointOf(nodeId, this.process),

@@ -5,7 +5,15 @@ import { type MemberEvent, violationsOf } from './member-history.js';
 function check(steps: string): readonly string[] {
   const events = steps.split(', ').map((step, at) => {
     const [member, type, offset] = step.split(' ');
-    return { member, type, partition: 0, offset: Number(offset), key: `${Number(offset) % 2}`, at, finishedAt: at } as MemberEvent;
+    return {
+      member,
+      type,
+      partition: 0,
+      offset: Number(offset),
+      key: `${Number(offset) % 2}`,
+      at,
+      finishedAt: at,
+    } as MemberEvent;
   });
   const violations = violationsOf({ events, endOffsets: [3], isConcurrent: (member) => member === 'c' });
   return violations.map((text) => text.split(': ')[1] ?? '');

@@ -110,7 +110,8 @@ function commitViolations(events: readonly MemberEvent[], endOffset: number): re
   return runs.flatMap((ofOffset, offset) => {
     if (ofOffset.length === 0) return `never processed: offset ${offset}`;
     const committedAt = commits.find((commit) => commit.offset > offset)?.at ?? Number.POSITIVE_INFINITY;
-    if (ofOffset.every(({ finishedAt }) => finishedAt > committedAt)) return `committed before it was processed: offset ${offset}`;
+    if (ofOffset.every(({ finishedAt }) => finishedAt > committedAt))
+      return `committed before it was processed: offset ${offset}`;
     const repeat = ofOffset.find(({ at }) => at > committedAt);
     return repeat === undefined ? [] : `processed after it was committed: offset ${offset}, by ${repeat.member}`;
   });

@@ -67,7 +67,9 @@ export class WebSocketMember {
   /** `place` is `topic-partition`. */
   async commit(place: string, offset: number, memberEpoch = this.assignment?.memberEpoch): Promise<string | undefined> {
     const { groupId, memberId } = this;
-    return outcomeOf(await this.client.request({ commitOffsets: { groupId, memberId, memberEpoch, offsets: [at(place, offset)] } }));
+    return outcomeOf(
+      await this.client.request({ commitOffsets: { groupId, memberId, memberEpoch, offsets: [at(place, offset)] } }),
+    );
   }
 
   #onMessage(message: ServerMessage): void {

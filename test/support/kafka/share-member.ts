@@ -44,7 +44,9 @@ export class RawShareSession {
   }
 
   static async open(address: string, groupId: string, memberId: string, topicId: TopicId, partitions = [0]) {
-    const topics = [{ topicId, partitions: partitions.map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] })) }];
+    const topics = [
+      { topicId, partitions: partitions.map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] })) },
+    ];
     return new RawShareSession(await KafkaSocket.open(address), groupId, memberId, topics);
   }
 
@@ -72,7 +74,11 @@ export class RawShareSession {
 
   /** Returns the name of the request's error, or else that of its first partition. */
   async acknowledge(topics: FetchRequest['topics'], shareSessionEpoch = this.epoch++): Promise<string | undefined> {
-    const { errorCode, responses } = await this.socket.request(shareAcknowledge, 2, { ...this.#member, shareSessionEpoch, topics });
+    const { errorCode, responses } = await this.socket.request(shareAcknowledge, 2, {
+      ...this.#member,
+      shareSessionEpoch,
+      topics,
+    });
     return errorName(errorCode || (responses[0]?.partitions[0]?.errorCode ?? 0));
   }
 }

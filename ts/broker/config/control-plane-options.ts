@@ -1,7 +1,7 @@
-import { groupConfigSettingsOf } from '../../model/group-config.js';
 import type { ControlPlaneOptions } from '../../cluster/control-plane.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
 import { metadataVersions } from '../../model/cluster.js';
+import { groupConfigSettingsOf } from '../../model/group-config.js';
 import { formatAddress } from '../../model/quantities.js';
 import { topicDefaultsOf } from '../../model/topic-defaults.js';
 import type { DataDirectory } from '../../native/log.js';

@@ -1,6 +1,6 @@
-import { ClusterCatalog } from '../../coordinator/cluster/cluster-catalog.js';
 import { closeSync } from 'node:fs';
 import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
+import { ClusterCatalog } from '../../coordinator/cluster/cluster-catalog.js';
 import type { CoordinatorSettings } from '../../coordinator/settings.js';
 import { transactionPartitions } from '../../gateway/operations/partition-transactions.js';
 import type { GatewaySettings } from '../../gateway/settings.js';
@@ -199,7 +199,11 @@ export class DataThread {
 
   /** Updates the coordinators before the gateways, so that a request routed to a coordinator always finds it. */
   #applyView({ changed, removed, ...change }: ViewChange): void {
-    const topics = changed.map(({ route: { name, topicId, partitions } }) => ({ name, topicId, partitionsCount: partitions.length }));
+    const topics = changed.map(({ route: { name, topicId, partitions } }) => ({
+      name,
+      topicId,
+      partitionsCount: partitions.length,
+    }));
     this.#catalog.apply({ changed: topics, removed, groups: change.groups });
     for (const { groups } of this.#shards.values()) for (const { name, topicId } of removed) groups.forgetTopic(name, topicId);
     for (const { route } of changed)

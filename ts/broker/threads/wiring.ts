@@ -161,5 +161,11 @@ function createLink(gateway: number, shard: number, gatewaysCount: number, memor
     replies: ring(memory.replyRingCapacity, 0),
     responsesSizeMax: memory.responsesSizeMax,
   };
-  return { memory: link, ports: new MessageChannel(), groups: new MessageChannel(), transactions: new MessageChannel(), shares: new MessageChannel() };
+  return {
+    memory: link,
+    ports: new MessageChannel(),
+    groups: new MessageChannel(),
+    transactions: new MessageChannel(),
+    shares: new MessageChannel(),
+  };
 }

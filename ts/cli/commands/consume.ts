@@ -33,7 +33,7 @@ const options = {
     kind: 'text',
     short: 'g',
     value: 'GROUP',
-    help: "join this consumer group: share the partitions with its other members, continue at its committed offsets, and commit what is printed; --from applies only where it has no offset",
+    help: 'join this consumer group: share the partitions with its other members, continue at its committed offsets, and commit what is printed; --from applies only where it has no offset',
   },
   json: {
     kind: 'flag',
@@ -100,9 +100,13 @@ async function consume(client: Client, name: string, settings: ConsumeSettings, 
     signal: tracker.signal,
     onEvent: (event: ConsumerEvent) => events.print(event),
   };
-  const source: Source = group === undefined ? plainSource(client, reading, chosen, starts) : groupSource(client, reading, group, terminal);
+  const source: Source =
+    group === undefined ? plainSource(client, reading, chosen, starts) : groupSource(client, reading, group, terminal);
   // The loop below throws the same error.
-  source.ready.then(() => tracker.startIdleTimer(), () => undefined);
+  source.ready.then(
+    () => tracker.startIdleTimer(),
+    () => undefined,
+  );
   let isInterrupted = false;
   terminal.onInterrupt(() => {
     isInterrupted = true;

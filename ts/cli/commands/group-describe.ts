@@ -36,7 +36,14 @@ function format(status: GroupStatus): string {
     const { memberId, instanceId = '-', clientId, clientHost } = member;
     return [memberId, instanceId, clientId || '-', clientHost.replace(/^\//, ''), assignmentText(member) || '-'];
   });
-  const partitionHeading = ['topic', 'partition', type === 'share' ? 'start offset' : 'committed', 'high watermark', 'lag', 'member'];
+  const partitionHeading = [
+    'topic',
+    'partition',
+    type === 'share' ? 'start offset' : 'committed',
+    'high watermark',
+    'lag',
+    'member',
+  ];
   return [
     `${printable(`${type} group ${groupId}: ${facts.join(', ')}`)}\n`,
     ...(members.length === 0 ? [] : [columns(['member', 'instance', 'client', 'host', 'partitions'], memberRows)]),

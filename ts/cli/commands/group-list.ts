@@ -22,7 +22,13 @@ export const command = defineCommand({
       const groups: Awaited<ReturnType<typeof withDetails>>[] = [];
       for (let at = 0; at < listed.length; at += concurrency)
         groups.push(...(await Promise.all(listed.slice(at, at + concurrency).map((group) => withDetails(client, group)))));
-      const rows = groups.map(({ groupId, type, state, memberCount, lag }) => [groupId, type, state, memberCount ?? '-', lag ?? '-']);
+      const rows = groups.map(({ groupId, type, state, memberCount, lag }) => [
+        groupId,
+        type,
+        state,
+        memberCount ?? '-',
+        lag ?? '-',
+      ]);
       if (options.json) terminal.out(`${JSON.stringify(groups)}\n`);
       else if (options.tsv) terminal.out(plainRows(rows));
       else if (rows.length > 0) terminal.out(columns(['group', 'type', 'state', 'members', 'lag'], rows));

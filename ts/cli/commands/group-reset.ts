@@ -58,7 +58,8 @@ function targetOf({ to, shift }: Invocation<typeof options>['options']): ResetTa
 
 function selectionOf(text: string): PartitionSelection {
   const [, topic, partitions] = /^([^:]+)(?::(\d{1,9}(?:,\d{1,9})*))?$/.exec(text) ?? [];
-  if (topic === undefined) throw new UsageError(`--topic must be a name, or a name with partitions such as orders:0,2, not "${text}"`);
+  if (topic === undefined)
+    throw new UsageError(`--topic must be a name, or a name with partitions such as orders:0,2, not "${text}"`);
   return { topic, partitions: partitions?.split(',').map(Number) };
 }
 
@@ -70,6 +71,8 @@ function format(changes: readonly OffsetChange[], isExecuted: boolean): string {
     after,
     before === undefined ? '-' : after - before,
   ]);
-  const outcome = isExecuted ? `reset ${counted(changes.length, 'offset')}` : 'dry run: nothing was changed; add --execute to reset';
+  const outcome = isExecuted
+    ? `reset ${counted(changes.length, 'offset')}`
+    : 'dry run: nothing was changed; add --execute to reset';
   return `${columns(['topic', 'partition', 'before', 'after', 'change'], rows)}${outcome}\n`;
 }

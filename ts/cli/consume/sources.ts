@@ -30,7 +30,11 @@ export function plainSource(
   partitions: readonly number[],
   starts: readonly OffsetRange[],
 ): Source {
-  const consumer = client.consumer({ ...options, topics: [{ topic, ...(partitions.length > 0 && { partitions }) }], maxBufferedBytes });
+  const consumer = client.consumer({
+    ...options,
+    topics: [{ topic, ...(partitions.length > 0 && { partitions }) }],
+    maxBufferedBytes,
+  });
   // Seeking instead of listing the partitions keeps those that are added later in the subscription.
   for (const { partition, start } of starts) consumer.seek(topic, partition, { offset: start });
   return {

@@ -1,9 +1,8 @@
 // The requests that a node sends to the controller. They cross the network as JSON, so each has a check for its shape. The
 // values are validated where the request is decided.
 
-import type { GroupConfigSettings } from '../../model/group-config.js';
-import { alterGroupConfigs } from '../commands/alter-group-configs.js';
 import type { QuorumDescription } from '../../model/cluster.js';
+import type { GroupConfigSettings } from '../../model/group-config.js';
 import { isTopicId, type TopicId } from '../../model/ids.js';
 import { offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
 import type { NewTopic } from '../../model/ports.js';
@@ -12,6 +11,7 @@ import { isVersionRange } from '../../peer/hello.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, recordOf, shape } from '../../peer/json.js';
 import { addPartitions } from '../commands/add-partitions.js';
 import { allocateProducerIds } from '../commands/allocate-producer-ids.js';
+import { alterGroupConfigs } from '../commands/alter-group-configs.js';
 import { alterIsr } from '../commands/alter-isr.js';
 import { alterTopic } from '../commands/alter-topic.js';
 import { type CreateTopic, createInternalTopic, createTopic } from '../commands/create-topic.js';
@@ -124,8 +124,9 @@ const decisions = {
   alterTopic: once({ name: isText, ...configChange }, alterTopic),
   deleteTopic: once({ name: isText, topicId: optional(isId) }, deleteTopic),
   alterTopicDefaults: once(configChange, alterTopicDefaults),
-  alterGroupConfigs: once({ groupId: isText, ...configChange }, (image, body: Parameters<typeof alterGroupConfigs>[1], settings) =>
-    alterGroupConfigs(image, body, settings.groupSettings),
+  alterGroupConfigs: once(
+    { groupId: isText, ...configChange },
+    (image, body: Parameters<typeof alterGroupConfigs>[1], settings) => alterGroupConfigs(image, body, settings.groupSettings),
   ),
   electLeaders: once(
     {

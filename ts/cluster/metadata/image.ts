@@ -1,5 +1,5 @@
-import type { GroupConfigs } from '../../model/group-config.js';
 import { type ClusterNode, noNode } from '../../model/cluster.js';
+import type { GroupConfigs } from '../../model/group-config.js';
 import type { TopicId } from '../../model/ids.js';
 import type { TopicConfigs, TopicDefaults } from '../../model/topic-config.js';
 import type { CompleteSettings } from '../../model/topic-settings.js';

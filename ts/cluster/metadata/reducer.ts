@@ -1,9 +1,8 @@
 // The metadata reducer: (image, records) → image, with the same result on every node. It never throws. Records that
 // contradict the image produce an error, which during replay means that the log is corrupt.
 
-import type { GroupConfigs } from '../../model/group-config.js';
-import type { GroupConfigsSet } from './records/group-configs-set.js';
 import { noNode } from '../../model/cluster.js';
+import type { GroupConfigs } from '../../model/group-config.js';
 import type { TopicId } from '../../model/ids.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { clusterTopicDefaults, topicDefaultsError } from '../../model/topic-defaults.js';
@@ -19,6 +18,7 @@ import {
 } from './image.js';
 import { LoadsDraft } from './loads.js';
 import { epochMax, ledAlone, partitionContradiction } from './partition-state.js';
+import type { GroupConfigsSet } from './records/group-configs-set.js';
 import type { NodeStarted } from './records/node-started.js';
 import type { NodeStateChanged } from './records/node-state-changed.js';
 import type { PartitionChange } from './records/partitions-changed.js';

@@ -1,6 +1,6 @@
-import type { GroupConfigChanges } from '../../model/group-config-table.js';
 import type { HostResult, PartitionName } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
+import type { GroupConfigChanges } from '../../model/group-config-table.js';
 import type { TopicId } from '../../model/ids.js';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { produceRulesOf } from '../../model/produce-rules.js';

@@ -3,7 +3,9 @@ import { parseJump } from '../tail/jump.js';
 
 export type ResetKind = 'earliest' | 'latest' | 'offset' | 'time' | 'shift';
 
-export type ParsedTarget = { readonly isValid: true; readonly to: ResetTarget } | { readonly isValid: false; readonly why: string };
+export type ParsedTarget =
+  | { readonly isValid: true; readonly to: ResetTarget }
+  | { readonly isValid: false; readonly why: string };
 
 /** Parses the reset form. Offsets and times have the same formats as in the jump form. */
 export function parseResetTarget(kind: ResetKind, text: string, now: number): ParsedTarget {

@@ -36,9 +36,11 @@ export class GroupsMonitor {
     this.#groups.value = groups;
     const shown = groups.is === 'ready' ? select(groups.value) : [];
     const statuses = new Map<string, GroupStatus>();
-    const describe = ({ groupId }: GroupSummary) => this.#admin.describeGroup(groupId).then((status) => statuses.set(groupId, status));
+    const describe = ({ groupId }: GroupSummary) =>
+      this.#admin.describeGroup(groupId).then((status) => statuses.set(groupId, status));
     // A group that cannot be described, for example because it was just deleted, is shown without its details.
-    for (let at = 0; at < shown.length; at += concurrency) await Promise.allSettled(shown.slice(at, at + concurrency).map(describe));
+    for (let at = 0; at < shown.length; at += concurrency)
+      await Promise.allSettled(shown.slice(at, at + concurrency).map(describe));
     this.#statuses.value = statuses;
   }
 }

@@ -128,7 +128,10 @@ function Partitions({ status }: { readonly status: GroupStatus }) {
           <thead>
             <tr>
               <Headings names={['Topic']} />
-              <Headings names={['Partition', type === 'share' ? 'Start offset' : 'Committed', 'High watermark', 'Lag']} isNumber />
+              <Headings
+                names={['Partition', type === 'share' ? 'Start offset' : 'Committed', 'High watermark', 'Lag']}
+                isNumber
+              />
               <Headings names={['Member']} />
             </tr>
           </thead>

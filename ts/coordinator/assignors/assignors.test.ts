@@ -135,7 +135,8 @@ describe('uniform', () => {
     const counts = new Map(topicIds.map((topicId) => [topicId, 6]));
     const two = assigned(assignUniform, { counts, members: [member('m1', topicIds), member('m2', topicIds)] });
     const three = assigned(assignUniform, { counts, members: [...two.members, member('m3', topicIds)] });
-    const lengths = ({ members }: Group) => members.flatMap(({ assignment }) => [...assignment.values()].map((list) => list.length));
+    const lengths = ({ members }: Group) =>
+      members.flatMap(({ assignment }) => [...assignment.values()].map((list) => list.length));
     expect(lengths(two)).toEqual(Array(8).fill(3));
     expect(lengths(three)).toEqual(Array(12).fill(2));
   });

@@ -69,7 +69,8 @@ function fill(quotas: readonly Quota[], partitionsCount: number, isPreferred: (q
   const level = levelOf(quotas, partitionsCount);
   let left = partitionsCount;
   for (const quota of quotas) left -= add(quota, Math.max(0, level - quota.load.count));
-  for (const quota of [...quotas.filter(isPreferred), ...quotas]) if (left > 0 && quota.load.count === level) left -= add(quota, 1);
+  for (const quota of [...quotas.filter(isPreferred), ...quotas])
+    if (left > 0 && quota.load.count === level) left -= add(quota, 1);
 }
 
 /** The highest load to which this many partitions can raise all members that are below it. */

@@ -23,6 +23,7 @@ export const assignRange: Assignor = (members, partitionCounts) => {
 
 /** Static members come first, in order of their instance IDs, so that one that restarts with a new member ID keeps its range. */
 function inRangeOrder(a: AssignorMember, b: AssignorMember): number {
-  if (a.instanceId !== undefined && b.instanceId !== undefined) return compareText(a.instanceId, b.instanceId) || byMemberId(a, b);
+  if (a.instanceId !== undefined && b.instanceId !== undefined)
+    return compareText(a.instanceId, b.instanceId) || byMemberId(a, b);
   return Number(a.instanceId === undefined) - Number(b.instanceId === undefined) || byMemberId(a, b);
 }

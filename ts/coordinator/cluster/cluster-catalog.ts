@@ -44,7 +44,9 @@ export class ClusterCatalog implements GroupCluster {
       // A new topic may have reused the name.
       if (this.#byName.get(name)?.topicId === topicId && this.#byName.delete(name)) deleted.push(name);
     }
-    const resized = changed.filter(({ topicId, partitionsCount }) => this.#byId.get(topicId)?.partitionsCount !== partitionsCount);
+    const resized = changed.filter(
+      ({ topicId, partitionsCount }) => this.#byId.get(topicId)?.partitionsCount !== partitionsCount,
+    );
     const created = resized.map(({ name }) => name).filter((name) => !this.#byName.has(name) && !isInternalTopic(name));
     for (const topic of resized) {
       this.#byId.set(topic.topicId, topic);

@@ -10,7 +10,8 @@ const expandedLengthMax = 2_000;
  * RE2's, as in Kafka, and the test takes linear time.
  */
 export function compileTopicRegex(regex: string): Result<(name: string) => boolean, string> {
-  if (regex.length > lengthMax) return failed(`The regular expression has ${regex.length} characters; the limit is ${lengthMax}.`);
+  if (regex.length > lengthMax)
+    return failed(`The regular expression has ${regex.length} characters; the limit is ${lengthMax}.`);
   const rejected = (why: string) => failed(`SubscribedTopicRegex \`${regex}\` ${why}.`);
   // Folding the case of one wide Unicode range takes many milliseconds.
   if (/[^\0-\x7f]|\\x\{/.test(regex)) return rejected('must not use \\x{…} or characters outside ASCII, which no topic name has');

@@ -39,7 +39,8 @@ export function describeGroup(group: Group): DescribedGroup {
 
 export function overviewOf(group: Group, cluster: GroupCluster): GroupOverview {
   const { groupId, protocolType = '', protocolName = '', generationId, state, stored } = group;
-  if (stored.modern !== undefined) return { ...describeModern(cluster, groupId, stored.modern), protocolType: stored.modern.type };
+  if (stored.modern !== undefined)
+    return { ...describeModern(cluster, groupId, stored.modern), protocolType: stored.modern.type };
   const isReadable = isConsumerGroup(group);
   const members = Array.from(group.members, (member) => {
     const { memberId, instanceId, clientId, clientHost, protocols } = member;

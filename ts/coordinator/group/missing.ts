@@ -20,6 +20,12 @@ export function responseForMissingGroup(request: GroupRequest): GroupResponse | 
     }
     case 'awaitChange':
       return ok({ isChanged: true });
+    case 'alterShareOffsets':
+      return undefined;
+    case 'openShareState':
+    case 'writeShareState':
+    case 'describeShareOffsets':
+    case 'deleteShareOffsets':
     case 'describeModern':
     case 'overview':
       return failed({ error: 'group-id-not-found', message: `Group ${request.groupId} not found.` });

@@ -11,6 +11,7 @@ import { awaitChange, endChangedPolls } from '../modern/polls.js';
 import type { ModernState } from '../modern/state.js';
 import { updateTarget } from '../modern/target.js';
 import type { GroupRecord } from '../records/record.js';
+import { forgetShareTopics, handleShareRequest } from '../share/share-state.js';
 import { deleteGroup } from './deletion.js';
 import { describeGroup, overviewOf } from './describe.js';
 import { tick } from './expiry.js';
@@ -47,7 +48,7 @@ export function step(group: Group, event: GroupEvent, now: Now, settings: GroupS
   else if (event.kind === 'tick') handleTick(context);
   else if (event.kind === 'sweep') sweep(context);
   else if (event.kind === 'clock-jumped') restamp(context, event);
-  else if (event.kind === 'topic-deleted') forgetTopic(context, event);
+  else if (event.kind === 'topic-deleted') handleTopicDeleted(context, event);
   else if (event.kind === 'settled') settle(group, event.records, event.isStored);
   else if (event.kind === 'marker') group.stored.endTransaction(event.producerId, event.isCommit);
   else if (event.kind === 'restored') restore(context);
@@ -64,6 +65,11 @@ function handleTick(context: StepContext): void {
   const { modern } = context.group.stored;
   if (modern === undefined) tick(context);
   else tickModern(context, modern);
+}
+
+function handleTopicDeleted(context: StepContext, deleted: DeletedTopic): void {
+  forgetTopic(context, deleted);
+  forgetShareTopics(context, [deleted.topicId]);
 }
 
 function settle({ stored }: Group, records: readonly GroupRecord[], isStored: boolean): void {
@@ -87,6 +93,13 @@ function handleRequest(context: StepContext, requestId: RequestId, request: Grou
     case 'shareHeartbeat':
       context.reply(requestId, modernHeartbeat(context, 'share', request, freshId));
       break;
+    case 'openShareState':
+    case 'writeShareState':
+    case 'describeShareOffsets':
+    case 'alterShareOffsets':
+    case 'deleteShareOffsets':
+      context.reply(requestId, handleShareRequest(context, request));
+      break;
     case 'awaitChange':
       awaitChange(context, requestId, request);
       break;
@@ -100,7 +113,8 @@ function handleRequest(context: StepContext, requestId: RequestId, request: Grou
       break;
     }
     case 'describeModern':
-      if (modern?.type === request.type) context.respond('describeModern', requestId, describeModern(cluster, group.groupId, modern));
+      if (modern?.type === request.type)
+        context.respond('describeModern', requestId, describeModern(cluster, group.groupId, modern));
       else context.reply(requestId, failed(wrongType(group.groupId, request.type)));
       break;
     case 'overview':
@@ -127,7 +141,13 @@ function handleInClassicGroup(context: StepContext, requestId: RequestId, reques
   else leave(context, requestId, request);
 }
 
-function handleInModernGroup(context: StepContext, modern: ModernState, requestId: RequestId, request: ClassicRequest, freshId: string): void {
+function handleInModernGroup(
+  context: StepContext,
+  modern: ModernState,
+  requestId: RequestId,
+  request: ClassicRequest,
+  freshId: string,
+): void {
   if (request.operation === 'join') joinAsClassic(context, modern, requestId, { request, freshId });
   else if (request.operation === 'sync') syncAsClassic(context, modern, requestId, request);
   else if (request.operation === 'heartbeat') heartbeatAsClassic(context, modern, requestId, request);

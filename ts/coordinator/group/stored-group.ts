@@ -3,6 +3,7 @@ import { ModernState } from '../modern/state.js';
 import type { GroupMetadata } from '../records/group-metadata.js';
 import type { ModernRecord } from '../records/modern-record.js';
 import type { GroupRecord, OffsetRecord } from '../records/record.js';
+import { StoredShares } from '../share/stored-shares.js';
 import { PendingOffsets } from './pending-offsets.js';
 
 /**
@@ -12,6 +13,7 @@ import { PendingOffsets } from './pending-offsets.js';
 export class StoredGroup {
   readonly groupId: string;
   readonly pending = new PendingOffsets();
+  readonly shares = new StoredShares();
   #metadata: GroupMetadata | undefined;
   #modern: ModernState | undefined;
   readonly #offsets = new Map<string, Map<number, CommittedOffset>>();
@@ -41,12 +43,18 @@ export class StoredGroup {
 
   /** Approximate memory use in bytes. */
   get size(): number {
-    return this.#size + this.pending.size + (this.#modern?.size ?? 0);
+    return this.#size + this.pending.size + this.shares.size + (this.#modern?.size ?? 0);
   }
 
   /** Whether a replay would find nothing of this group. */
   get isEmpty(): boolean {
-    return this.#metadata === undefined && this.#modern === undefined && this.#offsetsCount === 0 && this.pending.count === 0;
+    return (
+      this.#metadata === undefined &&
+      this.#modern === undefined &&
+      this.#offsetsCount === 0 &&
+      this.pending.count === 0 &&
+      this.shares.count === 0
+    );
   }
 
   offset(topic: string, partition: number): CommittedOffset | undefined {
@@ -56,6 +64,7 @@ export class StoredGroup {
   /** Applies a record that belongs to no transaction. */
   apply(record: GroupRecord): void {
     if (record.kind === 'group') this.#setMetadata(record.metadata);
+    else if (record.kind === 'share-state') this.shares.apply(record);
     else if (record.kind === 'modern') this.#applyModern(record);
     else {
       this.pending.supersede(record);
@@ -78,11 +87,13 @@ export class StoredGroup {
   /** Yields the tombstones that delete this group from the log. */
   *tombstones(): Generator<GroupRecord> {
     const { groupId } = this;
+    yield* this.shares.tombstones();
     for (const [topic, partitions] of this.partitions())
       for (const partition of partitions) yield { kind: 'offset', groupId, topic, partition, committed: undefined };
     if (this.#metadata !== undefined) yield { kind: 'group', groupId, metadata: undefined };
     const modern = this.#modern;
-    if (modern !== undefined) for (const change of modern.tombstones()) yield { kind: 'modern', groupId, type: modern.type, ...change };
+    if (modern !== undefined)
+      for (const change of modern.tombstones()) yield { kind: 'modern', groupId, type: modern.type, ...change };
   }
 
   #applyModern(record: ModernRecord): void {

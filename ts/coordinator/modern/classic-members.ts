@@ -86,7 +86,8 @@ export function syncAsClassic(context: StepContext, modern: ModernState, request
   const { memberId } = request;
   const protocolName = modern.members.get(memberId)?.classic?.protocols[0]?.name ?? '';
   const isConsistent =
-    (request.protocolType ?? consumerProtocolType) === consumerProtocolType && (request.protocolName ?? protocolName) === protocolName;
+    (request.protocolType ?? consumerProtocolType) === consumerProtocolType &&
+    (request.protocolName ?? protocolName) === protocolName;
   const error = checkClaim(modern, request) ?? (isConsistent ? undefined : 'inconsistent-group-protocol');
   if (error !== undefined) {
     context.reject(requestId, error);

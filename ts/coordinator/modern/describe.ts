@@ -17,22 +17,25 @@ export function stateOf(modern: ModernState): ModernGroupState {
 }
 
 export function describeModern(cluster: GroupCluster, groupId: string, modern: ModernState): DescribedModernGroup {
-  const members = Array.from(modern.members, ([memberId, { instanceId, rackId, clientId, clientHost, topics, regex, classic }]) => {
-    const { memberEpoch, assigned } = modern.currentOf(memberId);
-    return {
-      memberId,
-      instanceId,
-      rackId,
-      memberEpoch,
-      clientId,
-      clientHost,
-      topics,
-      regex,
-      isClassic: classic !== undefined,
-      assignment: withNames(cluster, toAssignment(assigned)),
-      targetAssignment: withNames(cluster, modern.targetOf(memberId)),
-    };
-  });
+  const members = Array.from(
+    modern.members,
+    ([memberId, { instanceId, rackId, clientId, clientHost, topics, regex, classic }]) => {
+      const { memberEpoch, assigned } = modern.currentOf(memberId);
+      return {
+        memberId,
+        instanceId,
+        rackId,
+        memberEpoch,
+        clientId,
+        clientHost,
+        topics,
+        regex,
+        isClassic: classic !== undefined,
+        assignment: withNames(cluster, toAssignment(assigned)),
+        targetAssignment: withNames(cluster, modern.targetOf(memberId)),
+      };
+    },
+  );
   const { type, epoch: groupEpoch, targetEpoch: assignmentEpoch } = modern;
   return { groupId, type, state: stateOf(modern), groupEpoch, assignmentEpoch, assignor: assignorOf(modern), members };
 }

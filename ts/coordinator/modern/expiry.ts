@@ -9,7 +9,9 @@ import { updateTarget } from './target.js';
 export function tickModern(context: StepContext, modern: ModernState): void {
   const { group, now } = context;
   const lateIds = (deadlineOf: (session: Session) => number | undefined) =>
-    [...group.sessions].filter(([, session]) => (deadlineOf(session) ?? Infinity) <= now.monotonicMs).map(([memberId]) => memberId);
+    [...group.sessions]
+      .filter(([, session]) => (deadlineOf(session) ?? Infinity) <= now.monotonicMs)
+      .map(([memberId]) => memberId);
   const expired = lateIds(({ deadlineMs }) => deadlineMs);
   removeMembers(context, modern, expired, 'session timed out');
   const slow = lateIds(({ owed }) => owed?.deadlineMs);

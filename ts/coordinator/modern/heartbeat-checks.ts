@@ -9,7 +9,10 @@ export function checkHeartbeat(type: ModernGroupType, request: ConsumerHeartbeat
   const { assignor } = request;
   if (assignor === undefined || assignors.has(assignor)) return undefined;
   const supported = [...assignors.keys()].join(', ');
-  return { error: 'unsupported-assignor', message: `ServerAssignor ${assignor} is not supported. Supported assignors: ${supported}.` };
+  return {
+    error: 'unsupported-assignor',
+    message: `ServerAssignor ${assignor} is not supported. Supported assignors: ${supported}.`,
+  };
 }
 
 function blankFieldOf(type: ModernGroupType, request: ConsumerHeartbeat): string | undefined {
@@ -22,7 +25,9 @@ function blankFieldOf(type: ModernGroupType, request: ConsumerHeartbeat): string
 
 function shareProblemOf({ memberEpoch, topics = [] }: ConsumerHeartbeat): string | undefined {
   if (memberEpoch < memberEpochs.leave) return `MemberEpoch ${memberEpoch} is invalid.`;
-  return memberEpoch === memberEpochs.join && topics.length === 0 ? 'SubscribedTopicNames must be set in first request.' : undefined;
+  return memberEpoch === memberEpochs.join && topics.length === 0
+    ? 'SubscribedTopicNames must be set in first request.'
+    : undefined;
 }
 
 function consumerProblemOf(request: ConsumerHeartbeat): string | undefined {

@@ -17,7 +17,12 @@ type Response = Result<HeartbeatResult, GroupRejection>;
  * Handles ConsumerGroupHeartbeat and ShareGroupHeartbeat. A rejected request changes nothing. `freshId` is an unused member ID,
  * for a member that joins without one.
  */
-export function modernHeartbeat(context: StepContext, type: ModernGroupType, request: ConsumerHeartbeat, freshId: string): Response {
+export function modernHeartbeat(
+  context: StepContext,
+  type: ModernGroupType,
+  request: ConsumerHeartbeat,
+  freshId: string,
+): Response {
   const { modern } = context.group.stored;
   const isJoining = request.memberEpoch === memberEpochs.join;
   const invalid = checkHeartbeat(type, request);

@@ -30,9 +30,15 @@ export function checkLimits(context: StepContext, type: ModernGroupType, candida
   const { instanceId = '', rackId = '', clientId, clientHost, topics } = member;
   const membersMax = settings.modernMembersMax[type];
   if (knownId === undefined && membersCountOf(group) >= membersMax)
-    return { error: 'group-max-size-reached', message: `The ${type} group has reached its maximum capacity of ${membersMax} members.` };
+    return {
+      error: 'group-max-size-reached',
+      message: `The ${type} group has reached its maximum capacity of ${membersMax} members.`,
+    };
   if ([memberId, instanceId, rackId, clientId, clientHost].some((name) => name.length > nameLengthMax))
-    return { error: 'invalid-request', message: `A member, instance, rack or client ID is longer than ${nameLengthMax} characters.` };
+    return {
+      error: 'invalid-request',
+      message: `A member, instance, rack or client ID is longer than ${nameLengthMax} characters.`,
+    };
   if (topics.some((name) => name.length > topicLengthMax))
     return { error: 'invalid-request', message: `A topic name is longer than ${topicLengthMax} characters.` };
   if (memberSize(memberId, member) > settings.groupSizeMax)
@@ -40,7 +46,10 @@ export function checkLimits(context: StepContext, type: ModernGroupType, candida
   return checkSubscription(context, candidate);
 }
 
-function checkSubscription({ group, settings, cluster }: StepContext, { knownId, member }: Candidate): GroupRejection | undefined {
+function checkSubscription(
+  { group, settings, cluster }: StepContext,
+  { knownId, member }: Candidate,
+): GroupRejection | undefined {
   const { modern } = group.stored;
   const before = knownId === undefined ? undefined : modern?.members.get(knownId);
   if (before !== undefined && areSameSubscription(before, member)) return undefined;
@@ -48,7 +57,10 @@ function checkSubscription({ group, settings, cluster }: StepContext, { knownId,
   if (problem !== undefined) return { error: 'invalid-regular-expression', message: problem };
   const topics = topicsOf(cluster, member) ?? [];
   if (assignable(topics, settings).length < topics.length)
-    return { error: 'invalid-request', message: 'The subscribed topics have too many partitions. Divide them among several groups.' };
+    return {
+      error: 'invalid-request',
+      message: 'The subscribed topics have too many partitions. Divide them among several groups.',
+    };
   const addedCount = topicsCountOf(cluster, member) - (before === undefined ? 0 : topicsCountOf(cluster, before));
   let count = addedCount;
   for (const each of modern?.subscriptions ?? []) count += each.memberIds.size * topicsCountOf(cluster, each);
@@ -61,7 +73,8 @@ function checkSubscription({ group, settings, cluster }: StepContext, { knownId,
 export function putMember(context: StepContext, modern: ModernState, { memberId, knownId, member }: Candidate): void {
   const before = knownId === undefined ? undefined : modern.members.get(knownId);
   const isRebalanced = before === undefined || !areSameSubscription(before, member) || before.assignor !== member.assignor;
-  if (isRebalanced) bumpEpoch(context, modern, `member ${memberId} ${before === undefined ? 'joined' : 'changed its subscription'}`);
+  if (isRebalanced)
+    bumpEpoch(context, modern, `member ${memberId} ${before === undefined ? 'joined' : 'changed its subscription'}`);
   const isReplacement = knownId !== undefined && knownId !== memberId;
   if (isReplacement) handOver(context, modern, knownId, memberId);
   if (isRebalanced || isReplacement || !haveSameDetails(before, member))

@@ -80,7 +80,11 @@ function convertMembers({ group, settings }: StepContext): readonly Converted[] 
 }
 
 /** Gives each partition to one member. An assignment counts for more than a member's own claim. */
-function heldPartitionsOf(cluster: GroupCluster, members: readonly Converted[], epoch: number): ReadonlyMap<string, HeldPartitions> {
+function heldPartitionsOf(
+  cluster: GroupCluster,
+  members: readonly Converted[],
+  epoch: number,
+): ReadonlyMap<string, HeldPartitions> {
   const taken = new Map<TopicId, Map<number, number>>();
   const byMember = new Map<string, Map<TopicId, Map<number, number>>>();
   for (const source of ['assigned', 'owned'] as const) {
@@ -95,7 +99,10 @@ function heldPartitionsOf(cluster: GroupCluster, members: readonly Converted[], 
   return byMember;
 }
 
-type ClassicDetails = Pick<Member, 'instanceId' | 'clientId' | 'clientHost' | 'protocols' | 'sessionTimeoutMs' | 'rebalanceTimeoutMs'>;
+type ClassicDetails = Pick<
+  Member,
+  'instanceId' | 'clientId' | 'clientHost' | 'protocols' | 'sessionTimeoutMs' | 'rebalanceTimeoutMs'
+>;
 
 export function classicMemberOf(details: ClassicDetails, { topics, rackId }: ClassicSubscription): MemberMetadata {
   const { instanceId, clientId, clientHost, protocols, sessionTimeoutMs, rebalanceTimeoutMs } = details;
@@ -174,5 +181,7 @@ export function dropModernState(context: StepContext, modern: ModernState): void
 }
 
 export function classicAssignmentOf(cluster: GroupCluster, modern: ModernState, memberId: string): Uint8Array {
-  return encodeAssignment(withNames(cluster, toAssignment(modern.currentOf(memberId).assigned)).filter(({ topic }) => topic !== ''));
+  return encodeAssignment(
+    withNames(cluster, toAssignment(modern.currentOf(memberId).assigned)).filter(({ topic }) => topic !== ''),
+  );
 }

@@ -33,7 +33,11 @@ export function toAssignment(held: HeldPartitions): Assignment {
 }
 
 export function withNames(cluster: GroupCluster, assignment: Assignment): readonly NamedPartitions[] {
-  return Array.from(assignment, ([topicId, partitions]) => ({ topic: cluster.topicById(topicId)?.name ?? '', topicId, partitions }));
+  return Array.from(assignment, ([topicId, partitions]) => ({
+    topic: cluster.topicById(topicId)?.name ?? '',
+    topicId,
+    partitions,
+  }));
 }
 
 /** Resolves the topic names that a classic member uses, and drops the partitions that do not exist. */
@@ -41,6 +45,8 @@ export function withIds(cluster: GroupCluster, named: ClassicPartitions): readon
   return named.flatMap(({ topic, partitions }) => {
     const found = cluster.topic(topic);
     if (found === undefined) return [];
-    return [{ topic, topicId: found.topicId, partitions: partitions.filter((each) => each >= 0 && each < found.partitionsCount) }];
+    return [
+      { topic, topicId: found.topicId, partitions: partitions.filter((each) => each >= 0 && each < found.partitionsCount) },
+    ];
   });
 }

@@ -8,6 +8,7 @@ import { decodeGroupMetadata, encodeGroupMetadata, type GroupMetadata } from './
 import { decodeModernRecord, encodeModernRecord } from './modern-codec.js';
 import type { ModernRecord } from './modern-record.js';
 import { decodeOffsetCommit, encodeOffsetCommit } from './offset-commit.js';
+import { decodeShareState, encodeShareState, type ShareStateRecord, shareStateType } from './share-state.js';
 import { VersionedCodec } from './stored.js';
 
 // Encodes and decodes the records of `__consumer_offsets`, in Kafka's own formats so that Kafka tools can read them. The
@@ -29,7 +30,7 @@ export interface MetadataRecord {
   readonly metadata: GroupMetadata | undefined;
 }
 
-export type GroupRecord = OffsetRecord | MetadataRecord | ModernRecord;
+export type GroupRecord = OffsetRecord | MetadataRecord | ModernRecord | ShareStateRecord;
 
 /** Kafka's OffsetCommitKey. */
 const offsetKey = new VersionedCodec('offset key', { group: string, topic: string, partition: int32 }, { last: 1 });
@@ -40,6 +41,7 @@ const groupKeyWritten = 2;
 
 export function encodeRecord(record: GroupRecord, timestampMs: number): LogRecord {
   if (record.kind === 'modern') return encodeModernRecord(record, timestampMs);
+  if (record.kind === 'share-state') return { ...encodeShareState(record), timestampMs };
   if (record.kind === 'group') {
     const { groupId, metadata } = record;
     const key = groupKey.encode(groupKeyWritten, { group: groupId });
@@ -54,6 +56,7 @@ export function encodeRecord(record: GroupRecord, timestampMs: number): LogRecor
 export function decodeRecord({ key, value }: LogRecord): Result<GroupRecord | undefined, string> {
   try {
     const kind = new Reader(key).int16();
+    if (kind === shareStateType) return decodeShareState(key, value);
     if (kind < 0 || kind > groupKeyWritten) return ok(decodeModernRecord(kind, key, value));
     return kind === groupKeyWritten ? ok(decodeGroup(key, value)) : decodeOffset(key, value);
   } catch (error) {

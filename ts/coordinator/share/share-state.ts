@@ -6,7 +6,7 @@ import type { TopicId } from '../../model/ids.js';
 import { failed, ok } from '../../model/result.js';
 import { countOf, partitionKeyOf, type SharedPartition } from '../../model/share-records.js';
 import { type DescribedShareOffset, type ShareOperations, startOffsetOf } from '../../model/share-requests.js';
-import { hasMembers, typeOf } from '../group/group.js';
+import { hasMembers, typeOf, wrongType } from '../group/group.js';
 import type { StepContext } from '../group/step-context.js';
 import { ensureModernGroup } from '../modern/creation.js';
 import { isValidShareState, type StoredShare } from '../records/share-state.js';
@@ -20,8 +20,7 @@ const notEmpty: GroupRejection = { error: 'non-empty-group', message: 'The group
 
 export function handleShareRequest(context: StepContext, request: ShareRequest): GroupResponse {
   if (request.operation === 'alterShareOffsets') return alterOffsets(context, request);
-  if (typeOf(context.group) !== 'share')
-    return failed({ error: 'group-id-not-found', message: `Group ${request.groupId} is not a share group.` });
+  if (typeOf(context.group) !== 'share') return failed(wrongType(request.groupId, 'share'));
   switch (request.operation) {
     case 'openShareState':
       return open(context, request);
@@ -58,12 +57,16 @@ function write(context: StepContext, request: Request<'writeShareState'>): Group
   const { stateEpoch, version, state } = request;
   const stored = context.group.stored.shares.get(request);
   if (stored?.stateEpoch !== stateEpoch) return failed({ error: 'fenced-state-epoch' });
-  if (!isValidShareState(state)) return failed({ error: 'invalid-request', message: 'The ranges of the state are out of order.' });
+  if (!isValidShareState(state))
+    return failed({ error: 'invalid-request', message: 'The ranges of the state are out of order.' });
   if (version > stored.version) store(context, request, { ...stored, version, state });
   return ok(undefined);
 }
 
-function alterOffsets(context: StepContext, { offsets, isOnlyMissing }: Request<'alterShareOffsets'>): GroupResponse<'alterShareOffsets'> {
+function alterOffsets(
+  context: StepContext,
+  { offsets, isOnlyMissing }: Request<'alterShareOffsets'>,
+): GroupResponse<'alterShareOffsets'> {
   const isActive = !isOnlyMissing && typeOf(context.group) === 'share' && hasMembers(context.group);
   const rejection = isActive ? notEmpty : (rejectionOfPartitions(context, offsets) ?? ensureModernGroup(context, 'share'));
   if (rejection !== undefined) return failed(rejection);

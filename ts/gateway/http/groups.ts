@@ -68,7 +68,11 @@ const remove: Route = {
   path: '/api/v1/groups/{group}',
   summary: 'Delete a group and its offsets',
   parameters: [groupParameter],
-  replies: { 200: { description: 'The group is deleted', schema: objectOf({ groupId: string }) }, 404: notFound, 409: hasMembers },
+  replies: {
+    200: { description: 'The group is deleted', schema: objectOf({ groupId: string }) },
+    404: notFound,
+    409: hasMembers,
+  },
   handle: async ({ operations }, _, { group = '' }) => {
     const result = await deleteGroup(operations, group);
     return result.ok ? json(200, { groupId: group }) : failure(result.error);

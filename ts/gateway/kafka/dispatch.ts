@@ -72,9 +72,22 @@ function decodeAndHandle(
     }
     reply({ encoded, sent });
   };
-  const { operations, listener, clientHost, identity, runInOrder, sessions, shareSessions, failoverWaits, sequenceGuard } = context;
+  const { operations, listener, clientHost, identity, runInOrder, sessions, shareSessions, failoverWaits, sequenceGuard } =
+    context;
   handler.handle(
-    { operations, listener, clientHost, identity, runInOrder, sessions, shareSessions, failoverWaits, sequenceGuard, clientId, close },
+    {
+      operations,
+      listener,
+      clientHost,
+      identity,
+      runInOrder,
+      sessions,
+      shareSessions,
+      failoverWaits,
+      sequenceGuard,
+      clientId,
+      close,
+    },
     request,
     (value, sent = noop) => {
       if (value === undefined) reply({ encoded: undefined, sent });

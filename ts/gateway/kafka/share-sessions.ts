@@ -1,5 +1,11 @@
 import { failed, ok, type Result } from '../../model/result.js';
-import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember, shareLimits } from '../../model/share-records.js';
+import {
+  type FetchedShare,
+  partitionKeyOf,
+  type SharedPartition,
+  type ShareMember,
+  shareLimits,
+} from '../../model/share-records.js';
 import { kafkaErrors } from '../../wire/kafka/error-codes.js';
 import type { Shares } from '../share/shares.js';
 
@@ -106,7 +112,8 @@ export class ShareSessions {
     for (const each of forgotten) partitions.delete(partitionKeyOf(each));
     const costBefore = this.#cost;
     this.#account();
-    if (this.#cost <= costBefore || (this.#cost <= connectionCostMax && this.#budget.used <= ShareSessionBudget.max)) return ok(session);
+    if (this.#cost <= costBefore || (this.#cost <= connectionCostMax && this.#budget.used <= ShareSessionBudget.max))
+      return ok(session);
     partitions.clear();
     this.#end(session);
     return failed(kafkaErrors.SHARE_SESSION_LIMIT_REACHED.code);

@@ -52,7 +52,9 @@ function notFound(groupId: string): Failure {
 export async function listGroups({ groupRouting }: GroupAdminPorts): Outcome<readonly GroupSummary[]> {
   const listed = await new Promise<Result<readonly GroupSummary[], Failure>>((resolve) => groupRouting.list(resolve));
   if (!listed.ok) return listed;
-  return ok(listed.value.map(({ groupId, type, state }) => ({ groupId, type, state })).sort((a, b) => compare(a.groupId, b.groupId)));
+  return ok(
+    listed.value.map(({ groupId, type, state }) => ({ groupId, type, state })).sort((a, b) => compare(a.groupId, b.groupId)),
+  );
 }
 
 export function deleteGroup(ports: GroupAdminPorts, groupId: string): Outcome<undefined> {
@@ -82,7 +84,13 @@ export async function progressOf(
   return described.ok ? ok(described.value.map((each) => ({ ...each, offset: each.startOffset }))) : described;
 }
 
-function memberOf({ memberId, instanceId, clientId, clientHost, assignment }: GroupOverview['members'][number]): GroupMemberStatus {
+function memberOf({
+  memberId,
+  instanceId,
+  clientId,
+  clientHost,
+  assignment,
+}: GroupOverview['members'][number]): GroupMemberStatus {
   const topics = assignment.filter(({ topic }) => topic !== '').map(({ topic, partitions }) => ({ topic, partitions }));
   return { memberId, instanceId, clientId, clientHost, assignment: topics.sort((a, b) => compare(a.topic, b.topic)) };
 }
@@ -102,7 +110,13 @@ async function withLags(
   return [...all.values()].sort(byPartition).map(({ topic, partition, offset, finishedCount = 0 }) => {
     const highWatermark = usages.get(topic)?.get(partition)?.highWatermark;
     const isKnown = offset !== undefined && highWatermark !== undefined;
-    return { topic, partition, offset, highWatermark, lag: isKnown ? Math.max(0, highWatermark - offset - finishedCount) : undefined };
+    return {
+      topic,
+      partition,
+      offset,
+      highWatermark,
+      lag: isKnown ? Math.max(0, highWatermark - offset - finishedCount) : undefined,
+    };
   });
 }
 

@@ -60,7 +60,10 @@ const operations: Readonly<Record<ForwardedOperation, Checks>> = {
   },
   deleteGroup: { request: shape(group), result: isNothing },
   describeShareOffsets: { request: shape(group), result: listOf(shape({ ...shareOffset, finishedCount: isCount })) },
-  alterShareOffsets: { request: shape({ ...group, offsets: listOf(shape(shareOffset)), isOnlyMissing: optional((value) => value === true) }), result: isNothing },
+  alterShareOffsets: {
+    request: shape({ ...group, offsets: listOf(shape(shareOffset)), isOnlyMissing: optional((value) => value === true) }),
+    result: isNothing,
+  },
   openShareState: {
     request: shape({ ...group, ...sharePartition, leaderEpoch: isCount }),
     result: shape({ stateEpoch: isCount, state: optional(isShareState) }),

@@ -160,8 +160,10 @@ export class ServedGateway {
     else if (call.method === 'coordinate') this.#ports.coordinators.send(call.call, respond);
     else if (call.method === 'share') this.#share(call, call.call);
     else if (call.method === 'openTransactions') listOpenHere(this.#ports.routing, respond);
-    else if (call.method === 'groupOperation' || call.method === 'listGroups') this.#ports.groupRouting.serve(call, respondForGroup);
-    else if (call.method === 'commitOffsets' || call.method === 'fetchOffsets') this.#ports.groupOffsets.serve(call, respondForGroup);
+    else if (call.method === 'groupOperation' || call.method === 'listGroups')
+      this.#ports.groupRouting.serve(call, respondForGroup);
+    else if (call.method === 'commitOffsets' || call.method === 'fetchOffsets')
+      this.#ports.groupOffsets.serve(call, respondForGroup);
     else if (call.method === 'find') forward((port, done) => port.find(handle, call.timestampMs, done, call.isolation));
     else if (call.method === 'epochEnd') forward((port, done) => port.epochEnd(handle, call.epoch, done));
     else if (call.method === 'describe') forward((port, done) => port.describe(handle, done));

@@ -2,7 +2,14 @@ import type { Failure } from '../../model/errors.js';
 import { failed } from '../../model/result.js';
 import type { ShareMember } from '../../model/share-records.js';
 import type { Members } from '../members/members.js';
-import { type AcquireRequest, leaveShareGroup, notQueueMember, type QueueJoin, QueueMember, type QueuePorts } from './queue-member.js';
+import {
+  type AcquireRequest,
+  leaveShareGroup,
+  notQueueMember,
+  type QueueJoin,
+  QueueMember,
+  type QueuePorts,
+} from './queue-member.js';
 
 /** The share group members of one WebSocket connection, by member ID. They count towards the gateway's limit on members. */
 export class ConnectionQueues {
@@ -37,7 +44,9 @@ export class ConnectionQueues {
   /** The member may have joined on another connection or node. */
   leave({ groupId, memberId }: ShareMember): Promise<Failure | undefined> {
     const member = this.#members.get(memberId);
-    return member?.groupId === groupId ? this.#remove(memberId, member, false) : leaveShareGroup(this.#ports, { groupId, memberId });
+    return member?.groupId === groupId
+      ? this.#remove(memberId, member, false)
+      : leaveShareGroup(this.#ports, { groupId, memberId });
   }
 
   /** A node that shuts down releases nothing, so that a rolling restart does not repeat the work in progress. */

@@ -21,7 +21,10 @@ export interface AcquireRequest {
 }
 
 const retryMs = 200;
-export const notQueueMember: Failure = { error: 'unknown-member-id', message: 'the member is not in the share group; join again' };
+export const notQueueMember: Failure = {
+  error: 'unknown-member-id',
+  message: 'the member is not in the share group; join again',
+};
 
 /** One member of a share group whose client is connected over WebSocket. It has one heartbeat or long poll at the coordinator. */
 export class QueueMember {
@@ -64,7 +67,8 @@ export class QueueMember {
 
   async acquire(request: AcquireRequest): Promise<Result<readonly FetchedShare[], Failure>> {
     if (this.#hasEnded) return failed(notQueueMember);
-    if (this.#fetch !== undefined) return failed({ error: 'invalid-request', message: 'the member is already waiting for records' });
+    if (this.#fetch !== undefined)
+      return failed({ error: 'invalid-request', message: 'the member is already waiting for records' });
     const fetch = { ...this.#member, ...request, partitions: [...this.#partitions.values()], isRecordsMaxStrict: true };
     let stop: () => void = () => undefined;
     const done = new Promise<readonly FetchedShare[]>((resolve) => {
@@ -102,7 +106,11 @@ export class QueueMember {
   }
 
   /** Sends a heartbeat whenever the coordinator has news, and at least once per interval. */
-  async #stayInGroup(joined: HeartbeatResult, firstAssignment: readonly NamedPartitions[], isFirstAdopted: boolean): Promise<void> {
+  async #stayInGroup(
+    joined: HeartbeatResult,
+    firstAssignment: readonly NamedPartitions[],
+    isFirstAdopted: boolean,
+  ): Promise<void> {
     let [last, assignment, isSettled] = [joined, firstAssignment, isFirstAdopted];
     while (!this.#hasEnded) {
       const { memberEpoch, heartbeatIntervalMs: waitMs } = last;
@@ -142,7 +150,10 @@ export class QueueMember {
     return new Promise((resolve) => this.#ports.clock.after(retryMs, resolve));
   }
 
-  #call<V extends 'shareHeartbeat' | 'awaitChange'>(operation: V, request: GroupOperations[V]['request']): Promise<GroupResponse<V>> {
+  #call<V extends 'shareHeartbeat' | 'awaitChange'>(
+    operation: V,
+    request: GroupOperations[V]['request'],
+  ): Promise<GroupResponse<V>> {
     return new Promise((resolve) => this.#ports.groupRouting.forward(operation, request, resolve));
   }
 }

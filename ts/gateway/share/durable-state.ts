@@ -86,7 +86,9 @@ function findInitialState(routed: RoutedPartition, config: GroupConfig, wallMs: 
     (port, onDescribed) => port.describe(routed.route.handle, onDescribed),
     (log) => {
       if (!log.ok) return done(log);
-      findStartWithin(lookup, log.value, (start) => done(start.ok ? ok({ nextOffset: start.value.offset, unfinished: [] }) : start));
+      findStartWithin(lookup, log.value, (start) =>
+        done(start.ok ? ok({ nextOffset: start.value.offset, unfinished: [] }) : start),
+      );
     },
   );
 }
@@ -108,7 +110,9 @@ function truncateToLog(routed: RoutedPartition, state: ShareState, done: Done<Sh
 }
 
 function writeFailureOf(rejection: GroupRejection, key: SharePartitionKey): Failure {
-  return rejection.error === 'fenced-state-epoch' || rejection.error === 'group-id-not-found' ? fenced : failureOf(rejection, key);
+  return rejection.error === 'fenced-state-epoch' || rejection.error === 'group-id-not-found'
+    ? fenced
+    : failureOf(rejection, key);
 }
 
 function failureOf({ error }: GroupRejection, { groupId }: SharePartitionKey): Failure {

@@ -26,7 +26,11 @@ export interface ShareFetchPorts {
 }
 
 const retryDelayMs = { min: 5, max: 200 };
-const transientErrors: ReadonlySet<ErrorName> = new Set<ErrorName>(['coordinator-not-available', 'offset-not-available', 'overloaded']);
+const transientErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'coordinator-not-available',
+  'offset-not-available',
+  'overloaded',
+]);
 
 /**
  * One member's long poll for records. It asks one shard after the other and ends with the first that has any. If none has, it

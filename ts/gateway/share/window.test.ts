@@ -19,7 +19,9 @@ const claim = (memberId: string, recordsMax = 1000, isRecordsMaxStrict = false):
 
 /** One entry per offset. */
 const expand = (ranges: readonly DeliveredRange[]) =>
-  ranges.flatMap(({ first, last, deliveryCount }) => Array.from({ length: last - first + 1 }, (_, at) => [first + at, deliveryCount]));
+  ranges.flatMap(({ first, last, deliveryCount }) =>
+    Array.from({ length: last - first + 1 }, (_, at) => [first + at, deliveryCount]),
+  );
 
 test('many small batches become one range', () => {
   const window = new InFlightWindow(empty, noCount);
@@ -45,7 +47,9 @@ test('the last attempt delivers one record alone, so a record that crashes its c
   for (let from = window.firstAvailable(5, rules); from !== undefined; from = window.firstAvailable(5, rules)) {
     const offsets = expand(window.acquire(from, [batch(0, 4)], claim('a'), rules)).map(([offset]) => offset as number);
     if (offsets.includes(2)) window.release('a', rules);
-    else for (const offset of offsets) if (!window.acknowledge([ack(offset, offset, 'accept')], lockOf('a'), rules)) accepted.push(offset);
+    else
+      for (const offset of offsets)
+        if (!window.acknowledge([ack(offset, offset, 'accept')], lockOf('a'), rules)) accepted.push(offset);
   }
   expect(accepted).toEqual([0, 1, 3, 4]);
   expect(window.state).toEqual({ nextOffset: 5, unfinished: [] });
@@ -79,7 +83,8 @@ class Model {
   }
 
   skip(first: number, last: number): void {
-    for (let offset = first; offset <= last; offset++) this.recordAt(offset).isFinished ||= this.recordAt(offset).lock === undefined;
+    for (let offset = first; offset <= last; offset++)
+      this.recordAt(offset).isFinished ||= this.recordAt(offset).lock === undefined;
   }
 
   acquire(from: number, batches: readonly BatchSpan[], { recordsMax, isRecordsMaxStrict, lock }: Claim): number[][] {
@@ -131,14 +136,26 @@ const member = fc.constantFrom('a', 'b');
 const small = (min: number, max: number) => fc.integer({ min, max });
 const kind = <K extends string>(name: K) => fc.constant(name);
 const step = fc.oneof(
-  { weight: 5, arbitrary: fc.record({ kind: kind('acquire'), member, batchesCount: small(1, 4), recordsMax: small(1, 9), isStrict: fc.boolean() }) },
+  {
+    weight: 5,
+    arbitrary: fc.record({
+      kind: kind('acquire'),
+      member,
+      batchesCount: small(1, 4),
+      recordsMax: small(1, 9),
+      isStrict: fc.boolean(),
+    }),
+  },
   {
     weight: 8,
     arbitrary: fc.record({
       kind: kind('acknowledge'),
       member,
       pick: fc.nat(),
-      ranges: fc.array(fc.record({ gap: small(0, 1), size: small(1, 3), type: fc.constantFrom(...acknowledgeTypes) }), { minLength: 1, maxLength: 2 }),
+      ranges: fc.array(fc.record({ gap: small(0, 1), size: small(1, 3), type: fc.constantFrom(...acknowledgeTypes) }), {
+        minLength: 1,
+        maxLength: 2,
+      }),
     }),
   },
   { weight: 2, arbitrary: fc.record({ kind: kind('release'), member }) },
@@ -147,7 +164,10 @@ const step = fc.oneof(
 );
 const scenario = fc.record({
   rules: fc.record({ shareDeliveryCountLimit: small(2, 4), sharePartitionMaxRecordLocks: small(3, 15) }),
-  shapes: fc.array(fc.record({ gap: fc.constantFrom(0, 0, 0, 2), size: small(1, 6), isDeliverable: fc.constantFrom(true, true, true, false) }), { minLength: 15, maxLength: 15 }),
+  shapes: fc.array(
+    fc.record({ gap: fc.constantFrom(0, 0, 0, 2), size: small(1, 6), isDeliverable: fc.constantFrom(true, true, true, false) }),
+    { minLength: 15, maxLength: 15 },
+  ),
   steps: fc.array(step, { minLength: 20, maxLength: 60 }),
 });
 
@@ -167,7 +187,8 @@ test('the window agrees with a model of single records, and its version changes 
     const end = (log.at(-1)?.last ?? 0) + 1;
     const model = new Model(rules);
     const count = (event: string, size: number) => void (size > 0 && seen.add(event));
-    const outcomes = () => JSON.stringify(model.durable.flatMap((each, offset) => (each.isFinished || each.deliveryCount > 0 ? [offset, each] : [])));
+    const outcomes = () =>
+      JSON.stringify(model.durable.flatMap((each, offset) => (each.isFinished || each.deliveryCount > 0 ? [offset, each] : [])));
     let window = new InFlightWindow(empty, count);
     let nowMs = 0;
     for (const each of steps) {
@@ -194,7 +215,9 @@ test('the window agrees with a model of single records, and its version changes 
         model.records = model.durable;
       }
       const { nextOffset, unfinished } = window.state;
-      const expected = model.durable.flatMap(({ isFinished, deliveryCount }, offset) => (isFinished ? [] : [[offset, deliveryCount]]));
+      const expected = model.durable.flatMap(({ isFinished, deliveryCount }, offset) =>
+        isFinished ? [] : [[offset, deliveryCount]],
+      );
       const lockEndMs = Math.min(...model.records.map(({ lock }) => lock?.endMs ?? Number.POSITIVE_INFINITY));
       const isChanged = each.kind !== 'failover' && window.version > before.version;
       expect(JSON.stringify([nextOffset, expand(unfinished), window.nextLockEndMs, isChanged])).toBe(

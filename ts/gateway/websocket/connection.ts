@@ -96,7 +96,9 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   /** Created on first use, because most connections have no group members. */
   get members(): ConnectionMembers {
-    this.#members ??= new ConnectionMembers(this.#ports.members, (memberId, event) => this.#send(wireMemberEvent(memberId, event)));
+    this.#members ??= new ConnectionMembers(this.#ports.members, (memberId, event) =>
+      this.#send(wireMemberEvent(memberId, event)),
+    );
     return this.#members;
   }
 

@@ -52,7 +52,11 @@ export type Verdict =
 const welcome: Verdict = { do: 'welcome' };
 const begin: Verdict = { do: 'begin' };
 const nothing: Verdict = { do: 'nothing' };
-const finishesMembership: ReadonlySet<BodyName | undefined> = new Set<BodyName>(['commitOffsets', 'groupHeartbeat', 'leaveGroup']);
+const finishesMembership: ReadonlySet<BodyName | undefined> = new Set<BodyName>([
+  'commitOffsets',
+  'groupHeartbeat',
+  'leaveGroup',
+]);
 const noFastPathRequests = { count: 0, size: 0, hasId: false };
 
 /** The highest protocol version, and currently the only one. */
@@ -194,7 +198,8 @@ export class Session {
       return requestId === 0 ? begin : this.onMalformed('credit must have request id 0, because it has no response');
     if (requestId === 0) return this.#outOfOrder('the request id must be greater than 0');
     if (this.#isInFlight(requestId) || fastPath.hasId) return this.#outOfOrder(`request id ${requestId} is already in flight`);
-    if (this.#isDraining && !finishesMembership.has(body)) return rejected('shutting-down', 'the node is shutting down; retry on a new connection');
+    if (this.#isDraining && !finishesMembership.has(body))
+      return rejected('shutting-down', 'the node is shutting down; retry on a new connection');
     if (body === undefined) return rejected('invalid-request', 'unknown request type');
     if (this.requestsCount + fastPath.count >= this.#limits.requestsMax) {
       return rejected('limit-exceeded', `too many requests in flight; the limit is ${this.#limits.requestsMax}`, 'later');

@@ -206,7 +206,9 @@ export class Client {
   }
 
   /** Joins a consumer group, whose members share the partitions of their topics and store their offsets in the cluster. */
-  consumer<Key = Uint8Array | null, Value = Uint8Array | null>(options: GroupConsumerOptions<Key, Value>): GroupConsumer<Key, Value>;
+  consumer<Key = Uint8Array | null, Value = Uint8Array | null>(
+    options: GroupConsumerOptions<Key, Value>,
+  ): GroupConsumer<Key, Value>;
   /** Reads topics without a group. The cluster does not store this consumer's position. */
   consumer<Key = Uint8Array | null, Value = Uint8Array | null>(options: ConsumerOptions<Key, Value>): Consumer<Key, Value>;
   consumer<Key, Value>(options: ConsumerOptions<Key, Value> | GroupConsumerOptions<Key, Value>) {

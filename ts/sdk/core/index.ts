@@ -2,7 +2,15 @@
 
 export type { NodeStatus, PartitionHealth, QuorumStatus } from '../../model/cluster-status.js';
 export type { ErrorName } from '../../model/errors.js';
-export type { GroupMemberStatus, GroupPartitionStatus, GroupReset, GroupStatus, GroupSummary, OffsetChange, ResetTarget } from '../../model/group-status.js';
+export type {
+  GroupMemberStatus,
+  GroupPartitionStatus,
+  GroupReset,
+  GroupStatus,
+  GroupSummary,
+  OffsetChange,
+  ResetTarget,
+} from '../../model/group-status.js';
 export type { Isolation } from '../../model/ports.js';
 export type { HangingTransaction, TransactionPartition, TransactionStatus } from '../../model/transaction-status.js';
 export type { AckedDurability, Acks } from '../../wire/proto/enums.js';
@@ -63,6 +71,8 @@ export type { BatchFailure, ProducerCallbacks, ProducerOptions } from './produce
 export type { Partitioner } from './producer/partitioner.js';
 export type { Producer } from './producer/producer.js';
 export type { ProducerRecord, RecordMetadata } from './producer/record.js';
+export type { QueueOptions, QueueRecord, QueueRunOptions } from './queue/options.js';
+export type { Queue } from './queue/queue.js';
 export { type Bytes, type Deserializer, json, type Serializer, text } from './serde.js';
 export type { TableChange } from './table/entries.js';
 export type { TableKey, TableOptions } from './table/options.js';
@@ -72,5 +82,3 @@ export type { TransactionalProducerOptions } from './transaction/options.js';
 export type { Transaction } from './transaction/transaction.js';
 export type { TransactionalProducer } from './transaction/transactional-producer.js';
 export { version } from './version.js';
-export type { QueueOptions, QueueRecord, QueueRunOptions } from './queue/options.js';
-export type { Queue } from './queue/queue.js';

@@ -89,7 +89,8 @@ test('results follow any sequence of creations and deletions, also while they ar
     }
     settle();
     const existing = [...new Set(each.flatMap(([names]) => names))].filter((name) => catalog.topic(name)).sort();
-    for (const regex of seen.regexes) expect(catalog.matching(regex)).toEqual(existing.filter((name) => RegExp(regex).test(name)));
+    for (const regex of seen.regexes)
+      expect(catalog.matching(regex)).toEqual(existing.filter((name) => RegExp(regex).test(name)));
   });
   fc.assert(property);
 });

@@ -1,4 +1,3 @@
-import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { expect, test } from 'vitest';
 import { coordinatorMetrics } from '../../../../ts/coordinator/metrics.js';
 import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
@@ -6,6 +5,7 @@ import { ShardGroups } from '../../../../ts/coordinator/shard-groups.js';
 import { createMetricsBuffer } from '../../../../ts/metrics/buffer.js';
 import type { LogRecord } from '../../../../ts/model/group-ports.js';
 import type { GroupOperation, GroupOperations } from '../../../../ts/model/group-requests.js';
+import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 import { flushMicrotasks, offsetIn } from './harness.js';
 import { MemoryLog } from './memory-log.js';
@@ -19,7 +19,7 @@ class Shard {
   readonly openedEpochs: number[] = [];
   log = new MemoryLog();
   readonly groups = new ShardGroups({
-cluster: new FakeGroupCluster(),
+    cluster: new FakeGroupCluster(),
     openLog: (_, leaderEpoch) => {
       this.openedEpochs.push(leaderEpoch);
       return this.log;

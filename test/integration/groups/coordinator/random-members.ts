@@ -1,8 +1,8 @@
-import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { decodeRecord } from '../../../../ts/coordinator/records/record.js';
 import { GroupRuntime } from '../../../../ts/coordinator/runtime.js';
 import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
 import type { GroupOperation, GroupOperations, GroupResponse, JoinResult } from '../../../../ts/model/group-requests.js';
+import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 import { flushMicrotasks, newCounters } from './harness.js';
 import { MemoryLog, toPlainState } from './memory-log.js';
@@ -95,7 +95,7 @@ export class RandomMembers {
     const random = { bytes: (size: number) => new Uint8Array(size).map((_, at) => (at < 3 ? ++this.#seed : this.#run)) };
     const { log } = this;
     return new GroupRuntime({
-cluster: new FakeGroupCluster(),
+      cluster: new FakeGroupCluster(),
       partition: 0,
       partitionsCount: 1,
       isReplicated: false,

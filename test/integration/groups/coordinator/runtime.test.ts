@@ -1,9 +1,9 @@
-import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { expect, test } from 'vitest';
 import { encodeRecord } from '../../../../ts/coordinator/records/record.js';
 import { GroupRuntime } from '../../../../ts/coordinator/runtime.js';
 import type { GroupOperation } from '../../../../ts/model/group-requests.js';
 import type { TopicId } from '../../../../ts/model/ids.js';
+import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { flushMicrotasks, Harness, loadedHarness, newCounters, offsetIn } from './harness.js';
 import { toPlainState } from './memory-log.js';
 import { errorOf, expectOk, type PendingResponse } from './scenario.js';
@@ -148,7 +148,13 @@ test('rejects invalid group IDs, groups of other partitions and requests beyond 
   const { log, clock, settings } = harness;
   const random = { bytes: (size: number) => new Uint8Array(size) };
   const options = { log, clock, settings, random, counters: newCounters(), onProblem: () => undefined };
-  const elsewhere = new GroupRuntime({ cluster: new FakeGroupCluster(), isReplicated: false, ...options, partition: 1, partitionsCount: 50 });
+  const elsewhere = new GroupRuntime({
+    cluster: new FakeGroupCluster(),
+    isReplicated: false,
+    ...options,
+    partition: 1,
+    partitionsCount: 50,
+  });
   await flushMicrotasks();
   const pending: PendingResponse<'describe'> = { response: undefined };
   elsewhere.send('describe', { groupId: 'polygenelubricants' }, (response) => {

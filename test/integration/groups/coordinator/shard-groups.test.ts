@@ -1,4 +1,3 @@
-import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { expect, test } from 'vitest';
 import { coordinatorMetrics } from '../../../../ts/coordinator/metrics.js';
 import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
@@ -6,6 +5,7 @@ import { ShardGroups } from '../../../../ts/coordinator/shard-groups.js';
 import { createMetricsBuffer, valuesIn } from '../../../../ts/metrics/buffer.js';
 import type { GroupRejection, GroupResponse, ListedGroup } from '../../../../ts/model/group-requests.js';
 import { failed, type Result } from '../../../../ts/model/result.js';
+import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 import { flushMicrotasks } from './harness.js';
 import { MemoryLog } from './memory-log.js';
@@ -22,7 +22,7 @@ function createHarness(handles?: readonly [number, number]) {
   const metricsBuffer = createMetricsBuffer(coordinatorMetrics);
   const clock = new ManualClock();
   const groups = new ShardGroups({
-cluster: new FakeGroupCluster(),
+    cluster: new FakeGroupCluster(),
     openLog,
     clock,
     random: { bytes: (size) => new Uint8Array(size) },

@@ -1,10 +1,10 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { groupDefaults } from '../../../../ts/coordinator/group/settings.js';
 import type { GroupOperation, GroupOperations } from '../../../../ts/model/group-requests.js';
 import type { TopicId } from '../../../../ts/model/ids.js';
 import { offset } from '../../../../ts/model/offset.js';
 import type { ShareState } from '../../../../ts/model/share-requests.js';
-import { groupDefaults } from '../../../../ts/coordinator/group/settings.js';
 import { flushMicrotasks, Harness, loadedHarness } from '../coordinator/harness.js';
 
 // The state of share partitions at the coordinator.
@@ -40,7 +40,9 @@ async function ask<V extends GroupOperation>(harness: Harness, operation: V, req
 /** Each partition's start offset and count of finished offsets. */
 async function progressOf(harness: Harness) {
   const described = await ask(harness, 'describeShareOffsets', { groupId });
-  return typeof described === 'string' ? described : described.map((each) => [each.partition, each.startOffset, each.finishedCount]);
+  return typeof described === 'string'
+    ? described
+    : described.map((each) => [each.partition, each.startOffset, each.finishedCount]);
 }
 
 test('a group with members, or of another type, cannot be reset or lose its offsets', async () => {
@@ -87,7 +89,19 @@ interface ModelPartition {
 
 const small = (max: number) => fc.nat(max);
 const step = fc.record({
-  kind: fc.constantFrom('open', 'open', 'write', 'write', 'write', 'write', 'alter', 'alter', 'deleteOffsets', 'deleteGroup', 'restart'),
+  kind: fc.constantFrom(
+    'open',
+    'open',
+    'write',
+    'write',
+    'write',
+    'write',
+    'alter',
+    'alter',
+    'deleteOffsets',
+    'deleteGroup',
+    'restart',
+  ),
   partition: small(1),
   number: small(3),
   start: small(50),
@@ -102,7 +116,9 @@ test('agrees with a model of fences, also after a restart, after compaction and 
     const progress = () =>
       [0, 1].flatMap((partition) => {
         const state = model?.get(partition)?.state;
-        return state === undefined ? [] : [state.unfinished.length === 0 ? [partition, state.nextOffset, 0] : [partition, state.nextOffset - 3, 2]];
+        return state === undefined
+          ? []
+          : [state.unfinished.length === 0 ? [partition, state.nextOffset, 0] : [partition, state.nextOffset - 3, 2]];
       });
     /** The model's progress once the log had this many records. */
     const history = new Map([[0, progress()]]);
@@ -113,10 +129,16 @@ test('agrees with a model of fences, also after a restart, after compaction and 
         const opened = await ask(harness, 'openShareState', { ...keyOf(partition), leaderEpoch: number });
         seen.add(typeof opened === 'string' && opened);
         if (model === undefined) expect(opened).toBe('group-id-not-found');
-        else if (number < stored.leaderEpoch || typeof opened === 'string') expect([opened, number < stored.leaderEpoch]).toEqual(['fenced-leader-epoch', true]);
+        else if (number < stored.leaderEpoch || typeof opened === 'string')
+          expect([opened, number < stored.leaderEpoch]).toEqual(['fenced-leader-epoch', true]);
         else {
           expect(opened.state).toEqual(stored.state);
-          model.set(partition, { ...stored, leaderEpoch: number, version: 0, writer: writers.push({ partition, stateEpoch: opened.stateEpoch }) - 1 });
+          model.set(partition, {
+            ...stored,
+            leaderEpoch: number,
+            version: 0,
+            writer: writers.push({ partition, stateEpoch: opened.stateEpoch }) - 1,
+          });
         }
       } else if (kind === 'write' && writers.length > 0) {
         const writer = Math.max(0, writers.length - 1 - (start % 2));
@@ -124,12 +146,19 @@ test('agrees with a model of fences, also after a restart, after compaction and 
         const request = { ...keyOf(own.partition), stateEpoch: own.stateEpoch, version: number + 1, state: stateAt(start) };
         const [written, current] = [await ask(harness, 'writeShareState', request), model?.get(own.partition)];
         seen.add(written);
-        expect(written).toBe(model === undefined ? 'group-id-not-found' : current?.writer === writer ? undefined : 'fenced-state-epoch');
-        if (current?.writer === writer && request.version > current.version) model?.set(own.partition, { ...current, ...request });
+        expect(written).toBe(
+          model === undefined ? 'group-id-not-found' : current?.writer === writer ? undefined : 'fenced-state-epoch',
+        );
+        if (current?.writer === writer && request.version > current.version)
+          model?.set(own.partition, { ...current, ...request });
       } else if (kind === 'alter') {
         await ask(harness, 'alterShareOffsets', { groupId, offsets: [startAt(partition, start)] });
         model ??= new Map();
-        model.set(partition, { leaderEpoch: stored.leaderEpoch, version: 0, state: { nextOffset: offset(start), unfinished: [] } });
+        model.set(partition, {
+          leaderEpoch: stored.leaderEpoch,
+          version: 0,
+          state: { nextOffset: offset(start), unfinished: [] },
+        });
       } else if (kind === 'deleteOffsets') {
         await ask(harness, 'deleteShareOffsets', { groupId, topicIds: [topicId] });
         model?.clear();
@@ -156,9 +185,12 @@ async function checkCrashes({ log: { records } }: Harness, history: ReadonlyMap<
   for (let count = 0; count <= records.length; count++) {
     const crashed = await withTopic(new Harness({}, (log) => log.records.push(...records.slice(0, count))));
     const found = await progressOf(crashed);
-    const around = [counts.findLast((each) => each <= count), counts.find((each) => each >= count)].map((at) => history.get(at ?? 0));
+    const around = [counts.findLast((each) => each <= count), counts.find((each) => each >= count)].map((at) =>
+      history.get(at ?? 0),
+    );
     for (const partition of [0, 1]) {
-      const own = (all: readonly (readonly number[])[] | string = []) => (typeof all === 'string' ? undefined : all.find(([each]) => each === partition));
+      const own = (all: readonly (readonly number[])[] | string = []) =>
+        typeof all === 'string' ? undefined : all.find(([each]) => each === partition);
       expect(around.map(own)).toContainEqual(own(found));
     }
     // No state may outlive its group, because a group of another type could then take the ID.

@@ -190,17 +190,20 @@ describe('the start offset', () => {
     expect(await world.fetch('one')).toEqual(['b/1', 'c/1']);
   });
 
-  test.for(['alterShareOffsets', 'deleteGroup'] as const)('after %s, a new member gets nothing from the old state', async (operation) => {
-    const world = await worldWith(['abc']);
-    await world.fetch('one', { recordsMax: 2 });
-    await world.acknowledge('one', 0, 0, 'accept');
-    await world.advance(1);
-    const start = { topic: 't', topicId: world.leader.topicId, partition: 0, startOffset: offset(0) };
-    if (operation === 'deleteGroup') await world.ask('deleteGroup', { groupId });
-    await world.ask('alterShareOffsets', { groupId, offsets: operation === 'deleteGroup' ? [] : [start] });
-    expect(await world.fetch('two')).toEqual(['a/1', 'b/1', 'c/1']);
-    expect(await world.acknowledge('one', 1, 1, 'accept')).toBe('invalid-record-state');
-  });
+  test.for(['alterShareOffsets', 'deleteGroup'] as const)(
+    'after %s, a new member gets nothing from the old state',
+    async (operation) => {
+      const world = await worldWith(['abc']);
+      await world.fetch('one', { recordsMax: 2 });
+      await world.acknowledge('one', 0, 0, 'accept');
+      await world.advance(1);
+      const start = { topic: 't', topicId: world.leader.topicId, partition: 0, startOffset: offset(0) };
+      if (operation === 'deleteGroup') await world.ask('deleteGroup', { groupId });
+      await world.ask('alterShareOffsets', { groupId, offsets: operation === 'deleteGroup' ? [] : [start] });
+      expect(await world.fetch('two')).toEqual(['a/1', 'b/1', 'c/1']);
+      expect(await world.acknowledge('one', 1, 1, 'accept')).toBe('invalid-record-state');
+    },
+  );
 });
 
 describe('a new leader', () => {

@@ -23,7 +23,10 @@ class Run {
   readonly inDoubt = new Set<number>();
   readonly seen: Set<string>;
   readonly #held: Holding[] = [];
-  readonly #fetches = new Map<string, { readonly fetch: ReturnType<World['startFetch']>; readonly leader: Leader; readonly accepted: Set<number> }>();
+  readonly #fetches = new Map<
+    string,
+    { readonly fetch: ReturnType<World['startFetch']>; readonly leader: Leader; readonly accepted: Set<number> }
+  >();
   readonly #accepts = new Map<Later<string>, number>();
   /** The calls that the coordinator may still receive, whatever their caller was told. */
   readonly #sent: StateCall[] = [];

@@ -125,7 +125,11 @@ export class World {
       for (const call of this.calls.splice(0)) call.deliver();
       if (!this.isDiskHeld) log.settle();
       await runMicrotasks();
-    } while (this.calls.length > 0 || (log.pending > 0 && !this.isDiskHeld) || this.leaders.some(({ shard }) => shard.pending.length > 0));
+    } while (
+      this.calls.length > 0 ||
+      (log.pending > 0 && !this.isDiskHeld) ||
+      this.leaders.some(({ shard }) => shard.pending.length > 0)
+    );
   }
 
   async advance(ms: number, stepMs = ms): Promise<void> {

@@ -5,10 +5,10 @@
 // (native/src/storage/topics/record.rs), and kinds from 256 belong to the consensus engine. test/fixtures/metadata-records.txt
 // holds the encoding of each kind.
 
-import { type GroupConfigsSet, groupConfigsSet } from './group-configs-set.js';
 import { failed, ok, type Result } from '../../../model/result.js';
 import { type ClusterNamed, clusterNamed } from './cluster-named.js';
 import { BadField, FieldReader, FieldWriter } from './fields.js';
+import { type GroupConfigsSet, groupConfigsSet } from './group-configs-set.js';
 import type { Kind } from './kind.js';
 import { type MetadataVersionSet, metadataVersionSet } from './metadata-version-set.js';
 import { type NodeKnown, nodeKnown } from './node-known.js';

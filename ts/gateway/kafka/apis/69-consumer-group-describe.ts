@@ -21,8 +21,7 @@ export const consumerGroupDescribeHandler = apiHandler(consumerGroupDescribe, ({
 const unknown = { groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] } as const;
 
 function groupResponse(groupId: string, described: GroupResponse<'describeModern'>) {
-  if (!described.ok)
-    return { ...groupErrorOf(described.error), groupId, ...unknown };
+  if (!described.ok) return { ...groupErrorOf(described.error), groupId, ...unknown };
   const { state: groupState, groupEpoch, assignmentEpoch, assignor: assignorName, members } = described.value;
   return { errorCode: 0, groupId, groupState, groupEpoch, assignmentEpoch, assignorName, members: members.map(memberResponse) };
 }

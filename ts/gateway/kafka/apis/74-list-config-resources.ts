@@ -24,5 +24,9 @@ function resourcesOf({ routing: { view } }: RequestContext['operations']) {
     Array.from(names, (name) => ({ resourceName: String(name), resourceType: type }));
   const topics = Array.from(view.topics(), ({ name }) => name);
   const nodeIds = new Set([view.nodeId, ...view.nodes.filter(({ state }) => state !== 'fenced').map(({ nodeId }) => nodeId)]);
-  return [...ofType(resourceType.topic, topics), ...ofType(resourceType.broker, nodeIds), ...ofType(resourceType.group, view.groupConfigs.groupIds())];
+  return [
+    ...ofType(resourceType.topic, topics),
+    ...ofType(resourceType.broker, nodeIds),
+    ...ofType(resourceType.group, view.groupConfigs.groupIds()),
+  ];
 }

@@ -4,7 +4,11 @@ import { apiHandler } from './handler.js';
 
 export const shareGroupHeartbeatHandler = apiHandler(shareGroupHeartbeat, (context, request, respond) => {
   const { groupId, memberId, memberEpoch, rackId, subscribedTopicNames } = request;
-  const client = { clientId: context.clientId ?? '', clientHost: formatClientHost(context.clientHost), rackId: orUndefined(rackId) };
+  const client = {
+    clientId: context.clientId ?? '',
+    clientHost: formatClientHost(context.clientHost),
+    rackId: orUndefined(rackId),
+  };
   const heartbeat = { groupId, memberId, memberEpoch, ...client, topics: orUndefined(subscribedTopicNames) };
   context.operations.groups.send('shareHeartbeat', heartbeat, (response) => {
     if (!response.ok) return respond(groupErrorOf(response.error));

@@ -11,7 +11,8 @@ export const shareGroupDescribeHandler = apiHandler(shareGroupDescribe, ({ opera
   const authorizedOperations = request.includeAuthorizedOperations ? allGroupOperations : undefined;
   mapBounded<string, ReturnType<typeof groupResponse>>(
     groupIds,
-    (groupId, done) => operations.groups.send('describeModern', { groupId, type: 'share' }, (each) => done(groupResponse(groupId, each))),
+    (groupId, done) =>
+      operations.groups.send('describeModern', { groupId, type: 'share' }, (each) => done(groupResponse(groupId, each))),
     (groups) => respond({ groups: groups.map((each) => ({ ...each, authorizedOperations })) }),
   );
 });

@@ -28,7 +28,9 @@ export const shareFetchHandler = apiHandler(shareFetch, (context, request, respo
     const added = partitionsIn(request);
     if (epoch === shareSessionEpochs.open && added.some(({ batches }) => batches.length > 0))
       return void respond(invalidRequest('A request that opens a share session cannot acknowledge records.'));
-    const forgotten = forgottenTopicsData.flatMap(({ topicId, partitions }) => partitions.map((partition) => ({ topicId, partition })));
+    const forgotten = forgottenTopicsData.flatMap(({ topicId, partitions }) =>
+      partitions.map((partition) => ({ topicId, partition })),
+    );
     const session = context.shareSessions.resolve(member, epoch, { added, forgotten });
     if (!session.ok) return void respond(sessionError(session.error));
     return acknowledgeAndFetch(context, session.value, request, (acknowledged, fetched) => {

@@ -61,9 +61,19 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'invalid-producer-id-mapping': 'INVALID_PRODUCER_ID_MAPPING',
   'invalid-transaction-timeout': 'INVALID_TRANSACTION_TIMEOUT',
   'transactional-id-not-found': 'TRANSACTIONAL_ID_NOT_FOUND',
-  'invalid-record-state': 'INVALID_RECORD_STATE',
   'transaction-abortable': 'TRANSACTION_ABORTABLE',
   'unstable-offset-commit': 'UNSTABLE_OFFSET_COMMIT',
+  'group-id-not-found': 'GROUP_ID_NOT_FOUND',
+  'non-empty-group': 'NON_EMPTY_GROUP',
+  'unknown-member-id': 'UNKNOWN_MEMBER_ID',
+  'stale-member-epoch': 'STALE_MEMBER_EPOCH',
+  'unreleased-instance-id': 'UNRELEASED_INSTANCE_ID',
+  'fenced-instance-id': 'FENCED_INSTANCE_ID',
+  'unsupported-assignor': 'UNSUPPORTED_ASSIGNOR',
+  'invalid-regular-expression': 'INVALID_REGULAR_EXPRESSION',
+  'group-max-size-reached': 'GROUP_MAX_SIZE_REACHED',
+  'inconsistent-group-protocol': 'INCONSISTENT_GROUP_PROTOCOL',
+  'invalid-record-state': 'INVALID_RECORD_STATE',
 };
 
 test.each(Object.entries(expected))('%s maps to %s', (error, name) => {

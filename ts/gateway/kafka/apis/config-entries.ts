@@ -1,5 +1,5 @@
-import type { DescribedGroupConfig } from '../../../model/group-config.js';
 import { assert } from '../../../model/assert.js';
+import type { DescribedGroupConfig } from '../../../model/group-config.js';
 import type { NodeSetting } from '../../../model/node-settings.js';
 import {
   describeConfigs,
@@ -87,7 +87,9 @@ function keyOf(name: string): TopicConfigKey {
 }
 
 export function groupEntries(configs: readonly DescribedGroupConfig[]): readonly ConfigEntry[] {
-  return configs.map((config) => entryOf(config, { name: config.name, value: config.value, source: source[config.source] }, false));
+  return configs.map((config) =>
+    entryOf(config, { name: config.name, value: config.value, source: source[config.source] }, false),
+  );
 }
 
 /** Returns the node's settings. They are read-only, because none can be changed for a single node while it runs. */
@@ -113,7 +115,11 @@ function effectiveValueOf({ name, value, isDefault }: NodeSetting, defaults: Top
   return { name, value: effectiveConfig({}, row.key, defaults), source: given[0]?.source ?? source.default };
 }
 
-function entryOf({ name, type, documentation }: Omit<NodeSetting, 'isDefault'>, effective: Synonym, readOnly: boolean): ConfigEntry {
+function entryOf(
+  { name, type, documentation }: Omit<NodeSetting, 'isDefault'>,
+  effective: Synonym,
+  readOnly: boolean,
+): ConfigEntry {
   const { value, source: configSource } = effective;
   return {
     name,

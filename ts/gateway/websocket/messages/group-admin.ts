@@ -23,7 +23,11 @@ export const resetGroupOffsets: MessageHandler<'resetGroupOffsets'> = async (con
     const message = 'a reset needs a target: the beginning, the end, an offset, a time or a shift';
     return context.fail(requestId, { error: 'invalid-request', message });
   }
-  const result = await resetOffsets(context.operations, body.groupId, { to, topics: selectionOf(body.topics), dryRun: body.dryRun });
+  const result = await resetOffsets(context.operations, body.groupId, {
+    to,
+    topics: selectionOf(body.topics),
+    dryRun: body.dryRun,
+  });
   if (result.ok) context.respond(requestId, { resetGroupOffsets: { changes: result.value } });
   else context.fail(requestId, result.error);
 };

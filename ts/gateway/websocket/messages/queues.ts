@@ -14,10 +14,19 @@ export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, { gro
   if (topics.length === 0) return context.fail(requestId, { error: 'invalid-request', message: 'a member needs topics' });
   if (start.value?.at === 'offset' || start.value?.at === 'position')
     return context.fail(requestId, { error: 'invalid-request', message: 'a queue starts at the beginning, the end or a time' });
-  const join = { groupId, memberId, topics, start: start.value, clientId: context.client ?? '', clientHost: clientHostOf(context) };
+  const join = {
+    groupId,
+    memberId,
+    topics,
+    start: start.value,
+    clientId: context.client ?? '',
+    clientHost: clientHostOf(context),
+  };
   void context.queues
     .join(join)
-    .then((failure) => (failure === undefined ? context.respond(requestId, { joinQueue: {} }) : context.fail(requestId, failure)));
+    .then((failure) =>
+      failure === undefined ? context.respond(requestId, { joinQueue: {} }) : context.fail(requestId, failure),
+    );
 };
 
 export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberId, maxRecords, maxWaitMs }) => {
@@ -47,17 +56,24 @@ export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, {
   for (const range of ranges) {
     const [topicId, type] = [topicIdOf(range.topicId), acknowledgeTypes[range.type]];
     if (topicId === undefined || type === undefined)
-      return context.fail(requestId, { error: 'invalid-request', message: 'a range needs a topic id of 16 bytes and a type from 0 to 4' });
+      return context.fail(requestId, {
+        error: 'invalid-request',
+        message: 'a range needs a topic id of 16 bytes and a type from 0 to 4',
+      });
     const acknowledgements = [{ first: range.first as Offset, last: range.last as Offset, type }];
     partitions.push({ topicId, partition: range.partition, acknowledgements });
   }
   context.operations.shares.acknowledge({ groupId, memberId }, partitions, (failures) =>
-    context.respond(requestId, { acknowledge: { results: failures.map((failure) => ({ error: failure && wireError(failure) })) } }),
+    context.respond(requestId, {
+      acknowledge: { results: failures.map((failure) => ({ error: failure && wireError(failure) })) },
+    }),
   );
 };
 
 export const leaveQueue: MessageHandler<'leaveQueue'> = (context, requestId, { groupId, memberId }) => {
   void context.queues
     .leave({ groupId, memberId })
-    .then((failure) => (failure === undefined ? context.respond(requestId, { leaveQueue: {} }) : context.fail(requestId, failure)));
+    .then((failure) =>
+      failure === undefined ? context.respond(requestId, { leaveQueue: {} }) : context.fail(requestId, failure),
+    );
 };

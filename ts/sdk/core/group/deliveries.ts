@@ -1,5 +1,5 @@
-import { murmur2 } from '../../../wire/records/murmur2.js';
 import type { BatchRecord } from '../../../wire/records/iterate.js';
+import { murmur2 } from '../../../wire/records/murmur2.js';
 import { type Context, sleep } from '../context.js';
 import { Lanes } from './lanes.js';
 import { keyOf, type OwnedPartition, type Work } from './owned-partition.js';
@@ -115,10 +115,12 @@ export class Deliveries {
   #yieldIfDue(): Promise<void> | undefined {
     const { clock, connection } = this.#host.context;
     if (clock.monotonicMs() - this.#yieldedAt < yieldIntervalMs) return undefined;
-    this.#yielding ??= Promise.race([connection.request({ ping: {} }, 'pong').catch(() => undefined), sleep(clock, 0)]).then(() => {
-      this.#yieldedAt = clock.monotonicMs();
-      this.#yielding = undefined;
-    });
+    this.#yielding ??= Promise.race([connection.request({ ping: {} }, 'pong').catch(() => undefined), sleep(clock, 0)]).then(
+      () => {
+        this.#yieldedAt = clock.monotonicMs();
+        this.#yielding = undefined;
+      },
+    );
     return this.#yielding;
   }
 }

@@ -151,7 +151,8 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * `CommitFailedError` if the partition of the current record, or of a given offset, is no longer this consumer's.
    */
   async commit(offsets?: Positions | readonly GroupOffset[]): Promise<void> {
-    if (this.#settings.isAtMostOnce) throw invalidArgument("commit: with delivery 'at-most-once', the consumer commits by itself");
+    if (this.#settings.isAtMostOnce)
+      throw invalidArgument("commit: with delivery 'at-most-once', the consumer commits by itself");
     const { current, concurrency = 1 } = this.#deliveries;
     const commits =
       offsets === undefined
@@ -316,7 +317,9 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       ownership?.member.end(errorForName('stale-topic-id', `topic '${owned.topic}' was recreated`));
     } else if (owned !== undefined && this.#settings.isAtMostOnce) {
       // Without the commit the batch cannot be delivered. A new member reads it again.
-      await ownership?.committer.commit([owned.prepareCommit(end)]).catch((error: unknown) => ownership.member.end(toMillraceError(error)));
+      await ownership?.committer
+        .commit([owned.prepareCommit(end)])
+        .catch((error: unknown) => ownership.member.end(toMillraceError(error)));
     }
     ownership?.member.checkLease();
   }
@@ -344,7 +347,8 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     checkTopicName(method, topic);
     checkArgument(method, 'partitions', partitions ?? [], partitionNumbers);
     const { topics, pattern } = this.#settings;
-    if (pattern === '' && !topics.includes(topic)) throw invalidArgument(`${method}: the consumer does not subscribe to '${topic}'`);
+    if (pattern === '' && !topics.includes(topic))
+      throw invalidArgument(`${method}: the consumer does not subscribe to '${topic}'`);
     if (this.#isClosing) return;
     const pauses = this.#pauses.get(topic) ?? new PausedPartitions();
     this.#pauses.set(topic, pauses);

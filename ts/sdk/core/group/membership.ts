@@ -49,7 +49,8 @@ export class Membership {
         return;
       }
       unreleasedSince = failure.code === 'unreleased-instance-id' ? (unreleasedSince ?? clock.monotonicMs()) : undefined;
-      if (isFinal(failure) || clock.monotonicMs() - (unreleasedSince ?? Number.POSITIVE_INFINITY) > instanceWaitMsMax) throw failure;
+      if (isFinal(failure) || clock.monotonicMs() - (unreleasedSince ?? Number.POSITIVE_INFINITY) > instanceWaitMsMax)
+        throw failure;
       if (failure.code !== 'closed') this.#host.onError(failure);
     }
   }

@@ -51,7 +51,9 @@ export class OffsetLookup {
         if (offset !== undefined) onOffset(owned, offset);
       }
       if (list.some(({ partition }) => !offsets.has(partition)))
-        throw listed.find(({ error }) => error)?.error ?? new ProtocolError('unexpected-reply', `an offset of ${topic} is missing`);
+        throw (
+          listed.find(({ error }) => error)?.error ?? new ProtocolError('unexpected-reply', `an offset of ${topic} is missing`)
+        );
     });
     for (const result of await Promise.allSettled(lookups)) if (result.status === 'rejected') throw result.reason;
   }

@@ -95,7 +95,9 @@ export interface GroupSettings extends Omit<GroupOptions, 'topics' | 'delivery'>
 
 /** Whether the options ask for a group. Kafka's `groupId` counts, so that its error can name the right option. */
 export function hasGroupOptions<Key, Value>(options: object): options is GroupConsumerOptions<Key, Value> {
-  return isPlainObject(options) && Object.keys(options).some((name) => name.startsWith('group') || Object.hasOwn(memberShape, name));
+  return (
+    isPlainObject(options) && Object.keys(options).some((name) => name.startsWith('group') || Object.hasOwn(memberShape, name))
+  );
 }
 
 /** Splits the options into those of the member and those of the consumer that reads its partitions. */
@@ -103,7 +105,11 @@ export function splitGroupOptions<Key, Value>(
   options: GroupConsumerOptions<Key, Value>,
 ): readonly [GroupSettings, ConsumerOptions<Key, Value>] {
   const { resumeToken: _, ...shared } = consumerShape;
-  checkOptions('consumer', options, { ...shared, ...memberShape, topics: required(arrayOf('names or regular expressions', aTopic)) });
+  checkOptions('consumer', options, {
+    ...shared,
+    ...memberShape,
+    topics: required(arrayOf('names or regular expressions', aTopic)),
+  });
   const { topics, from = 'end', autoCommit = true, autoCommitIntervalMs = 5_000, rebalanceTimeoutMs = 30_000 } = options;
   const isAtMostOnce = options.delivery === 'at-most-once';
   if (topics.length === 0) throw invalidArgument('a consumer needs at least one topic');

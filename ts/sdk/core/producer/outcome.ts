@@ -75,6 +75,17 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'transactional-id-not-found': 'not-stored',
   'transaction-abortable': 'not-stored',
   'unstable-offset-commit': 'not-stored',
+  'group-id-not-found': 'not-stored',
+  'non-empty-group': 'not-stored',
+  'unknown-member-id': 'not-stored',
+  'stale-member-epoch': 'not-stored',
+  'unreleased-instance-id': 'not-stored',
+  'fenced-instance-id': 'not-stored',
+  'unsupported-assignor': 'not-stored',
+  'invalid-regular-expression': 'not-stored',
+  'group-max-size-reached': 'not-stored',
+  'inconsistent-group-protocol': 'not-stored',
+  'invalid-record-state': 'not-stored',
 };
 
 export function outcomeOf(result: ProduceResult): Outcome {

@@ -60,10 +60,18 @@ export class Acknowledgements {
       const { memberId, durationMs } = oldest.lock;
       const other = this.#waiting.findIndex(({ lock }, index) => lock.memberId !== memberId || index === rangesPerRequestMax);
       const sent = this.#waiting.splice(0, other < 0 ? rangesPerRequestMax : other);
-      const ranges = sent.map(({ lock: { topicId, partition }, first, last, type }) => ({ topicId, partition, first, last, type: acknowledgeTypes.indexOf(type) }));
+      const ranges = sent.map(({ lock: { topicId, partition }, first, last, type }) => ({
+        topicId,
+        partition,
+        first,
+        last,
+        type: acknowledgeTypes.indexOf(type),
+      }));
       const body = { acknowledge: { groupId: this.#groupId, memberId, ranges } };
       try {
-        const { results } = await withRetries(this.#context, durationMs, (ms) => this.#context.connection.call(body, 'acknowledge', ms));
+        const { results } = await withRetries(this.#context, durationMs, (ms) =>
+          this.#context.connection.call(body, 'acknowledge', ms),
+        );
         for (const [index, { settle }] of sent.entries()) {
           const error = results[index]?.error;
           settle(error ? fromWireError(error) : undefined);

@@ -20,7 +20,13 @@ export async function readAcquired(acquired: AcquiredPartition, context: Context
     rest = rest.subarray(header.size);
     checkCrc(batch, header, acquired, context);
     if (hasNoRecords(header)) continue;
-    const read = new StoredRecords(header, await decompressRecords(batch, header, acquired, context), from, limit, acquired).reader();
+    const read = new StoredRecords(
+      header,
+      await decompressRecords(batch, header, acquired, context),
+      from,
+      limit,
+      acquired,
+    ).reader();
     for (let record = read(); record !== undefined; record = read()) stored.push(record);
   }
   const records: AcquiredRecords['records'][number][] = [];

@@ -49,7 +49,8 @@ export class QueueMembership {
 
   async #joinOnce(): Promise<string> {
     const { connection, random } = this.#context;
-    if (this.#memberId !== undefined && this.#session === connection.session && connection.welcome !== undefined) return this.#memberId;
+    if (this.#memberId !== undefined && this.#session === connection.session && connection.welcome !== undefined)
+      return this.#memberId;
     await connection.opened(waitMs);
     // If the former node has crashed, the member's partitions would otherwise wait for its session timeout.
     await this.#leave();

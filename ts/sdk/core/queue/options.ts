@@ -1,4 +1,4 @@
-import { aFunction, aNumber, aSignal, arrayOf, checkedLater, required, type Shape } from '../arguments.js';
+import { aFunction, aNumber, arrayOf, aSignal, checkedLater, required, type Shape } from '../arguments.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import type { Deserializer } from '../serde.js';
 import { aName } from '../transaction/options.js';

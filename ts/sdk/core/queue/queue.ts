@@ -159,7 +159,9 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#isAcquiring = true;
     try {
       while (this.#takers.length > 0) {
-        const [memberId, { partitions, lockMs }] = await this.#membership.acquire(() => Math.max(this.#prefetch, this.#takers.length));
+        const [memberId, { partitions, lockMs }] = await this.#membership.acquire(() =>
+          Math.max(this.#prefetch, this.#takers.length),
+        );
         const lockedUntil = this.#context.clock.monotonicMs() + lockMs;
         this.#lockMs = lockMs;
         for (const acquired of partitions) {
@@ -209,7 +211,10 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     };
     const methods = { acknowledge: settle('accept'), release: settle('release'), reject: settle('reject'), renew };
     try {
-      const fields = deserializeRecord(record, { topic, partition: lock.partition }, { key, value }) as ConsumerRecord<Key, Value>;
+      const fields = deserializeRecord(record, { topic, partition: lock.partition }, { key, value }) as ConsumerRecord<
+        Key,
+        Value
+      >;
       return { ...fields, deliveryCount, ...methods };
     } catch (error) {
       void methods.release();
@@ -219,7 +224,8 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   #releaseBuffered(): void {
-    for (const { lock, record } of this.#buffered.splice(0)) void this.#acknowledgements.add(lock, record.offset, record.offset, 'release');
+    for (const { lock, record } of this.#buffered.splice(0))
+      void this.#acknowledgements.add(lock, record.offset, record.offset, 'release');
   }
 
   #report(error: unknown): void {

@@ -77,7 +77,14 @@ export class CoordinatorSession implements TransactionScope {
 
   /** Retries until `signal` reports that the transaction has failed or timed out. */
   async sendOffsets({ groupId, memberId, memberEpoch, offsets }: PendingOffsets, signal: AbortSignal): Promise<void> {
-    const sendOffsets = { transactionalId: this.transactionalId, producer: this.#identity, groupId, memberId, memberEpoch, offsets };
+    const sendOffsets = {
+      transactionalId: this.transactionalId,
+      producer: this.#identity,
+      groupId,
+      memberId,
+      memberEpoch,
+      offsets,
+    };
     await this.#call({ sendOffsets }, 'sendOffsets', this.#settings.timeoutMs, () => {
       if (signal.aborted) throw closedError('the transaction');
     });

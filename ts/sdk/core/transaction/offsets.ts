@@ -56,7 +56,12 @@ export function offsetList(method: string, offsets: ConsumedOffsets['offsets']):
 }
 
 /** Fetches a group's committed offsets, waiting for any open transaction that has offsets of the group. */
-export async function fetchStableOffsets(context: Context, timeoutMs: number, groupId: string, only?: readonly Draft<TopicPartitions>[]): Promise<Positions> {
+export async function fetchStableOffsets(
+  context: Context,
+  timeoutMs: number,
+  groupId: string,
+  only?: readonly Draft<TopicPartitions>[],
+): Promise<Positions> {
   const attempt = (ms: number) => context.connection.call({ fetchOffsets: { groupId, topics: only } }, 'fetchOffsets', ms);
   const topics = new Map<string, Map<number, Position>>();
   for (const { topic, partition, position } of (await withRetries(context, timeoutMs, attempt)).offsets) {

@@ -79,16 +79,52 @@ export declare const millrace: {
     readonly ListOffsetsRequest: Codec<ListOffsetsRequest>;
     readonly ListOffsetsResponse: Codec<ListOffsetsResponse>;
     readonly ListedOffset: Codec<ListedOffset>;
+    readonly TopicPartitions: Codec<TopicPartitions>;
+    readonly GroupOffset: Codec<GroupOffset>;
+    readonly JoinGroupRequest: Codec<JoinGroupRequest>;
+    readonly JoinGroupResponse: Codec<JoinGroupResponse>;
+    readonly GroupAssignment: Codec<GroupAssignment>;
+    readonly GroupHeartbeatDue: Codec<GroupHeartbeatDue>;
+    readonly GroupMemberEnded: Codec<GroupMemberEnded>;
+    readonly GroupHeartbeatRequest: Codec<GroupHeartbeatRequest>;
+    readonly GroupHeartbeatResponse: Codec<GroupHeartbeatResponse>;
+    readonly LeaveGroupRequest: Codec<LeaveGroupRequest>;
+    readonly LeaveGroupResponse: Codec<LeaveGroupResponse>;
+    readonly CommitOffsetsRequest: Codec<CommitOffsetsRequest>;
+    readonly CommitOffsetsResponse: Codec<CommitOffsetsResponse>;
+    readonly FetchOffsetsRequest: Codec<FetchOffsetsRequest>;
+    readonly FetchOffsetsResponse: Codec<FetchOffsetsResponse>;
+    readonly ListGroupsRequest: Codec<ListGroupsRequest>;
+    readonly ListGroupsResponse: Codec<ListGroupsResponse>;
+    readonly GroupSummary: Codec<GroupSummary>;
+    readonly DescribeGroupRequest: Codec<DescribeGroupRequest>;
+    readonly DescribeGroupResponse: Codec<DescribeGroupResponse>;
+    readonly GroupMember: Codec<GroupMember>;
+    readonly GroupPartition: Codec<GroupPartition>;
+    readonly ResetGroupOffsetsRequest: Codec<ResetGroupOffsetsRequest>;
+    readonly ResetGroupOffsetsResponse: Codec<ResetGroupOffsetsResponse>;
+    readonly OffsetChange: Codec<OffsetChange>;
+    readonly DeleteGroupRequest: Codec<DeleteGroupRequest>;
+    readonly DeleteGroupResponse: Codec<DeleteGroupResponse>;
+    readonly JoinQueueRequest: Codec<JoinQueueRequest>;
+    readonly JoinQueueResponse: Codec<JoinQueueResponse>;
+    readonly AcquireRequest: Codec<AcquireRequest>;
+    readonly AcquireResponse: Codec<AcquireResponse>;
+    readonly AcquiredPartition: Codec<AcquiredPartition>;
+    readonly AcquiredRange: Codec<AcquiredRange>;
+    readonly AcknowledgeRequest: Codec<AcknowledgeRequest>;
+    readonly AcknowledgedRange: Codec<AcknowledgedRange>;
+    readonly AcknowledgeResponse: Codec<AcknowledgeResponse>;
+    readonly AcknowledgeResult: Codec<AcknowledgeResult>;
+    readonly LeaveQueueRequest: Codec<LeaveQueueRequest>;
+    readonly LeaveQueueResponse: Codec<LeaveQueueResponse>;
     readonly ProducerIdentity: Codec<ProducerIdentity>;
     readonly InitTransactionsRequest: Codec<InitTransactionsRequest>;
     readonly InitTransactionsResponse: Codec<InitTransactionsResponse>;
-    readonly GroupOffset: Codec<GroupOffset>;
     readonly SendOffsetsRequest: Codec<SendOffsetsRequest>;
     readonly SendOffsetsResponse: Codec<SendOffsetsResponse>;
     readonly EndTransactionRequest: Codec<EndTransactionRequest>;
     readonly EndTransactionResponse: Codec<EndTransactionResponse>;
-    readonly FetchOffsetsRequest: Codec<FetchOffsetsRequest>;
-    readonly FetchOffsetsResponse: Codec<FetchOffsetsResponse>;
     readonly ListTransactionsRequest: Codec<ListTransactionsRequest>;
     readonly ListTransactionsResponse: Codec<ListTransactionsResponse>;
     readonly DescribeTransactionRequest: Codec<DescribeTransactionRequest>;
@@ -102,7 +138,7 @@ export declare const millrace: {
     readonly ConfigSource: { readonly CONFIG_SOURCE_DEFAULT: 0; readonly CONFIG_SOURCE_NODE: 1; readonly CONFIG_SOURCE_TOPIC: 2 };
     readonly Durability: { readonly DURABILITY_UNSPECIFIED: 0; readonly DURABILITY_BUFFERED: 1; readonly DURABILITY_FSYNC: 2 };
     readonly Acks: { readonly ACKS_ALL: 0; readonly ACKS_LEADER: 1; readonly ACKS_NONE: 2 };
-    readonly ErrorCode: { readonly ERROR_CODE_NONE: 0; readonly ERROR_CODE_MALFORMED: 1; readonly ERROR_CODE_UNSUPPORTED_VERSION: 2; readonly ERROR_CODE_UNEXPECTED_MESSAGE: 3; readonly ERROR_CODE_LIMIT_EXCEEDED: 4; readonly ERROR_CODE_IDLE: 5; readonly ERROR_CODE_SHUTTING_DOWN: 6; readonly ERROR_CODE_INVALID_REQUEST: 7; readonly ERROR_CODE_TIMED_OUT: 8; readonly ERROR_CODE_INTERNAL: 9; readonly ERROR_CODE_OVERLOADED: 10; readonly ERROR_CODE_NO_CONTROLLER: 11; readonly ERROR_CODE_UNKNOWN_TOPIC: 20; readonly ERROR_CODE_UNKNOWN_PARTITION: 21; readonly ERROR_CODE_TOPIC_EXISTS: 22; readonly ERROR_CODE_INVALID_TOPIC: 23; readonly ERROR_CODE_INVALID_CONFIG: 24; readonly ERROR_CODE_INVALID_PARTITIONS: 25; readonly ERROR_CODE_INVALID_REPLICATION_FACTOR: 26; readonly ERROR_CODE_STALE_TOPIC_ID: 27; readonly ERROR_CODE_NOT_LEADER: 28; readonly ERROR_CODE_DELETION_INCOMPLETE: 29; readonly ERROR_CODE_INVALID_ASSIGNMENT: 30; readonly ERROR_CODE_POLICY_VIOLATION: 31; readonly ERROR_CODE_LEADER_NOT_AVAILABLE: 32; readonly ERROR_CODE_LEADER_CHANGED: 33; readonly ERROR_CODE_OFFSET_NOT_AVAILABLE: 34; readonly ERROR_CODE_ELECTION_NOT_NEEDED: 35; readonly ERROR_CODE_PREFERRED_LEADER_NOT_AVAILABLE: 36; readonly ERROR_CODE_ELIGIBLE_LEADERS_NOT_AVAILABLE: 37; readonly ERROR_CODE_CORRUPT_BATCH: 40; readonly ERROR_CODE_BATCH_TOO_LARGE: 41; readonly ERROR_CODE_INVALID_TIMESTAMP: 42; readonly ERROR_CODE_OUT_OF_ORDER_SEQUENCE: 43; readonly ERROR_CODE_UNKNOWN_PRODUCER: 44; readonly ERROR_CODE_PRODUCER_FENCED: 45; readonly ERROR_CODE_DUPLICATE_SEQUENCE: 46; readonly ERROR_CODE_INVALID_BATCH: 47; readonly ERROR_CODE_UNSUPPORTED_COMPRESSION: 48; readonly ERROR_CODE_NO_TRANSACTION: 49; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS: 50; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS_AFTER_APPEND: 51; readonly ERROR_CODE_TRANSACTION_COORDINATOR_FENCED: 52; readonly ERROR_CODE_STORAGE_FAILED: 60; readonly ERROR_CODE_DISK_FULL: 61; readonly ERROR_CODE_OFFSET_OUT_OF_RANGE: 62; readonly ERROR_CODE_CORRUPT_LOG: 63; readonly ERROR_CODE_DURABILITY_UNAVAILABLE: 64; readonly ERROR_CODE_UNCONFIRMED: 65; readonly ERROR_CODE_COORDINATOR_NOT_AVAILABLE: 70; readonly ERROR_CODE_NOT_COORDINATOR: 71; readonly ERROR_CODE_COORDINATOR_LOAD_IN_PROGRESS: 72; readonly ERROR_CODE_CONCURRENT_TRANSACTIONS: 73; readonly ERROR_CODE_INVALID_PRODUCER_ID_MAPPING: 74; readonly ERROR_CODE_INVALID_TRANSACTION_TIMEOUT: 75; readonly ERROR_CODE_TRANSACTIONAL_ID_NOT_FOUND: 76; readonly ERROR_CODE_TRANSACTION_ABORTABLE: 77; readonly ERROR_CODE_UNSTABLE_OFFSET_COMMIT: 78 };
+    readonly ErrorCode: { readonly ERROR_CODE_NONE: 0; readonly ERROR_CODE_MALFORMED: 1; readonly ERROR_CODE_UNSUPPORTED_VERSION: 2; readonly ERROR_CODE_UNEXPECTED_MESSAGE: 3; readonly ERROR_CODE_LIMIT_EXCEEDED: 4; readonly ERROR_CODE_IDLE: 5; readonly ERROR_CODE_SHUTTING_DOWN: 6; readonly ERROR_CODE_INVALID_REQUEST: 7; readonly ERROR_CODE_TIMED_OUT: 8; readonly ERROR_CODE_INTERNAL: 9; readonly ERROR_CODE_OVERLOADED: 10; readonly ERROR_CODE_NO_CONTROLLER: 11; readonly ERROR_CODE_UNKNOWN_TOPIC: 20; readonly ERROR_CODE_UNKNOWN_PARTITION: 21; readonly ERROR_CODE_TOPIC_EXISTS: 22; readonly ERROR_CODE_INVALID_TOPIC: 23; readonly ERROR_CODE_INVALID_CONFIG: 24; readonly ERROR_CODE_INVALID_PARTITIONS: 25; readonly ERROR_CODE_INVALID_REPLICATION_FACTOR: 26; readonly ERROR_CODE_STALE_TOPIC_ID: 27; readonly ERROR_CODE_NOT_LEADER: 28; readonly ERROR_CODE_DELETION_INCOMPLETE: 29; readonly ERROR_CODE_INVALID_ASSIGNMENT: 30; readonly ERROR_CODE_POLICY_VIOLATION: 31; readonly ERROR_CODE_LEADER_NOT_AVAILABLE: 32; readonly ERROR_CODE_LEADER_CHANGED: 33; readonly ERROR_CODE_OFFSET_NOT_AVAILABLE: 34; readonly ERROR_CODE_ELECTION_NOT_NEEDED: 35; readonly ERROR_CODE_PREFERRED_LEADER_NOT_AVAILABLE: 36; readonly ERROR_CODE_ELIGIBLE_LEADERS_NOT_AVAILABLE: 37; readonly ERROR_CODE_CORRUPT_BATCH: 40; readonly ERROR_CODE_BATCH_TOO_LARGE: 41; readonly ERROR_CODE_INVALID_TIMESTAMP: 42; readonly ERROR_CODE_OUT_OF_ORDER_SEQUENCE: 43; readonly ERROR_CODE_UNKNOWN_PRODUCER: 44; readonly ERROR_CODE_PRODUCER_FENCED: 45; readonly ERROR_CODE_DUPLICATE_SEQUENCE: 46; readonly ERROR_CODE_INVALID_BATCH: 47; readonly ERROR_CODE_UNSUPPORTED_COMPRESSION: 48; readonly ERROR_CODE_NO_TRANSACTION: 49; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS: 50; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS_AFTER_APPEND: 51; readonly ERROR_CODE_TRANSACTION_COORDINATOR_FENCED: 52; readonly ERROR_CODE_STORAGE_FAILED: 60; readonly ERROR_CODE_DISK_FULL: 61; readonly ERROR_CODE_OFFSET_OUT_OF_RANGE: 62; readonly ERROR_CODE_CORRUPT_LOG: 63; readonly ERROR_CODE_DURABILITY_UNAVAILABLE: 64; readonly ERROR_CODE_UNCONFIRMED: 65; readonly ERROR_CODE_COORDINATOR_NOT_AVAILABLE: 70; readonly ERROR_CODE_NOT_COORDINATOR: 71; readonly ERROR_CODE_COORDINATOR_LOAD_IN_PROGRESS: 72; readonly ERROR_CODE_CONCURRENT_TRANSACTIONS: 73; readonly ERROR_CODE_INVALID_PRODUCER_ID_MAPPING: 74; readonly ERROR_CODE_INVALID_TRANSACTION_TIMEOUT: 75; readonly ERROR_CODE_TRANSACTIONAL_ID_NOT_FOUND: 76; readonly ERROR_CODE_TRANSACTION_ABORTABLE: 77; readonly ERROR_CODE_UNSTABLE_OFFSET_COMMIT: 78; readonly ERROR_CODE_GROUP_ID_NOT_FOUND: 80; readonly ERROR_CODE_NON_EMPTY_GROUP: 81; readonly ERROR_CODE_UNKNOWN_MEMBER_ID: 82; readonly ERROR_CODE_STALE_MEMBER_EPOCH: 83; readonly ERROR_CODE_UNRELEASED_INSTANCE_ID: 84; readonly ERROR_CODE_FENCED_INSTANCE_ID: 85; readonly ERROR_CODE_UNSUPPORTED_ASSIGNOR: 86; readonly ERROR_CODE_INVALID_REGULAR_EXPRESSION: 87; readonly ERROR_CODE_GROUP_MAX_SIZE_REACHED: 88; readonly ERROR_CODE_INCONSISTENT_GROUP_PROTOCOL: 89; readonly ERROR_CODE_INVALID_RECORD_STATE: 100 };
     readonly Retry: { readonly RETRY_NEVER: 0; readonly RETRY_LATER: 1; readonly RETRY_RECONNECT: 2; readonly RETRY_REFRESH: 3 };
     readonly NodeState: { readonly NODE_STATE_ACTIVE: 0; readonly NODE_STATE_STOPPING: 1; readonly NODE_STATE_FENCED: 2 };
     readonly Isolation: { readonly ISOLATION_READ_COMMITTED: 0; readonly ISOLATION_READ_UNCOMMITTED: 1 };
@@ -138,6 +174,18 @@ export type ClientMessage = {
   | { readonly body: 'listTransactions'; readonly listTransactions: ListTransactionsRequest }
   | { readonly body: 'describeTransaction'; readonly describeTransaction: DescribeTransactionRequest }
   | { readonly body: 'abortTransaction'; readonly abortTransaction: AbortTransactionRequest }
+  | { readonly body: 'joinGroup'; readonly joinGroup: JoinGroupRequest }
+  | { readonly body: 'groupHeartbeat'; readonly groupHeartbeat: GroupHeartbeatRequest }
+  | { readonly body: 'leaveGroup'; readonly leaveGroup: LeaveGroupRequest }
+  | { readonly body: 'commitOffsets'; readonly commitOffsets: CommitOffsetsRequest }
+  | { readonly body: 'listGroups'; readonly listGroups: ListGroupsRequest }
+  | { readonly body: 'describeGroup'; readonly describeGroup: DescribeGroupRequest }
+  | { readonly body: 'resetGroupOffsets'; readonly resetGroupOffsets: ResetGroupOffsetsRequest }
+  | { readonly body: 'deleteGroup'; readonly deleteGroup: DeleteGroupRequest }
+  | { readonly body: 'joinQueue'; readonly joinQueue: JoinQueueRequest }
+  | { readonly body: 'acquire'; readonly acquire: AcquireRequest }
+  | { readonly body: 'acknowledge'; readonly acknowledge: AcknowledgeRequest }
+  | { readonly body: 'leaveQueue'; readonly leaveQueue: LeaveQueueRequest }
   | { readonly body?: undefined }
 );
 
@@ -173,6 +221,21 @@ export type ServerMessage = {
   | { readonly body: 'listTransactions'; readonly listTransactions: ListTransactionsResponse }
   | { readonly body: 'describeTransaction'; readonly describeTransaction: DescribeTransactionResponse }
   | { readonly body: 'abortTransaction'; readonly abortTransaction: AbortTransactionResponse }
+  | { readonly body: 'joinGroup'; readonly joinGroup: JoinGroupResponse }
+  | { readonly body: 'groupHeartbeat'; readonly groupHeartbeat: GroupHeartbeatResponse }
+  | { readonly body: 'leaveGroup'; readonly leaveGroup: LeaveGroupResponse }
+  | { readonly body: 'commitOffsets'; readonly commitOffsets: CommitOffsetsResponse }
+  | { readonly body: 'listGroups'; readonly listGroups: ListGroupsResponse }
+  | { readonly body: 'describeGroup'; readonly describeGroup: DescribeGroupResponse }
+  | { readonly body: 'resetGroupOffsets'; readonly resetGroupOffsets: ResetGroupOffsetsResponse }
+  | { readonly body: 'deleteGroup'; readonly deleteGroup: DeleteGroupResponse }
+  | { readonly body: 'groupAssignment'; readonly groupAssignment: GroupAssignment }
+  | { readonly body: 'groupHeartbeatDue'; readonly groupHeartbeatDue: GroupHeartbeatDue }
+  | { readonly body: 'groupMemberEnded'; readonly groupMemberEnded: GroupMemberEnded }
+  | { readonly body: 'joinQueue'; readonly joinQueue: JoinQueueResponse }
+  | { readonly body: 'acquire'; readonly acquire: AcquireResponse }
+  | { readonly body: 'acknowledge'; readonly acknowledge: AcknowledgeResponse }
+  | { readonly body: 'leaveQueue'; readonly leaveQueue: LeaveQueueResponse }
   | { readonly body?: undefined }
 );
 
@@ -717,6 +780,274 @@ export interface ListedOffset {
   readonly leaderEpoch: number;
 }
 
+export interface TopicPartitions {
+  readonly topic: string;
+  readonly partitions: readonly number[];
+  /** Set only in a GroupAssignment. */
+  readonly topicId: Uint8Array;
+}
+
+export interface GroupOffset {
+  readonly topic: string;
+  readonly partition: number;
+  /** The next offset that the group reads. */
+  readonly position: Position | null;
+}
+
+/** The membership lasts as long as this connection. When that closes, a dynamic member leaves the group at once, and a static member's partitions are kept for its instance id until the session timeout. */
+export interface JoinGroupRequest {
+  readonly groupId: string;
+  /** A random string of at most 64 characters. Every join needs a new one. */
+  readonly memberId: string;
+  /** Makes the member static. Fails with UNRELEASED_INSTANCE_ID while another member has this id. */
+  readonly instanceId: string;
+  readonly topics: readonly string[];
+  /** Also subscribes to every topic whose whole name matches this regular expression, in RE2 syntax. */
+  readonly pattern: string;
+  /** "uniform" or "range". Empty leaves the choice to the other members and the server. */
+  readonly assignor: string;
+  /** How long the member may take to acknowledge a revocation. 0 means 30 seconds. */
+  readonly rebalanceTimeoutMs: number;
+  /** Shown when the group is described. Defaults to the client's name from Hello. */
+  readonly clientId: string;
+}
+
+/** Precedes the member's first GroupAssignment. */
+export interface JoinGroupResponse {
+  /** As in GroupHeartbeatResponse. */
+  readonly leaseMs: number;
+}
+
+/** Sent after the join, and whenever the member's partitions or epoch change. */
+export interface GroupAssignment {
+  readonly memberId: string;
+  /** For commits. */
+  readonly memberEpoch: number;
+  /** Counts this member's assignments, from 1. */
+  readonly sequence: number;
+  /** All partitions that the member may process. It must stop processing any others, commit their offsets and acknowledge this assignment within its rebalance timeout. An assignment that revokes nothing needs no acknowledgement. */
+  readonly topics: readonly TopicPartitions[];
+}
+
+/** Asks the member for a GroupHeartbeatRequest. A client therefore needs no timer, which a browser would delay in a hidden tab. */
+export interface GroupHeartbeatDue {
+  readonly memberId: string;
+}
+
+/** The server has ended the membership, and the member's partitions are lost. The client stops processing them, sends LeaveGroupRequest so that they are handed over without delay, and may join again. */
+export interface GroupMemberEnded {
+  readonly memberId: string;
+  readonly error: Error | null;
+}
+
+/** Proves that the client is alive, and acknowledges revocations. Only the connection that joined can send it. The response comes when the coordinator has confirmed the membership, so it is late while the coordinator moves. */
+export interface GroupHeartbeatRequest {
+  readonly memberId: string;
+  /** The member has given up every partition that the assignments up to this one revoked. */
+  readonly acknowledgedSequence: number;
+}
+
+export interface GroupHeartbeatResponse {
+  /** The member's lease ends this long after the client sent the request. It is a little shorter than the session timeout. */
+  readonly leaseMs: number;
+}
+
+/** Any connection can send this, and it succeeds if the member is already gone. A client that has lost its connection sends it before joining again: if its former node crashed, the partitions would otherwise be held until the session timeout. */
+export interface LeaveGroupRequest {
+  readonly groupId: string;
+  readonly memberId: string;
+  /** Set by a static member that will return. If empty, a static member leaves for good. */
+  readonly instanceId: string;
+}
+
+export interface LeaveGroupResponse {}
+
+/** Any connection can send this. Keep one commit per member in flight, because commits may overtake each other. */
+export interface CommitOffsetsRequest {
+  readonly groupId: string;
+  readonly offsets: readonly GroupOffset[];
+  /** Empty for a client that is not a member, which can commit only while the group has no members. */
+  readonly memberId: string;
+  /** From the member's latest GroupAssignment. The commit fails with STALE_MEMBER_EPOCH if the member has given up one of the partitions since, and with UNKNOWN_MEMBER_ID if it has left the group. */
+  readonly memberEpoch: number;
+}
+
+export interface CommitOffsetsResponse {}
+
+/** Fails with UNSTABLE_OFFSET_COMMIT while an open transaction has an offset for one of the partitions. */
+export interface FetchOffsetsRequest {
+  readonly groupId: string;
+  /** Empty means all topics, and a topic without partitions means all of them. */
+  readonly topics: readonly TopicPartitions[];
+}
+
+export interface FetchOffsetsResponse {
+  /** Omits partitions that have no committed offset. */
+  readonly offsets: readonly GroupOffset[];
+}
+
+export interface ListGroupsRequest {}
+
+export interface ListGroupsResponse {
+  /** The groups of the whole cluster, ordered by id. */
+  readonly groups: readonly GroupSummary[];
+}
+
+export interface GroupSummary {
+  readonly groupId: string;
+  /** "classic", "consumer" or "share". */
+  readonly type: string;
+  /** Kafka's name: Empty, Stable, Assigning, Reconciling, PreparingRebalance or CompletingRebalance. */
+  readonly state: string;
+}
+
+export interface DescribeGroupRequest {
+  readonly groupId: string;
+}
+
+export interface DescribeGroupResponse {
+  readonly group: GroupSummary | null;
+  readonly coordinatorId: number;
+  /** Empty if the group has not chosen one. */
+  readonly assignor: string;
+  readonly members: readonly GroupMember[];
+  /** Every partition that is assigned or has an offset, ordered by topic and partition. */
+  readonly partitions: readonly GroupPartition[];
+}
+
+export interface GroupMember {
+  readonly memberId: string;
+  readonly instanceId: string | null;
+  readonly clientId: string;
+  readonly clientHost: string;
+  readonly assignment: readonly TopicPartitions[];
+}
+
+export interface GroupPartition {
+  readonly topic: string;
+  readonly partition: number;
+  /** The committed offset, or a share group's start offset. Absent if there is none. */
+  readonly offset: number | null;
+  /** Absent if the partition's leader did not respond. */
+  readonly highWatermark: number | null;
+  /** The number of offsets that the group has yet to process. Absent if either of the above is. */
+  readonly lag: number | null;
+}
+
+/** Fails with NON_EMPTY_GROUP, and changes nothing, if the group has members. A group that does not exist is created. */
+export type ResetGroupOffsetsRequest = {
+  readonly groupId: string;
+  /** Empty means every partition in which the group has an offset. A topic without partitions means all of them. */
+  readonly topics: readonly TopicPartitions[];
+  /** Reports the changes without making them. */
+  readonly dryRun: boolean;
+} & (
+  | { readonly target: 'to'; readonly to: StartAt }
+  | { readonly target: 'shiftForward'; readonly shiftForward: number }
+  | { readonly target: 'shiftBack'; readonly shiftBack: number }
+  | { readonly target?: undefined }
+);
+
+export interface ResetGroupOffsetsResponse {
+  readonly changes: readonly OffsetChange[];
+}
+
+export interface OffsetChange {
+  readonly topic: string;
+  readonly partition: number;
+  readonly before: number | null;
+  readonly after: number;
+}
+
+/** Deletes a group and its offsets. Fails with NON_EMPTY_GROUP if it has members. */
+export interface DeleteGroupRequest {
+  readonly groupId: string;
+}
+
+export interface DeleteGroupResponse {}
+
+/** The membership lasts as long as this connection. When that closes, the member's records are released, unless the node has sent Goodbye: the client can then still acknowledge them through another node. */
+export interface JoinQueueRequest {
+  readonly groupId: string;
+  /** A random string of at most 64 characters. Every join needs a new one. */
+  readonly memberId: string;
+  readonly topics: readonly string[];
+  /** Where the group starts in a partition that it has never read. Absent means the group's `share.auto.offset.reset`. */
+  readonly start: StartAt | null;
+}
+
+/** The group has a start offset in each of the member's partitions, so no later record is skipped. */
+export interface JoinQueueResponse {}
+
+/** Waits for records and locks them. Only the connection that joined can send it, one at a time per member. After UNKNOWN_MEMBER_ID, the client leaves and joins again. */
+export interface AcquireRequest {
+  readonly memberId: string;
+  readonly maxRecords: number;
+  readonly maxWaitMs: number;
+}
+
+/** May be empty before `max_wait_ms` has passed. */
+export interface AcquireResponse {
+  readonly partitions: readonly AcquiredPartition[];
+  /** How long the records are locked. */
+  readonly lockMs: number;
+}
+
+export interface AcquiredPartition {
+  readonly topic: string;
+  readonly topicId: Uint8Array;
+  readonly partition: number;
+  /** Absent if there are records. */
+  readonly error: Error | null;
+  readonly ranges: readonly AcquiredRange[];
+  /** Whole batches. Skip their records outside the ranges, and acknowledge offsets that have no record as gaps. */
+  readonly batches: Uint8Array;
+}
+
+/** Both offsets are inclusive. */
+export interface AcquiredRange {
+  readonly first: number;
+  readonly last: number;
+  /** 1 for the first delivery. */
+  readonly deliveryCount: number;
+}
+
+/** Any connection can send this. */
+export interface AcknowledgeRequest {
+  readonly groupId: string;
+  /** The member that acquired the records, even if it has left since. */
+  readonly memberId: string;
+  /** At most 1000. They succeed or fail independently. */
+  readonly ranges: readonly AcknowledgedRange[];
+}
+
+export interface AcknowledgedRange {
+  readonly topicId: Uint8Array;
+  readonly partition: number;
+  readonly first: number;
+  readonly last: number;
+  /** Kafka's numbers. 0: there is no record. 1: accept. 2: release for another delivery. 3: reject for good. 4: renew the lock. */
+  readonly type: number;
+}
+
+export interface AcknowledgeResponse {
+  /** One result per range, in request order. */
+  readonly results: readonly AcknowledgeResult[];
+}
+
+export interface AcknowledgeResult {
+  /** Absent once the outcome is durable. INVALID_RECORD_STATE means that the member no longer holds one of the records. */
+  readonly error: Error | null;
+}
+
+/** On the connection that joined, this also releases the member's records. On any other, it only frees the member's partitions, which a client does after losing its connection. It succeeds if the member is already gone. */
+export interface LeaveQueueRequest {
+  readonly groupId: string;
+  readonly memberId: string;
+}
+
+export interface LeaveQueueResponse {}
+
 export interface ProducerIdentity {
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -736,19 +1067,15 @@ export interface InitTransactionsResponse {
   readonly producer: ProducerIdentity | null;
 }
 
-export interface GroupOffset {
-  readonly topic: string;
-  readonly partition: number;
-  /** The next offset that the group reads. */
-  readonly position: Position | null;
-}
-
 /** Adds a consumer group's offsets to the transaction. They take effect if it commits. */
 export interface SendOffsetsRequest {
   readonly transactionalId: string;
   readonly producer: ProducerIdentity | null;
   readonly groupId: string;
   readonly offsets: readonly GroupOffset[];
+  /** As in CommitOffsetsRequest, except that the offsets of a client that is not a member are always accepted. */
+  readonly memberId: string;
+  readonly memberEpoch: number;
 }
 
 export interface SendOffsetsResponse {}
@@ -764,15 +1091,6 @@ export interface EndTransactionRequest {
 export interface EndTransactionResponse {
   /** The identity for the next transaction. Sequence numbers start at 0 again. */
   readonly producer: ProducerIdentity | null;
-}
-
-/** Fails with UNSTABLE_OFFSET_COMMIT while an open transaction has offsets of this group. */
-export interface FetchOffsetsRequest {
-  readonly groupId: string;
-}
-
-export interface FetchOffsetsResponse {
-  readonly offsets: readonly GroupOffset[];
 }
 
 export interface ListTransactionsRequest {
