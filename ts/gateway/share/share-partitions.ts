@@ -78,7 +78,10 @@ export class SharePartitions implements ShareHost {
     let index = 0;
     const next = (): void => {
       const each = ready[index++];
-      if (each === undefined || recordsMax <= 0 || sizeMax <= 0) return done(ok(fetched));
+      if (each === undefined || recordsMax <= 0 || sizeMax <= 0) {
+        done(ok(fetched));
+        return;
+      }
       each.partition.acquire(memberId, { ...limits, recordsMax, sizeMax }, (result) => {
         if (!result.ok) fail(each.key, result.error);
         else if (result.value !== undefined) {
@@ -99,7 +102,10 @@ export class SharePartitions implements ShareHost {
     const partitions: SharePartition[] = [];
     for (const key of keys) {
       const found = this.#open(groupId, key);
-      if (!found.ok || found.value.isReadyFor(memberId)) return done(ok(true));
+      if (!found.ok || found.value.isReadyFor(memberId)) {
+        done(ok(true));
+        return;
+      }
       partitions.push(found.value);
     }
     const end = (isReady: boolean) => {
