@@ -3,6 +3,7 @@ import type { GroupConfig, GroupConfigSettings } from '../model/group-config.js'
 import { type GroupConfigChanges, GroupConfigTable } from '../model/group-config-table.js';
 import type { TopicId } from '../model/ids.js';
 import type { ClusterView, TopicRoute } from '../model/ports.js';
+import { type SecurityChange, SecurityReplica } from '../model/security/tables.js';
 import type { TopicConfigs, TopicDefaults } from '../model/topic-config.js';
 
 /** The part of the view that does not belong to a topic. */
@@ -25,6 +26,7 @@ export interface ViewChange {
   readonly changed: readonly ViewedTopic[];
   readonly removed: readonly { readonly topicId: TopicId; readonly name: string }[];
   readonly groups?: GroupConfigChanges;
+  readonly security?: readonly SecurityChange[];
 }
 
 export interface StaticViewInfo {
@@ -39,6 +41,7 @@ export class View implements ClusterView {
   readonly nodeId: number;
   readonly autoCreateTopics: boolean;
   readonly groupConfigs: GroupConfigTable;
+  readonly security = new SecurityReplica();
   clusterId = '';
   nodes: readonly ClusterNode[] = [];
   controllerId = noNode;
@@ -55,7 +58,8 @@ export class View implements ClusterView {
   }
 
   /** Applies a change and returns the topics that were created, changed or deleted. */
-  apply({ cluster, changed, removed, groups = [] }: ViewChange): readonly { readonly name: string; readonly topicId: TopicId }[] {
+  apply(change: ViewChange): readonly { readonly name: string; readonly topicId: TopicId }[] {
+    const { cluster, changed, removed, groups = [], security = [] } = change;
     Object.assign(this, cluster);
     this.groupConfigs.apply(groups);
     for (const { topicId, name } of removed) {
@@ -67,6 +71,7 @@ export class View implements ClusterView {
       this.#byId.set(topic.route.topicId, topic);
       this.#byName.set(topic.route.name, topic);
     }
+    this.security.apply(security);
     return [...removed, ...changed.map(({ route: { name, topicId } }) => ({ name, topicId }))];
   }
 

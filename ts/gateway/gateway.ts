@@ -20,10 +20,12 @@ import type {
   TopicRoute,
 } from '../model/ports.js';
 import type { Result } from '../model/result.js';
+import { type AuditLog, noAuditLog } from '../model/security/audit.js';
 import type { ShareHost } from '../model/share-records.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
 import { withLeases } from '../ring/link/held.js';
 import { MemoryBudget } from '../ring/memory-budget.js';
+import { AclAuthorizer } from './authorization/acl-authorizer.js';
 import { type Deadline, Deadlines } from './deadlines.js';
 import { Admission } from './http/admission.js';
 import { HttpHandler } from './http/http.js';
@@ -77,6 +79,8 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly log: DebugLog;
+  /** If absent, security events are discarded. */
+  readonly audit?: AuditLog;
   readonly cluster: ClusterWatch;
   readonly node: NodeView;
   readonly clock: SystemClock;
@@ -402,7 +406,11 @@ export class Gateway implements Deadline {
     const groupRouting = new GroupRouting(leaders, groups);
     const hosts = [...this.#ports.shareHosts];
     hosts[this.#ports.gateway] = this.sharePartitions;
+    const { audit = noAuditLog, cluster } = this.#ports;
+    const authorizer = new AclAuthorizer(this.#settings.authorization, { security: cluster.view.security, audit });
     return {
+      authorizer,
+      audit,
       routing,
       leaders,
       commands,

@@ -48,7 +48,15 @@ export interface WebSocketSettings {
   readonly socketBuffers: SocketBuffers;
 }
 
+export interface AuthorizationSettings {
+  /** Principal names. */
+  readonly superUsers: readonly string[];
+  readonly allowsEveryoneWithoutAcl: boolean;
+}
+
 export interface GatewaySettings {
+  /** If absent, security is off and every request is allowed. */
+  readonly authorization?: AuthorizationSettings | undefined;
   /** If absent, uWebSockets.js handles WebSocket connections as well as HTTP. */
   readonly webSockets?: WebSocketSettings;
   /** The HTTP server. `auto` means uWebSockets.js where it loads, and node:http elsewhere. */

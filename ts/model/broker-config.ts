@@ -213,6 +213,21 @@ export const brokerSettings = {
     default: false,
     help: 'Allow listening on non-loopback addresses. There is no TLS, authentication or access control, so any client that can reach a port can read, write and delete all data.',
   },
+  'security.enable': {
+    kind: 'flag',
+    default: false,
+    help: 'Authorize every request. A request is denied unless an ACL allows it or it comes from a super user. Clients that have not logged in are User:ANONYMOUS. Give every node the same value.',
+  },
+  'super.users': {
+    kind: 'text',
+    value: 'User:NAME;…',
+    help: 'Principals that may do everything, whatever the ACLs say, separated by semicolons. Give every node the same list.',
+  },
+  'allow.everyone.if.no.acl.found': {
+    kind: 'flag',
+    default: false,
+    help: 'Allow every principal, including User:ANONYMOUS, to do everything with a resource that no ACL applies to. This includes the cluster, and with it changing ACLs.',
+  },
   'log-level': {
     kind: 'choice',
     choices: logLevels,

@@ -208,6 +208,27 @@ export const errors = {
     retry: 'never',
     text: 'the member does not hold the record, because its lock has expired or the partition has a new leader',
   },
+
+  'topic-authorization-failed': { code: 110, kafka: 29, retry: 'never', text: 'not authorized to access the topic' },
+  'group-authorization-failed': { code: 111, kafka: 30, retry: 'never', text: 'not authorized to access the group' },
+  'cluster-authorization-failed': {
+    code: 112,
+    kafka: 31,
+    retry: 'never',
+    text: 'not authorized to perform this operation on the cluster',
+  },
+  'transactional-id-authorization-failed': {
+    code: 113,
+    kafka: 53,
+    retry: 'never',
+    text: 'not authorized to use the transactional ID',
+  },
+  'security-disabled': {
+    code: 114,
+    kafka: 54,
+    retry: 'never',
+    text: 'security is off on this node; start it with --security-enable',
+  },
 } as const satisfies Readonly<Record<string, ErrorRow>>;
 
 export type ErrorName = keyof typeof errors;

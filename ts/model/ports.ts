@@ -8,6 +8,7 @@ import type { NodeSetting } from './node-settings.js';
 import type { Offset } from './offset.js';
 import type { ProduceRules, TopicCompression } from './produce-rules.js';
 import type { Result } from './result.js';
+import type { SecurityView } from './security/tables.js';
 import type { Assignments, ConfigChange } from './topic-changes.js';
 import type { TopicConfigs, TopicDefaults } from './topic-config.js';
 import type { Durability } from './topic-settings.js';
@@ -545,6 +546,8 @@ export interface ClusterView {
   /** The values in effect for a group, which need not exist. */
   groupConfigOf(groupId: string): GroupConfig;
   readonly groupConfigs: Pick<GroupConfigTable, 'describe' | 'groupIds'>;
+  /** The same object in every view. */
+  readonly security: SecurityView;
 }
 
 /** Provides the current cluster view and notifies of changes. */

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.js';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import type { Frame } from '../../../ts/gateway/frame.js';
 import { Members } from '../../../ts/gateway/members/members.js';
@@ -20,6 +21,7 @@ import { Tails } from '../../../ts/gateway/tails.js';
 import { Connection, type Socket } from '../../../ts/gateway/websocket/connection.js';
 import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.js';
 import { failed, ok } from '../../../ts/model/result.js';
+import { noAuditLog } from '../../../ts/model/security/audit.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
@@ -122,6 +124,8 @@ class Harness implements Socket {
     );
     this.connection = new Connection(this, {
       operations: {
+        authorizer: new AclAuthorizer(undefined, { security: cluster.security, audit: noAuditLog }),
+        audit: noAuditLog,
         routing,
         leaders,
         commands: cluster,

@@ -13,6 +13,7 @@ import type {
 } from '../../../ts/model/ports.js';
 import { produceRulesOf } from '../../../ts/model/produce-rules.js';
 import { failed, ok, type Result } from '../../../ts/model/result.js';
+import { SecurityReplica } from '../../../ts/model/security/tables.js';
 import type { TopicConfigs } from '../../../ts/model/topic-config.js';
 
 // An in-memory single-node cluster for tests.
@@ -25,6 +26,7 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
   autoCreateTopics = true;
   shards = 1;
   readonly groupConfigs = new GroupConfigTable();
+  readonly security = new SecurityReplica();
   #topicNumber = 0;
   #handles = 0;
   #producers = 0;
@@ -58,6 +60,7 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
       configsOf: (name): TopicConfigs | undefined => this.configs.get(name),
       groupConfigOf: (groupId) => this.groupConfigs.effective(groupId),
       groupConfigs: this.groupConfigs,
+      security: this.security,
     };
   }
 

@@ -8,6 +8,7 @@ import { type GatewayWiring, wire } from '../../../ts/broker/threads/wiring.js';
 import { ControlPlane } from '../../../ts/cluster/control-plane.js';
 import { singleNodeEvents, singleNodeOptions } from '../../../ts/cluster/single-node.fixture.js';
 import { coordinatorDefaults } from '../../../ts/coordinator/settings.js';
+import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.js';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
 import { Identity } from '../../../ts/gateway/kafka/authentication.js';
@@ -34,6 +35,7 @@ import { readBrokerConfig } from '../../../ts/model/broker-config-reader.js';
 import { nodeSettings } from '../../../ts/model/node-settings.js';
 import type { ClusterWatch, Failure, SystemClock } from '../../../ts/model/ports.js';
 import { failed, ok } from '../../../ts/model/result.js';
+import { noAuditLog } from '../../../ts/model/security/audit.js';
 import type { ShareHost } from '../../../ts/model/share-records.js';
 import { topicDefaultsOf } from '../../../ts/model/topic-defaults.js';
 import { copierOf } from '../../../ts/native/copy.js';
@@ -162,6 +164,8 @@ export class KafkaHarness implements Peer {
       routing,
       leaders,
       commands,
+      authorizer: new AclAuthorizer(undefined, { security: watch.view.security, audit: noAuditLog }),
+      audit: noAuditLog,
       nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) },
       missing,
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),

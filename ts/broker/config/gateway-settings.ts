@@ -1,6 +1,7 @@
 import { defaultSettings, type GatewaySettings } from '../../gateway/settings.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
 import { formatAddress } from '../../model/quantities.js';
+import { parseSuperUsers } from '../../model/security/principal.js';
 import type { MemoryPlan } from './memory.js';
 
 /** Maximum number of partitions in a fast path fetch. Must match `native/src/fast_path/fetch.rs`. */
@@ -21,6 +22,9 @@ export function gatewaySettings(
   return {
     ...defaultSettings,
     ...(usesNativeSockets ? { webSockets } : {}),
+    authorization: config['security.enable']
+      ? { superUsers: parseSuperUsers(config['super.users']), allowsEveryoneWithoutAcl: config['allow.everyone.if.no.acl.found'] }
+      : undefined,
     httpServer: config['http-server'],
     messagesSizeMax: memory.messagesPoolSize,
     kafka: {

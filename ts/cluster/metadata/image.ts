@@ -1,6 +1,7 @@
 import { type ClusterNode, noNode } from '../../model/cluster.js';
 import type { GroupConfigs } from '../../model/group-config.js';
 import type { TopicId } from '../../model/ids.js';
+import { emptySecurityTables, type SecurityTables } from '../../model/security/tables.js';
 import type { TopicConfigs, TopicDefaults } from '../../model/topic-config.js';
 import type { CompleteSettings } from '../../model/topic-settings.js';
 
@@ -112,6 +113,8 @@ export interface Image {
   readonly topicDefaults: TopicDefaults;
   /** By group ID, for the groups that have at least one config. */
   readonly groupConfigs: ReadonlyMap<string, GroupConfigs>;
+  /** ACLs, users, signing keys and quotas. It holds secrets, so it must never be logged. */
+  readonly security: SecurityTables;
 }
 
 export const emptyImage: Image = {
@@ -129,6 +132,7 @@ export const emptyImage: Image = {
   dynamicSettings: {},
   topicDefaults: {},
   groupConfigs: new Map(),
+  security: emptySecurityTables(),
 };
 
 /** The highest broker epoch that any node has been given. */

@@ -5,6 +5,7 @@ import { noNode } from '../../model/cluster.js';
 import type { GroupConfigs } from '../../model/group-config.js';
 import type { TopicId } from '../../model/ids.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import type { SecurityChange, SecurityTableName } from '../../model/security/tables.js';
 import { clusterTopicDefaults, topicDefaultsError } from '../../model/topic-defaults.js';
 import { configsOf } from '../../model/topic-settings.js';
 import {
@@ -73,6 +74,7 @@ export class Draft {
   #collisions: Map<string, ReadonlySet<string>> | undefined;
   #deleted: Map<TopicId, string> | undefined;
   #groupConfigs: Map<string, GroupConfigs> | undefined;
+  readonly #security: Partial<Record<SecurityTableName, Map<string, string>>> = {};
 
   constructor(before: Image) {
     this.#image = before;
@@ -89,6 +91,7 @@ export class Draft {
       collisions: this.#collisions ?? collisions,
       deleted: this.#deleted ?? deleted,
       groupConfigs: this.#groupConfigs ?? groupConfigs,
+      security: { ...this.#image.security, ...this.#security },
       loads: this.#loads.current,
     };
   }
@@ -132,6 +135,8 @@ export class Draft {
         return this.#setTopicDefaults(record);
       case 'group-configs-set':
         return this.#setGroupConfigs(record);
+      case 'security-entry-set':
+        return this.#setSecurityEntry(record);
       case 'metadata-version-set':
         return this.#setMetadataVersion(record.version);
       case 'producer-ids-taken':
@@ -265,6 +270,13 @@ export class Draft {
     this.#groupConfigs ??= new Map(this.#image.groupConfigs);
     if (Object.keys(configs).length === 0) this.#groupConfigs.delete(groupId);
     else this.#groupConfigs.set(groupId, configs);
+  }
+
+  #setSecurityEntry({ table, key, value }: SecurityChange): undefined {
+    const entries = this.#security[table] ?? new Map(this.#image.security[table]);
+    this.#security[table] = entries;
+    if (value === undefined) entries.delete(key);
+    else entries.set(key, value);
   }
 
   #setMetadataVersion(metadataVersion: number): string | undefined {

@@ -1,3 +1,4 @@
+import { emptySecurityTables, securityChanges } from '../../model/security/tables.js';
 import { logDefaults } from '../../model/topic-settings.js';
 import type { Image, NodeImage, TopicImage } from './image.js';
 import type { MetadataRecord } from './records/record.js';
@@ -20,6 +21,7 @@ export function snapshotRecords(image: Image): readonly MetadataRecord[] {
     ]),
     ...[...image.topics.values()].flatMap(topicRecords),
     ...Array.from(image.groupConfigs, ([groupId, configs]) => ({ type: 'group-configs-set', groupId, configs }) as const),
+    ...securityChanges(emptySecurityTables(), image.security).map((entry) => ({ type: 'security-entry-set', ...entry }) as const),
     { type: 'producer-ids-taken', nodeId: 0, end: producerIdsEnd },
   ];
 }

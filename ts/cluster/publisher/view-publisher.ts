@@ -4,6 +4,7 @@ import type { GroupConfigChanges } from '../../model/group-config-table.js';
 import type { TopicId } from '../../model/ids.js';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { produceRulesOf } from '../../model/produce-rules.js';
+import { securityChanges } from '../../model/security/tables.js';
 import { minInSyncReplicasOf } from '../../model/topic-config.js';
 import { areSameSettings, type CompleteSettings } from '../../model/topic-settings.js';
 import type { NodeLayout } from '../assignments/diff.js';
@@ -85,7 +86,7 @@ export class ViewPublisher {
     return this.#version;
   }
 
-  /** Publishes the current state of these topics, and of the cluster and the group configs if those have changed. */
+  /** Publishes the current state of these topics, and of the cluster, group configs and security if those have changed. */
   publish(image: Image, topicIds: Iterable<TopicId>): void {
     const changed: ViewedTopic[] = [];
     const removed: ViewChange['removed'][number][] = [];
@@ -101,10 +102,11 @@ export class ViewPublisher {
       }
     }
     const groups = changedGroupConfigs(this.#sent.image, image);
+    const security = securityChanges(this.#sent.image.security, image.security);
     const cluster = this.#changedCluster(image);
-    if (changed.length + removed.length + groups.length === 0 && cluster === undefined) return;
+    if (changed.length + removed.length + groups.length + security.length === 0 && cluster === undefined) return;
     this.#version += 1;
-    this.#onView({ version: this.#version, cluster, changed, removed, groups });
+    this.#onView({ version: this.#version, cluster, changed, removed, groups, security });
   }
 
   #changedCluster(image: Image): ViewedCluster | undefined {

@@ -36,6 +36,10 @@ export function forbidden({ by, reason }: { readonly by: 'host' | 'origin'; read
 }
 
 const statuses: Partial<Readonly<Record<ErrorName, number>>> = {
+  'topic-authorization-failed': 403,
+  'group-authorization-failed': 403,
+  'cluster-authorization-failed': 403,
+  'transactional-id-authorization-failed': 403,
   'unknown-topic': 404,
   'unknown-partition': 404,
   'offset-out-of-range': 404,

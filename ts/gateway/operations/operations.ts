@@ -1,4 +1,6 @@
 import type { Clock, ClusterCommands, NodeCommands, NodeView } from '../../model/ports.js';
+import type { AuditLog } from '../../model/security/audit.js';
+import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Leaders } from '../leaders.js';
 import type { Routing } from '../routing.js';
 import type { Shares } from '../share/shares.js';
@@ -13,6 +15,9 @@ import type { Transactions } from './transactions.js';
 
 /** The protocol-independent operations that the Kafka, WebSocket and HTTP handlers share. */
 export interface Operations {
+  /** The other operations check nothing, unless they take a requester. Their callers must ask the authorizer first. */
+  readonly authorizer: Authorizer;
+  readonly audit: AuditLog;
   readonly routing: Routing;
   readonly leaders: Leaders;
   readonly commands: ClusterCommands;

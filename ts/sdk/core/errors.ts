@@ -152,6 +152,11 @@ export class ClosedError extends MillraceError {
   override readonly name = 'ClosedError';
 }
 
+/** The ACLs, or the limits of the client's token, do not allow the request. */
+export class AuthorizationError extends MillraceError {
+  override readonly name = 'AuthorizationError';
+}
+
 /** An internal error on the node. */
 export class ServerError extends MillraceError {
   override readonly name = 'ServerError';
@@ -228,6 +233,11 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'group-max-size-reached': LimitExceededError,
   'inconsistent-group-protocol': GroupError,
   'invalid-record-state': GroupError,
+  'topic-authorization-failed': AuthorizationError,
+  'group-authorization-failed': AuthorizationError,
+  'cluster-authorization-failed': AuthorizationError,
+  'transactional-id-authorization-failed': AuthorizationError,
+  'security-disabled': InvalidArgumentError,
 };
 
 const hintByRetry: Readonly<Record<Retry, string>> = {

@@ -96,6 +96,7 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
   'metadata-version-set': { type: 'metadata-version-set', version: 1 },
   'topic-was-buffered': { type: 'topic-was-buffered', topicId, brokerEpoch: 7 },
   'group-configs-set': { type: 'group-configs-set', groupId: 'billing', configs: { 'share.auto.offset.reset': 'earliest' } },
+  'security-entry-set': { type: 'security-entry-set', table: 'users', key: 'alice', value: '{}' },
 };
 
 function hex(bytes: Uint8Array): string {

@@ -18,6 +18,7 @@ import { type NodeStateChanged, nodeStateChanged } from './node-state-changed.js
 import { type PartitionsChanged, partitionsChanged } from './partitions-changed.js';
 import { type PartitionsPlaced, partitionsPlaced } from './partitions-placed.js';
 import { type ProducerIdsTaken, producerIdsTaken } from './producer-ids-taken.js';
+import { type SecurityEntrySet, securityEntrySet } from './security-entry-set.js';
 import { type TopicConfigsSet, topicConfigsSet } from './topic-configs-set.js';
 import { type TopicConfigured, topicConfigured } from './topic-configured.js';
 import { type TopicCreated, topicCreated } from './topic-created.js';
@@ -43,7 +44,8 @@ export type MetadataRecord =
   | TopicDefaultsSet
   | MetadataVersionSet
   | TopicWasBuffered
-  | GroupConfigsSet;
+  | GroupConfigsSet
+  | SecurityEntrySet;
 
 type KindOf<T extends MetadataRecord['type']> = Kind<Extract<MetadataRecord, { type: T }>>;
 
@@ -65,6 +67,7 @@ const kinds: { readonly [T in MetadataRecord['type']]: KindOf<T> } = {
   'metadata-version-set': metadataVersionSet,
   'topic-was-buffered': topicWasBuffered,
   'group-configs-set': groupConfigsSet,
+  'security-entry-set': securityEntrySet,
 };
 
 const byKind: ReadonlyMap<number, Kind<MetadataRecord>> = new Map(

@@ -74,6 +74,11 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'group-max-size-reached': 'GROUP_MAX_SIZE_REACHED',
   'inconsistent-group-protocol': 'INCONSISTENT_GROUP_PROTOCOL',
   'invalid-record-state': 'INVALID_RECORD_STATE',
+  'topic-authorization-failed': 'TOPIC_AUTHORIZATION_FAILED',
+  'group-authorization-failed': 'GROUP_AUTHORIZATION_FAILED',
+  'cluster-authorization-failed': 'CLUSTER_AUTHORIZATION_FAILED',
+  'transactional-id-authorization-failed': 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
+  'security-disabled': 'SECURITY_DISABLED',
 };
 
 test.each(Object.entries(expected))('%s maps to %s', (error, name) => {

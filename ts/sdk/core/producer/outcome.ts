@@ -86,6 +86,11 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'group-max-size-reached': 'not-stored',
   'inconsistent-group-protocol': 'not-stored',
   'invalid-record-state': 'not-stored',
+  'topic-authorization-failed': 'not-stored',
+  'group-authorization-failed': 'not-stored',
+  'cluster-authorization-failed': 'not-stored',
+  'transactional-id-authorization-failed': 'not-stored',
+  'security-disabled': 'not-stored',
 };
 
 export function outcomeOf(result: ProduceResult): Outcome {

@@ -1,0 +1,71 @@
+import { clusterResourceName, type Operation, type ResourceType } from './acl.js';
+
+/** An operation on a resource, which the authorizer allows or denies. */
+export interface Action {
+  readonly operation: Operation;
+  readonly resourceType: ResourceType;
+  /** `undefined` asks whether the operation is allowed on at least one resource of the type. */
+  readonly resourceName: string | undefined;
+  /** Another action that suffices instead. */
+  readonly alternative?: Action;
+}
+
+const on =
+  (resourceType: ResourceType, operation: Operation) =>
+  (resourceName: string): Action => ({ operation, resourceType, resourceName });
+
+const onCluster = (operation: Operation): Action => on('cluster', operation)(clusterResourceName);
+
+/**
+ * What each kind of request needs, as in Apache Kafka. Kafka handlers, WebSocket messages and HTTP routes all take their
+ * actions from here. A request that touches several resources needs an action for each.
+ */
+export const actions = {
+  /** Also needed to add the topic's partitions to a transaction. */
+  produce: on('topic', 'write'),
+  /** Fetching, subscribing, acquiring and acknowledging. Also needed to commit, reset or delete offsets of the topic. */
+  consume: on('topic', 'read'),
+  /** Learning that the topic exists: its metadata, its offsets, and a group's offsets and assignments for it. */
+  describeTopic: on('topic', 'describe'),
+  /** Also needed for automatic creation. */
+  createTopic: (name: string): Action => ({ ...on('topic', 'create')(name), alternative: onCluster('create') }),
+  deleteTopic: (name: string): Action => ({ ...on('topic', 'delete')(name), alternative: onCluster('delete') }),
+  deleteRecords: on('topic', 'delete'),
+  addPartitions: on('topic', 'alter'),
+  describeTopicConfigs: on('topic', 'describe-configs'),
+  alterTopicConfigs: on('topic', 'alter-configs'),
+  describeProducers: on('topic', 'read'),
+
+  /** Being a member of the group, and committing or resetting its offsets. */
+  joinGroup: on('group', 'read'),
+  /** Finding the group's coordinator, and reading its state and offsets. */
+  describeGroup: on('group', 'describe'),
+  /** Seeing the group in a listing. */
+  listGroup: (groupId: string): Action => ({ ...on('group', 'describe')(groupId), alternative: onCluster('describe') }),
+  /** Deleting the group or its offsets. */
+  deleteGroup: on('group', 'delete'),
+  describeGroupConfigs: on('group', 'describe-configs'),
+  alterGroupConfigs: on('group', 'alter-configs'),
+
+  /** Initializing the producer, writing in its transactions and ending them. */
+  transact: on('transactional-id', 'write'),
+  /** Finding the coordinator, describing the transaction and seeing it in a listing. */
+  describeTransaction: on('transactional-id', 'describe'),
+  /** Getting a producer ID without a transactional ID. */
+  allocateProducer: {
+    ...onCluster('idempotent-write'),
+    alternative: { operation: 'write', resourceType: 'topic', resourceName: undefined },
+  } satisfies Action,
+  /** Writing an abort marker for a hanging transaction. */
+  abortTransaction: { ...onCluster('alter'), alternative: onCluster('cluster-action') } satisfies Action,
+
+  /** The quorum, log directories, reassignments, connections and metrics. Also listing ACLs and users, and explaining ACLs. */
+  describeCluster: onCluster('describe'),
+  /** Electing leaders. Also changing ACLs and users. */
+  alterCluster: onCluster('alter'),
+  /** Node settings, topic defaults, the log level and quotas. */
+  describeClusterConfigs: onCluster('describe-configs'),
+  alterClusterConfigs: onCluster('alter-configs'),
+  /** What only brokers do in Apache Kafka. */
+  actAsBroker: onCluster('cluster-action'),
+} as const;

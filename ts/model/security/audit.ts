@@ -1,0 +1,54 @@
+import type { ErrorName } from '../errors.js';
+import type { Action } from './actions.js';
+import type { Principal } from './principal.js';
+
+/** The origin of a request. */
+export interface Requester {
+  readonly principal: Principal;
+  readonly protocol: 'kafka' | 'websocket' | 'http';
+  /** The Kafka API, WebSocket message or HTTP route, such as `CreateTopics`. Never a URL with its query. */
+  readonly request: string;
+  /** The name that the client chose for itself. It cannot be trusted. */
+  readonly clientId?: string | null | undefined;
+}
+
+/** An attempt to log in. */
+interface LoginEvent {
+  readonly type: 'login';
+  readonly protocol: Requester['protocol'];
+  readonly mechanism: string;
+  readonly host: string;
+  /** The principal's name. After a failure it is the claimed name, if there was one. */
+  readonly principal: string | undefined;
+  /** Why the attempt failed. Absent if it succeeded. */
+  readonly failure?: string | undefined;
+}
+
+interface DenialEvent {
+  readonly type: 'denial';
+  readonly requester: Requester;
+  readonly action: Action;
+}
+
+/** An administrative change that was authorized and attempted. */
+interface ChangeEvent {
+  readonly type: 'change';
+  readonly requester: Requester;
+  /** Such as `create-topic` or `delete-acl`. */
+  readonly change: string;
+  /** What was changed, as plain JSON data. */
+  readonly details: object;
+  /** Absent if the change succeeded. After some errors, such as `timed-out`, it may have been applied. */
+  readonly error?: ErrorName | undefined;
+}
+
+/** No field of an event may hold a secret. Its strings come from clients, so they can be long. */
+export type AuditEvent = LoginEvent | DenialEvent | ChangeEvent;
+
+/** Receives the security events of one data thread. */
+export interface AuditLog {
+  /** Must neither block nor throw. A client can cause thousands of denials per request, so it must bound its own work. */
+  record(event: AuditEvent): void;
+}
+
+export const noAuditLog: AuditLog = { record: () => undefined };

@@ -1,0 +1,23 @@
+import type { Failure } from '../errors.js';
+import type { Action } from './actions.js';
+import type { Requester } from './audit.js';
+import type { Principal } from './principal.js';
+
+/** Decides what principals may do, by the ACLs that this thread knows. Every call is synchronous and cheap. */
+export interface Authorizer {
+  /** False if security is off. Every action is then allowed. */
+  readonly isEnabled: boolean;
+  /** Leaves no trace. Use it to filter listings, where a denial is not an event. */
+  allows(principal: Principal, action: Action): boolean;
+  /**
+   * Returns `undefined` if the action is allowed. Otherwise it counts and audits the denial, and returns the error for the
+   * client.
+   */
+  check(requester: Requester, action: Action): Failure | undefined;
+  /**
+   * Calls back after the ACLs have changed, before this thread starts another request. Anything that outlives its
+   * authorization must then be checked again: grants, waiting fetches and subscriptions. Returns a function that ends the
+   * calls.
+   */
+  onChange(callback: () => void): () => void;
+}
