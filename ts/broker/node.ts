@@ -25,7 +25,7 @@ import type { PeerListener } from '../peer/listener.js';
 import { LogCleaner } from './cleaner/log-cleaner.js';
 import { CleanerReporter } from './cleaner/reporter.js';
 import { systemRandom } from './clock.js';
-import { boundConfig } from './config/bound-config.js';
+import { boundConfig, listenAddresses } from './config/bound-config.js';
 import { controlPlaneOptions } from './config/control-plane-options.js';
 import { gatewaySettings } from './config/gateway-settings.js';
 import { coordinatorSettings } from './config/group-settings.js';
@@ -224,7 +224,7 @@ export class Node {
     workers: readonly Worker[],
     { clock, log, stopping, onFatal }: NodeEnvironment,
   ): Promise<Result<Node, NodeExit>> {
-    const claimed = await claimPorts([config.gateway, ...config.kafka, ...(config.peer === undefined ? [] : [config.peer])]);
+    const claimed = await claimPorts(listenAddresses(config));
     if (!claimed.ok) return failed(exitForPortError(config.data, claimed.error));
     const claims = claimed.value;
     const opened = openLogDirectory(config, workers.length, clock, log);

@@ -456,7 +456,7 @@ export class Gateway implements Deadline {
       fastPath,
       operations,
       cluster,
-      listeners: listeners.map(({ advertised }) => ({ advertised, authentication: noSecurity })),
+      listeners: listeners.map(({ protocol, advertised }) => ({ protocol, advertised, authentication: noSecurity })),
       oversizeMemoryMax,
       requestMemoryMax,
       fetchSessions,

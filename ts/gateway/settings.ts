@@ -1,8 +1,10 @@
+import type { KafkaProtocol } from '../model/listeners.js';
 import type { FetchSessionsLimits } from './kafka/fetch-sessions.js';
 import type { SessionLimits } from './websocket/session.js';
 
 /** A listener for Kafka clients. */
 export interface KafkaListenerSettings {
+  readonly protocol: KafkaProtocol;
   /** An IP address, not a host name. */
   readonly host: string;
   readonly port: number;

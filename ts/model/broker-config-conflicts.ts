@@ -2,7 +2,9 @@
 
 import type { BrokerConfig, BrokerSettingName } from './broker-config.js';
 import { groupConfigSettingsConflict } from './group-config.js';
+import { formatListener } from './listeners.js';
 import { type Address, formatAddress, isWildcard } from './quantities.js';
+import { tlsConflict } from './tls-config.js';
 import { topicDefaultsConflict } from './topic-defaults.js';
 
 /** Returns an error message if settings contradict each other, or `undefined` if they are consistent. */
@@ -12,11 +14,17 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
   if (clusterProblem !== undefined) return clusterProblem;
   if (config['group.min.session.timeout.ms'] > config['group.max.session.timeout.ms'])
     return 'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms';
-  const exposed = [...config.kafka, config.gateway, peer].find((address) => address !== undefined && !isLoopback(address.host));
+  const exposed = [...config.kafka, ...config.gateway, peer].find(
+    (address) => address !== undefined && !isLoopback(address.host),
+  );
   if (exposed !== undefined && !insecure)
     return `${formatAddress(exposed)} is not a loopback address and no security is configured: bind to 127.0.0.1, or pass --insecure`;
   return (
-    advertisedConflict(config) ?? groupConfigSettingsConflict(config) ?? topicDefaultsConflict(config, config['message-size-max'])
+    protocolsConflict(config) ??
+    tlsConflict(config, [...config.kafka, ...config.gateway]) ??
+    advertisedConflict(config) ??
+    groupConfigSettingsConflict(config) ??
+    topicDefaultsConflict(config, config['message-size-max'])
   );
 }
 
@@ -43,6 +51,21 @@ function clusterConflict(config: BrokerConfig): string | undefined {
       quorum?.map(({ address }) => address),
     )
   );
+}
+
+function protocolsConflict(config: BrokerConfig): string | undefined {
+  const { kafka, gateway } = config;
+  if (new Set(gateway.map(({ protocol }) => protocol)).size < gateway.length)
+    return 'gateway takes at most one http address and one https address';
+  for (const [index, advertised] of (config['kafka-advertised'] ?? []).entries()) {
+    const protocol = kafka[index]?.protocol;
+    if (protocol !== undefined && (advertised.protocol ?? protocol) !== protocol)
+      return `kafka-advertised has ${advertised.protocol}://${formatAddress(advertised)}, but the listener at that position is ${protocol}`;
+  }
+  const stray = config['gateway-advertised']?.find(
+    ({ protocol }) => protocol !== undefined && !gateway.some((listener) => listener.protocol === protocol),
+  );
+  return stray && `gateway-advertised has ${formatListener(stray)}, but gateway has no ${stray.protocol} listener`;
 }
 
 /** Checks that advertised addresses are usable. Clients connect to the advertised address, so it cannot be a wildcard. */

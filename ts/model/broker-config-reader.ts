@@ -12,6 +12,7 @@ import {
   variableName,
 } from './broker-config.js';
 import { parseCores } from './core-list.js';
+import { type ListenerProtocol, type PrefixedAddress, parsePrefixedAddress } from './listeners.js';
 import { nearest, suggestion } from './nearest.js';
 import { type Address, parseAddress, parseCount, parseSize } from './quantities.js';
 import { renamedSettings } from './renamed-settings.js';
@@ -147,8 +148,10 @@ function parseSetting(row: SettingRow, text: string): Result<Value, string> {
       return requireInRange(row, text, parseSize(text), 'a size such as 64MiB');
     case 'address':
       return requireParsed(parseAddress(text), 'HOST:PORT', text);
+    case 'listeners':
+      return parseAddresses(text, row.protocols, row.protocols[0]);
     case 'addresses':
-      return requireParsed(parseAddresses(text), 'HOST:PORT,HOST:PORT', text);
+      return parseAddresses(text, row.protocols, undefined);
     case 'voters':
       return requireParsed(parseVoters(text), 'a list of voters such as 1@HOST:PORT,2@HOST:PORT', text);
     case 'cores':
@@ -175,9 +178,16 @@ function requireInRange(
   return value < min || value > max ? failed(`must be between ${min} and ${max}, not ${text}`) : ok(value);
 }
 
-function parseAddresses(text: string): readonly Address[] | undefined {
-  const addresses = text.split(',').map((part) => parseAddress(part.trim()));
-  return addresses.every((address) => address !== undefined) ? addresses : undefined;
+function parseAddresses(
+  text: string,
+  protocols: readonly ListenerProtocol[],
+  protocol: ListenerProtocol | undefined,
+): Result<readonly PrefixedAddress[], string> {
+  const addresses = text.split(',').map((part) => parsePrefixedAddress(part.trim(), protocols));
+  if (addresses.every((address) => address !== undefined))
+    return ok(addresses.map((address) => ({ ...(protocol && { protocol }), ...address })));
+  const prefixes = text.includes('://') ? `, each with no prefix or one of ${protocols.join('://, ')}://` : '';
+  return failed(`must be HOST:PORT,HOST:PORT${prefixes}, not "${text}"`);
 }
 
 function parseVoters(text: string): readonly Voter[] | undefined {

@@ -4,6 +4,7 @@ import { settingsConflict } from './broker-config-conflicts.js';
 import { readBrokerConfig } from './broker-config-reader.js';
 
 const read = (sources: Parameters<typeof readBrokerConfig>[0]) => readBrokerConfig(sources);
+const certificate = { 'ssl.certificate.location': 'node.pem' };
 
 test('defaults to a durable node on loopback', () => {
   const config = read({});
@@ -62,7 +63,12 @@ test.each([
   [{ options: { memory: '64MB' } }, '--memory must be a size such as 64MiB, not "64MB"'],
   [{ options: { io: 'urin' } }, '--io must be one of auto, uring, fallback, not "urin"; did you mean uring?'],
   [{ options: { cores: '3-1' } }, '--cores must be a list of cores such as 0-3,8, not "3-1"'],
-  [{ options: { gateway: '9080' } }, '--gateway must be HOST:PORT, not "9080"'],
+  [{ options: { gateway: '9080' } }, '--gateway must be HOST:PORT,HOST:PORT, not "9080"'],
+  [{ options: { peer: '9080' } }, '--peer must be HOST:PORT, not "9080"'],
+  [
+    { options: { gateway: 'SSL://a:1' } },
+    '--gateway must be HOST:PORT,HOST:PORT, each with no prefix or one of http://, https://, not "SSL://a:1"',
+  ],
   [
     { options: { origins: 'http://a:1, b:2' } },
     '--origins must be a list of origins such as https://dashboard.example,http://localhost:8000, not "http://a:1, b:2"',
@@ -90,6 +96,13 @@ test.each([
     { 'gateway-advertised': 'a:1,[::]:9080' },
     /gateway-advertised contains the wildcard address \[::\]:9080, which clients cannot connect to/,
   ],
+  [{ kafka: 'SASL_SSL://127.0.0.1:1' }, /^SASL_SSL:..127.0.0.1:1 uses TLS: set ssl.certificate.location/],
+  [{ gateway: 'https://127.0.0.1:1' }, /^https:..127.0.0.1:1 uses TLS: set ssl.certificate.location/],
+  [{ gateway: '127.0.0.1:1,http://127.0.0.1:2' }, /at most one http address and one https address/],
+  [{ 'kafka-advertised': 'SSL://a:1' }, /SSL:..a:1, but the listener at that position is PLAINTEXT/],
+  [{ 'gateway-advertised': 'https://a:1' }, /https:..a:1, but gateway has no https listener/],
+  [{ ...certificate, kafka: 'SASL_SSL://127.0.0.1:1', 'ssl.client.auth': 'required' }, /applies only to SSL:.. listeners/],
+  [{ ...certificate, kafka: 'SSL://127.0.0.1:1', 'ssl.client.auth': 'requested' }, /requires ssl.ca.location/],
   [{ quorum: '2@a:1' }, /must include this node \(1\)/],
   [{ quorum: '1@a:1,2@b:1' }, /requires the peer setting/],
   [{ 'group-min-session-timeout-ms': '7', 'group-max-session-timeout-ms': '6' }, /must not exceed group.max.session.timeout.ms/],
@@ -102,6 +115,7 @@ test.each([
   { gateway: '0.0.0.0:0', insecure: 'true' },
   { kafka: '0.0.0.0:9092', 'kafka-advertised': 'broker.example:9092', insecure: 'true' },
   { kafka: '127.0.0.1:0, [::1]:0' },
+  { ...certificate, kafka: '127.0.0.1:1,ssl://127.0.0.1:2', 'kafka-advertised': 'a:1,SSL://a:2', gateway: 'https://[::1]:3' },
 ])('reports no conflict for %j', (options) => {
   const config = read({ options });
   expect(config.ok && settingsConflict(config.value)).toBeUndefined();

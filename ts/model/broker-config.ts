@@ -3,8 +3,16 @@
 // environment, options. docs/generated/broker-configs.md is generated from this table.
 
 import { groupConfigSettings } from './group-config.js';
+import {
+  gatewayProtocols,
+  kafkaProtocols,
+  type ListenerAddress,
+  type ListenerProtocol,
+  type PrefixedAddress,
+} from './listeners.js';
 import { logLevels } from './log-level.js';
 import type { Address } from './quantities.js';
+import { tlsSettings } from './tls-config.js';
 import { type TopicDefaultRow, topicDefaultSettings } from './topic-defaults.js';
 
 interface WithHelp {
@@ -28,8 +36,10 @@ export type SettingRow =
   | (WithBounds<string> & { readonly kind: 'size' })
   /** HOST:PORT; port 0 picks a free one. */
   | (WithHelp & { readonly kind: 'address'; readonly default?: string })
-  /** HOST:PORT,HOST:PORT */
-  | (WithHelp & { readonly kind: 'addresses'; readonly default?: string })
+  /** [PROTOCOL://]HOST:PORT,… An address without a protocol gets the first of `protocols`. */
+  | (WithHelp & { readonly kind: 'listeners'; readonly protocols: readonly ListenerProtocol[]; readonly default: string })
+  /** [PROTOCOL://]HOST:PORT,… An address without a protocol stays without one. */
+  | (WithHelp & { readonly kind: 'addresses'; readonly protocols: readonly ListenerProtocol[] })
   /** A CPU list in the kernel's format: 0-3,8 */
   | (WithHelp & { readonly kind: 'cores' })
   /** Voters of the metadata quorum: 1@HOST:PORT,2@HOST:PORT. */
@@ -55,15 +65,27 @@ export const brokerSettings = {
     default: false,
     help: 'Fail instead of creating a new data directory. This guards against starting empty when the disk is not mounted.',
   },
-  kafka: { kind: 'addresses', default: '127.0.0.1:9092', help: 'Addresses to listen on for Kafka clients.' },
+  kafka: {
+    kind: 'listeners',
+    protocols: kafkaProtocols,
+    default: '127.0.0.1:9092',
+    help: 'Addresses to listen on for Kafka clients. Each may start with PLAINTEXT://, which is the default, SSL://, SASL_PLAINTEXT:// or SASL_SSL://.',
+  },
   'kafka-advertised': {
     kind: 'addresses',
+    protocols: kafkaProtocols,
     help: 'Addresses advertised to Kafka clients. Give one for each --kafka address; port 0 means the bound port. Defaults to the bound addresses.',
   },
-  gateway: { kind: 'address', default: '127.0.0.1:9080', help: 'Address to listen on for WebSocket and HTTP clients.' },
+  gateway: {
+    kind: 'listeners',
+    protocols: gatewayProtocols,
+    default: '127.0.0.1:9080',
+    help: 'Address to listen on for WebSocket and HTTP clients. With https:// in front, it uses TLS. Give two addresses to serve both http and https.',
+  },
   'gateway-advertised': {
     kind: 'addresses',
-    help: 'Addresses that WebSocket and HTTP clients use to reach this node. The first is advertised to clients, and requests with any other Host header are rejected. Port 0 means the bound port. Defaults to the bound address.',
+    protocols: gatewayProtocols,
+    help: 'Addresses that WebSocket and HTTP clients use to reach this node. An address without http:// or https:// belongs to the first --gateway address. Each listener advertises its first address, and requests with any other Host header are rejected. Port 0 means the bound port. Defaults to the bound address.',
   },
   peer: {
     kind: 'address',
@@ -543,6 +565,7 @@ export const brokerSettings = {
     default: 'bidirectional',
     help: 'Whether a group that has members may be upgraded from the classic protocol to the consumer protocol, and downgraded again.',
   },
+  ...tlsSettings,
   ...groupConfigSettings,
   ...topicDefaultSettings,
 } as const satisfies Readonly<Record<string, SettingRow>>;
@@ -558,8 +581,10 @@ type ValueOf<R> = R extends { kind: 'flag' }
     ? Present<R, number>
     : R extends { kind: 'address' }
       ? Present<R, Address>
-      : R extends { kind: 'addresses' }
-        ? Present<R, readonly Address[]>
+      : R extends { protocols: readonly (infer P extends ListenerProtocol)[] }
+        ? R extends { kind: 'listeners' }
+          ? readonly [ListenerAddress<P>, ...ListenerAddress<P>[]]
+          : readonly PrefixedAddress<P>[] | undefined
         : R extends { kind: 'voters' }
           ? readonly Voter[] | undefined
           : R extends { kind: 'cores' }
@@ -628,6 +653,7 @@ function valueName(row: SettingRow): string {
       return row.choices.join('/');
     case 'address':
       return 'HOST:PORT';
+    case 'listeners':
     case 'addresses':
       return 'HOST:PORT,…';
     case 'voters':

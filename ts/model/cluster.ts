@@ -24,9 +24,11 @@ export interface ClusterNode {
   readonly shardsCount: number;
   /** The Millrace release that the node runs. */
   readonly version: string;
-  /** The advertised addresses, as HOST:PORT. A node that was started without `--peer` has no peer address. */
+  /** The advertised peer address, as HOST:PORT. A node that was started without `--peer` has none. */
   readonly peer: string | undefined;
+  /** The advertised address of each gateway listener as `formatListener` writes it, separated by commas. */
   readonly gateway: string;
+  /** The advertised address of each Kafka listener, as `formatListener` writes it. */
   readonly kafka: readonly string[];
 }
 

@@ -1,4 +1,5 @@
 import { type BrokerConfig, type BrokerSettingName, brokerSettings, type SettingRow, type Voter } from './broker-config.js';
+import { formatListener } from './listeners.js';
 import { type Address, formatAddress } from './quantities.js';
 import { effectiveConfig, type TopicConfigRow, type TopicDefaults, topicConfigs } from './topic-config.js';
 import { type TopicDefaultRow, topicDefaultsOf } from './topic-defaults.js';
@@ -50,6 +51,7 @@ const typeOfKind = {
   count: 'int',
   size: 'long',
   address: 'string',
+  listeners: 'list',
   addresses: 'list',
   voters: 'list',
   cores: 'list',
@@ -70,9 +72,13 @@ function settingsOf(name: BrokerSettingName, row: PlainRow, config: BrokerConfig
   const value = textOf(config[name]);
   const isDefault = value === ('default' in row ? String(row.default) : null);
   const setting = { name, value, isDefault, type: typeOfKind[row.kind], documentation: row.help };
-  const isListener = row.kind === 'addresses';
-  const shown = isListener && value !== null ? `PLAINTEXT://${value.replaceAll(',', ',PLAINTEXT://')}` : value;
+  const shown = name === 'kafka' || name === 'kafka-advertised' ? kafkaListenersText(config[name], config) : value;
   return [setting, ...(kafkaNames[name] ?? []).map((other) => ({ ...setting, name: other, value: shown }))];
+}
+
+/** Kafka writes every listener with its protocol. */
+function kafkaListenersText(addresses: readonly Address[] | undefined, { kafka }: BrokerConfig): string | null {
+  return addresses?.map((address, index) => `${kafka[index]?.protocol}://${formatAddress(address)}`).join(',') ?? null;
 }
 
 /**
@@ -104,5 +110,5 @@ function isAddress(value: object): value is Address {
 
 function partText(part: string | number | Address | Voter): string {
   if (typeof part !== 'object') return String(part);
-  return isAddress(part) ? formatAddress(part) : `${part.nodeId}@${formatAddress(part.address)}`;
+  return isAddress(part) ? formatListener(part) : `${part.nodeId}@${formatAddress(part.address)}`;
 }

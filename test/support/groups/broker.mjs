@@ -160,7 +160,7 @@ export class Broker {
     return new Promise((resolve, reject) => {
       const context = {
         operations: this.operations(thread),
-        listener: { index: 0, advertised: { host: 'broker.example', port: 9092 } },
+        listener: { protocol: 'PLAINTEXT', index: 0, advertised: { host: 'broker.example', port: 9092 } },
         failoverWaits: { whenSettled: (/** @type {unknown} */ _, /** @type {() => void} */ respond) => respond() },
         clientHost: '192.0.2.7',
         identity: new Identity(noSecurity, () => undefined),

@@ -233,7 +233,7 @@ export class KafkaHarness implements Peer {
       const sequenceGuard = new ProducerSequenceGuard(systemClock(), () => undefined);
       const context = {
         operations,
-        listener: { index: 0, advertised },
+        listener: { protocol: 'PLAINTEXT' as const, index: 0, advertised },
         failoverWaits: { whenSettled: (_: unknown, respond: () => void) => respond() },
         clientHost: '127.0.0.1',
         identity,

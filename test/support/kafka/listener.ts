@@ -47,7 +47,7 @@ export class SecuredListener {
       fastPath,
       operations: harness.operations,
       cluster: watch,
-      listeners: [{ advertised: advertisedAddress, authentication }],
+      listeners: [{ protocol: 'PLAINTEXT', advertised: advertisedAddress, authentication }],
       fetchMemory: new MemoryBudget(8 << 20),
       stallMsMin,
       clock,

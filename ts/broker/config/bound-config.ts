@@ -1,29 +1,58 @@
 import { networkInterfaces } from 'node:os';
 import { assert } from '../../model/assert.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
+import type { GatewayProtocol, ListenerAddress, ListenerProtocol } from '../../model/listeners.js';
 import { type Address, isWildcard } from '../../model/quantities.js';
 import type { PortClaim } from '../port-claim.js';
 
+/** The addresses to claim, in the order in which `boundConfig` expects the claims. */
+export function listenAddresses({ gateway, kafka, peer }: BrokerConfig): readonly Address[] {
+  return [...gateway, ...kafka, ...(peer === undefined ? [] : [peer])];
+}
+
 /**
  * Returns the configuration with the addresses that were actually bound: chosen ports replace port 0, and resolved IP
- * addresses replace the host names of Kafka listeners. The host names are still advertised to clients. The claims are the
- * gateway's, followed by one per Kafka listener, and the peer address's if there is one.
+ * addresses replace the host names of Kafka listeners. The host names are still advertised to clients. Every advertised
+ * address gets the protocol of its listener.
  */
-export function boundConfig(config: BrokerConfig, [gateway, ...others]: readonly PortClaim[]): BrokerConfig {
-  const [listeners, peer] = [others.slice(0, config.kafka.length), others[config.kafka.length]];
-  assert(gateway !== undefined && listeners.length === config.kafka.length, 'expected one port claim per listen address');
+export function boundConfig(config: BrokerConfig, claims: readonly PortClaim[]): BrokerConfig {
+  const claimAt = (index: number) => {
+    const claim = claims[index];
+    assert(claim !== undefined, 'expected one port claim per listen address');
+    return claim;
+  };
+  const gateway = mapListeners(config.gateway, ({ host }, index) => ({ host, port: claimAt(index).port }));
+  const kafka = mapListeners(config.kafka, (_, index) => claimAt(gateway.length + index));
   const kafkaAdvertised = config['kafka-advertised'] ?? config.kafka.map(({ host }) => ({ host, port: 0 }));
-  const gatewayAdvertised = config['gateway-advertised'] ?? [
-    { host: advertisedHost(config.gateway.host, networkInterfaces()), port: 0 },
-  ];
   return {
     ...config,
-    gateway: { host: config.gateway.host, port: gateway.port },
-    'gateway-advertised': gatewayAdvertised.map((name) => withPort(name, gateway.port)),
-    kafka: listeners.map(({ host, port }) => ({ host, port })),
-    'kafka-advertised': kafkaAdvertised.map((name, index) => withPort(name, listeners[index]?.port ?? 0)),
-    ...(peer && boundPeer(config, peer)),
+    gateway,
+    'gateway-advertised': gateway.flatMap((listener) => gatewayNames(config, listener)),
+    kafka,
+    'kafka-advertised': mapListeners(kafka, (bound, index) => withPort(kafkaAdvertised[index] ?? bound, bound.port)),
+    ...(config.peer && boundPeer(config, claimAt(gateway.length + kafka.length))),
   };
+}
+
+type Listeners<P extends ListenerProtocol> = readonly [ListenerAddress<P>, ...ListenerAddress<P>[]];
+
+/** Replaces the address of each listener, and keeps its protocol. */
+function mapListeners<P extends ListenerProtocol>(
+  [first, ...others]: Listeners<P>,
+  addressOf: (listener: Address, index: number) => Address,
+): Listeners<P> {
+  const replace = (listener: ListenerAddress<P>, index: number) => {
+    const { host, port } = addressOf(listener, index);
+    return { protocol: listener.protocol, host, port };
+  };
+  return [replace(first, 0), ...others.map((listener, index) => replace(listener, index + 1))];
+}
+
+/** The advertised addresses of one bound gateway listener. There is at least one. */
+function gatewayNames(config: BrokerConfig, { protocol, host, port }: ListenerAddress<GatewayProtocol>) {
+  const given = (config['gateway-advertised'] ?? []).filter((name) => (name.protocol ?? config.gateway[0].protocol) === protocol);
+  const names = given.length > 0 ? given : [{ host: advertisedHost(host, networkInterfaces()), port: 0 }];
+  return names.map((name) => ({ protocol, ...withPort(name, port) }));
 }
 
 function boundPeer(config: BrokerConfig, { host, port }: PortClaim): Pick<BrokerConfig, 'peer' | 'peer-advertised'> {

@@ -2,6 +2,7 @@ import type { ControlPlaneOptions } from '../../cluster/control-plane.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
 import { metadataVersions } from '../../model/cluster.js';
 import { groupConfigSettingsOf } from '../../model/group-config.js';
+import { formatListener } from '../../model/listeners.js';
 import { formatAddress } from '../../model/quantities.js';
 import { topicDefaultsOf } from '../../model/topic-defaults.js';
 import type { DataDirectory } from '../../native/log.js';
@@ -16,7 +17,9 @@ export function controlPlaneOptions(
   { report }: DataDirectory,
   shardsCount: number,
 ): Omit<ControlPlaneOptions, 'log' | 'clock' | 'random'> {
-  const [gateway = config.gateway] = config['gateway-advertised'] ?? [];
+  const gateways = config.gateway.map(
+    (bound) => config['gateway-advertised']?.find(({ protocol }) => protocol === bound.protocol) ?? bound,
+  );
   const peer = config.peer && (config['peer-advertised'] ?? config.peer);
   return {
     identity: { nodeId: config['node-id'], directoryId: report.directoryId, startCount: report.incarnation, metadataVersions },
@@ -25,8 +28,8 @@ export function controlPlaneOptions(
       version,
       rack: config.rack,
       peer: peer && formatAddress(peer),
-      gateway: formatAddress(gateway),
-      kafka: (config['kafka-advertised'] ?? config.kafka).map(formatAddress),
+      gateway: gateways.map(formatListener).join(','),
+      kafka: (config['kafka-advertised'] ?? config.kafka).map(formatListener),
       topicDefaults: topicDefaultsOf(config),
     },
     settings: {

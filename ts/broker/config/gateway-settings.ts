@@ -14,7 +14,7 @@ export function gatewaySettings(
   gatewaysCount: number,
   batchSizeMax = config['message-size-max'],
 ): GatewaySettings {
-  const { gateway } = config;
+  const [gateway] = config.gateway;
   const usesNativeSockets = config['websocket-implementation'] !== 'library';
   const socketBuffers = { receive: config['socket.receive.buffer.bytes'], send: config['socket.send.buffer.bytes'] };
   const webSockets = { poolSize: memory.messagesPoolSize, sharesPort: gatewaysCount > 1, socketBuffers };

@@ -13,7 +13,7 @@ const nodes = [
   { nodeId: 4, state: 'active', kafka: ['inside-4:4'] },
 ] as unknown as readonly ClusterNode[];
 const viewWith = (controllerId: number) => ({ nodeId: 1, nodes, controllerId }) as ClusterView;
-const outside = { index: 1, advertised: { host: 'outside-1', port: 1 } };
+const outside = { protocol: 'PLAINTEXT', index: 1, advertised: { host: 'outside-1', port: 1 } } as const;
 const routeLedBy = (leader: number) =>
   ({ partition: 0, leader, leaderEpoch: 7, handle: -1, replicas: [2, 3, 4], isr: [2, 4] }) as unknown as PartitionRoute;
 
@@ -24,6 +24,15 @@ test('lists the nodes that have the client’s listener, with their addresses fo
     { nodeId: 2, host: 'fd00::2', port: 2, rack: null, isFenced: false },
   ]);
   expect(all).toMatchObject([...live, { nodeId: 3, isFenced: true }]);
+});
+
+test('matches listeners by protocol, whatever their order on each node', () => {
+  const kafkas = [['SSL://tls-1:1', 'plain-1:1'], ['plain-2:2', 'SASL_SSL://sasl-2:2', 'SSL://tls-2:2'], ['plain-3:3']];
+  const view = { nodeId: 1, nodes: kafkas.map((kafka, index) => ({ nodeId: index + 1, kafka })) } as unknown as ClusterView;
+  const hostsFor = (protocol: 'SSL' | 'PLAINTEXT') =>
+    new Brokers(view, { protocol, index: 0, advertised: { host: 'self', port: 1 } }).live.map(({ host }) => host);
+  expect(hostsFor('SSL')).toEqual(['self', 'tls-2']);
+  expect(hostsFor('PLAINTEXT')).toEqual(['self', 'plain-2', 'plain-3']);
 });
 
 test('names this node as controller if the client cannot connect to the real one, or there is none', () => {

@@ -1,10 +1,15 @@
 import type { ClusterNode } from '../../model/cluster.js';
+import { addressesFor, type KafkaProtocol } from '../../model/listeners.js';
 import type { ClusterView } from '../../model/ports.js';
-import { type Address, parseAddress } from '../../model/quantities.js';
+import type { Address } from '../../model/quantities.js';
 
 /** The Kafka listener that a client connected to. */
 export interface Listener {
-  /** The listener's position in `--kafka`. It stands in for Kafka's listener name, so every node must use the same order. */
+  readonly protocol: KafkaProtocol;
+  /**
+   * The listener's position among those in `--kafka` that have its protocol. The two stand in for Kafka's listener name, so
+   * a client is never sent to a listener with another protocol.
+   */
   readonly index: number;
   readonly advertised: Address;
 }
@@ -29,10 +34,11 @@ export class Brokers {
   readonly controllerId: number;
   readonly #liveById: ReadonlyMap<number, Broker>;
 
-  constructor({ nodeId, nodes, controllerId }: ClusterView, { index, advertised }: Listener) {
+  constructor({ nodeId, nodes, controllerId }: ClusterView, listener: Listener) {
     const own = nodes.find((node) => node.nodeId === nodeId);
-    const others = nodes.filter((node) => node !== own).flatMap((node) => brokerOf(node, index) ?? []);
-    const self = { nodeId, ...advertised, rack: own?.rack ?? null, isFenced: false };
+    const others = nodes.filter((node) => node !== own).flatMap((node) => brokerOf(node, listener) ?? []);
+    const { host, port } = listener.advertised;
+    const self = { nodeId, host, port, rack: own?.rack ?? null, isFenced: false };
     this.all = [self, ...others].sort((one, other) => one.nodeId - other.nodeId);
     this.live = this.all.filter(({ isFenced }) => !isFenced);
     this.#liveById = new Map(this.live.map((broker) => [broker.nodeId, broker]));
@@ -45,7 +51,7 @@ export class Brokers {
   }
 }
 
-function brokerOf({ nodeId, kafka, rack, state }: ClusterNode, listener: number): Broker | undefined {
-  const address = parseAddress(kafka[listener] ?? '');
+function brokerOf({ nodeId, kafka, rack, state }: ClusterNode, { protocol, index }: Listener): Broker | undefined {
+  const address = addressesFor(protocol, kafka)[index];
   return address && { nodeId, ...address, rack: rack ?? null, isFenced: state === 'fenced' };
 }

@@ -1,4 +1,5 @@
 import { assert } from '../../model/assert.js';
+import { type KafkaProtocol, usesTls } from '../../model/listeners.js';
 import type { Clock, ClusterWatch, ConnectionUsage, DebugLog, HeldChunk, Random } from '../../model/ports.js';
 import type { Address } from '../../model/quantities.js';
 import type { Net, NetCounters, NetEvents } from '../../native/net.js';
@@ -7,6 +8,7 @@ import { withLeases } from '../../ring/link/held.js';
 import type { MemoryBudget } from '../../ring/memory-budget.js';
 import type { Operations } from '../operations/operations.js';
 import { ProducerSequenceGuard } from '../operations/sequence-guard.js';
+import { transportOf } from '../sockets/client-transport.js';
 import type { FastPathSockets } from '../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../sockets/oversize-buffers.js';
 import { busiestMax, type TrafficSource } from '../traffic.js';
@@ -48,6 +50,7 @@ export interface KafkaSockets {
 
 /** Settings that a listener applies to its connections. */
 interface ListenerConfig {
+  readonly protocol: KafkaProtocol;
   readonly advertised: Address;
   /** The initial authentication state of each connection. */
   readonly authentication: Authentication;
@@ -281,15 +284,17 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const { net, operations, count, clock } = this.#ports;
     const config = this.#ports.listeners[listener];
     assert(config !== undefined, () => `connection accepted on unknown listener ${listener}`);
-    const clientHost = net.peer(number)?.replace(/:\d+$/, '') ?? '';
+    const { protocol, advertised } = config;
+    const index = this.#ports.listeners.slice(0, listener).filter((earlier) => earlier.protocol === protocol).length;
+    const transport = transportOf(net, number, usesTls(protocol));
     const identity = new Identity(config.authentication, () => this.fastPath?.admit(number));
     const sequenceGuard = new ProducerSequenceGuard(clock, (isBroken) =>
       isBroken ? this.fastPath?.forceSlowPath(number) : this.fastPath?.admit(number),
     );
     const context = {
       operations,
-      listener: { index: listener, advertised: config.advertised },
-      clientHost,
+      listener: { protocol, index, advertised },
+      clientHost: transport.host,
       identity,
       sessions: this.sessions,
       shareSessions: new ShareSessions(operations.localShares, this.#shareSessionBudget),
