@@ -3,7 +3,6 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killDrivers } from '../support/driver.mjs';
 import { SecuredListener } from '../support/kafka/listener.js';
-import { plainAuthentication } from '../support/kafka/plain.js';
 import { openJava } from './java.js';
 import { openNodeClient } from './node-clients.js';
 
@@ -26,7 +25,7 @@ const clients = {
 
 let listener: SecuredListener;
 beforeAll(async () => {
-  listener = await SecuredListener.open(join(await newDirectory(), 'data'), plainAuthentication({ alice: 'secret' }));
+  listener = await SecuredListener.open(join(await newDirectory(), 'data'), { alice: 'secret' });
 });
 // The clients would otherwise keep retrying.
 afterEach(killDrivers);
@@ -47,7 +46,7 @@ describe.each(Object.entries(clients))('%s', (name, { open, rejected, unauthenti
     listener.reasons.length = 0;
     const client = await open(listener.address, 'alice', 'wrong');
     await expect(client.call('topics')).rejects.toThrow(rejected);
-    expect(listener.reasons).toContain('invalid username or password');
+    expect(listener.reasons).toContain('Authentication failed: Invalid username or password');
   });
 
   test('is disconnected when it sends a request without authenticating', async () => {

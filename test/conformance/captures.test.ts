@@ -13,7 +13,6 @@ import { saslAuthenticate } from '../../ts/wire/kafka/schema/36-sasl-authenticat
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { type Driver, killDrivers } from '../support/driver.mjs';
 import { SecuredListener } from '../support/kafka/listener.js';
-import { plainAuthentication } from '../support/kafka/plain.js';
 import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { openJava } from './java.js';
 import { createTopic, kcat, newNode } from './kafka-clients.js';
@@ -136,7 +135,7 @@ test.each(Object.entries(drivers))('%s', async (name, open) => {
 
 test('captures the SASL requests of each client', async () => {
   const secured = await Wiretap.open();
-  const passwords = plainAuthentication({ name: 'word' });
+  const passwords = { name: 'word' };
   const listener = await SecuredListener.open(join(await newDirectory(), 'data'), passwords, secured.address);
   secured.target = listener.address;
   const keep = (client: string) => {

@@ -17,6 +17,7 @@ import type { Clock, ConnectionUsage, Failure } from '../model/ports.js';
 import { type Address, formatAddress } from '../model/quantities.js';
 import type { ReplicaLogEnd } from '../model/replication.js';
 import { failed, ok, type Result } from '../model/result.js';
+import type { InitialUser } from '../model/security/users.js';
 import { startingResponse } from '../model/starting-response.js';
 import { createConnectionLimiter } from '../native/connection-limiter.js';
 import { diskSpace } from '../native/disk-space.js';
@@ -38,6 +39,7 @@ import { MachineWatch } from './health/machine-watch.js';
 import { HealthMonitor } from './health/node-health.js';
 import { ShardFailures } from './health/shard-failures.js';
 import { StallDetector } from './health/stall-detector.js';
+import { readInitialUsers, storeInitialUsers } from './initial-users.js';
 import { exitForPortError, type NodeExit, openLogDirectory } from './log-directory.js';
 import { removeNodeFile } from './node-file.js';
 import { createPeerListener } from './peer-network.js';
@@ -224,6 +226,8 @@ export class Node {
     workers: readonly Worker[],
     { clock, log, stopping, onFatal }: NodeEnvironment,
   ): Promise<Result<Node, NodeExit>> {
+    const users = readInitialUsers(config['initial-users']);
+    if (!users.ok) return users;
     const claimed = await claimPorts(listenAddresses(config));
     if (!claimed.ok) return failed(exitForPortError(config.data, claimed.error));
     const claims = claimed.value;
@@ -235,7 +239,7 @@ export class Node {
     const directory = opened.value;
     const bound = boundConfig(config, claims);
     const node = new Node(bound, directory, workers, clock, log, onFatal);
-    const running = await node.#start(bound.peer, claims, stopping);
+    const running = await node.#start(bound.peer, claims, users.value, stopping);
     // The data threads are already running and would keep the process alive.
     if (!running.ok) onFatal(running.error);
     else if (node.addresses !== undefined) node.#checkReplicationFactor(config['default.replication.factor'] ?? 1);
@@ -245,6 +249,7 @@ export class Node {
   async #start(
     peer: Address | undefined,
     claims: readonly PortClaim[],
+    initialUsers: readonly InitialUser[],
     stopping: Promise<void>,
   ): Promise<Result<void, NodeExit>> {
     const ready = new Promise<true>((resolve) => {
@@ -260,6 +265,8 @@ export class Node {
       if (!listening.ok) return failed({ reason: 'failed', message: listening.error });
     }
     const isReady = await (peer === undefined ? ready : Promise.race([ready, stopping]));
+    const stored = await storeInitialUsers(isReady === true ? initialUsers : [], this.#controlPlane.commands, stopping);
+    if (!stored.ok) return stored;
     await releasePorts(peer === undefined ? claims : claims.slice(0, -1));
     if (isReady !== true) return ok(undefined);
     const gateways = (await Promise.all(this.#threads.map((thread) => thread.listen()))).flat();

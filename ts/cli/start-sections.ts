@@ -1,4 +1,5 @@
 import { type BrokerSettingName, toKebabCase } from '../model/broker-config.js';
+import { loginSettings } from '../model/security/login-config.js';
 import { topicDefaultSettings } from '../model/topic-defaults.js';
 import type { HelpSection } from './command.js';
 
@@ -26,6 +27,7 @@ export const startSections: readonly HelpSection[] = [
     'ssl.enabled.protocols',
     'ssl-handshake-timeout-ms',
   ]),
+  advanced('Login', Object.keys(loginSettings) as Name[]),
   advanced('Limits', [
     'partitions-max',
     'connections-max',

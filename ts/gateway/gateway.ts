@@ -33,9 +33,9 @@ import type { HttpRequest, HttpResponse } from './http/message.js';
 import { NodeHttpServer } from './http/node-server.js';
 import type { RecordViews, StaticFiles } from './http/ports.js';
 import { KafkaFastPath } from './kafka/fast-path.js';
-import { noSecurity } from './kafka/no-security.js';
 import { KafkaServer, type KafkaSockets } from './kafka/server.js';
 import { Leaders } from './leaders.js';
+import { loginOperations } from './login.js';
 import { Members } from './members/members.js';
 import { gatewayMetricDefinitions } from './metric-definitions.js';
 import { GatewayMetrics } from './metrics.js';
@@ -424,6 +424,14 @@ export class Gateway implements Deadline {
       shares: new Shares({ leaders, deadlines, hosts }, true),
       localShares: new Shares({ leaders, deadlines, hosts }, false),
       transactions,
+      ...loginOperations(this.#settings.login, {
+        cluster,
+        commands,
+        clock,
+        audit,
+        log: this.#ports.log,
+        count: this.#metrics.logins,
+      }),
       node,
       clock,
       limits,
@@ -456,7 +464,8 @@ export class Gateway implements Deadline {
       fastPath,
       operations,
       cluster,
-      listeners: listeners.map(({ protocol, advertised }) => ({ protocol, advertised, authentication: noSecurity })),
+      listeners,
+      login: this.#settings.login,
       oversizeMemoryMax,
       requestMemoryMax,
       fetchSessions,

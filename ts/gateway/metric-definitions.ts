@@ -1,5 +1,8 @@
 import { counter, gauge, histogram, latencyBounds, valuesOf } from '../metrics/definitions.js';
 import type { ErrorName } from '../model/errors.js';
+import { loginMechanisms } from '../model/security/login.js';
+import { loginOutcomes } from '../security/authenticator.js';
+import { sessionEndReasons } from '../security/sessions.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
 import { recordEvents } from './share/window.js';
 import { rejectionKinds } from './websocket/listener.js';
@@ -218,6 +221,19 @@ export const gatewayMetricDefinitions = {
     'Kafka connections closed, by reason. Server-side reasons are stalled (not reading while other connections waited for memory), memory (its requests held the most memory), protocol (unsupported or malformed request), rejected (an error that no response can carry), drained (shutdown) and requested (any other reason).',
     valuesOf('reason', closeReasons),
   ),
+  logins: counter(
+    'gateway_logins',
+    'none',
+    'Attempts to log in, by mechanism and outcome. throttled means that login-failures-max was reached, and unavailable that the credentials could not be checked. HTTP requests count only if they fail.',
+    loginMechanisms.flatMap((mechanism) => loginOutcomes.map((outcome) => ({ mechanism, outcome }))),
+  ),
+  sessionsEnded: counter(
+    'gateway_sessions_ended',
+    'none',
+    'Connections closed because their login ended, by reason.',
+    valuesOf('reason', sessionEndReasons),
+  ),
+  keySetFailures: counter('gateway_jwks_load_failures', 'none', "Failed attempts to load the identity provider's keys."),
   kafkaRequests: counter('gateway_kafka_requests', 'none', 'Requests received from Kafka clients.'),
   kafkaFastPathRequests: counter(
     'gateway_kafka_fast_path_requests',

@@ -1,4 +1,7 @@
 import { type Counter, type MetricsBuffer, MetricsWriter } from '../metrics/buffer.js';
+import { loginMechanisms } from '../model/security/login.js';
+import { type LoginCounts, loginOutcomes } from '../security/authenticator.js';
+import { sessionEndReasons } from '../security/sessions.js';
 import { closeCodes } from '../wire/websocket/frames.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
 import type { FastPathCounters } from './kafka/fast-path.js';
@@ -39,6 +42,7 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly produce: ProduceCounts;
   readonly #produceTime;
   readonly kafka: KafkaServerMetrics;
+  readonly logins: LoginCounts;
   readonly proxy: ProxyCounts;
   readonly shareRecords: CountRecords;
   /** Bytes of fast-path messages already added to the `received` counter. */
@@ -60,6 +64,7 @@ export class GatewayMetrics implements ConnectionCounts {
     this.#produceTime = writer.histogram('produceTime');
     this.produce = { recordLatency: (ms) => this.#produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
     this.kafka = kafkaServerMetrics(writer);
+    this.logins = loginCounts(writer);
     this.proxy = proxyCounts(writer);
     const shareRecords = recordEvents.map((_, index) => writer.counter('shareRecords', index));
     this.shareRecords = (event, count) => shareRecords[recordEvents.indexOf(event)]?.add(count);
@@ -185,6 +190,15 @@ function rejectionCounter(writer: MetricsWriter): ProduceCounts['rejected'] {
   const count = labeledCounter(writer, 'batchesRejected', rejectionErrors);
   const known: ReadonlySet<string> = new Set(rejectionErrors);
   return (error) => count(known.has(error) ? (error as (typeof rejectionErrors)[number]) : 'other');
+}
+
+function loginCounts(writer: MetricsWriter): LoginCounts {
+  return {
+    login: (mechanism, outcome) =>
+      writer.counter('logins', loginMechanisms.indexOf(mechanism) * loginOutcomes.length + loginOutcomes.indexOf(outcome)).add(),
+    sessionEnded: labeledCounter(writer, 'sessionsEnded', sessionEndReasons),
+    keySetFailed: () => writer.counter('keySetFailures').add(),
+  };
 }
 
 function proxyCounts(writer: MetricsWriter): ProxyCounts {

@@ -1,4 +1,5 @@
 import type { KafkaProtocol } from '../model/listeners.js';
+import { defaultLoginSettings, type LoginSettings } from '../security/settings.js';
 import type { FetchSessionsLimits } from './kafka/fetch-sessions.js';
 import type { SessionLimits } from './websocket/session.js';
 
@@ -57,6 +58,7 @@ export interface AuthorizationSettings {
 }
 
 export interface GatewaySettings {
+  readonly login: LoginSettings;
   /** If absent, security is off and every request is allowed. */
   readonly authorization?: AuthorizationSettings | undefined;
   /** If absent, uWebSockets.js handles WebSocket connections as well as HTTP. */
@@ -118,6 +120,7 @@ export const defaultLimits: SessionLimits = {
 };
 
 export const defaultSettings: GatewaySettings = {
+  login: defaultLoginSettings,
   httpServer: 'auto',
   host: '127.0.0.1',
   port: 9080,

@@ -4,6 +4,7 @@ import type { BrokerConfig, BrokerSettingName } from './broker-config.js';
 import { groupConfigSettingsConflict } from './group-config.js';
 import { formatListener } from './listeners.js';
 import { type Address, formatAddress, isWildcard } from './quantities.js';
+import { loginConflict } from './security/login-config.js';
 import { tlsConflict } from './tls-config.js';
 import { topicDefaultsConflict } from './topic-defaults.js';
 
@@ -22,6 +23,7 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
   return (
     protocolsConflict(config) ??
     tlsConflict(config, [...config.kafka, ...config.gateway]) ??
+    loginConflict(config) ??
     advertisedConflict(config) ??
     groupConfigSettingsConflict(config) ??
     topicDefaultsConflict(config, config['message-size-max'])

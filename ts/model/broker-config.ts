@@ -12,6 +12,7 @@ import {
 } from './listeners.js';
 import { logLevels } from './log-level.js';
 import type { Address } from './quantities.js';
+import { loginSettings } from './security/login-config.js';
 import { tlsSettings } from './tls-config.js';
 import { type TopicDefaultRow, topicDefaultSettings } from './topic-defaults.js';
 
@@ -566,6 +567,7 @@ export const brokerSettings = {
     help: 'Whether a group that has members may be upgraded from the classic protocol to the consumer protocol, and downgraded again.',
   },
   ...tlsSettings,
+  ...loginSettings,
   ...groupConfigSettings,
   ...topicDefaultSettings,
 } as const satisfies Readonly<Record<string, SettingRow>>;

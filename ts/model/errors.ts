@@ -229,6 +229,17 @@ export const errors = {
     retry: 'never',
     text: 'security is off on this node; start it with --security-enable',
   },
+  'authentication-failed': { code: 115, kafka: 58, retry: 'never', text: 'the credentials are missing or invalid' },
+  'session-ended': { code: 116, kafka: 58, retry: 'reconnect', text: 'the login has expired or was revoked; log in again' },
+  'too-many-logins': {
+    code: 117,
+    kafka: 58,
+    retry: 'later',
+    text: 'too many failed logins from this address; try again in a minute',
+  },
+  'unknown-user': { code: 118, kafka: 91, retry: 'never', text: 'the user does not exist' },
+  'user-exists': { code: 119, kafka: 92, retry: 'never', text: 'a user with this name already exists' },
+  'unacceptable-credential': { code: 120, kafka: 93, retry: 'never', text: 'the user name or password cannot be stored' },
 } as const satisfies Readonly<Record<string, ErrorRow>>;
 
 export type ErrorName = keyof typeof errors;

@@ -9,6 +9,7 @@ import type { Offset } from './offset.js';
 import type { ProduceRules, TopicCompression } from './produce-rules.js';
 import type { Result } from './result.js';
 import type { SecurityView } from './security/tables.js';
+import type { InitialUser, UserChange } from './security/users.js';
 import type { Assignments, ConfigChange } from './topic-changes.js';
 import type { TopicConfigs, TopicDefaults } from './topic-config.js';
 import type { Durability } from './topic-settings.js';
@@ -486,6 +487,12 @@ export interface ClusterCommands {
   alterTopicDefaults(change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
   /** The group need not exist. */
   alterGroupConfigs(groupId: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
+  /** Returns a result for each change. */
+  alterUsers(changes: readonly UserChange[]): Promise<Result<readonly Result<void, Failure>[], Failure>>;
+  /** Stores those of the users that the cluster has never stored before. */
+  storeInitialUsers(users: readonly InitialUser[]): Promise<Result<void, Failure>>;
+  /** Creates the key that signs tokens. Replacing it revokes all of them. */
+  createTokenKey(replacesExisting: boolean): Promise<Result<void, Failure>>;
   electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>>;
   describeQuorum(): Promise<Result<QuorumDescription, Failure>>;
   /** Allocates a producer ID that has never been used. */

@@ -523,6 +523,16 @@ export class Net {
     return this.#native.lastReceivedMs(connection);
   }
 
+  /** Until `onLogin`, the listener's connections may send only frames up to this size, one at a time. See net/login.rs. */
+  requireLogin(listener: number, frameSizeMax: number): void {
+    this.#native.requireLogin(listener, frameSizeMax);
+  }
+
+  onLogin(connection: number): void {
+    this.#native.onLogin(connection);
+    this.#isTickDue = true;
+  }
+
   /** The peer's address and port, or undefined once the connection has closed. */
   peer(connection: number): string | undefined {
     return this.#native.peer(connection) ?? undefined;

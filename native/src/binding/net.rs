@@ -363,6 +363,24 @@ impl BindingNet {
     }
 
     #[napi]
+    pub fn require_login(&mut self, listener: u32, frame_size_max: u32) {
+        guarded(|| {
+            if let Some(mut net) = self.enter() {
+                net.require_login(listener, frame_size_max);
+            }
+        });
+    }
+
+    #[napi]
+    pub fn on_login(&mut self, connection: f64) {
+        guarded(|| {
+            if let Some(mut net) = self.enter() {
+                net.on_login(connection as u64);
+            }
+        });
+    }
+
+    #[napi]
     pub fn mark_traffic(&mut self) {
         guarded(|| {
             if let Some(mut net) = self.enter() {

@@ -152,7 +152,7 @@ impl<S: Sockets> Net<S> {
         let connection = self.connections.get(number).expect("a live connection");
         let cursor = connection.cursor.filter(|cursor| !cursor.is_empty())?;
         let bytes = self.pool.slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start);
-        match self.settings.scan_frame(bytes.bytes(), !connection.has_had_frame) {
+        match connection.scan_frame(&self.settings, bytes.bytes()) {
             FrameScan::Partial(total) => Some(PartialFrame { received: bytes.size(), total: total.exact() }),
             FrameScan::Complete { .. } | FrameScan::Invalid(_) => None,
         }

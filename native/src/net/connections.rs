@@ -2,7 +2,7 @@
 //! whenever its slot is reused, so a stale number never refers to a different connection.
 
 use super::event::{CloseReason, ConnectionNumber};
-use super::frame::Framing;
+use super::frame::{FrameScan, Framing};
 use super::pool::RecvBufferId;
 use super::send_buffered::ChannelNumber;
 use super::send_queue::SendQueue;
@@ -80,6 +80,8 @@ pub struct Connection {
     pub has_had_frame: bool,
     /// Whether frames may be pipelined: always for Kafka, and for WebSocket once the handshake frame is completed.
     pub is_handshake_done: bool,
+    /// The maximum frame size until the connection has logged in. `None` after that, and if it need not log in.
+    pub login_frame_size_max: Option<u32>,
     pub in_flight: u32,
     pub partial_since_ms: Option<u64>,
     /// `round_size` is the number of bytes received in round number `round`.
@@ -123,6 +125,7 @@ impl Connection {
             is_queued: false,
             has_had_frame: false,
             is_handshake_done: settings.framing == Framing::Kafka,
+            login_frame_size_max: None,
             in_flight: 0,
             partial_since_ms: None,
             round: 0,
@@ -138,6 +141,20 @@ impl Connection {
             is_sendfile_interrupted: false,
             channels: Vec::new(),
         }
+    }
+
+    /// The most frames that may be delivered and not yet completed.
+    pub fn in_flight_max(&self, settings: &NetSettings) -> u32 {
+        if self.is_handshake_done && self.login_frame_size_max.is_none() {
+            settings.in_flight_max
+        } else {
+            1
+        }
+    }
+
+    /// Scans for the connection's next frame at the start of `bytes`.
+    pub fn scan_frame(&self, settings: &NetSettings, bytes: &[u8]) -> FrameScan {
+        settings.framing.scan(bytes, self.login_frame_size_max.unwrap_or(settings.frame_size_max), !self.has_had_frame)
     }
 
     pub fn has_no_pending_work(&self) -> bool {

@@ -31,6 +31,8 @@ impl<S: Sockets> Net<S> {
                 if let Some(receive) = self.advance(number, events_max) {
                     batch.numbers.push(number);
                     batch.receives.push(receive);
+                } else {
+                    self.note_login_holder(number);
                 }
             }
             self.counters.receives += batch.receives.len() as u64;
@@ -38,6 +40,7 @@ impl<S: Sockets> Net<S> {
             for (number, receive) in batch.numbers.drain(..).zip(batch.receives.drain(..)) {
                 self.received(number, receive.target.size(), receive.result);
             }
+            self.evict_login_holders();
             // A connection that joined the wait queue may find the reserve free, and closed connections may have freed memory.
             self.serve_wait_queue();
         }
@@ -77,13 +80,13 @@ impl<S: Sockets> Net<S> {
     fn deliver_frames(&mut self, number: ConnectionNumber, events_max: usize) -> bool {
         loop {
             let connection = self.connections.get_mut(number).expect("a live connection");
-            let may_deliver = connection.in_flight < if connection.is_handshake_done { self.settings.in_flight_max } else { 1 };
-            let Some(cursor) = connection.cursor.as_mut().filter(|cursor| !cursor.is_empty()) else { return may_deliver };
+            let may_deliver = connection.in_flight < connection.in_flight_max(&self.settings);
+            let Some(cursor) = connection.cursor.filter(|cursor| !cursor.is_empty()) else { return may_deliver };
             if !may_deliver {
                 return false;
             }
             let bytes = self.pool.slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start);
-            match self.settings.scan_frame(bytes.bytes(), !connection.has_had_frame) {
+            match connection.scan_frame(&self.settings, bytes.bytes()) {
                 FrameScan::Partial(_) => {
                     connection.partial_since_ms.get_or_insert(self.now_ms);
                     return true;
@@ -100,7 +103,7 @@ impl<S: Sockets> Net<S> {
                     let (head, mask) = head_of(self.settings.framing, &bytes.bytes()[..prefix], !connection.has_had_frame);
                     let (memory, at) = self.pool.address(cursor.buffer_id);
                     let (buffer_id, position) = (cursor.buffer_id, at + cursor.start + prefix);
-                    cursor.start += total;
+                    connection.cursor = Some(RecvCursor { start: cursor.start + total, ..cursor });
                     connection.partial_since_ms = None;
                     connection.has_had_frame = true;
                     connection.in_flight += 1;
@@ -178,8 +181,7 @@ impl<S: Sockets> Net<S> {
     /// The total size of the incomplete frame, as far as it is known.
     fn total_of(&self, number: ConnectionNumber, cursor: RecvCursor) -> FrameSize {
         let bytes = self.pool.slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start);
-        let is_first = !self.connections.get(number).expect("a live connection").has_had_frame;
-        match self.settings.scan_frame(bytes.bytes(), is_first) {
+        match self.connections.get(number).expect("a live connection").scan_frame(&self.settings, bytes.bytes()) {
             FrameScan::Partial(total) => total,
             FrameScan::Complete { .. } | FrameScan::Invalid(_) => unreachable!("complete frames were already delivered"),
         }

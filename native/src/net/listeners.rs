@@ -131,7 +131,9 @@ impl<S: Sockets> Net<S> {
             self.diagnostics.last_rejected = Some(peer.ip());
             return self.reject(listener, reason);
         }
-        let number = self.connections.insert(Connection::new(socket, peer, &self.settings, self.now_ms));
+        let mut connection = Connection::new(socket, peer, &self.settings, self.now_ms);
+        connection.login_frame_size_max = self.login.frame_size_max(listener);
+        let number = self.connections.insert(connection);
         if let Err(error) = self.sockets.watch(socket, number) {
             self.connections.remove(number);
             self.release_slot(peer);

@@ -23,6 +23,7 @@ pub mod event;
 pub mod frame;
 mod input;
 mod listeners;
+mod login;
 mod output;
 mod oversize_requests;
 pub mod pool;
@@ -54,6 +55,7 @@ use connections::{Connection, Connections, MemoryWait, Phase, RecvCursor};
 use diagnostics::Diagnostics;
 use input::ReceiveBatch;
 use listeners::Listeners;
+use login::LoginLimits;
 use output::FlushState;
 use oversize_requests::OversizeRequests;
 use pool::Pool;
@@ -89,6 +91,7 @@ pub struct Net<S: Sockets> {
     receiving: ReceiveBatch,
     discard: AlignedBuffer,
     oversize_requests: OversizeRequests,
+    login: LoginLimits,
     // Output.
     flush_state: FlushState,
     /// Scratch list of the chunks from unsent buffers and send queues, used during a call.
@@ -125,6 +128,7 @@ impl<S: Sockets> Net<S> {
             receiving: ReceiveBatch::default(),
             discard: AlignedBuffer::new(DISCARD_BUFFER_SIZE),
             oversize_requests: OversizeRequests::default(),
+            login: LoginLimits::default(),
             flush_state: FlushState::default(),
             resume_chunks: Vec::new(),
             send_progress: SendProgress::default(),
@@ -237,9 +241,10 @@ impl<S: Sockets> Net<S> {
     pub fn complete_frame(&mut self, number: ConnectionNumber) {
         let Some(connection) = self.connections.get_mut(number) else { return };
         assert!(connection.in_flight > 0, "a frame is completed only once");
+        let was_at_limit = connection.in_flight >= connection.in_flight_max(&self.settings);
         connection.in_flight -= 1;
-        let is_handshake_done = std::mem::replace(&mut connection.is_handshake_done, true);
-        if !is_handshake_done || connection.in_flight + 1 == self.settings.in_flight_max {
+        connection.is_handshake_done = true;
+        if was_at_limit {
             self.enqueue(number);
         }
         self.close_if_done(number);

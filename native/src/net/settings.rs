@@ -1,4 +1,4 @@
-use super::frame::{FrameScan, Framing, FRAME_SIZE_LIMIT};
+use super::frame::{Framing, FRAME_SIZE_LIMIT};
 
 /// Limits and timeouts of a `Net`. Sizes are in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -56,12 +56,6 @@ impl NetSettings {
             );
         }
         Ok(())
-    }
-
-    /// Scans for a frame at the start of `bytes`. `is_first` means that this is the connection's first frame.
-    #[must_use]
-    pub fn scan_frame(&self, bytes: &[u8], is_first: bool) -> FrameScan {
-        self.framing.scan(bytes, self.frame_size_max, is_first)
     }
 
     /// Whether `more` bytes of memory may be used for unsent output, given the connection's usage (`own`) and the total (`all`).

@@ -1,14 +1,19 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { systemClock } from '../../../ts/broker/clock.js';
 import { apiHandler } from '../../../ts/gateway/kafka/apis/handler.js';
 import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
-import { Identity, type Principal } from '../../../ts/gateway/kafka/authentication.js';
+import { type Identity, SecuredIdentity } from '../../../ts/gateway/kafka/authentication.js';
 import { type ConnectionContext, dispatch } from '../../../ts/gateway/kafka/dispatch.js';
+import { saslMechanisms } from '../../../ts/model/security/login-config.js';
+import type { Principal } from '../../../ts/model/security/principal.js';
+import { defaultLoginSettings } from '../../../ts/security/settings.js';
 import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
 import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
 import { Reader } from '../../../ts/wire/kafka/reader.js';
 import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
+import { fetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
 import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
 import { saslHandshake } from '../../../ts/wire/kafka/schema/17-sasl-handshake.js';
 import { apiVersions } from '../../../ts/wire/kafka/schema/18-api-versions.js';
@@ -17,15 +22,15 @@ import { saslAuthenticate } from '../../../ts/wire/kafka/schema/36-sasl-authenti
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { SecuredListener } from '../../support/kafka/listener.js';
 import { toWireBytes } from '../../support/kafka/messages.js';
-import { plainAuthentication } from '../../support/kafka/plain.js';
+import { authenticate, connectWith } from '../../support/kafka/sasl.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
+import { ScramClient } from '../../support/scram-client.js';
 import { batchOf } from '../../support/store.js';
 
 // Tests a listener that requires SASL authentication.
 
 removeDirectoriesAfterwards();
 
-const authentication = plainAuthentication({ alice: 'secret' });
 const preAuthApis: readonly number[] = [apiVersions.key, saslHandshake.key, saslAuthenticate.key];
 const tokenOf = (...parts: readonly string[]) => ({ authBytes: Buffer.from(parts.join('\0')) });
 const validToken = tokenOf('', 'alice', 'secret');
@@ -33,7 +38,7 @@ const code = (name: keyof typeof kafkaErrors) => kafkaErrors[name].code;
 
 let listener: SecuredListener;
 beforeAll(async () => {
-  listener = await SecuredListener.open(join(await newDirectory(), 'data'), authentication);
+  listener = await SecuredListener.open(join(await newDirectory(), 'data'), { alice: 'secret', carol: 'other' });
 });
 afterAll(() => listener.close());
 
@@ -42,7 +47,7 @@ const connect = () => KafkaSocket.open(listener.address);
 async function connectAs(token: { readonly authBytes: Uint8Array }) {
   const client = await connect();
   const handshake = await client.request(saslHandshake, 1, { mechanism: 'PLAIN' });
-  expect(handshake).toEqual({ errorCode: 0, mechanisms: ['PLAIN'] });
+  expect(handshake).toEqual({ errorCode: 0, mechanisms: saslMechanisms });
   return { client, response: await client.request(saslAuthenticate, 2, token) };
 }
 
@@ -54,9 +59,10 @@ function produced(topic: string) {
 /** Runs `act`, waits for the connection to close and returns the logged reason. */
 async function reasonOf(client: KafkaSocket, act: () => unknown): Promise<string | undefined> {
   listener.reasons.length = 0;
-  const closed = once(client.socket, 'close');
+  const closed = new Promise((resolve) => client.socket.once('close', resolve));
   await act();
   await closed;
+  await expect.poll(() => listener.reasons, { timeout: 30_000 }).not.toEqual([]);
   return listener.reasons.join(' / ');
 }
 
@@ -87,7 +93,7 @@ test('serves an authenticated client and uses the fast path for eligible request
     expect(responses[0]?.partitionResponses[0]?.errorCode).toBe(0);
     expect(listener.fastPathCount).toBe(round);
   }
-  expect(await client.request(saslHandshake, 1, { mechanism: 'PLAIN' })).toEqual({
+  expect(await client.request(saslHandshake, 0, { mechanism: 'PLAIN' })).toEqual({
     errorCode: code('ILLEGAL_SASL_STATE'),
     mechanisms: [],
   });
@@ -110,7 +116,8 @@ test.each([
   ['a wrong password', tokenOf('', 'alice', 'Secret')],
   ['an unknown user', tokenOf('', 'bob', 'secret')],
   ['a user named after an Object.prototype property', tokenOf('', 'constructor', '')],
-  ['another user’s authorization id', tokenOf('bob', 'alice', 'secret')],
+  ['a password with a trailing NUL', tokenOf('', 'alice', 'secret', '')],
+  ['bytes that are not UTF-8', { authBytes: Buffer.from('\0alice\0secret\xff', 'latin1') }],
   ['a missing password', tokenOf('', 'alice')],
   ['nothing', tokenOf('')],
 ])('rejects %s and closes the connection', async (_, token) => {
@@ -118,38 +125,184 @@ test.each([
   const { client, response } = await connectAs(token);
   expect(response.errorCode).toBe(code('SASL_AUTHENTICATION_FAILED'));
   if (!client.isClosed) await once(client.socket, 'close');
-  expect(listener.reasons).toEqual(['invalid username or password']);
+  expect(listener.reasons).toEqual(['Authentication failed: Invalid username or password']);
 });
 
-test('rejects an unsupported mechanism, a token without a handshake, and handshake version 0', async () => {
+test('rejects an unsupported mechanism, a token without a handshake, and a second handshake', async () => {
   const gssapiClient = await connect();
   const reason = await reasonOf(gssapiClient, async () => {
     const response = await gssapiClient.request(saslHandshake, 1, { mechanism: 'GSSAPI' });
-    expect(response).toEqual({ errorCode: code('UNSUPPORTED_SASL_MECHANISM'), mechanisms: ['PLAIN'] });
+    expect(response).toEqual({ errorCode: code('UNSUPPORTED_SASL_MECHANISM'), mechanisms: saslMechanisms });
   });
   expect(reason).toBe('unsupported SASL mechanism GSSAPI');
   const client = await connect();
   expect((await client.request(saslAuthenticate, 2, validToken)).errorCode).toBe(code('ILLEGAL_SASL_STATE'));
-  expect((await client.request(saslHandshake, 0, { mechanism: 'PLAIN' })).errorCode).toBe(code('UNSUPPORTED_VERSION'));
+  expect((await client.request(saslHandshake, 1, { mechanism: 'PLAIN' })).errorCode).toBe(0);
+  expect((await client.request(saslHandshake, 1, { mechanism: 'PLAIN' })).errorCode).toBe(code('ILLEGAL_SASL_STATE'));
   expect(await reasonOf(client, () => client.request(metadata, 9, { topics: [] }).catch(() => undefined))).toContain(
     'Metadata request before',
   );
 });
 
-test('passes the authenticated principal to handlers', () => {
+test('passes the authenticated principal to handlers', async () => {
   const seen: (Principal | undefined)[] = [];
   const handler = apiHandler(metadata, ({ identity }) => void seen.push(identity.principal));
-  const identity = new Identity(authentication, () => undefined);
+  const identity: Identity = new SecuredIdentity(
+    'SASL_PLAINTEXT',
+    { host: '10.0.0.1', isTls: false, certificate: undefined },
+    { authenticator: listener.operations.authenticator, settings: defaultLoginSettings, clock: systemClock() },
+    { onPrincipal: () => undefined, onEnd: () => expect.fail() },
+  );
   const frame = toWireBytes(encodeRequest(metadata, 9, { correlationId: 1, clientId: null }, { topics: [] })).subarray(4);
   const dispatchFrame = () => {
     const context = { identity } as ConnectionContext;
     return dispatch(new Map([[metadata.key, handler]]), context, new Reader(frame), () => expect.fail(), expect.fail);
   };
-  const noop = () => undefined;
   expect(dispatchFrame()).toContain('before authentication');
-  identity.applyStep((state) => state.handshake('PLAIN'), noop, expect.fail);
+  identity.sasl?.handshake('PLAIN', false);
   expect(dispatchFrame()).toContain('before authentication');
-  identity.applyStep((state) => state.token(validToken.authBytes), noop, expect.fail);
+  const checked = new Promise((resolve) => identity.sasl?.token(validToken.authBytes, resolve));
+  expect(dispatchFrame()).toContain('before authentication');
+  await checked;
   expect(dispatchFrame()).toBeUndefined();
-  expect(seen).toEqual([{ name: 'alice' }]);
+  expect(seen).toEqual([{ name: 'User:alice', host: '10.0.0.1' }]);
+  identity.close();
+});
+
+const origin = { protocol: 'http', request: 'test' } as const;
+const admin = { ...origin, principal: { name: 'User:admin', host: '127.0.0.1' } };
+const alice = { mechanism: 'PLAIN', name: 'alice', secret: 'secret' } as const;
+const served = async (client: KafkaSocket) => (await client.request(metadata, 9, { topics: [] })).brokers.length === 1;
+
+async function tokenFor(name: string, password: string, lifetimeMs: number): Promise<string> {
+  const { authenticator } = listener.operations;
+  const login = await authenticator.password({ protocol: 'http', host: '127.0.0.1' }, name, password);
+  const issued = login.ok ? await authenticator.issueToken(login.value, origin, { lifetimeMs }) : login;
+  return issued.ok ? issued.value.token : expect.fail(issued.error.error);
+}
+
+test.each(saslMechanisms)('logs in with %s, and again on the same connection', async (mechanism) => {
+  const isToken = mechanism === 'OAUTHBEARER';
+  const credentials = { ...alice, mechanism, secret: isToken ? await tokenFor('alice', 'secret', 600_000) : 'secret' };
+  const client = await connectWith(listener.address, credentials);
+  const { errorCode, sessionLifetimeMs } = await authenticate(client, credentials);
+  expect([errorCode, Math.ceil(sessionLifetimeMs / 400_000)]).toEqual([0, isToken ? 2 : 0]);
+  expect(await served(client)).toBe(true);
+  client.close();
+});
+
+test('accepts the user’s own authorization id, and rejects another', async () => {
+  const own = await connectAs(tokenOf('alice', 'alice', 'secret'));
+  const other = await connectAs(tokenOf('carol', 'alice', 'secret'));
+  expect([own.response.errorCode, other.response.errorCode]).toEqual([0, code('SASL_AUTHENTICATION_FAILED')]);
+  own.client.close();
+  if (!other.client.isClosed) await once(other.client.socket, 'close');
+});
+
+test('closes a connection that re-authenticates as another user or with another mechanism', async () => {
+  const [first, second] = [await connectWith(listener.address, alice), await connectWith(listener.address, alice)];
+  expect(await reasonOf(first, () => authenticate(first, { ...alice, name: 'carol', secret: 'other' }))).toContain(
+    'another user',
+  );
+  const reason = await reasonOf(second, () => second.request(saslHandshake, 1, { mechanism: 'SCRAM-SHA-256' }));
+  expect(reason).toBe('unsupported SASL mechanism SCRAM-SHA-256');
+});
+
+test('exchanges raw tokens after handshake version 0, and disconnects on a wrong password', async () => {
+  const exchange = async (client: KafkaSocket, password: string) => {
+    const scram = new ScramClient('SCRAM-SHA-512', 'alice', password);
+    const send = async (message: string) => Buffer.from(await client.roundTrip(Buffer.from(message))).toString();
+    expect((await client.request(saslHandshake, 0, { mechanism: 'SCRAM-SHA-512' })).errorCode).toBe(0);
+    expect(await send(scram.final(await send(scram.first)))).toBe(scram.expected);
+  };
+  const client = await connect();
+  await exchange(client, 'secret');
+  expect(await served(client)).toBe(true);
+  client.close();
+  await expect(exchange(await connect(), 'wrong')).rejects.toThrow('the connection is closed');
+});
+
+test('does not serve a produce request pipelined after a wrong password', async () => {
+  const topic = { name: 'guarded', partitions: 1, configs: {} };
+  expect((await listener.operations.commands.createTopic(topic, false)).ok).toBe(true);
+  const client = await connect();
+  const results = await Promise.allSettled([
+    client.request(saslHandshake, 1, { mechanism: 'PLAIN' }),
+    client.request(saslAuthenticate, 2, tokenOf('', 'alice', 'wrong')),
+    client.request(produce, 9, produced('guarded')),
+  ]);
+  expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled', 'rejected']);
+  const owner = await connectWith(listener.address, alice);
+  expect((await owner.request(produce, 9, produced('guarded'))).responses[0]?.partitionResponses[0]?.baseOffset).toBe(0);
+  owner.close();
+});
+
+test('limits the size and the number of requests until the login', async () => {
+  const large = { clientSoftwareName: 'x'.repeat(20_000), clientSoftwareVersion: 'y'.repeat(20_000) };
+  const [oversized, chatty] = [await connect(), await connect()];
+  expect(await reasonOf(oversized, () => oversized.request(apiVersions, 3, large).catch(() => undefined))).toContain(
+    'sasl.server.max.receive.size',
+  );
+  const flood = (client: KafkaSocket) => Promise.allSettled(Array.from({ length: 20 }, () => client.request(apiVersions, 3, {})));
+  expect(await reasonOf(chatty, () => flood(chatty))).toBe('too many requests before authentication');
+  const client = await connectWith(listener.address, alice);
+  await flood(client);
+  expect((await client.request(apiVersions, 3, large)).errorCode).toBe(0);
+  client.close();
+});
+
+test('does not log the bytes of an oversized token', async () => {
+  const client = await connect();
+  await client.request(saslHandshake, 0, { mechanism: 'PLAIN' });
+  const token = Buffer.from(`\0a\0hunter2${'x'.repeat(40_000)}`);
+  expect(await reasonOf(client, () => client.roundTrip(token).catch(() => undefined))).toMatch(
+    /^request exceeds the maximum[^(]*$/,
+  );
+});
+
+/** Starts a fetch that would wait for ten minutes, and returns once the fast path has it. */
+async function parkFetch(client: KafkaSocket, topic: string): Promise<{ readonly outcome: Promise<unknown> }> {
+  await listener.operations.commands.createTopic({ name: topic, partitions: 1, configs: {} }, false);
+  const count = listener.fastPathCount;
+  const topics = [{ topic, partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }] }];
+  const outcome = client.request(fetch, 12, { maxWaitMs: 600_000, minBytes: 1, topics }).catch((error: Error) => error.message);
+  await expect.poll(() => listener.fastPathCount, { timeout: 30_000 }).toBe(count + 1);
+  return { outcome };
+}
+
+test('deleting a user closes its connections, even one that only waits for a fetch, and no others', async () => {
+  await listener.operations.users.create(admin, 'dave', 'word');
+  const byPassword = await connectWith(listener.address, { mechanism: 'SCRAM-SHA-256', name: 'dave', secret: 'word' });
+  const byToken = await connectWith(listener.address, {
+    mechanism: 'OAUTHBEARER',
+    secret: await tokenFor('dave', 'word', 600_000),
+  });
+  const other = await connectWith(listener.address, alice);
+  const { outcome } = await parkFetch(byPassword, 'deleted-user');
+  expect(await reasonOf(byToken, () => listener.operations.users.delete(admin, 'dave'))).toBe(
+    'the user was deleted / the user was deleted',
+  );
+  expect(await outcome).toBe('the connection is closed');
+  expect(await served(other)).toBe(true);
+  other.close();
+});
+
+test('an expired token closes the connection, unless the client has re-authenticated with a newer one', async () => {
+  const token = (secret: string) => ({ mechanism: 'OAUTHBEARER', secret }) as const;
+  // The clock stands still 50 ms before the short token expires.
+  const wallClock = vi.spyOn(Date, 'now').mockReturnValue(Math.floor(Date.now() / 1000) * 1000 - 50);
+  onTestFinished(() => wallClock.mockRestore());
+  const [long, short] = [await tokenFor('alice', 'secret', 600_000), await tokenFor('alice', 'secret', 1)];
+  const [renewed, expiring] = await Promise.all([
+    connectWith(listener.address, token(short)),
+    connectWith(listener.address, token(short)),
+  ]);
+  expect((await authenticate(renewed, token(long))).errorCode).toBe(0);
+  listener.reasons.length = 0;
+  const { outcome } = await parkFetch(expiring, 'expired-token');
+  wallClock.mockRestore();
+  expect(await outcome).toBe('the connection is closed');
+  expect(await served(renewed)).toBe(true);
+  expect(listener.reasons).toEqual(['the session has expired']);
+  renewed.close();
 });

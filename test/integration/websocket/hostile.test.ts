@@ -26,6 +26,7 @@ import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
 import { localLeaders } from '../../support/gateway/local-leaders.js';
+import { quietLoginOperations } from '../../support/gateway/login.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { newProduce } from '../../support/gateway/produce-operation.js';
@@ -126,6 +127,7 @@ class Harness implements Socket {
       operations: {
         authorizer: new AclAuthorizer(undefined, { security: cluster.security, audit: noAuditLog }),
         audit: noAuditLog,
+        ...quietLoginOperations(cluster, cluster, clock),
         routing,
         leaders,
         commands: cluster,

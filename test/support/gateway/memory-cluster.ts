@@ -204,6 +204,18 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     return failed({ error: 'invalid-config' });
   }
 
+  async alterUsers() {
+    return failed<Failure>({ error: 'unsupported-version' });
+  }
+
+  async storeInitialUsers() {
+    return failed<Failure>({ error: 'unsupported-version' });
+  }
+
+  async createTokenKey() {
+    return failed<Failure>({ error: 'unsupported-version' });
+  }
+
   async electLeaders() {
     return ok([]);
   }

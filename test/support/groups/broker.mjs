@@ -13,8 +13,7 @@ const { gatewaySettings } = await import(`${dist}broker/config/gateway-settings.
 const { planMemory } = await import(`${dist}broker/config/memory.js`);
 const { planThreads } = await import(`${dist}broker/threads/thread-plan.js`);
 const { wire } = await import(`${dist}broker/threads/wiring.js`);
-const { Identity } = await import(`${dist}gateway/kafka/authentication.js`);
-const { noSecurity } = await import(`${dist}gateway/kafka/no-security.js`);
+const { anonymousIdentity } = await import(`${dist}gateway/kafka/authentication.js`);
 const { dispatch } = await import(`${dist}gateway/kafka/dispatch.js`);
 const { handlers } = await import(`${dist}gateway/kafka/apis/index.js`);
 const { ProducerSequenceGuard } = await import(`${dist}gateway/operations/sequence-guard.js`);
@@ -163,7 +162,7 @@ export class Broker {
         listener: { protocol: 'PLAINTEXT', index: 0, advertised: { host: 'broker.example', port: 9092 } },
         failoverWaits: { whenSettled: (/** @type {unknown} */ _, /** @type {() => void} */ respond) => respond() },
         clientHost: '192.0.2.7',
-        identity: new Identity(noSecurity, () => undefined),
+        identity: anonymousIdentity('127.0.0.1'),
         sequenceGuard: new ProducerSequenceGuard(systemClock(), () => undefined),
       };
       const reply = (/** @type {any} */ { encoded, sent }) => {

@@ -11,10 +11,9 @@ import { coordinatorDefaults } from '../../../ts/coordinator/settings.js';
 import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.js';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
-import { Identity } from '../../../ts/gateway/kafka/authentication.js';
+import { anonymousIdentity } from '../../../ts/gateway/kafka/authentication.js';
 import { dispatch } from '../../../ts/gateway/kafka/dispatch.js';
 import { FetchSessions } from '../../../ts/gateway/kafka/fetch-sessions.js';
-import { noSecurity } from '../../../ts/gateway/kafka/no-security.js';
 import type { FinishedResponse, Task } from '../../../ts/gateway/kafka/pipeline.js';
 import { ShareSessionBudget, ShareSessions } from '../../../ts/gateway/kafka/share-sessions.js';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
@@ -46,6 +45,7 @@ import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js
 import { Reader } from '../../../ts/wire/kafka/reader.js';
 import { FakeGroupCluster } from '../fake-group-cluster.js';
 import { localLeaders } from '../gateway/local-leaders.js';
+import { quietLoginOperations } from '../gateway/login.js';
 import { newProduce } from '../gateway/produce-operation.js';
 import { openDirectory, opened } from '../store.js';
 import { toWireBytes } from './messages.js';
@@ -167,6 +167,7 @@ export class KafkaHarness implements Peer {
       authorizer: new AclAuthorizer(undefined, { security: watch.view.security, audit: noAuditLog }),
       audit: noAuditLog,
       nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) },
+      ...quietLoginOperations(watch, commands, clock),
       missing,
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),
       groups,
@@ -229,7 +230,7 @@ export class KafkaHarness implements Peer {
     return new Promise((resolve, reject) => {
       const { operations, advertised } = this;
       const runInOrder = (task: Task) => void task();
-      const identity = new Identity(noSecurity, () => undefined);
+      const identity = anonymousIdentity('127.0.0.1');
       const sequenceGuard = new ProducerSequenceGuard(systemClock(), () => undefined);
       const context = {
         operations,

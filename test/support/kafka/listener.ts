@@ -1,17 +1,18 @@
 import { systemRandom } from '../../../ts/broker/clock.js';
 import { gatewaySettings } from '../../../ts/broker/config/gateway-settings.js';
 import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
-import type { Authentication } from '../../../ts/gateway/kafka/authentication.js';
 import { KafkaFastPath } from '../../../ts/gateway/kafka/fast-path.js';
 import { KafkaServer as Server } from '../../../ts/gateway/kafka/server.js';
+import type { Operations } from '../../../ts/gateway/operations/operations.js';
 import { parseAddress } from '../../../ts/model/quantities.js';
+import { anonymous } from '../../../ts/model/security/principal.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import { KafkaHarness } from './harness.js';
 
 const none = () => undefined;
 
-/** Test fixture: a node's components on one thread, with real sockets, a given authentication and the fast path. */
+/** Test fixture: a node's components on one thread, with real sockets, a SASL listener and the fast path. */
 export class SecuredListener {
   readonly address: string;
   /** The logged reasons for closed connections. */
@@ -20,7 +21,7 @@ export class SecuredListener {
   readonly #kafka: KafkaListener;
   readonly #server: Server;
 
-  private constructor(harness: KafkaHarness, authentication: Authentication, advertised: string | undefined) {
+  private constructor(harness: KafkaHarness, advertised: string | undefined) {
     const { config, memory, clock, duty, watch, gateway, shardSubsystems } = harness.thread;
     const settings = gatewaySettings(config, memory, 1);
     const { kafka: kafkaSettings, limits, stallMsMin } = settings;
@@ -47,7 +48,8 @@ export class SecuredListener {
       fastPath,
       operations: harness.operations,
       cluster: watch,
-      listeners: [{ protocol: 'PLAINTEXT', advertised: advertisedAddress, authentication }],
+      listeners: [{ protocol: 'SASL_PLAINTEXT', advertised: advertisedAddress }],
+      login: settings.login,
       fetchMemory: new MemoryBudget(8 << 20),
       stallMsMin,
       clock,
@@ -57,10 +59,19 @@ export class SecuredListener {
     this.#kafka.serve(this.#server);
   }
 
-  /** `advertised` overrides the address that clients are told to connect to. */
-  static async open(data: string, authentication: Authentication, advertised?: string): Promise<SecuredListener> {
+  /** `passwords` is keyed by user name. `advertised` overrides the address that clients are told to connect to. */
+  static async open(data: string, passwords: Readonly<Record<string, string>>, advertised?: string): Promise<SecuredListener> {
     const harness = await KafkaHarness.open(data, { shards: '1', kafka: '127.0.0.1:0' });
-    return new SecuredListener(harness, authentication, advertised);
+    const requester = { principal: anonymous('127.0.0.1'), protocol: 'kafka', request: 'test' } as const;
+    for (const [name, password] of Object.entries(passwords)) {
+      const created = await harness.operations.users.create(requester, name, password);
+      if (!created.ok) throw new Error(created.error.error);
+    }
+    return new SecuredListener(harness, advertised);
+  }
+
+  get operations(): Operations {
+    return this.#harness.operations;
   }
 
   /** The number of requests handled on the fast path. */

@@ -2,6 +2,8 @@ import { defaultSettings, type GatewaySettings } from '../../gateway/settings.js
 import type { BrokerConfig } from '../../model/broker-config.js';
 import { formatAddress } from '../../model/quantities.js';
 import { parseSuperUsers } from '../../model/security/principal.js';
+import { createFailureMemory } from '../../security/failure-limiter.js';
+import { loginSettingsOf } from '../../security/settings.js';
 import type { MemoryPlan } from './memory.js';
 
 /** Maximum number of partitions in a fast path fetch. Must match `native/src/fast_path/fetch.rs`. */
@@ -25,6 +27,7 @@ export function gatewaySettings(
     authorization: config['security.enable']
       ? { superUsers: parseSuperUsers(config['super.users']), allowsEveryoneWithoutAcl: config['allow.everyone.if.no.acl.found'] }
       : undefined,
+    login: { ...loginSettingsOf(config), failureMemory: createFailureMemory() },
     httpServer: config['http-server'],
     messagesSizeMax: memory.messagesPoolSize,
     kafka: {

@@ -21,6 +21,9 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   alterTopic: ClusterCommands['alterTopic'] = (...args) => this.#call('alterTopic', args);
   alterTopicDefaults: ClusterCommands['alterTopicDefaults'] = (...args) => this.#call('alterTopicDefaults', args);
   alterGroupConfigs: ClusterCommands['alterGroupConfigs'] = (...args) => this.#call('alterGroupConfigs', args);
+  alterUsers: ClusterCommands['alterUsers'] = (...args) => this.#call('alterUsers', args);
+  storeInitialUsers: ClusterCommands['storeInitialUsers'] = (...args) => this.#call('storeInitialUsers', args);
+  createTokenKey: ClusterCommands['createTokenKey'] = (...args) => this.#call('createTokenKey', args);
   electLeaders: ClusterCommands['electLeaders'] = (...args) => this.#call('electLeaders', args);
   describeQuorum: ClusterCommands['describeQuorum'] = (...args) => this.#call('describeQuorum', args);
   allocateProducer: ClusterCommands['allocateProducer'] = (...args) => this.#call('allocateProducer', args);

@@ -7,6 +7,7 @@ import { isTopicId, type TopicId } from '../../model/ids.js';
 import { offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
 import type { NewTopic } from '../../model/ports.js';
 import { ok } from '../../model/result.js';
+import { scramMechanisms } from '../../model/security/users.js';
 import { isVersionRange } from '../../peer/hello.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, recordOf, shape } from '../../peer/json.js';
 import { addPartitions } from '../commands/add-partitions.js';
@@ -22,6 +23,7 @@ import { failReplicas } from '../commands/fail-replicas.js';
 import { stopNode, unfenceNode } from '../commands/node-state.js';
 import { registerNode } from '../commands/register-node.js';
 import { alterTopicDefaults } from '../commands/topic-defaults.js';
+import { alterUsers, createTokenKey, storeInitialUsers } from '../commands/users.js';
 import type { Image } from '../metadata/image.js';
 import type { RunIdentity } from '../quorum/run-identity.js';
 
@@ -68,6 +70,13 @@ const isId: Check = (value) => isText(value) && isTopicId(value);
 const isAssignments = optional(listOf(listOf(isNumber)));
 const isListChange = optional(recordOf(listOf(isText)));
 const configChange = { set: recordOf(isText), reset: listOf(isText), append: isListChange, subtract: isListChange };
+const isFresh = shape({ userId: isText, tokenKey: isText, decoyKey: isText });
+const oneOf =
+  (values: readonly string[]): Check =>
+  (value) =>
+    values.includes(value as string);
+const isUserUpdate = shape({ name: isText, kind: oneOf(['create', 'replace', 'merge']), credentials: isRecord });
+const isUserDeletion = shape({ name: isText, kind: oneOf(['delete']), mechanism: optional(oneOf(scramMechanisms)) });
 const nodeRun = { nodeId: isCount, brokerEpoch: isCount };
 const partitionName = { topicId: isId, partition: isCount };
 
@@ -128,6 +137,12 @@ const decisions = {
     { groupId: isText, ...configChange },
     (image, body: Parameters<typeof alterGroupConfigs>[1], settings) => alterGroupConfigs(image, body, settings.groupSettings),
   ),
+  alterUsers: once({ changes: listOf((change) => isUserUpdate(change) || isUserDeletion(change)), fresh: isFresh }, alterUsers),
+  storeInitialUsers: repeatable(
+    { users: listOf(shape({ name: isText, id: isText, credentials: isRecord })), fresh: isFresh },
+    storeInitialUsers,
+  ),
+  createTokenKey: once({ replacesExisting: isBoolean, fresh: isFresh }, createTokenKey),
   electLeaders: once(
     {
       kind: (kind) => kind === 'preferred' || kind === 'unclean',

@@ -4,6 +4,8 @@ import type { Failure } from '../../model/errors.js';
 import { type TopicId, topicIdOf } from '../../model/ids.js';
 import type { Assignments, Clock, ClusterCommands, ConfigChange, NewTopic, Random, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import type { InitialUser, UserChange } from '../../model/security/users.js';
+import type { FreshValues } from '../commands/users.js';
 import type { ControllerClient } from '../controller/client.js';
 import { type NewProducer, ProducerIdBlock } from '../controller/producer-ids.js';
 import { type BodyOf, type ControllerSettings, type DecisionName, decide, type ResultOf } from '../controller/requests.js';
@@ -89,6 +91,18 @@ export class AdminCommands implements ClusterCommands {
     return result.ok ? ok(undefined) : result;
   }
 
+  alterUsers(changes: readonly UserChange[]): Promise<Result<readonly Result<void, Failure>[], Failure>> {
+    return this.#run('alterUsers', { changes, fresh: this.#freshValues() });
+  }
+
+  storeInitialUsers(users: readonly InitialUser[]): Promise<Result<void, Failure>> {
+    return this.#run('storeInitialUsers', { users, fresh: this.#freshValues() });
+  }
+
+  createTokenKey(replacesExisting: boolean): Promise<Result<void, Failure>> {
+    return this.#run('createTokenKey', { replacesExisting, fresh: this.#freshValues() });
+  }
+
   electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>> {
     return this.#run('electLeaders', request);
   }
@@ -100,6 +114,11 @@ export class AdminCommands implements ClusterCommands {
   allocateProducer(): Promise<Result<NewProducer, Failure>> {
     if (!this.#ports.isServing()) return Promise.resolve(failed(shuttingDown));
     return new Promise((resolve) => this.#producerIds.allocate(resolve));
+  }
+
+  #freshValues(): FreshValues {
+    const random = (size: number) => Buffer.from(this.#ports.random.bytes(size)).toString('base64');
+    return { userId: random(12), tokenKey: random(32), decoyKey: random(32) };
   }
 
   #freshTopicId(): TopicId {

@@ -36,6 +36,11 @@ export function forbidden({ by, reason }: { readonly by: 'host' | 'origin'; read
 }
 
 const statuses: Partial<Readonly<Record<ErrorName, number>>> = {
+  'authentication-failed': 401,
+  'session-ended': 401,
+  'too-many-logins': 429,
+  'unknown-user': 404,
+  'user-exists': 409,
   'topic-authorization-failed': 403,
   'group-authorization-failed': 403,
   'cluster-authorization-failed': 403,

@@ -1,68 +1,99 @@
-import { assert } from '../../model/assert.js';
-import type { Encodable } from '../../wire/kafka/field.js';
-import type { saslHandshake } from '../../wire/kafka/schema/17-sasl-handshake.js';
-import type { saslAuthenticate } from '../../wire/kafka/schema/36-sasl-authenticate.js';
+import type { ClientTransport, KafkaProtocol } from '../../model/listeners.js';
+import type { SystemClock } from '../../model/ports.js';
+import type { Authenticator, Login } from '../../model/security/login.js';
+import { anonymous, type Principal } from '../../model/security/principal.js';
+import type { LoginSettings } from '../../security/settings.js';
+import { SaslServer } from './sasl-server.js';
 
-/** The authenticated identity behind a connection's requests. */
-export interface Principal {
-  readonly name: string;
+export interface LoginPorts {
+  readonly authenticator: Authenticator;
+  readonly settings: LoginSettings;
+  readonly clock: SystemClock;
 }
 
-type HandshakeReply = Encodable<(typeof saslHandshake)['response']['fields']>;
-export type TokenReply = Encodable<(typeof saslAuthenticate)['response']['fields']>;
+export interface IdentityEvents {
+  /** The connection has a new principal. `isFirst` is false after a re-authentication, which may have changed its scope. */
+  onPrincipal(isFirst: boolean): void;
+  /** The connection must close at once, without the responses that it is still owed. */
+  onEnd(cause: 'rejected' | 'login-timeout' | 'session-ended', reason: string): void;
+}
 
-/** The result of one SASL step. */
-interface Step<Reply> {
-  readonly reply: Reply;
-  readonly next: Authentication;
-  /** If set, the connection is closed for this reason after the reply is sent. */
-  readonly end?: string;
+/** A connection's principal and client id. Has the same lifetime as the connection. */
+export interface Identity {
+  /** `undefined` until the client has authenticated. Once set, it stays set and keeps its name. */
+  readonly principal: Principal | undefined;
+  /** The client id from the request headers. The client chooses it freely, so it cannot be trusted. */
+  clientId: string | undefined;
+  /** Absent unless the listener uses SASL. */
+  readonly sasl?: SaslServer | undefined;
+  /** Called once, when the server knows the connection and can handle its events. */
+  open(): void;
+  close(): void;
+}
+
+export function usesSasl(protocol: KafkaProtocol): boolean {
+  return protocol === 'SASL_PLAINTEXT' || protocol === 'SASL_SSL';
+}
+
+/** The identity of every connection to a PLAINTEXT listener. */
+export function anonymousIdentity(host: string): Identity {
+  return { principal: anonymous(host), clientId: undefined, open: () => undefined, close: () => undefined };
 }
 
 /**
- * State of a SASL exchange. Immutable: each step returns the next state, so all connections of a listener can share the
- * initial state.
+ * The identity of a connection to any other listener. As in Kafka, a SASL listener takes the principal from SASL, even if the
+ * client has a certificate. An SSL listener takes it from the certificate, and a client without one is anonymous.
  */
-export interface Authentication {
-  /** `undefined` until the client has authenticated. Once set, it stays set. */
-  readonly principal: Principal | undefined;
-  /** Handles SaslHandshake, in which the client selects a mechanism. */
-  handshake(mechanism: string): Step<HandshakeReply>;
-  token(bytes: Uint8Array): Step<TokenReply>;
-}
-
-/** A connection's authentication state and client id. Has the same lifetime as the connection. */
-export class Identity {
-  #authentication: Authentication;
-  readonly #onAuthenticated: () => void;
-  /** The client id from the request headers. The client chooses it freely, so it cannot be trusted. */
+export class SecuredIdentity implements Identity {
+  principal: Principal | undefined;
   clientId: string | undefined;
+  readonly sasl: SaslServer | undefined;
+  readonly #transport: ClientTransport;
+  readonly #ports: LoginPorts;
+  readonly #events: IdentityEvents;
+  /** Cancels the login timeout, or after the login stops watching it. */
+  #cancel: (() => void) | undefined;
 
-  /**
-   * `onAuthenticated` is called when the client authenticates. It is not called if the initial state already has a
-   * principal.
-   */
-  constructor(initial: Authentication, onAuthenticated: () => void) {
-    this.#authentication = initial;
-    this.#onAuthenticated = onAuthenticated;
+  constructor(protocol: KafkaProtocol, transport: ClientTransport, ports: LoginPorts, events: IdentityEvents) {
+    this.#transport = transport;
+    this.#ports = ports;
+    this.#events = events;
+    this.sasl = usesSasl(protocol) ? new SaslServer(transport.host, ports, (login) => this.#onLogin(login)) : undefined;
   }
 
-  get principal(): Principal | undefined {
-    return this.#authentication.principal;
+  open(): void {
+    const { authenticator, settings, clock } = this.#ports;
+    const { host, certificate } = this.#transport;
+    if (this.sasl !== undefined) {
+      const reason = `the client did not log in within ${settings.timeoutMs} ms`;
+      this.#cancel = clock.after(settings.timeoutMs, () => this.#end('login-timeout', reason));
+    } else if (certificate === undefined) this.#setPrincipal(anonymous(host));
+    else {
+      const login = authenticator.certificate({ protocol: 'kafka', host }, certificate);
+      if (login.ok) this.#onLogin(login.value);
+      else this.#end('rejected', "the client's certificate was not accepted");
+    }
   }
 
-  /** Applies one SASL step. `respond` and `end` belong to the request that carries the step. */
-  applyStep<Reply>(
-    step: (authentication: Authentication) => Step<Reply>,
-    respond: (reply: Reply, sent?: () => void) => void,
-    close: (reason: string) => void,
-  ): void {
-    const wasAuthenticated = this.principal !== undefined;
-    const { reply, next, end: reason } = step(this.#authentication);
-    const isAuthenticated = next.principal !== undefined;
-    assert(isAuthenticated || !wasAuthenticated, 'an authenticated connection stays authenticated: the fast path relies on it');
-    this.#authentication = next;
-    if (isAuthenticated && !wasAuthenticated) this.#onAuthenticated();
-    respond(reply, reason === undefined ? undefined : () => close(reason));
+  close(): void {
+    this.#cancel?.();
+    this.sasl?.close();
+  }
+
+  #onLogin(login: Login): void {
+    this.#cancel?.();
+    this.#cancel = this.#ports.authenticator.watch(login, ({ error, message }) => this.#end('session-ended', message ?? error));
+    this.#setPrincipal(login.principal);
+  }
+
+  #setPrincipal(principal: Principal): void {
+    const isFirst = this.principal === undefined;
+    this.principal = principal;
+    this.#events.onPrincipal(isFirst);
+  }
+
+  #end(...event: Parameters<IdentityEvents['onEnd']>): void {
+    this.close();
+    this.#events.onEnd(...event);
   }
 }

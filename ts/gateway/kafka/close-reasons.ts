@@ -10,7 +10,7 @@ export type { CloseCode, PartialFrame };
 export const closeCodes: readonly CloseCode[] = reasons.filter((code) => code !== 'framing-violation');
 
 /** Reasons for which the broker closes a connection. The socket layer only knows that a close was requested. */
-const brokerCloseReasons = ['stalled', 'memory', 'protocol', 'rejected'] as const;
+const brokerCloseReasons = ['stalled', 'memory', 'protocol', 'rejected', 'login-timeout', 'session-ended'] as const;
 export type BrokerCloseReason = (typeof brokerCloseReasons)[number];
 
 /** The values of the `reason` metric label. */
@@ -35,7 +35,7 @@ const messages: Readonly<Partial<Record<CloseCode, string>>> = {
   'peer-reset': 'connection reset in the middle of a request',
   idle: 'idle timeout in the middle of a request',
   'negative-size': 'negative request size; the client is not using the Kafka protocol',
-  'too-large': 'request exceeds the maximum request size',
+  'too-large': 'request exceeds the maximum request size, which before a login is sasl.server.max.receive.size',
   http: 'received HTTP on the Kafka port; use the gateway port',
   tls: 'received a TLS handshake on a plaintext listener',
   'slow-frame': 'request arrived too slowly while other connections were waiting for receive memory',

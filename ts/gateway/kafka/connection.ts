@@ -120,6 +120,7 @@ export class KafkaConnection {
     this.#pipeline.drop();
     this.outbox.drop();
     this.context.shareSessions.close();
+    this.context.identity.close();
     this.memory.close();
   }
 }

@@ -9,6 +9,7 @@ import type { Encoded } from '../../wire/kafka/writer.js';
 import { clientName } from '../client-name.js';
 import type { ApiHandler, RequestContext } from './apis/handler.js';
 import type { FinishedResponse } from './pipeline.js';
+import type { SaslServer } from './sasl-server.js';
 
 /** The part of the request context that is the same for all requests on a connection. */
 export type ConnectionContext = Omit<RequestContext, 'clientId' | 'close'>;
@@ -44,6 +45,9 @@ function decodeAndHandle(
   reply: (finished: FinishedResponse) => void,
   close: (reason: string) => void,
 ): string | undefined {
+  const { principal, sasl } = context.identity;
+  if (principal === undefined && sasl?.admitsRequest() === false) return 'too many requests before authentication';
+  if (sasl?.expectsRawToken === true) return void serveRawToken(sasl, reader, reply, close);
   const { key, version, correlationId, clientId } = readRequestHeader(reader);
   if (clientId !== null) context.identity.clientId ??= clientName(clientId);
   const handler = handlers.get(key);
@@ -96,6 +100,24 @@ function decodeAndHandle(
     version,
   );
   return undefined;
+}
+
+/** After version 0 of SaslHandshake, a frame is a bare token. So is the response, which has no way to report an error. */
+function serveRawToken(
+  sasl: SaslServer,
+  reader: Reader,
+  reply: (finished: FinishedResponse) => void,
+  close: (reason: string) => void,
+): void {
+  sasl.token(reader.view(reader.remaining), (outcome) => {
+    if (outcome.kind !== 'accepted') {
+      reply({ encoded: undefined, sent: () => close(outcome.kind === 'failed' ? outcome.reason : 'unexpected SASL token') });
+      return;
+    }
+    const bytes = Buffer.concat([Buffer.alloc(4), outcome.token]);
+    bytes.writeInt32BE(outcome.token.length);
+    reply({ encoded: { bytes, gaps: [], size: bytes.length }, sent: noop });
+  });
 }
 
 const noop = () => undefined;

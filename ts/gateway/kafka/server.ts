@@ -1,11 +1,12 @@
 import { assert } from '../../model/assert.js';
-import { type KafkaProtocol, usesTls } from '../../model/listeners.js';
-import type { Clock, ClusterWatch, ConnectionUsage, DebugLog, HeldChunk, Random } from '../../model/ports.js';
+import { type ClientTransport, type KafkaProtocol, usesTls } from '../../model/listeners.js';
+import type { ClusterWatch, ConnectionUsage, DebugLog, HeldChunk, Random, SystemClock } from '../../model/ports.js';
 import type { Address } from '../../model/quantities.js';
 import type { Net, NetCounters, NetEvents } from '../../native/net.js';
 import type { RejectCode } from '../../native/net-abi.js';
 import { withLeases } from '../../ring/link/held.js';
 import type { MemoryBudget } from '../../ring/memory-budget.js';
+import type { LoginSettings } from '../../security/settings.js';
 import type { Operations } from '../operations/operations.js';
 import { ProducerSequenceGuard } from '../operations/sequence-guard.js';
 import { transportOf } from '../sockets/client-transport.js';
@@ -13,7 +14,7 @@ import type { FastPathSockets } from '../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../sockets/oversize-buffers.js';
 import { busiestMax, type TrafficSource } from '../traffic.js';
 import { handlers } from './apis/index.js';
-import { type Authentication, Identity } from './authentication.js';
+import { anonymousIdentity, type Identity, SecuredIdentity, usesSasl } from './authentication.js';
 import {
   type BrokerCloseReason,
   type CloseCode,
@@ -52,8 +53,6 @@ export interface KafkaSockets {
 interface ListenerConfig {
   readonly protocol: KafkaProtocol;
   readonly advertised: Address;
-  /** The initial authentication state of each connection. */
-  readonly authentication: Authentication;
 }
 
 export interface KafkaServerPorts extends Omit<KafkaSockets, 'fastPath'> {
@@ -62,6 +61,7 @@ export interface KafkaServerPorts extends Omit<KafkaSockets, 'fastPath'> {
   readonly fastPath: KafkaFastPath | undefined;
   /** Indexed by listener number. */
   readonly listeners: readonly ListenerConfig[];
+  readonly login: LoginSettings;
   /** Memory budget for frames that are too large for the receive pool. */
   readonly oversizeMemoryMax: number;
   readonly requestMemoryMax: number;
@@ -70,7 +70,7 @@ export interface KafkaServerPorts extends Omit<KafkaSockets, 'fastPath'> {
   readonly fetchMemory: MemoryBudget;
   /** A connection must be stalled for at least this long before it may be closed to free memory. */
   readonly stallMsMin: number;
-  readonly clock: Clock;
+  readonly clock: SystemClock;
   readonly log: DebugLog;
   readonly count: KafkaServerMetrics;
 }
@@ -120,8 +120,9 @@ export class KafkaServer implements NetEvents, TrafficSource {
       onResponsesReady: (connection) => this.#onReady(connection),
       onMustClose: (connection, reason, hasResponded) => this.#onMustClose(connection, reason, hasResponded),
     };
-    for (const [listener, { authentication }] of ports.listeners.entries()) {
-      if (authentication.principal === undefined) ports.fastPath?.requireAuthentication(listener);
+    for (const [listener, { protocol }] of ports.listeners.entries()) {
+      if (protocol !== 'PLAINTEXT') ports.fastPath?.requireAuthentication(listener);
+      if (usesSasl(protocol)) ports.net.requireLogin(listener, ports.login.requestSizeMax);
     }
   }
 
@@ -287,7 +288,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const { protocol, advertised } = config;
     const index = this.#ports.listeners.slice(0, listener).filter((earlier) => earlier.protocol === protocol).length;
     const transport = transportOf(net, number, usesTls(protocol));
-    const identity = new Identity(config.authentication, () => this.fastPath?.admit(number));
+    const identity = this.#identityOf(number, protocol, transport);
     const sequenceGuard = new ProducerSequenceGuard(clock, (isBroken) =>
       isBroken ? this.fastPath?.forceSlowPath(number) : this.fastPath?.admit(number),
     );
@@ -303,6 +304,25 @@ export class KafkaServer implements NetEvents, TrafficSource {
     };
     this.#connections.set(number, new KafkaConnection(number, context, this.#requestMemory.open(), this.#connectionPorts));
     count.opened();
+    identity.open();
+  }
+
+  #identityOf(number: number, protocol: KafkaProtocol, transport: ClientTransport): Identity {
+    if (protocol === 'PLAINTEXT') return anonymousIdentity(transport.host);
+    const { net, operations, login: settings, clock } = this.#ports;
+    return new SecuredIdentity(
+      protocol,
+      transport,
+      { authenticator: operations.authenticator, settings, clock },
+      {
+        onPrincipal: (isFirst) => {
+          if (!isFirst) return;
+          net.onLogin(number);
+          this.fastPath?.admit(number);
+        },
+        onEnd: (cause, reason) => this.#abort(number, cause, reason),
+      },
+    );
   }
 
   frame(number: number, bufferId: number, memory: Uint8Array, position: number, size: number): void {
@@ -372,7 +392,11 @@ export class KafkaServer implements NetEvents, TrafficSource {
     this.#connections.delete(number);
     if (connection !== undefined) this.#forget(connection);
     this.#ports.count.closed(code === 'requested' ? (connection?.closeReason ?? code) : code);
-    if (!isRoutineClose(code, partial)) this.#logClose(connection, describeClose({ code, errno, first, partial }));
+    if (isRoutineClose(code, partial)) return;
+    // Before the login, the bytes may be a SASL token. Those of an HTTP request or a TLS handshake are not.
+    const identity = connection?.context.identity;
+    const isSecret = identity?.sasl !== undefined && identity.principal === undefined && code !== 'http' && code !== 'tls';
+    this.#logClose(connection, describeClose({ code, errno, first: isSecret ? undefined : first, partial }));
   }
 
   #forget(connection: KafkaConnection): void {
@@ -449,7 +473,10 @@ export class KafkaServer implements NetEvents, TrafficSource {
 
   #abort(number: number, cause: BrokerCloseReason, reason: string): void {
     const connection = this.#connections.get(number);
-    if (connection !== undefined) connection.closeReason = cause;
+    if (connection !== undefined) {
+      connection.closeReason = cause;
+      connection.isClosing = true;
+    }
     this.#logClose(connection, reason);
     this.#ports.net.abort(number);
     this.#ports.wake();

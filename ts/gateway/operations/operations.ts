@@ -1,6 +1,7 @@
 import type { Clock, ClusterCommands, NodeCommands, NodeView } from '../../model/ports.js';
 import type { AuditLog } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
+import type { Authenticator } from '../../model/security/login.js';
 import type { Leaders } from '../leaders.js';
 import type { Routing } from '../routing.js';
 import type { Shares } from '../share/shares.js';
@@ -12,6 +13,7 @@ import type { Groups } from './groups.js';
 import type { MissingTopics } from './missing-topics.js';
 import type { Produce } from './produce.js';
 import type { Transactions } from './transactions.js';
+import type { Users } from './users.js';
 
 /** The protocol-independent operations that the Kafka, WebSocket and HTTP handlers share. */
 export interface Operations {
@@ -33,6 +35,8 @@ export interface Operations {
   /** The same for Kafka clients, which connect to each partition's leader. */
   readonly localShares: Shares;
   readonly transactions: Transactions;
+  readonly authenticator: Authenticator;
+  readonly users: Users;
   readonly node: NodeView;
   readonly clock: Clock;
   readonly limits: SessionLimits;

@@ -358,6 +358,8 @@ export interface BindingNet {
   /** The address of the connection most recently rejected by a connection limit. */
   lastRejected(): string | null
   peer(connection: number): string | null
+  requireLogin(listener: number, frameSizeMax: number): void
+  onLogin(connection: number): void
   markTraffic(): void
   /** Returns up to `count_max` connections with the most traffic since the last `mark_traffic`. */
   heaviest(countMax: number): ReadonlyArray<ConnectionTraffic>

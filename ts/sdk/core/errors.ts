@@ -152,6 +152,11 @@ export class ClosedError extends MillraceError {
   override readonly name = 'ClosedError';
 }
 
+/** The client's credentials were not accepted, or its login has ended. */
+export class AuthenticationError extends MillraceError {
+  override readonly name = 'AuthenticationError';
+}
+
 /** The ACLs, or the limits of the client's token, do not allow the request. */
 export class AuthorizationError extends MillraceError {
   override readonly name = 'AuthorizationError';
@@ -238,6 +243,12 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'cluster-authorization-failed': AuthorizationError,
   'transactional-id-authorization-failed': AuthorizationError,
   'security-disabled': InvalidArgumentError,
+  'authentication-failed': AuthenticationError,
+  'session-ended': AuthenticationError,
+  'too-many-logins': AuthenticationError,
+  'unknown-user': InvalidArgumentError,
+  'user-exists': InvalidArgumentError,
+  'unacceptable-credential': InvalidArgumentError,
 };
 
 const hintByRetry: Readonly<Record<Retry, string>> = {

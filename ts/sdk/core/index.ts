@@ -39,6 +39,7 @@ export type {
   TopicDetails,
 } from './descriptions.js';
 export {
+  AuthenticationError,
   AuthorizationError,
   BatchRejectedError,
   ClosedError,

@@ -37,6 +37,8 @@ import { electLeaders } from './schema/43-elect-leaders.js';
 import { incrementalAlterConfigs } from './schema/44-incremental-alter-configs.js';
 import { listPartitionReassignments } from './schema/46-list-partition-reassignments.js';
 import { offsetDelete } from './schema/47-offset-delete.js';
+import { describeUserScramCredentials } from './schema/50-describe-user-scram-credentials.js';
+import { alterUserScramCredentials } from './schema/51-alter-user-scram-credentials.js';
 import { describeQuorum } from './schema/55-describe-quorum.js';
 import { describeCluster } from './schema/60-describe-cluster.js';
 import { describeProducers } from './schema/61-describe-producers.js';
@@ -94,6 +96,8 @@ export const apis = [
   incrementalAlterConfigs,
   listPartitionReassignments,
   offsetDelete,
+  describeUserScramCredentials,
+  alterUserScramCredentials,
   describeQuorum,
   describeCluster,
   describeProducers,

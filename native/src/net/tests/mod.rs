@@ -2,6 +2,7 @@ mod caller;
 mod closing;
 mod frames;
 mod harness;
+mod login;
 mod loopback;
 mod memory;
 mod resume_send;

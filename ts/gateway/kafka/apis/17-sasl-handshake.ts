@@ -2,10 +2,13 @@ import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { saslHandshake } from '../../../wire/kafka/schema/17-sasl-handshake.js';
 import { apiHandler } from './handler.js';
 
-/** Delegates the handshake to the listener's `Authentication`. */
+/** On a listener without SASL, the client gets an error with no mechanisms, instead of being disconnected repeatedly. */
 export const saslHandshakeHandler = apiHandler(saslHandshake, ({ identity, close }, { mechanism }, respond, version) => {
-  // Version 0 is followed by raw SASL tokens instead of Kafka requests, which is not supported.
-  if (version === 0 && identity.principal === undefined)
-    respond({ errorCode: kafkaErrors.UNSUPPORTED_VERSION.code, mechanisms: [] });
-  else identity.applyStep((authentication) => authentication.handshake(mechanism), respond, close);
+  const outcome = identity.sasl?.handshake(mechanism, version === 0);
+  if (outcome?.kind === 'accepted') respond({ errorCode: 0, mechanisms: outcome.mechanisms });
+  else if (outcome?.kind === 'unsupported')
+    respond({ errorCode: kafkaErrors.UNSUPPORTED_SASL_MECHANISM.code, mechanisms: outcome.mechanisms }, () =>
+      close(outcome.reason),
+    );
+  else respond({ errorCode: kafkaErrors.ILLEGAL_SASL_STATE.code, mechanisms: [] });
 });

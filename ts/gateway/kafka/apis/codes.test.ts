@@ -79,6 +79,12 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'cluster-authorization-failed': 'CLUSTER_AUTHORIZATION_FAILED',
   'transactional-id-authorization-failed': 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
   'security-disabled': 'SECURITY_DISABLED',
+  'authentication-failed': 'SASL_AUTHENTICATION_FAILED',
+  'session-ended': 'SASL_AUTHENTICATION_FAILED',
+  'too-many-logins': 'SASL_AUTHENTICATION_FAILED',
+  'unknown-user': 'RESOURCE_NOT_FOUND',
+  'user-exists': 'DUPLICATE_RESOURCE',
+  'unacceptable-credential': 'UNACCEPTABLE_CREDENTIAL',
 };
 
 test.each(Object.entries(expected))('%s maps to %s', (error, name) => {

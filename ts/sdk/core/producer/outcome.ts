@@ -91,6 +91,12 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'cluster-authorization-failed': 'not-stored',
   'transactional-id-authorization-failed': 'not-stored',
   'security-disabled': 'not-stored',
+  'authentication-failed': 'not-stored',
+  'session-ended': 'not-stored',
+  'too-many-logins': 'not-stored',
+  'unknown-user': 'not-stored',
+  'user-exists': 'not-stored',
+  'unacceptable-credential': 'not-stored',
 };
 
 export function outcomeOf(result: ProduceResult): Outcome {

@@ -1,0 +1,82 @@
+//! Tests of the limits on connections that have not logged in.
+
+use super::harness::{body, frame, settings, Harness, UNIT};
+use crate::net::frame::FrameError;
+use crate::net::CloseReason;
+
+const UNITS: usize = 64;
+const FRAME_SIZE_MAX: usize = 100;
+
+fn requiring_login(seed: u64) -> Harness {
+    let mut harness = Harness::new(seed, settings(), UNITS);
+    harness.net.require_login(0, FRAME_SIZE_MAX as u32);
+    harness
+}
+
+#[test]
+fn a_large_frame_before_the_login_closes_the_connection_at_its_size_prefix() {
+    let mut harness = requiring_login(1);
+    let (peer, number) = harness.connected();
+    peer.write(&frame(&body(0, FRAME_SIZE_MAX)));
+    harness.run_until(|harness| harness.frames_of(number) == 1);
+    peer.write(&frame(&body(1, FRAME_SIZE_MAX + 1))[..4]);
+    harness.run_until(|harness| harness.reason_of(number).is_some());
+    assert_eq!(harness.reason_of(number), Some(CloseReason::Malformed(FrameError::TooLarge)));
+    assert_eq!(harness.net.pool().used(), 0);
+}
+
+#[test]
+fn pipelined_frames_arrive_one_at_a_time_until_the_login_and_may_then_be_large() {
+    for seed in 0..10 {
+        let mut harness = requiring_login(seed);
+        let (peer, number) = harness.connected();
+        let bodies = [body(0, 5), body(1, 5), body(2, 20 * UNIT), body(3, 5)];
+        peer.write(&bodies.iter().flat_map(|bytes| frame(bytes)).collect::<Vec<_>>());
+        for count in 1..=2 {
+            harness.finish_all();
+            harness.tick_until(|harness| harness.frames_of(number) == count);
+            harness.ticks(50);
+            assert_eq!(harness.frames_of(number), count);
+        }
+        harness.net.on_login(number);
+        harness.tick_until(|harness| harness.frames_of(number) == bodies.len());
+        assert_eq!(harness.frames[&number], bodies);
+    }
+}
+
+#[test]
+fn partial_frames_before_the_login_keep_a_quarter_of_the_pool_and_the_oldest_are_closed() {
+    for seed in 0..10 {
+        let mut harness = requiring_login(seed);
+        let (member, member_number) = harness.connected();
+        harness.net.on_login(member_number);
+        let large = frame(&body(0, 4 * UNIT));
+        member.write(&large[..10]);
+        let mut strangers = Vec::new();
+        for _ in 0..2 * UNITS {
+            let (peer, number) = harness.connected();
+            peer.write(&[0]);
+            harness.ticks(30);
+            strangers.push((peer, number));
+        }
+        let (closed, kept) = strangers.split_at(strangers.len() - UNITS / 4);
+        assert!(closed.iter().all(|(_, number)| harness.reason_of(*number) == Some(CloseReason::SlowFrame)));
+        assert!(kept.iter().all(|(_, number)| harness.reason_of(*number).is_none()));
+        member.write(&large[10..]);
+        harness.run_until(|harness| harness.frames_of(member_number) == 1);
+        assert_eq!(harness.net.counters.waits, 0);
+    }
+}
+
+#[test]
+fn many_clients_that_send_whole_frames_at_once_are_all_served() {
+    let mut harness = requiring_login(1);
+    let clients: Vec<_> = (0..UNITS / 2).map(|_| harness.connected()).collect();
+    clients.iter().for_each(|(peer, _)| peer.write(&frame(&body(0, 10))));
+    for _ in 0..5_000 {
+        // The event limit leaves complete frames in their buffers until a later tick.
+        harness.tick_with(1);
+        harness.finish_all();
+    }
+    assert!(clients.iter().all(|(_, number)| harness.frames_of(*number) == 1 && harness.reason_of(*number).is_none()));
+}

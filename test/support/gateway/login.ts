@@ -1,0 +1,19 @@
+import { loginOperations } from '../../../ts/gateway/login.js';
+import type { ClusterCommands, ClusterWatch, SystemClock } from '../../../ts/model/ports.js';
+import { noAuditLog } from '../../../ts/model/security/audit.js';
+import { defaultLoginSettings } from '../../../ts/security/settings.js';
+
+const none = () => undefined;
+
+/** The login operations with default settings, and without logs or metrics. */
+export function quietLoginOperations(cluster: ClusterWatch, commands: ClusterCommands, clock: SystemClock) {
+  const count = { login: none, sessionEnded: none, keySetFailed: none };
+  return loginOperations(defaultLoginSettings, {
+    cluster,
+    commands,
+    clock,
+    audit: noAuditLog,
+    log: { debug: none, info: none },
+    count,
+  });
+}

@@ -1,0 +1,39 @@
+import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { retryOf } from '../model/errors.js';
+import type { ClusterCommands } from '../model/ports.js';
+import { failed, ok, type Result } from '../model/result.js';
+import type { InitialUser } from '../model/security/users.js';
+import { parseInitialUsers } from '../security/initial-users.js';
+import type { NodeExit } from './log-directory.js';
+
+const retryMs = 200;
+
+export function readInitialUsers(file: string | undefined): Result<readonly InitialUser[], NodeExit> {
+  if (file === undefined) return ok([]);
+  const unusable = (why: string) =>
+    failed<NodeExit>({ reason: 'wrongUsage', message: `cannot use the initial-users file ${file}: ${why}` });
+  try {
+    const users = parseInitialUsers(readFileSync(file, 'utf8'));
+    return users.ok ? users : unusable(users.error);
+  } catch (error) {
+    return unusable((error as Error).message);
+  }
+}
+
+/** Runs before the node accepts clients. It tries again while the controller changes, until `stopping` resolves. */
+export async function storeInitialUsers(
+  users: readonly InitialUser[],
+  commands: ClusterCommands,
+  stopping: Promise<void>,
+): Promise<Result<void, NodeExit>> {
+  if (users.length === 0) return ok(undefined);
+  for (;;) {
+    const stored = await commands.storeInitialUsers(users);
+    if (stored.ok) return stored;
+    const { error, message = error } = stored.error;
+    if (retryOf(stored.error) === 'never')
+      return failed({ reason: 'failed', message: `cannot store the initial users: ${message}` });
+    if ((await Promise.race([sleep(retryMs, 'again'), stopping])) !== 'again') return ok(undefined);
+  }
+}

@@ -1,0 +1,109 @@
+import type { Failure } from '../../model/errors.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import {
+  encodeUser,
+  findUser,
+  type InitialUser,
+  initialUserMarker,
+  secretNames,
+  type User,
+  type UserChange,
+  userChangesMax,
+  userFailure,
+  usersMax,
+} from '../../model/security/users.js';
+import type { Image } from '../metadata/image.js';
+import type { MetadataRecord } from '../metadata/records/record.js';
+import type { Decision } from './decision.js';
+import { securityEntry, securityVersionFailure } from './security-entries.js';
+
+/** Random values from the sender of a command. The command stores those that it needs, and stays a pure function. */
+export interface FreshValues {
+  readonly userId: string;
+  readonly tokenKey: string;
+  readonly decoyKey: string;
+}
+
+/** Applies the changes in order. Each succeeds or fails by itself. */
+export function alterUsers(
+  image: Image,
+  { changes, fresh }: { readonly changes: readonly UserChange[]; readonly fresh: FreshValues },
+): Decision<readonly Result<void, Failure>[]> {
+  const failure = securityVersionFailure(image) ?? countFailure(changes.length);
+  if (failure !== undefined) return failed(failure);
+  const changed = new Map<string, User | undefined>();
+  let count = image.security.users.size;
+  const response = changes.map((change): Result<void, Failure> => {
+    const before = changed.has(change.name) ? changed.get(change.name) : findUser(image.security, change.name);
+    const after = changedUser(before, change, fresh.userId);
+    if (!after.ok) return after;
+    if (before === undefined && count >= usersMax)
+      return failed({ error: 'policy-violation', message: `the cluster has ${usersMax} users, which is the limit` });
+    count += Number(before === undefined) - Number(after.value === undefined);
+    changed.set(change.name, after.value);
+    return ok(undefined);
+  });
+  const records = Array.from(changed, ([name, user]) => securityEntry('users', name, user && encodeUser(user)));
+  return ok({ records: records.length === 0 ? [] : [...missingSecrets(image, fresh), ...records], response });
+}
+
+function countFailure(count: number): Failure | undefined {
+  if (count <= userChangesMax) return undefined;
+  return { error: 'invalid-request', message: `a request may change at most ${userChangesMax} users, not ${count}` };
+}
+
+/** Returns `undefined` if the change deletes the user. */
+function changedUser(before: User | undefined, change: UserChange, freshId: string): Result<User | undefined, Failure> {
+  if (change.kind === 'delete') {
+    const { mechanism } = change;
+    if (mechanism === undefined) return before === undefined ? failed({ error: 'unknown-user' }) : ok(undefined);
+    const { [mechanism]: deleted, ...credentials } = before?.credentials ?? {};
+    if (before === undefined || deleted === undefined)
+      return failed({ error: 'unknown-user', message: 'Attempt to delete a user credential that does not exist' });
+    return ok(Object.keys(credentials).length === 0 ? undefined : { ...before, credentials });
+  }
+  const failure = userFailure(change.name, change.credentials);
+  if (failure !== undefined) return failed(failure);
+  if (change.kind === 'create' && before !== undefined) return failed({ error: 'user-exists' });
+  if (change.kind === 'replace' && before === undefined) return failed({ error: 'unknown-user' });
+  const kept = change.kind === 'merge' ? before?.credentials : {};
+  return ok({ id: before?.id ?? freshId, credentials: { ...kept, ...change.credentials } });
+}
+
+/**
+ * Stores each user once in the cluster's life, so a restart brings back neither a deleted user nor an old password. A user that
+ * already has the name is kept.
+ */
+export function storeInitialUsers(
+  image: Image,
+  { users, fresh }: { readonly users: readonly InitialUser[]; readonly fresh: FreshValues },
+): Decision<undefined> {
+  const invalid = users.map(({ name, credentials }) => userFailure(name, credentials)).find(Boolean);
+  const failure = securityVersionFailure(image) ?? countFailure(users.length) ?? invalid;
+  if (failure !== undefined) return failed(failure);
+  const { users: stored, secrets } = image.security;
+  const records = users
+    .filter((user) => !secrets.has(initialUserMarker(user)))
+    .flatMap((user) => [
+      securityEntry('secrets', initialUserMarker(user), user.name),
+      ...(stored.has(user.name) ? [] : [securityEntry('users', user.name, encodeUser(user))]),
+    ]);
+  return ok({ records: [...missingSecrets(image, fresh), ...records], response: undefined });
+}
+
+/** Replacing the key revokes every token that the cluster has issued. */
+export function createTokenKey(
+  image: Image,
+  { replacesExisting, fresh }: { readonly replacesExisting: boolean; readonly fresh: FreshValues },
+): Decision<undefined> {
+  const failure = securityVersionFailure(image);
+  if (failure !== undefined) return failed(failure);
+  const isKept = !replacesExisting && image.security.secrets.has(secretNames.tokenKey);
+  return ok({ records: isKept ? [] : [securityEntry('secrets', secretNames.tokenKey, fresh.tokenKey)], response: undefined });
+}
+
+function missingSecrets({ security }: Image, fresh: FreshValues): readonly MetadataRecord[] {
+  return (['tokenKey', 'decoyKey'] as const)
+    .filter((secret) => !security.secrets.has(secretNames[secret]))
+    .map((secret) => securityEntry('secrets', secretNames[secret], fresh[secret]));
+}

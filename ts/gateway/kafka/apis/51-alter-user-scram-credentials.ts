@@ -1,0 +1,64 @@
+import { assert } from '../../../model/assert.js';
+import { failed, ok, type Result } from '../../../model/result.js';
+import {
+  principalNameError,
+  scramKeySizes,
+  scramMechanisms,
+  type UserChange,
+  userFailure,
+  usersMax,
+} from '../../../model/security/users.js';
+import { credentialOf } from '../../../security/scram-keys.js';
+import type { Decoded } from '../../../wire/kafka/field.js';
+import { alterUserScramCredentials } from '../../../wire/kafka/schema/51-alter-user-scram-credentials.js';
+import { apiHandler } from './handler.js';
+import { findDuplicates, type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
+
+type Request = Decoded<(typeof alterUserScramCredentials)['request']['fields']>;
+type Alteration = Request['deletions'][number] | Request['upsertions'][number];
+
+/** As in Kafka, a request may name each user only once, even for different mechanisms. */
+export const alterUserScramCredentialsHandler = apiHandler(
+  alterUserScramCredentials,
+  (context, { deletions, upsertions }, respond) => {
+    const { operations, identity, clientId } = context;
+    const { principal } = identity;
+    assert(principal !== undefined, 'only authenticated requests are dispatched');
+    const alterations = [...deletions, ...upsertions];
+    const duplicates = findDuplicates(alterations.map(({ name }) => name));
+    const outcomes = new Map<string, Outcome>();
+    const changes: UserChange[] = [];
+    for (const [index, alteration] of alterations.entries()) {
+      const change = duplicates.has(alteration.name) ? duplicate : index < usersMax ? changeOf(alteration) : tooMany;
+      outcomes.set(alteration.name, change.ok ? succeeded : change.error);
+      if (change.ok) changes.push(change.value);
+    }
+    const requester = { principal, protocol: 'kafka', request: alterUserScramCredentials.name, clientId } as const;
+    void operations.users.alter(requester, changes).then((results) => {
+      for (const [index, { name }] of changes.entries()) {
+        const result = results[index];
+        if (result?.ok === false) outcomes.set(name, outcomeOf(result.error));
+      }
+      respond({ results: Array.from(outcomes, ([user, outcome]) => ({ user, ...outcome })) });
+    });
+  },
+);
+
+const duplicate = failed(rejected('DUPLICATE_RESOURCE', 'A user credential cannot be altered twice in the same request'));
+const tooMany = failed(rejected('INVALID_REQUEST', `A request may alter at most ${usersMax} users`));
+
+function changeOf(alteration: Alteration): Result<UserChange, Outcome> {
+  const { name } = alteration;
+  const nameError = principalNameError(name);
+  if (nameError !== undefined) return failed(rejected('UNACCEPTABLE_CREDENTIAL', nameError));
+  const mechanism = scramMechanisms[alteration.mechanism - 1];
+  if (mechanism === undefined) return failed(rejected('UNSUPPORTED_SASL_MECHANISM', 'Unknown SCRAM mechanism'));
+  if (!('salt' in alteration)) return ok({ kind: 'delete', name, mechanism });
+  const { salt, saltedPassword, iterations } = alteration;
+  const size = scramKeySizes[mechanism];
+  if (saltedPassword.length !== size)
+    return failed(rejected('UNACCEPTABLE_CREDENTIAL', `${mechanism} needs a salted password of ${size} bytes`));
+  const credentials = { [mechanism]: credentialOf(mechanism, saltedPassword, Buffer.from(salt).toString('base64'), iterations) };
+  const failure = userFailure(name, credentials);
+  return failure === undefined ? ok({ kind: 'merge', name, credentials }) : failed(outcomeOf(failure));
+}

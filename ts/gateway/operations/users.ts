@@ -1,0 +1,110 @@
+import type { ClusterCommands, Failure } from '../../model/ports.js';
+import { failed, type Result } from '../../model/result.js';
+import type { AuditLog, Requester } from '../../model/security/audit.js';
+import type { SecurityView } from '../../model/security/tables.js';
+import {
+  findUser,
+  principalNameError,
+  scramMechanisms,
+  type UserChange,
+  type UserDescription,
+  userChangesMax,
+} from '../../model/security/users.js';
+import { networkOf } from '../../security/failure-limiter.js';
+import type { FairQueue } from '../../security/fair-queue.js';
+import { deriveCredentials, passwordError } from '../../security/scram-keys.js';
+
+export interface UsersPorts {
+  readonly security: SecurityView;
+  readonly commands: Pick<ClusterCommands, 'alterUsers' | 'createTokenKey'>;
+  /** The thread's queue for PBKDF2. */
+  readonly hashing: FairQueue;
+  readonly audit: AuditLog;
+}
+
+type Done = Result<void, Failure>;
+
+const auditNames = { create: 'create-user', replace: 'alter-user', merge: 'alter-user', delete: 'delete-user' } as const;
+
+/**
+ * Manages the cluster's users. Names have no `User:` prefix. Changes are audited here, but the caller authorizes:
+ * `actions.describeCluster` to read, and `actions.alterCluster` to change.
+ */
+export class Users {
+  readonly #ports: UsersPorts;
+
+  constructor(ports: UsersPorts) {
+    this.#ports = ports;
+  }
+
+  /** In order of their names. */
+  list(): readonly UserDescription[] {
+    return [...this.#ports.security.tables.users.keys()].sort().flatMap((name) => this.describe(name) ?? []);
+  }
+
+  describe(name: string): UserDescription | undefined {
+    const user = findUser(this.#ports.security.tables, name);
+    if (user === undefined) return undefined;
+    const credentials = scramMechanisms.flatMap((mechanism) => {
+      const iterations = user.credentials[mechanism]?.iterations;
+      return iterations === undefined ? [] : [{ mechanism, iterations }];
+    });
+    return { name, credentials };
+  }
+
+  /** The user can log in with PLAIN and both SCRAM mechanisms. Fails with `user-exists` or `unacceptable-credential`. */
+  create(requester: Requester, name: string, password: string): Promise<Done> {
+    return this.#storePassword(requester, 'create', name, password);
+  }
+
+  /** The user's sessions and tokens stay valid. Fails with `unknown-user` or `unacceptable-credential`. */
+  setPassword(requester: Requester, name: string, password: string): Promise<Done> {
+    return this.#storePassword(requester, 'replace', name, password);
+  }
+
+  /** Ends the user's sessions and tokens on every node. Its ACLs stay, as in Kafka. Fails with `unknown-user`. */
+  delete(requester: Requester, name: string): Promise<Done> {
+    return this.#alterOne(requester, { kind: 'delete', name });
+  }
+
+  /** Ends every token that this cluster has issued, and the sessions that use them. */
+  async revokeTokens(requester: Requester): Promise<Done> {
+    const result = await this.#ports.commands.createTokenKey(true);
+    this.#audit(requester, 'revoke-tokens', {}, result);
+    return result;
+  }
+
+  /** Applies changes whose keys the client has derived. Returns a result for each. */
+  async alter(requester: Requester, changes: readonly UserChange[]): Promise<readonly Done[]> {
+    const results: Done[] = [];
+    for (let start = 0; start < changes.length; start += userChangesMax) {
+      const some = changes.slice(start, start + userChangesMax);
+      const altered = await this.#ports.commands.alterUsers(some);
+      for (const [index, { kind, name }] of some.entries()) {
+        const result = altered.ok ? (altered.value[index] ?? failed<Failure>({ error: 'internal' })) : altered;
+        this.#audit(requester, auditNames[kind], { name }, result);
+        results.push(result);
+      }
+    }
+    return results;
+  }
+
+  async #storePassword(requester: Requester, kind: 'create' | 'replace', name: string, password: string): Promise<Done> {
+    const message = passwordError(password);
+    if (message !== undefined) return failed({ error: 'unacceptable-credential', message });
+    const credentials = await this.#ports.hashing.run(networkOf(requester.principal.host), () => deriveCredentials(password));
+    return credentials === undefined ? failed({ error: 'overloaded' }) : this.#alterOne(requester, { kind, name, credentials });
+  }
+
+  async #alterOne(requester: Requester, change: UserChange): Promise<Done> {
+    // Checked here as well as by the controller, so that a huge name is neither sent nor audited.
+    const message = principalNameError(change.name);
+    if (message !== undefined) return failed({ error: 'unacceptable-credential', message });
+    const [result] = await this.alter(requester, [change]);
+    return result ?? failed({ error: 'internal' });
+  }
+
+  #audit(requester: Requester, change: string, details: object, result: Done): void {
+    this.#ports.audit.record({ type: 'change', requester, change, details, error: result.ok ? undefined : result.error.error });
+  }
+}

@@ -1,0 +1,82 @@
+import type { Failure } from '../errors.js';
+import type { ClientCertificate } from '../listeners.js';
+import type { Result } from '../result.js';
+import type { Requester } from './audit.js';
+import type { Principal, ScopeEntry } from './principal.js';
+import type { ScramMechanism } from './users.js';
+
+/** `password` is SASL PLAIN or its equivalent in another protocol, and `token` is a JWT, as in SASL OAUTHBEARER. */
+export const loginMechanisms = ['password', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'token', 'certificate'] as const;
+export type LoginMechanism = (typeof loginMechanisms)[number];
+
+/** The origin of an attempt to log in. */
+export interface LoginClient {
+  readonly protocol: Requester['protocol'];
+  /** The client's IP address. Failed attempts are limited by it, so it must come from the socket. */
+  readonly host: string;
+  /** Set if the credentials accompany every request, as in HTTP. Only failures are then counted and audited. */
+  readonly isPerRequest?: boolean;
+  /** The login fails unless its principal has each of these names. A connection that logs in again passes its current one. */
+  readonly expectedNames?: readonly string[];
+}
+
+/** A successful login. It lasts until its principal expires, its user is deleted or its token is revoked. */
+export interface Login {
+  readonly principal: Principal;
+  readonly mechanism: LoginMechanism;
+  /** The stored user behind the login. Absent for certificates and for the tokens of an identity provider. */
+  readonly user?: { readonly name: string; readonly id: string } | undefined;
+  /** Identifies the signing key, if the login used a token that this cluster issued. */
+  readonly tokenKeyId?: string | undefined;
+}
+
+/**
+ * A failure is one of:
+ * - `authentication-failed`: the credentials are wrong. The message never reveals whether a user exists.
+ * - `too-many-logins`: the client has failed too often, so its credentials were not checked.
+ * - `overloaded`: the credentials could not be checked now.
+ */
+export type LoginResult = Result<Login, Failure>;
+
+/** The server's side of a SCRAM exchange, after the client's first message. */
+export interface ScramChallenge {
+  /** The server's first message. */
+  readonly message: string;
+  /** Checks the client's final message, and returns the server's. It can succeed only once. */
+  finish(clientFinal: string): Promise<Result<{ readonly login: Login; readonly message: string }, Failure>>;
+}
+
+export interface TokenRequest {
+  /** Defaults to 15 minutes. It is cut to `token.max.lifetime.ms`, and to the remaining time of the issuing login. */
+  readonly lifetimeMs?: number | undefined;
+  /** Absent for a token that may do everything that its issuer may. */
+  readonly scope?: readonly ScopeEntry[] | undefined;
+}
+
+export interface IssuedToken {
+  /** A JWT. It is a secret. */
+  readonly token: string;
+  readonly expiresAtMs: number;
+}
+
+/**
+ * Turns credentials into logins, for every protocol. It limits, delays, counts, logs and audits failed attempts, so callers
+ * do none of that. Arguments may be any strings. No promise rejects. Each data thread has one.
+ */
+export interface Authenticator {
+  password(client: LoginClient, name: string, password: string): Promise<LoginResult>;
+  scram(client: LoginClient, mechanism: ScramMechanism, clientFirst: string): Promise<Result<ScramChallenge, Failure>>;
+  /** Accepts the JWTs of the configured identity provider, and those from `issueToken` on any node of this cluster. */
+  token(client: LoginClient, token: string): Promise<LoginResult>;
+  certificate(client: LoginClient, certificate: ClientCertificate): LoginResult;
+  /**
+   * Calls `onEnd` once, with a `session-ended` failure, when the login ends. It is never called before this returns. Every
+   * connection that outlives one request must watch its login, and then close. Returns a function that stops watching.
+   */
+  watch(login: Login, onEnd: (failure: Failure) => void): () => void;
+  /**
+   * Issues a token for the login's own principal. It needs no ACL, because it can never do more than its issuer. A login with
+   * a scope cannot issue tokens. The token dies with the issuing user.
+   */
+  issueToken(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>>;
+}

@@ -1,0 +1,42 @@
+// Kafka's `ssl.principal.mapping.rules`, which turn the subject of a client certificate into a user name.
+
+import { failed, ok, type Result } from '../result.js';
+
+/** Returns the user name, or `undefined` if no rule matches the subject. */
+export type PrincipalMapping = (subject: string) => string | undefined;
+
+const ruleSyntax = /\s*(?:DEFAULT|RULE:((?:\\.|[^\\/])*)\/((?:\\.|[^\\/])*)\/([LU]?))\s*(?:,|$)/y;
+
+/** Parses a list such as `RULE:^CN=([^,]+).*$/$1/L,DEFAULT`. The first rule that matches the whole subject applies. */
+export function parsePrincipalMapping(text: string): Result<PrincipalMapping, string> {
+  const rules: PrincipalMapping[] = [];
+  for (let at = 0; at < text.length; at = ruleSyntax.lastIndex) {
+    ruleSyntax.lastIndex = at;
+    const found = ruleSyntax.exec(text);
+    if (found === null) return failed(`expected DEFAULT or RULE:pattern/replacement/[LU] at "${text.slice(at)}"`);
+    const [, pattern, replacement = '', letterCase = ''] = found;
+    const rule = pattern === undefined ? ok((subject: string) => subject) : compileRule(pattern, replacement, letterCase);
+    if (!rule.ok) return rule;
+    rules.push(rule.value);
+  }
+  return ok((subject) => rules.map((rule) => rule(subject)).find((name) => name !== undefined));
+}
+
+function compileRule(pattern: string, replacement: string, letterCase: string): Result<PrincipalMapping, string> {
+  let whole: RegExp;
+  try {
+    // The pattern is compiled alone first, because "a)|(b" would be valid inside the group and escape the anchors.
+    whole = new RegExp(`^(?:${new RegExp(pattern).source})$`);
+  } catch {
+    return failed(`${pattern} is not a valid regular expression`);
+  }
+  return ok((subject) => {
+    const groups = whole.exec(subject);
+    if (groups === null) return undefined;
+    const name = replacement.replace(/\\(.)|\$(\d)/g, (text, escaped: string | undefined, group: string) => {
+      return escaped ?? (Number(group) < groups.length ? (groups[Number(group)] ?? '') : text);
+    });
+    if (letterCase === '') return name;
+    return letterCase === 'L' ? name.toLowerCase() : name.toUpperCase();
+  });
+}

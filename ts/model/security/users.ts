@@ -1,0 +1,124 @@
+// Users and the cluster's secrets, and their formats in the security tables (tables.ts):
+//
+//   users     user name            a `User` as JSON
+//   secrets   token-key            the key that signs this cluster's tokens, in base64
+//             decoy-key            the key that derives SCRAM salts for users that do not exist, in base64
+//             initial-user:ID      the name of an initial user that has been stored once
+
+import type { Failure } from '../errors.js';
+import type { SecurityTables } from './tables.js';
+
+/** A mechanism's index plus one is its code in the Kafka protocol. */
+export const scramMechanisms = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const;
+export type ScramMechanism = (typeof scramMechanisms)[number];
+
+/** The size of each mechanism's hash, and therefore of its keys, in bytes. */
+export const scramKeySizes: Readonly<Record<ScramMechanism, number>> = { 'SCRAM-SHA-256': 32, 'SCRAM-SHA-512': 64 };
+
+/** Kafka's bounds. The minimum is also Kafka's default, and ours. */
+export const scramIterations = { min: 4096, max: 16_384 } as const;
+
+/** The keys that RFC 5802 derives from a password. The salt and the keys are in base64. */
+export interface ScramCredential {
+  readonly salt: string;
+  readonly iterations: number;
+  readonly storedKey: string;
+  readonly serverKey: string;
+}
+
+export type ScramCredentials = Readonly<Partial<Record<ScramMechanism, ScramCredential>>>;
+
+export interface User {
+  /** Chosen at random when the user is created, so that a later user of the same name inherits no session or token. */
+  readonly id: string;
+  /** Never empty: removing the last credential deletes the user. */
+  readonly credentials: ScramCredentials;
+}
+
+/** A user from the `initial-users` file. */
+export interface InitialUser extends User {
+  readonly name: string;
+}
+
+/** What may be shown of a user. */
+export interface UserDescription {
+  /** Without the `User:` prefix. */
+  readonly name: string;
+  readonly credentials: readonly { readonly mechanism: ScramMechanism; readonly iterations: number }[];
+}
+
+export type UserChange = { readonly name: string } & (
+  | {
+      /** `create` needs a new user and `replace` an existing one. `merge` takes either, and keeps its other credentials. */
+      readonly kind: 'create' | 'replace' | 'merge';
+      readonly credentials: ScramCredentials;
+    }
+  | {
+      /** Deletes one credential, or the whole user if `mechanism` is absent. */
+      readonly kind: 'delete';
+      readonly mechanism?: ScramMechanism | undefined;
+    }
+);
+
+/** Every thread of every node holds all users. */
+export const usersMax = 10_000;
+
+/** One command commits all its changes in one metadata entry, so their number is limited. */
+export const userChangesMax = 500;
+
+export const secretNames = { tokenKey: 'token-key', decoyKey: 'decoy-key' } as const;
+
+export const initialUserMarker = ({ id }: InitialUser): string => `initial-user:${id}`;
+
+export function findUser({ users }: SecurityTables, name: string): User | undefined {
+  const stored = users.get(name);
+  return stored === undefined ? undefined : (JSON.parse(stored) as User);
+}
+
+/** Writes only the known fields, in a fixed order. */
+export function encodeUser({ id, credentials }: User): string {
+  const known = scramMechanisms.flatMap((mechanism) => {
+    if (credentials[mechanism] === undefined) return [];
+    const { salt, iterations, storedKey, serverKey } = credentials[mechanism];
+    return [[mechanism, { salt, iterations, storedKey, serverKey }]];
+  });
+  return JSON.stringify({ id, credentials: Object.fromEntries(known) });
+}
+
+const nameLengthMax = 255;
+
+/** Returns an error message unless `User:NAME` can be the principal of a login. It does not repeat the name. */
+export function principalNameError(name: string, lengthMax = nameLengthMax): string | undefined {
+  if (name === '') return 'Username must not be empty';
+  if (name.length > lengthMax) return `Username must not be longer than ${lengthMax} characters`;
+  if (/[\p{Cc}\p{Cs}]/u.test(name)) return 'Username must not contain control characters or unpaired surrogates';
+  return name === '*' || name === 'ANONYMOUS' ? 'The usernames * and ANONYMOUS are reserved' : undefined;
+}
+
+const saltSizeMax = 256;
+
+/** Returns an error if the name or the credentials cannot be stored. The messages are Kafka's, where it has one. */
+export function userFailure(name: string, credentials: ScramCredentials): Failure | undefined {
+  const given = scramMechanisms.filter((mechanism) => credentials[mechanism] !== undefined);
+  const errors = given.map((mechanism) => credentialError(mechanism, credentials[mechanism]));
+  const message = principalNameError(name) ?? (given.length === 0 ? 'A user needs a credential' : errors.find(Boolean));
+  return message === undefined ? undefined : { error: 'unacceptable-credential', message };
+}
+
+/** The credential may come from JSON, so its fields can have any type. */
+function credentialError(mechanism: ScramMechanism, credential: Partial<ScramCredential> | undefined): string | undefined {
+  const { salt, iterations = 0, storedKey, serverKey } = credential ?? {};
+  if (!Number.isInteger(iterations) || iterations < scramIterations.min) return 'Too few iterations';
+  if (iterations > scramIterations.max) return 'Too many iterations';
+  if (base64Size(salt) < 1 || base64Size(salt) > saltSizeMax) return `The salt must have 1 to ${saltSizeMax} bytes`;
+  const size = scramKeySizes[mechanism];
+  return base64Size(storedKey) === size && base64Size(serverKey) === size
+    ? undefined
+    : `${mechanism} needs keys of ${size} bytes`;
+}
+
+/** The number of bytes that the value encodes, or -1 if it is not padded base64. */
+function base64Size(value: unknown): number {
+  if (typeof value !== 'string' || value.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(value)) return -1;
+  return Math.floor((value.replace(/=+$/, '').length * 3) / 4);
+}

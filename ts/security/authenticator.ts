@@ -1,0 +1,175 @@
+import { assert } from '../model/assert.js';
+import type { Failure } from '../model/errors.js';
+import type { ClientCertificate } from '../model/listeners.js';
+import type { ClusterCommands, DebugLog, SystemClock } from '../model/ports.js';
+import { failed, ok, type Result } from '../model/result.js';
+import type { AuditLog, Requester } from '../model/security/audit.js';
+import type {
+  Authenticator,
+  IssuedToken,
+  Login,
+  LoginClient,
+  LoginMechanism,
+  LoginResult,
+  ScramChallenge,
+  TokenRequest,
+} from '../model/security/login.js';
+import { type PrincipalMapping, parsePrincipalMapping } from '../model/security/principal-mapping.js';
+import { principalNameError, type ScramMechanism } from '../model/security/users.js';
+import { createFailureMemory, FailureLimiter } from './failure-limiter.js';
+import type { FairQueue } from './fair-queue.js';
+import { KeySet, readKeySet } from './key-set.js';
+import { Passwords } from './passwords.js';
+import { type Attempt, invalid, type Rejection } from './rejection.js';
+import { type SessionEndReason, Sessions, sessionEndMessages } from './sessions.js';
+import type { LoginSettings, ProviderSettings } from './settings.js';
+import { TokenIssuer } from './token-issuer.js';
+import { Tokens, type TokensPorts } from './tokens.js';
+
+export const loginOutcomes = ['succeeded', 'failed', 'throttled', 'unavailable'] as const;
+type LoginOutcome = (typeof loginOutcomes)[number];
+
+export interface LoginCounts {
+  login(mechanism: LoginMechanism, outcome: LoginOutcome): void;
+  sessionEnded(reason: SessionEndReason): void;
+  keySetFailed(): void;
+}
+
+export interface AuthenticatorPorts extends Pick<TokensPorts, 'cluster'> {
+  readonly commands: Pick<ClusterCommands, 'createTokenKey'>;
+  readonly clock: SystemClock;
+  /** The thread's queue for PBKDF2. */
+  readonly hashing: FairQueue;
+  readonly audit: AuditLog;
+  readonly log: DebugLog;
+  readonly count: LoginCounts;
+}
+
+/** Certificate subjects are longer than the names of stored users. */
+const subjectLengthMax = 1024;
+
+/** One data thread's authenticator. It passes each attempt to its mechanism, and reports the outcome. */
+export class NodeAuthenticator implements Authenticator {
+  readonly #ports: AuthenticatorPorts;
+  readonly #failureDelayMs: number;
+  readonly #nameOfSubject: PrincipalMapping;
+  readonly #passwords: Passwords;
+  readonly #tokens: Tokens;
+  readonly #sessions: Sessions;
+  readonly #issuer: TokenIssuer;
+
+  constructor(settings: LoginSettings, ports: AuthenticatorPorts) {
+    const { cluster, clock, hashing, count } = ports;
+    const { failureMemory = createFailureMemory(), provider } = settings;
+    const mapping = parsePrincipalMapping(settings.principalMappingRules);
+    assert(mapping.ok, 'the principal mapping rules were validated with the other settings');
+    this.#ports = ports;
+    this.#failureDelayMs = settings.failureDelayMs;
+    this.#nameOfSubject = mapping.value;
+    const limiter = new FailureLimiter(failureMemory, settings.failuresPerMinuteMax, clock);
+    this.#passwords = new Passwords(cluster.view.security, limiter, hashing);
+    this.#tokens = new Tokens({ cluster, clock, provider: provider && { ...provider, keys: keySetOf(provider, ports) } });
+    this.#sessions = new Sessions(cluster.view.security, clock, count.sessionEnded);
+    this.#issuer = new TokenIssuer(settings.tokenLifetimeMsMax, { ...ports, tokens: this.#tokens, sessions: this.#sessions });
+  }
+
+  password(client: LoginClient, name: string, password: string): Promise<LoginResult> {
+    return this.#attempt(client, 'password', () => this.#passwords.check(client.host, name, password));
+  }
+
+  token(client: LoginClient, token: string): Promise<LoginResult> {
+    return this.#attempt(client, 'token', () => this.#tokens.verify(client.host, token));
+  }
+
+  async scram(client: LoginClient, mechanism: ScramMechanism, clientFirst: string): Promise<Result<ScramChallenge, Failure>> {
+    const exchange = this.#passwords.beginScram(client.host, mechanism, clientFirst);
+    if (!exchange.ok) {
+      await this.#attempt(client, mechanism, () => exchange);
+      return failed(exchange.error.failure);
+    }
+    const finish: ScramChallenge['finish'] = async (clientFinal) => {
+      let message = '';
+      const login = await this.#attempt(client, mechanism, () => {
+        const finished = exchange.value.finish(clientFinal);
+        if (!finished.ok) return finished;
+        message = finished.value.message;
+        return ok(finished.value.login);
+      });
+      return login.ok ? ok({ login: login.value, message }) : login;
+    };
+    return ok({ message: exchange.value.serverFirst, finish });
+  }
+
+  certificate(client: LoginClient, { subject, expiresAtMs }: ClientCertificate): LoginResult {
+    const name = this.#nameOfSubject(subject);
+    if (name === undefined || principalNameError(name, subjectLengthMax) !== undefined)
+      return this.#conclude(
+        client,
+        'certificate',
+        invalid(`ssl.principal.mapping.rules gives no valid username for ${subject.slice(0, subjectLengthMax)}`),
+      );
+    const principal = { name: `User:${name}`, host: client.host, expiresAtMs };
+    return this.#conclude(client, 'certificate', ok({ principal, mechanism: 'certificate' }));
+  }
+
+  watch(login: Login, onEnd: (failure: Failure) => void): () => void {
+    return this.#sessions.watch(login, onEnd);
+  }
+
+  issueToken(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>> {
+    return this.#issuer.issue(login, origin, request);
+  }
+
+  /** The delay counts from the start of the attempt, so it also hides how long the check took. */
+  async #attempt(
+    client: LoginClient,
+    mechanism: LoginMechanism,
+    check: () => Attempt<Login> | Promise<Attempt<Login>>,
+  ): Promise<LoginResult> {
+    const { clock } = this.#ports;
+    const failAtMs = clock.monotonicMs() + this.#failureDelayMs;
+    const result = this.#conclude(client, mechanism, await check());
+    const delayMs = failAtMs - clock.monotonicMs();
+    if (!result.ok && delayMs > 0) await new Promise<void>((resolve) => void clock.after(delayMs, resolve));
+    return result;
+  }
+
+  #conclude(client: LoginClient, mechanism: LoginMechanism, attempt: Attempt<Login>): LoginResult {
+    if (!attempt.ok) return this.#reject(client, mechanism, attempt.error);
+    const ended = this.#sessions.endReason(attempt.value);
+    if (ended !== undefined) return this.#conclude(client, mechanism, invalid(sessionEndMessages[ended]));
+    const { protocol, host, isPerRequest, expectedNames = [] } = client;
+    if (expectedNames.some((name) => name !== attempt.value.principal.name))
+      return this.#conclude(
+        client,
+        mechanism,
+        invalid('the credentials belong to another user than the earlier login or the authorization ID'),
+      );
+    if (isPerRequest === true) return attempt;
+    this.#ports.count.login(mechanism, 'succeeded');
+    this.#ports.audit.record({ type: 'login', protocol, mechanism, host, principal: attempt.value.principal.name });
+    return attempt;
+  }
+
+  #reject({ protocol, host }: LoginClient, mechanism: LoginMechanism, { failure, reason, name }: Rejection): LoginResult {
+    const { count, audit, log } = this.#ports;
+    const principal = name === undefined ? undefined : `User:${name}`;
+    count.login(mechanism, outcomeOf(failure));
+    audit.record({ type: 'login', protocol, mechanism, host, principal, failure: reason });
+    log.info({ client: host, protocol, mechanism, principal, reason }, 'login failed');
+    return failed(failure);
+  }
+}
+
+function outcomeOf({ error }: Failure): LoginOutcome {
+  if (error === 'authentication-failed') return 'failed';
+  return error === 'too-many-logins' ? 'throttled' : 'unavailable';
+}
+
+function keySetOf({ keySetUrl, refreshMs }: ProviderSettings, { clock, count, log }: AuthenticatorPorts): KeySet {
+  const onLoadFailed = (reason: string) => {
+    count.keySetFailed();
+    log.info({ reason }, "could not load the identity provider's keys; check sasl.oauthbearer.jwks.endpoint.url");
+  };
+  return new KeySet(refreshMs, { clock, read: () => readKeySet(keySetUrl), onLoadFailed });
+}

@@ -1,0 +1,47 @@
+// The file that the `initial-users` setting names. It holds derived keys and no password:
+//
+//   { "admin": { "id": "…", "credentials": { "SCRAM-SHA-256": { "salt", "iterations", "storedKey", "serverKey" }, … } } }
+
+import { randomBytes } from 'node:crypto';
+import { failed, ok, type Result } from '../model/result.js';
+import { type InitialUser, type User, userChangesMax, userFailure } from '../model/security/users.js';
+import { deriveCredentials, passwordError } from './scram-keys.js';
+
+/** Returns the file's text for these passwords by user name, or an error message. */
+export async function formatInitialUsers(passwords: Readonly<Record<string, string>>): Promise<Result<string, string>> {
+  const users: [string, User][] = [];
+  for (const [name, password] of Object.entries(passwords)) {
+    const credentials = await deriveCredentials(password);
+    const error = passwordError(password) ?? userFailure(name, credentials)?.message;
+    if (error !== undefined) return failed(error);
+    users.push([name, { id: randomBytes(12).toString('base64url'), credentials }]);
+  }
+  return ok(`${JSON.stringify(Object.fromEntries(users), undefined, 2)}\n`);
+}
+
+/** An error message never quotes the keys. */
+export function parseInitialUsers(text: string): Result<readonly InitialUser[], string> {
+  const content = parseObject(text);
+  if (content === undefined) return failed('it must contain a JSON object with a user for each name');
+  if (Object.keys(content).length > userChangesMax) return failed(`it has more than ${userChangesMax} users`);
+  const users: InitialUser[] = [];
+  for (const [name, value] of Object.entries(content)) {
+    const { id, credentials } = (value ?? {}) as Partial<User>;
+    if (typeof id !== 'string' || !/^[\w-]{8,64}$/.test(id) || users.some((user) => user.id === id))
+      return failed(`user ${JSON.stringify(name)} needs an id of its own, with 8 to 64 letters and digits`);
+    const user = { id, credentials: credentials ?? {} };
+    const failure = userFailure(name, user.credentials);
+    if (failure !== undefined) return failed(`user ${JSON.stringify(name)} is invalid: ${failure.message}`);
+    users.push({ name, ...user });
+  }
+  return ok(users);
+}
+
+function parseObject(text: string): object | undefined {
+  try {
+    const content: unknown = JSON.parse(text);
+    return typeof content === 'object' && content !== null && !Array.isArray(content) ? content : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,90 @@
+import type { Failure } from '../model/errors.js';
+import type { SystemClock } from '../model/ports.js';
+import type { Login } from '../model/security/login.js';
+import type { SecurityChange, SecurityView } from '../model/security/tables.js';
+import { findUser, secretNames } from '../model/security/users.js';
+import { tokenKeyIdOf } from './tokens.js';
+
+export const sessionEndReasons = ['expired', 'user-deleted', 'token-revoked'] as const;
+export type SessionEndReason = (typeof sessionEndReasons)[number];
+
+export const sessionEndMessages: Readonly<Record<SessionEndReason, string>> = {
+  expired: 'the session has expired',
+  'user-deleted': 'the user was deleted',
+  'token-revoked': 'the token was revoked',
+};
+
+/** Timers follow the monotonic clock and expiry the wall clock, so a long wait is split to notice when they drift apart. */
+const waitMsMax = 60_000;
+
+interface Session {
+  readonly login: Login;
+  readonly onEnd: (failure: Failure) => void;
+  cancelTimer: (() => void) | undefined;
+}
+
+/** Ends the logins of one thread's connections when they expire, or when the metadata no longer supports them. */
+export class Sessions {
+  readonly #security: SecurityView;
+  readonly #clock: SystemClock;
+  readonly #countEnded: (reason: SessionEndReason) => void;
+  readonly #sessions = new Set<Session>();
+
+  constructor(security: SecurityView, clock: SystemClock, countEnded: (reason: SessionEndReason) => void) {
+    this.#security = security;
+    this.#clock = clock;
+    this.#countEnded = countEnded;
+    security.onChange((changes) => this.#onChange(changes));
+  }
+
+  /** Returns `undefined` while the login is valid. A new password does not end it, as in Kafka. */
+  endReason({ principal, user, tokenKeyId }: Login): SessionEndReason | undefined {
+    const { tables } = this.#security;
+    if (principal.expiresAtMs !== undefined && principal.expiresAtMs <= this.#clock.rawWallMs()) return 'expired';
+    if (user !== undefined && findUser(tables, user.name)?.id !== user.id) return 'user-deleted';
+    return tokenKeyId !== undefined && tokenKeyId !== tokenKeyIdOf(tables) ? 'token-revoked' : undefined;
+  }
+
+  watch(login: Login, onEnd: (failure: Failure) => void): () => void {
+    const session: Session = { login, onEnd, cancelTimer: undefined };
+    this.#sessions.add(session);
+    if (this.endReason(login) === undefined) this.#awaitExpiry(session);
+    else queueMicrotask(() => this.#review(session));
+    return () => this.#remove(session);
+  }
+
+  #onChange(changes: readonly SecurityChange[]): void {
+    const names = new Set(changes.filter(({ table }) => table === 'users').map(({ key }) => key));
+    const hasNewKey = changes.some(({ table, key }) => table === 'secrets' && key === secretNames.tokenKey);
+    if (names.size === 0 && !hasNewKey) return;
+    for (const session of [...this.#sessions]) {
+      const { user, tokenKeyId } = session.login;
+      if ((user !== undefined && names.has(user.name)) || (hasNewKey && tokenKeyId !== undefined)) this.#review(session);
+    }
+  }
+
+  #review(session: Session): void {
+    if (!this.#sessions.has(session)) return;
+    const reason = this.endReason(session.login);
+    if (reason === undefined) {
+      this.#awaitExpiry(session);
+      return;
+    }
+    this.#remove(session);
+    this.#countEnded(reason);
+    session.onEnd({ error: 'session-ended', message: sessionEndMessages[reason] });
+  }
+
+  #awaitExpiry(session: Session): void {
+    const { expiresAtMs } = session.login.principal;
+    if (expiresAtMs === undefined) return;
+    session.cancelTimer?.();
+    const waitMs = Math.min(Math.max(1, expiresAtMs - this.#clock.rawWallMs()), waitMsMax);
+    session.cancelTimer = this.#clock.after(waitMs, () => this.#review(session));
+  }
+
+  #remove(session: Session): void {
+    this.#sessions.delete(session);
+    session.cancelTimer?.();
+  }
+}

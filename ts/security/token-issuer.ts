@@ -1,0 +1,80 @@
+import type { Failure } from '../model/errors.js';
+import type { ClusterCommands, SystemClock } from '../model/ports.js';
+import { failed, ok, type Result } from '../model/result.js';
+import type { AuditLog, Requester } from '../model/security/audit.js';
+import type { IssuedToken, Login, TokenRequest } from '../model/security/login.js';
+import { parseScope, scopeEntriesMax } from '../model/security/principal.js';
+import { type Sessions, sessionEndMessages } from './sessions.js';
+import type { Tokens } from './tokens.js';
+
+const lifetimeMsDefault = 15 * 60_000;
+/** A token must fit in a request before the login. One with 100 entries and names of 20 characters does. */
+const issuedLengthMax = 16 * 1024;
+
+export interface TokenIssuerPorts {
+  readonly tokens: Tokens;
+  readonly sessions: Sessions;
+  readonly commands: Pick<ClusterCommands, 'createTokenKey'>;
+  readonly clock: SystemClock;
+  readonly audit: AuditLog;
+}
+
+const invalidRequest = (message: string) => failed<Failure>({ error: 'invalid-request', message });
+
+/** Decides which tokens a login may get. A token never outlives the login that issued it, so tokens cannot renew themselves. */
+export class TokenIssuer {
+  readonly #lifetimeMsMax: number;
+  readonly #ports: TokenIssuerPorts;
+
+  constructor(lifetimeMsMax: number, ports: TokenIssuerPorts) {
+    this.#lifetimeMsMax = lifetimeMsMax;
+    this.#ports = ports;
+  }
+
+  async issue(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>> {
+    const issued = await this.#issue(login, request);
+    const details = issued.ok ? { expiresAtMs: issued.value.expiresAtMs, scope: parseScope(request.scope) } : {};
+    const requester = { ...origin, principal: login.principal };
+    this.#ports.audit.record({
+      type: 'change',
+      requester,
+      change: 'issue-token',
+      details,
+      error: issued.ok ? undefined : issued.error.error,
+    });
+    return issued;
+  }
+
+  async #issue(
+    login: Login,
+    { lifetimeMs = lifetimeMsDefault, scope: requested }: TokenRequest,
+  ): Promise<Result<IssuedToken, Failure>> {
+    const { tokens, sessions, commands, clock } = this.#ports;
+    const { scope: ownScope, expiresAtMs = Number.POSITIVE_INFINITY } = login.principal;
+    if (ownScope !== undefined)
+      return failed({ error: 'cluster-authorization-failed', message: 'a token with a scope cannot issue tokens' });
+    const ended = sessions.endReason(login);
+    if (ended !== undefined) return failed({ error: 'session-ended', message: sessionEndMessages[ended] });
+    if (!(lifetimeMs > 0)) return invalidRequest(`a token's lifetime must be positive, not ${lifetimeMs} ms`);
+    const scope = requested === undefined ? undefined : parseScope(requested);
+    if (requested !== undefined && scope === undefined)
+      return invalidRequest(
+        `a scope must have at most ${scopeEntriesMax} entries, each with a resource type, pattern type, name and operation`,
+      );
+    // JWTs count whole seconds.
+    const requestedEnd = Math.ceil((clock.rawWallMs() + Math.min(lifetimeMs, this.#lifetimeMsMax)) / 1000);
+    const end = Math.min(requestedEnd, Math.floor(expiresAtMs / 1000));
+    let token = await tokens.sign(login, end, scope);
+    if (token === undefined) {
+      const created = await commands.createTokenKey(false);
+      if (!created.ok) return created;
+      token = await tokens.sign(login, end, scope);
+    }
+    if (token === undefined) return failed({ error: 'timed-out', message: 'the token key has not reached this node yet' });
+    if (token.length > issuedLengthMax)
+      return invalidRequest(
+        `the token would have ${token.length} characters, and at most ${issuedLengthMax} are allowed; use prefixed patterns`,
+      );
+    return ok({ token, expiresAtMs: end * 1000 });
+  }
+}

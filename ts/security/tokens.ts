@@ -1,0 +1,166 @@
+// Verifies and signs JWTs. There are two kinds, and neither kind's key is ever used for the other:
+//
+//   header typ      algorithm    key                        claims
+//   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope)
+//   anything else   public key   the provider's key set     iss, aud, exp and the claim with the name
+//
+// jose is loaded on first use, so a node without tokens does not pay for it at startup.
+
+import { createHash } from 'node:crypto';
+import type { CryptoKey, JWSHeaderParameters, JWTPayload, JWTVerifyOptions } from 'jose';
+import type { ClusterView, SystemClock } from '../model/ports.js';
+import { ok } from '../model/result.js';
+import type { Login } from '../model/security/login.js';
+import { parseScope, type ScopeEntry } from '../model/security/principal.js';
+import type { SecurityTables } from '../model/security/tables.js';
+import { principalNameError, secretNames } from '../model/security/users.js';
+import { networkOf } from './failure-limiter.js';
+import { FairQueue } from './fair-queue.js';
+import type { KeySet } from './key-set.js';
+import { type Attempt, invalid, queueIsFull, unavailable } from './rejection.js';
+import type { ProviderSettings } from './settings.js';
+
+const own = { typ: 'millrace+jwt', alg: 'HS256' } as const;
+const providerAlgorithms = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512', 'EdDSA', 'Ed25519'];
+const tokenLengthMax = 64 * 1024;
+/** The latest time that a `Date` can hold. */
+const timeMsMax = 8.64e15;
+
+const malformed = invalid('the token is not a signed JWT');
+const expired = invalid('the token has expired');
+
+export function tokenKeyIdOf({ secrets }: SecurityTables): string | undefined {
+  const key = secrets.get(secretNames.tokenKey);
+  return key && createHash('sha256').update(key).digest('base64').slice(0, 12);
+}
+
+export interface TokensPorts {
+  readonly cluster: { readonly view: Pick<ClusterView, 'clusterId' | 'security'> };
+  readonly clock: Pick<SystemClock, 'rawWallMs'>;
+  readonly provider: (ProviderSettings & { readonly keys: KeySet }) | undefined;
+}
+
+export class Tokens {
+  readonly #ports: TokensPorts;
+  readonly #queue = new FairQueue(2, 1024);
+
+  constructor(ports: TokensPorts) {
+    this.#ports = ports;
+  }
+
+  async verify(host: string, token: string): Promise<Attempt<Login>> {
+    const header = await headerOf(token);
+    if (header === undefined) return malformed;
+    return header.typ === own.typ ? this.#verifyOwn(host, token) : this.#verifyProvided(host, token, header);
+  }
+
+  /** Returns `undefined` if the cluster has no token key yet. */
+  async sign(
+    { principal, user }: Login,
+    expiresAtSeconds: number,
+    scope: readonly ScopeEntry[] | undefined,
+  ): Promise<string | undefined> {
+    const key = this.#key();
+    if (key === undefined) return undefined;
+    const { SignJWT } = await import('jose');
+    const sub = principal.name.slice('User:'.length);
+    const iat = Math.floor(this.#ports.clock.rawWallMs() / 1000);
+    return new SignJWT({ iss: this.#issuer(), sub, iat, exp: expiresAtSeconds, uid: user?.id, limits: scope })
+      .setProtectedHeader(own)
+      .sign(key);
+  }
+
+  async #verifyOwn(host: string, token: string): Promise<Attempt<Login>> {
+    const [key, tokenKeyId] = [this.#key(), tokenKeyIdOf(this.#ports.cluster.view.security.tables)];
+    if (key === undefined) return invalid(signatureIsWrong);
+    const claims = await this.#claimsOf(host, token, key, { algorithms: [own.alg], issuer: this.#issuer() });
+    if (!claims.ok) return claims;
+    const { sub: name, uid, limits, expiresAtMs } = claims.value;
+    const scope = limits === undefined ? undefined : parseScope(limits);
+    // A later release may issue limits that this one cannot read. Ignoring them would lift them.
+    if (typeof name !== 'string' || (limits !== undefined && scope === undefined)) return invalid('the token has invalid claims');
+    const user = uid === undefined ? undefined : { name, id: String(uid) };
+    return ok({ principal: { name: `User:${name}`, host, expiresAtMs, scope }, mechanism: 'token', user, tokenKeyId });
+  }
+
+  async #verifyProvided(host: string, token: string, header: JWSHeaderParameters): Promise<Attempt<Login>> {
+    const { provider } = this.#ports;
+    if (provider === undefined) return invalid('this cluster did not issue the token, and no identity provider is configured');
+    if (!providerAlgorithms.includes(header.alg ?? '')) return invalid(algorithmIsWrong);
+    const key = await provider.keys.find(header);
+    if (key === 'unavailable') return unavailable("the identity provider's keys could not be loaded");
+    if (key === 'unknown') return invalid("the identity provider has no key that fits the token's kid and alg");
+    const { issuer, audiences, clockSkewSeconds: clockTolerance, nameClaim } = provider;
+    const claims = await this.#claimsOf(host, token, key, {
+      algorithms: providerAlgorithms,
+      issuer,
+      audience: [...audiences],
+      clockTolerance,
+    });
+    if (!claims.ok) return claims;
+    const { [nameClaim]: name, expiresAtMs } = claims.value;
+    if (typeof name !== 'string' || principalNameError(name) !== undefined)
+      return invalid(`the token's ${nameClaim} claim is not a valid username`);
+    return ok({ principal: { name: `User:${name}`, host, expiresAtMs }, mechanism: 'token' });
+  }
+
+  async #claimsOf(
+    host: string,
+    token: string,
+    key: CryptoKey | Uint8Array,
+    options: JWTVerifyOptions,
+  ): Promise<Attempt<JWTPayload & { expiresAtMs: number }>> {
+    const { clock } = this.#ports;
+    const { jwtVerify } = await import('jose');
+    const verify = async () => {
+      const { payload } = await jwtVerify(token, key, {
+        ...options,
+        requiredClaims: ['exp'],
+        currentDate: new Date(clock.rawWallMs()),
+      });
+      const expiresAtMs = Math.min(Math.floor((payload.exp ?? 0) * 1000), timeMsMax);
+      return expiresAtMs > clock.rawWallMs() ? ok({ ...payload, expiresAtMs }) : expired;
+    };
+    return (await this.#queue.run(networkOf(host), () => verify().catch(rejectionOf))) ?? queueIsFull;
+  }
+
+  #key(): Uint8Array | undefined {
+    const key = this.#ports.cluster.view.security.tables.secrets.get(secretNames.tokenKey);
+    return key === undefined ? undefined : Buffer.from(key, 'base64');
+  }
+
+  #issuer(): string {
+    return `millrace:${this.#ports.cluster.view.clusterId}`;
+  }
+}
+
+async function headerOf(token: string): Promise<JWSHeaderParameters | undefined> {
+  if (token.length > tokenLengthMax) return undefined;
+  const { decodeProtectedHeader } = await import('jose');
+  try {
+    // Only these fields are kept, because a login may wait for the provider's keys.
+    const { typ, alg, kid } = decodeProtectedHeader(token);
+    return { ...(typ === own.typ && { typ }), ...(typeof alg === 'string' && { alg }), ...(typeof kid === 'string' && { kid }) };
+  } catch {
+    return undefined;
+  }
+}
+
+const signatureIsWrong = "the token's signature is wrong";
+const algorithmIsWrong = "the token's algorithm is not accepted";
+
+/** jose checks the claims after the signature, so only the holder of a genuine token learns which claim is wrong. */
+function rejectionOf({ code, claim }: { readonly code?: string; readonly claim?: string }): Attempt<never> {
+  switch (code) {
+    case 'ERR_JWT_EXPIRED':
+      return expired;
+    case 'ERR_JWT_CLAIM_VALIDATION_FAILED':
+      return invalid(`the token's ${claim} claim is missing or not accepted`);
+    case 'ERR_JWS_SIGNATURE_VERIFICATION_FAILED':
+      return invalid(signatureIsWrong);
+    case 'ERR_JOSE_ALG_NOT_ALLOWED':
+      return invalid(algorithmIsWrong);
+    default:
+      return malformed;
+  }
+}

@@ -1,0 +1,19 @@
+import { api } from '../api.js';
+import { bytes, int8, int16, int32, rows, string } from '../field.js';
+
+// AlterUserScramCredentials sets and deletes the SCRAM credentials of users. The client hashes the password.
+
+export const alterUserScramCredentials = api({
+  key: 51,
+  name: 'AlterUserScramCredentials',
+  served: [0, 0],
+  flexibleFrom: 0,
+  request: {
+    deletions: rows({ name: string, mechanism: int8 }),
+    upsertions: rows({ name: string, mechanism: int8, iterations: int32, salt: bytes, saltedPassword: bytes }),
+  },
+  response: {
+    throttleTimeMs: int32.default(0),
+    results: rows({ user: string, errorCode: int16, errorMessage: string.nullable() }),
+  },
+});
