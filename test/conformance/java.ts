@@ -20,7 +20,9 @@ export function installedJars(folder: string): Promise<string> {
 /** Starts a driver from java/. The sources are recompiled when they change. */
 export async function openJava(program: string, ...args: readonly string[]): Promise<Driver> {
   const jars = join(await installedJars('java'), '*');
-  const sources = ['Lines', 'KafkaClient', 'KafkaCodec', 'ShareConsumer'].map((name) => join(folderOf('java'), `${name}.java`));
+  const sources = ['Lines', 'KafkaClient', 'KafkaCodec', 'Login', 'ShareConsumer'].map((name) =>
+    join(folderOf('java'), `${name}.java`),
+  );
   const classes = await installed('java-classes', [...sources, join(folderOf('java'), 'checksums.txt')], async (home) => {
     await mkdir(home, { recursive: true });
     await run('javac', ['-Xlint:-options', '-d', home, '-cp', jars, ...sources]);

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { copyFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { installed } from '../../bench/peers/installed.js';
@@ -14,14 +14,18 @@ const folder = fileURLToPath(new URL('clients', import.meta.url));
  * password.
  */
 export async function openNodeClient(program: string, kafka: string, ...login: readonly string[]): Promise<Driver> {
-  const pins = ['package.json', 'package-lock.json'];
-  const home = await installed(
-    'clients',
-    pins.map((name) => join(folder, name)),
-    async (draft) => {
-      for (const name of pins) await copyFile(join(folder, name), join(draft, name));
-      await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: draft });
-    },
-  );
-  return new Driver(process.execPath, [join(folder, `${program}.mjs`), home, kafka, ...login]);
+  return new Driver(process.execPath, [join(folder, `${program}.mjs`), await installedPackages('clients'), kafka, ...login]);
+}
+
+/** Starts an OpenID Connect provider, which is pinned in oidc/. */
+export async function openOidcServer(): Promise<Driver> {
+  return new Driver(process.execPath, [join(folder, 'oidc-server.mjs'), await installedPackages('oidc')]);
+}
+
+function installedPackages(source: string): Promise<string> {
+  const pins = ['package.json', 'package-lock.json'].map((name) => join(folder, '..', source, name));
+  return installed(source, pins, async (draft) => {
+    for (const pin of pins) await copyFile(pin, join(draft, basename(pin)));
+    await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: draft });
+  });
 }

@@ -48,6 +48,8 @@ type Args struct {
 	Offset       int64
 	Isolation    string
 	Writes       []Write
+	Mechanism    string
+	Secret       string
 }
 
 // Write is a record that a transaction sends.
