@@ -6,7 +6,7 @@ const loadTimeoutMs = 5_000;
 const documentSizeMax = 1 << 20;
 /** Minimum time between loads, so that tokens with made-up key IDs cannot flood the provider. */
 const pauseMs = 5_000;
-const waitingMax = 1024;
+const waitingMax = 256;
 
 /** Reads a JSON Web Key Set. Redirects are refused, because they could lead from https to http. */
 export async function readKeySet(url: string): Promise<unknown> {

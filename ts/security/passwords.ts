@@ -2,7 +2,7 @@ import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { failed, ok } from '../model/result.js';
 import type { Login, LoginMechanism } from '../model/security/login.js';
 import type { SecurityView } from '../model/security/tables.js';
-import { findUser, type ScramCredential, type ScramMechanism, secretNames } from '../model/security/users.js';
+import { findUser, principalNameError, type ScramCredential, type ScramMechanism, secretNames } from '../model/security/users.js';
 import { type FailureLimiter, networkOf } from './failure-limiter.js';
 import type { FairQueue } from './fair-queue.js';
 import { type Attempt, invalid, queueIsFull } from './rejection.js';
@@ -57,7 +57,8 @@ export class Passwords {
 
   #checkWithoutHashing(host: string, name: string, password: string): Attempt<Login> | undefined {
     if (!this.#limiter.admits(host, name)) return this.#throttled(name);
-    if (passwordError(password) !== undefined) return this.#conclude(this.#passwordClaim(host, name), 'password', false);
+    if ((passwordError(password) ?? principalNameError(name)) !== undefined)
+      return this.#conclude(this.#passwordClaim(host, name), 'password', false);
     const [verified, digest] = [this.#verified.get(name), this.#digest(password)];
     if (verified === undefined || !timingSafeEqual(verified, digest)) return undefined;
     return this.#conclude(this.#passwordClaim(host, name), 'password', true);

@@ -3,6 +3,9 @@
 
 import { decodeBase64 } from '../model/base64.js';
 
+/** Every connection that is logging in holds its message. This fits the longest name twice, and the longest password or nonce. */
+const passwordMessageLengthMax = 2048;
+
 /** A client may ask to act as another user. Like Kafka, Millrace accepts that only if it is the same user. */
 interface WithAuthorizationId {
   /** Empty if the client gave none. */
@@ -13,6 +16,7 @@ interface WithAuthorizationId {
 export function parsePlain(
   message: string,
 ): (WithAuthorizationId & { readonly name: string; readonly password: string }) | undefined {
+  if (message.length > passwordMessageLengthMax) return undefined;
   const [authorizationId = '', name, password, extra] = message.split('\0', 4);
   return name === undefined || password === undefined || extra !== undefined ? undefined : { authorizationId, name, password };
 }
@@ -38,10 +42,10 @@ export interface ScramClientFirst extends WithAuthorizationId {
 /** SCRAM (RFC 5802): a GS2 header, then `n=name,r=nonce`, then extensions, which are ignored. */
 export function parseScramFirst(message: string): ScramClientFirst | undefined {
   const header = parseHeader(message);
-  if (header === undefined) return undefined;
+  if (header === undefined || message.length > passwordMessageLengthMax) return undefined;
   const [user = '', random = ''] = header.rest.split(',', 2);
   const name = user.startsWith('n=') ? unescapeName(user.slice(2)) : undefined;
-  if (name === undefined || !/^r=[!-~]{1,1024}$/.test(random)) return undefined;
+  if (name === undefined || !/^r=[!-~]{1,500}$/.test(random)) return undefined;
   return { authorizationId: header.authorizationId, name, nonce: random.slice(2), header: header.text, bare: header.rest };
 }
 

@@ -42,7 +42,7 @@ export interface TokensPorts {
 
 export class Tokens {
   readonly #ports: TokensPorts;
-  readonly #queue = new FairQueue(2, 1024);
+  readonly #queue = new FairQueue(2, 256);
 
   constructor(ports: TokensPorts) {
     this.#ports = ports;

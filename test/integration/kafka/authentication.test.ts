@@ -255,8 +255,8 @@ test('does not log the bytes of an oversized token', async () => {
   const client = await connect();
   await client.request(saslHandshake, 0, { mechanism: 'PLAIN' });
   const token = Buffer.from(`\0a\0hunter2${'x'.repeat(40_000)}`);
-  expect(await reasonOf(client, () => client.roundTrip(token).catch(() => undefined))).toMatch(
-    /^request exceeds the maximum[^(]*$/,
+  expect(await reasonOf(client, () => client.roundTrip(token).catch(() => undefined))).toBe(
+    'request exceeds sasl.server.max.receive.size before the login',
   );
 });
 

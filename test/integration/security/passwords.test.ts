@@ -110,6 +110,28 @@ test('a login in progress fails if the password changes or the user is deleted m
   expect(errorIn(await second.finish())).toBe('authentication-failed');
 });
 
+test('a first SCRAM message is not kept if it is longer than any real one', async () => {
+  const { authenticator } = new LoginFixture();
+  const longest = '=2C'.repeat(255);
+  const first = `n,a=${longest},n=${longest},r=${'x'.repeat(500)}`;
+  valueIn(await authenticator.scram(client, 'SCRAM-SHA-256', first));
+  expect(errorIn(await authenticator.scram(client, 'SCRAM-SHA-256', `${first},x=${'y'.repeat(20)}`))).toBe(
+    'authentication-failed',
+  );
+});
+
+test('a flood of passwords from one address is cut off, and another address goes ahead of it', async () => {
+  const { authenticator } = await LoginFixture.withAlice({ failuresPerMinuteMax: 1 });
+  const order: unknown[] = [];
+  const flood = Array.from({ length: 600 }, async (_, index) =>
+    order.push(errorIn(await authenticator.password(client, `user-${index}`, 'x'))),
+  );
+  order.push(errorIn(await authenticator.password({ ...client, host: '10.0.0.2' }, 'alice', 'secret')));
+  await Promise.all(flood);
+  expect(order.filter((error) => error === 'overloaded')).toHaveLength(600 - 512);
+  expect(order.filter((error) => error !== 'overloaded').indexOf(undefined)).toBe(2);
+});
+
 test('a verified password is remembered only for its user, and only until it changes', async () => {
   const { authenticator, users } = await LoginFixture.withAlice();
   valueIn(await users.create(admin, 'bob', 'other'));

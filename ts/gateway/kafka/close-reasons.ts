@@ -35,7 +35,7 @@ const messages: Readonly<Partial<Record<CloseCode, string>>> = {
   'peer-reset': 'connection reset in the middle of a request',
   idle: 'idle timeout in the middle of a request',
   'negative-size': 'negative request size; the client is not using the Kafka protocol',
-  'too-large': 'request exceeds the maximum request size, which before a login is sasl.server.max.receive.size',
+  'too-large': 'request exceeds the maximum request size',
   http: 'received HTTP on the Kafka port; use the gateway port',
   tls: 'received a TLS handshake on a plaintext listener',
   'slow-frame': 'request arrived too slowly while other connections were waiting for receive memory',
@@ -54,6 +54,12 @@ export function describeClose({ code, errno, first, partial }: CloseInfo): strin
   const message = messages[code] ?? `${code} ${errno}`;
   if (first !== undefined) return `${message} (first bytes: ${JSON.stringify(first)})`;
   return partial === undefined ? message : `${message} (${describePartialFrame(partial)})`;
+}
+
+/** For a SASL connection that has not logged in. Its bytes may be a password, unless they are HTTP or a TLS handshake. */
+export function describeCloseBeforeLogin(close: CloseInfo): string {
+  if (close.code === 'too-large') return 'request exceeds sasl.server.max.receive.size before the login';
+  return describeClose(close.code === 'http' || close.code === 'tls' ? close : { ...close, first: undefined });
 }
 
 function describePartialFrame({ receivedSize, size }: PartialFrame): string {

@@ -20,6 +20,7 @@ import {
   type CloseCode,
   type CloseReason,
   describeClose,
+  describeCloseBeforeLogin,
   isRoutineClose,
   type PartialFrame,
 } from './close-reasons.js';
@@ -393,10 +394,9 @@ export class KafkaServer implements NetEvents, TrafficSource {
     if (connection !== undefined) this.#forget(connection);
     this.#ports.count.closed(code === 'requested' ? (connection?.closeReason ?? code) : code);
     if (isRoutineClose(code, partial)) return;
-    // Before the login, the bytes may be a SASL token. Those of an HTTP request or a TLS handshake are not.
     const identity = connection?.context.identity;
-    const isSecret = identity?.sasl !== undefined && identity.principal === undefined && code !== 'http' && code !== 'tls';
-    this.#logClose(connection, describeClose({ code, errno, first: isSecret ? undefined : first, partial }));
+    const describe = identity?.sasl !== undefined && identity.principal === undefined ? describeCloseBeforeLogin : describeClose;
+    this.#logClose(connection, describe({ code, errno, first, partial }));
   }
 
   #forget(connection: KafkaConnection): void {
