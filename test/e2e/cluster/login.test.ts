@@ -9,8 +9,9 @@ import { ProcessCluster, reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';
 import { connectWith, writeInitialUsers } from '../../support/kafka/sasl.js';
+import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf, valuesBy } from '../../support/metrics.js';
-import { killAll, startFailingNode } from '../../support/node-process.mjs';
+import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
 import { upsertion } from '../../support/scram-client.js';
 
 // Users and logins on two real nodes with two shards each. The tests share the cluster and run in order.
@@ -119,6 +120,15 @@ test('a restart keeps the users, does not bring back a deleted initial user, and
   await expect(connect(1, 'spare', 'hunter3')).rejects.toThrow('Invalid username or password');
   expect(logs.flat().join('\n')).toContain('login failed');
   expect(logs.flat().join('\n')).not.toMatch(/hunter|storedKey/);
+});
+
+test('closes a connection that does not log in in time', async () => {
+  const options = ['--kafka', 'SASL_PLAINTEXT://127.0.0.1:0', '--login-timeout-ms', '100', '--shards', '1'];
+  const node = await startNode(join(await newDirectory(), 'data'), options);
+  const client = await KafkaSocket.open(node.kafka.replace(/^\w+:\/\//, ''));
+  await eventually(async () =>
+    expect([client.isClosed, node.log.join()]).toEqual([true, expect.stringContaining('did not log in within 100 ms')]),
+  );
 });
 
 test('a node does not start with an unusable initial-users file', async () => {
