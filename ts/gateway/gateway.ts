@@ -25,7 +25,7 @@ import type { ShareHost } from '../model/share-records.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
 import { withLeases } from '../ring/link/held.js';
 import { MemoryBudget } from '../ring/memory-budget.js';
-import { AclAuthorizer } from './authorization/acl-authorizer.js';
+import { createAuthorization } from './authorization/authorization.js';
 import { type Deadline, Deadlines } from './deadlines.js';
 import { Admission } from './http/admission.js';
 import { HttpHandler } from './http/http.js';
@@ -406,11 +406,10 @@ export class Gateway implements Deadline {
     const groupRouting = new GroupRouting(leaders, groups);
     const hosts = [...this.#ports.shareHosts];
     hosts[this.#ports.gateway] = this.sharePartitions;
-    const { audit = noAuditLog, cluster } = this.#ports;
-    const authorizer = new AclAuthorizer(this.#settings.authorization, { security: cluster.view.security, audit });
+    const { audit = noAuditLog, cluster, log } = this.#ports;
+    const authorizationPorts = { security: cluster.view.security, commands, audit, log, countDenied: this.#metrics.denied };
     return {
-      authorizer,
-      audit,
+      ...createAuthorization(this.#settings.authorization, authorizationPorts),
       routing,
       leaders,
       commands,
@@ -458,7 +457,8 @@ export class Gateway implements Deadline {
     const { cluster } = this.#ports;
     const { batchSizeMax } = limits;
     const countRejected = this.#metrics.produce.rejected;
-    const fastPath = kafka.fastPath && new KafkaFastPath({ ...kafka.fastPath, cluster, batchSizeMax, countRejected });
+    const fastPathPorts = { cluster, authorizer: operations.authorizer, wake: kafka.wake, batchSizeMax, countRejected };
+    const fastPath = kafka.fastPath && new KafkaFastPath({ ...kafka.fastPath, ...fastPathPorts });
     return new KafkaServer({
       ...kafka,
       fastPath,

@@ -11,6 +11,8 @@ import { requestNames } from './websocket/messages/names.js';
 /** The places where bytes are copied, in the order in which a record passes through them. */
 export const copySites = ['kafka-receive', 'waiting', 'shard', 'frame', 'library', 'kafka-send'] as const;
 
+export const deniedResourceTypes = ['topic', 'group', 'cluster', 'transactional-id'] as const;
+
 export const proxyRoles = ['sent', 'served'] as const;
 export const proxyDirections = ['sent', 'received'] as const;
 
@@ -80,6 +82,12 @@ export const gatewayMetricDefinitions = {
     'none',
     'Batches rejected over any protocol, by error. Batches that failed with timed-out or unconfirmed may still have been stored. docs/generated/error-codes.md explains each error.',
     valuesOf('error', rejectionErrors),
+  ),
+  authorizationDenials: counter(
+    'gateway_authorization_denials',
+    'none',
+    'Actions denied over any protocol, by resource type. A request counts once for each resource that it is denied. Resources left out of a listing do not count.',
+    valuesOf('resource_type', deniedResourceTypes),
   ),
   produceTime: histogram(
     'gateway_produce_duration',

@@ -2,11 +2,19 @@ import { type Counter, type MetricsBuffer, MetricsWriter } from '../metrics/buff
 import { loginMechanisms } from '../model/security/login.js';
 import { type LoginCounts, loginOutcomes } from '../security/authenticator.js';
 import { sessionEndReasons } from '../security/sessions.js';
+import type { ResourceType } from '../model/security/acl.js';
 import { closeCodes } from '../wire/websocket/frames.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
 import type { FastPathCounters } from './kafka/fast-path.js';
 import type { KafkaServerMetrics, NetCounters } from './kafka/server.js';
-import { copySites, gatewayMetricDefinitions, proxyDirections, proxyRoles, rejectionErrors } from './metric-definitions.js';
+import {
+  copySites,
+  deniedResourceTypes,
+  gatewayMetricDefinitions,
+  proxyDirections,
+  proxyRoles,
+  rejectionErrors,
+} from './metric-definitions.js';
 import type { ProduceCounts } from './operations/produce.js';
 import type { ProxyCounts } from './proxy/channel.js';
 import { type CountRecords, recordEvents } from './share/window.js';
@@ -39,6 +47,7 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly caughtUp;
   readonly opened;
   readonly rejected: (by: Rejection['by']) => void;
+  readonly denied: (resourceType: ResourceType) => void;
   readonly produce: ProduceCounts;
   readonly #produceTime;
   readonly kafka: KafkaServerMetrics;
@@ -61,6 +70,7 @@ export class GatewayMetrics implements ConnectionCounts {
     this.caughtUp = writer.counter('caughtUp');
     this.opened = writer.counter('connectionsOpened');
     this.rejected = labeledCounter(writer, 'connectionsRejected', rejectionKinds);
+    this.denied = labeledCounter<ResourceType>(writer, 'authorizationDenials', deniedResourceTypes);
     this.#produceTime = writer.histogram('produceTime');
     this.produce = { recordLatency: (ms) => this.#produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
     this.kafka = kafkaServerMetrics(writer);

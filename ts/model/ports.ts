@@ -8,6 +8,7 @@ import type { NodeSetting } from './node-settings.js';
 import type { Offset } from './offset.js';
 import type { ProduceRules, TopicCompression } from './produce-rules.js';
 import type { Result } from './result.js';
+import type { Acl, AclFilter } from './security/acl.js';
 import type { SecurityView } from './security/tables.js';
 import type { InitialUser, UserChange } from './security/users.js';
 import type { Assignments, ConfigChange } from './topic-changes.js';
@@ -493,6 +494,10 @@ export interface ClusterCommands {
   storeInitialUsers(users: readonly InitialUser[]): Promise<Result<void, Failure>>;
   /** Creates the key that signs tokens. Replacing it revokes all of them. */
   createTokenKey(replacesExisting: boolean): Promise<Result<void, Failure>>;
+  /** Creates all of the ACLs or none. */
+  createAcls(acls: readonly Acl[]): Promise<Result<void, Failure>>;
+  /** Returns the deleted ACLs of each filter. */
+  deleteAcls(filters: readonly AclFilter[]): Promise<Result<readonly (readonly Acl[])[], Failure>>;
   electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>>;
   describeQuorum(): Promise<Result<QuorumDescription, Failure>>;
   /** Allocates a producer ID that has never been used. */

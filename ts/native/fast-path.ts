@@ -53,6 +53,12 @@ export interface MessagesInFlight {
   readonly hasId: boolean;
 }
 
+/** Kafka and WebSocket connections are numbered independently. */
+export interface FastPathConnection {
+  readonly protocol: 'kafka' | 'websocket';
+  readonly number: number;
+}
+
 const outcomeWords = 6;
 const flagBits = { buffered: 1, duplicate: 2 };
 
@@ -100,6 +106,25 @@ export class FastPath {
    */
   setShardPaused(shard: number, isPaused: boolean): void {
     this.#native.setShardPaused(shard, isPaused);
+  }
+
+  /** From now on, every request of either protocol needs grants. Call before the first connection is accepted. */
+  requireGrants(): void {
+    this.#native.requireGrants();
+  }
+
+  grant({ protocol, number }: FastPathConnection, access: 'read' | 'write', topicIds: readonly string[]): void {
+    this.#native.grant(protocol === 'websocket', number, access === 'write', topicIds);
+  }
+
+  /** The next tick of the Kafka sockets ends the connection's fetches, without records. */
+  revokeGrants({ protocol, number }: FastPathConnection): void {
+    this.#native.revokeGrants(protocol === 'websocket', number);
+  }
+
+  /** Like `revokeGrants`, for all connections of both protocols. */
+  revokeAllGrants(): void {
+    this.#native.revokeAllGrants();
   }
 
   admit(connection: number): void {

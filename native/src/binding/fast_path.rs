@@ -18,7 +18,8 @@ use super::wakeup::{mailbox_of, BindingWakeup};
 use crate::fast_path::feeds::Feed;
 use crate::fast_path::routing::{PartitionRoute, ProducePolicy, TopicPolicy};
 use crate::fast_path::{
-    FastPath, FastPathSettings, InFlightUsage, Link, Links, Mailbox, MessageRejection, Outcome, ReadErrorCodes, Rejection,
+    Access, FastPath, FastPathSettings, InFlightUsage, Link, Links, Mailbox, MessageRejection, Outcome, Protocol, ReadErrorCodes,
+    Rejection,
 };
 use crate::io::Timer;
 use crate::latency_histogram::LatencyHistogram;
@@ -397,6 +398,35 @@ impl BindingFastPath {
         guarded(|| self.driver.fast_path.borrow_mut().require_authentication(listener));
     }
 
+    /// From now on, every request of either protocol needs grants. Call before the first connection is accepted.
+    #[napi]
+    pub fn require_grants(&mut self) {
+        guarded(|| self.driver.fast_path.borrow_mut().require_grants());
+    }
+
+    /// Lets a connection read or write the topics with these ids.
+    #[napi]
+    pub fn grant(&mut self, is_web_socket: bool, connection: f64, is_write: bool, topics: Vec<String>) {
+        guarded(|| {
+            let access = if is_write { Access::Write } else { Access::Read };
+            for topic in topics.iter().filter_map(|topic| TopicId::from_hex(topic)) {
+                self.driver.fast_path.borrow_mut().grant(protocol_of(is_web_socket), connection as u64, topic, access);
+            }
+        });
+    }
+
+    /// Revokes one connection's grants. The next tick responds to its fetches.
+    #[napi]
+    pub fn revoke_grants(&mut self, is_web_socket: bool, connection: f64) {
+        guarded(|| self.driver.fast_path.borrow_mut().revoke_grants(protocol_of(is_web_socket), connection as u64));
+    }
+
+    /// Revokes the grants of all connections. The next tick responds to their fetches.
+    #[napi]
+    pub fn revoke_all_grants(&mut self) {
+        guarded(|| self.driver.fast_path.borrow_mut().revoke_all_grants());
+    }
+
     /// Sets whether appends to this shard must take the slow path, because an oversize batch is on its way there outside the
     /// ring.
     #[napi]
@@ -539,6 +569,14 @@ impl BindingFastPath {
             let poll_io = move || driver.upgrade().is_some_and(|driver| driver.on_mailbox());
             BindingWakeup::on_doorbell(env, Arc::clone(self.mailbox.doorbell()), callback, Box::new(poll_io))
         })
+    }
+}
+
+fn protocol_of(is_web_socket: bool) -> Protocol {
+    if is_web_socket {
+        Protocol::WebSocket
+    } else {
+        Protocol::Kafka
     }
 }
 

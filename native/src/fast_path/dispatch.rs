@@ -15,6 +15,7 @@ const QUICK_APIS: [i16; 9] = [0, 2, 3, 8, 9, 10, 12, 18, 22];
 
 impl FastPath {
     pub(super) fn dispatch<S: Sockets>(&mut self, net: &mut Net<S>, store: &Store, event: NetEvent) {
+        self.grants.observe(&event);
         match event {
             NetEvent::Frame { connection, .. } => self.dispatch_frame(net, store, connection, event),
             NetEvent::Accepted { connection, listener } if self.authenticating_listeners.contains(&listener) => {
@@ -98,7 +99,7 @@ impl FastPath {
         let request = match api_of(frame) {
             Some((key, _)) if key == PRODUCE.key && is_slow_path_forced => None,
             Some((key, _)) if key == PRODUCE.key => self.start_produce(connection, number, frame),
-            Some((key, _)) if key == FETCH.key => self.start_fetch(store, frame),
+            Some((key, _)) if key == FETCH.key => self.start_fetch(store, connection, frame),
             _ => None,
         };
         let Some((request, reservation)) = request else { return false };
@@ -116,7 +117,8 @@ impl FastPath {
         let slice = net.frame(position, size);
         match api_of(slice.bytes()) {
             Some((key, _)) if key == PRODUCE.key => {
-                !client_of(&mut self.clients, connection).is_slow_path_forced && self.is_eligible_produce(slice.bytes())
+                !client_of(&mut self.clients, connection).is_slow_path_forced
+                    && self.is_eligible_produce(connection, slice.bytes())
             }
             other => other.is_some_and(|(key, _)| key == FETCH.key),
         }

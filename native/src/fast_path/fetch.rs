@@ -11,6 +11,7 @@
 
 use super::budget::Reservation;
 use super::client::{Client, Request};
+use super::grants::Access;
 use super::pending_ops::PendingOp;
 use super::reading::{ReadParams, ReadStart, READ_SIZE};
 use super::response::{RecordRange, Response, Source};
@@ -41,6 +42,8 @@ pub struct Fetch {
     pub due_ms: u64,
     /// Respond with whatever is available instead of waiting.
     pub must_respond: bool,
+    /// The grants that admitted the fetch were revoked, so it must return no records.
+    pub is_revoked: bool,
 }
 
 pub struct Entry {
@@ -110,9 +113,14 @@ impl Records {
 
 impl FastPath {
     /// Starts a fetch. Returns `None` if it must take the slow path.
-    pub(super) fn start_fetch(&mut self, store: &Store, frame: &[u8]) -> Option<(Request, Reservation)> {
+    pub(super) fn start_fetch(
+        &mut self,
+        store: &Store,
+        number: ConnectionNumber,
+        frame: &[u8],
+    ) -> Option<(Request, Reservation)> {
         let mut request = std::mem::take(&mut self.fetch);
-        let started = if request.read(frame) { self.fetch_of(store, frame, &request) } else { None };
+        let started = if request.read(frame) { self.fetch_of(store, number, frame, &request) } else { None };
         self.fetch = request;
         let reservation = started
             .as_ref()
@@ -120,7 +128,7 @@ impl FastPath {
         started.map(Request::Fetch).zip(reservation)
     }
 
-    fn fetch_of(&self, store: &Store, frame: &[u8], request: &FetchRequest) -> Option<Fetch> {
+    fn fetch_of(&self, store: &Store, number: ConnectionNumber, frame: &[u8], request: &FetchRequest) -> Option<Fetch> {
         let has_session = request.session_id != 0 || request.session_epoch > 0 || request.has_forgotten_topics;
         let is_eligible = request.version >= VERSION_MIN
             && request.replica_id < 0
@@ -131,7 +139,8 @@ impl FastPath {
         }
         let mut entries = Vec::with_capacity(request.partitions.len());
         for topic in &request.topics {
-            let policy = self.routing.topic(frame, &topic.name)?;
+            let policy =
+                self.routing.topic(frame, &topic.name).filter(|policy| self.grants.allows(number, policy.id, Access::Read))?;
             for requested in &request.partitions[topic.partitions.clone()] {
                 let route = policy.partition(requested.index).filter(|route| route.shard == self.links.local_shard)?;
                 let is_epoch_current = requested.current_leader_epoch < 0 || requested.current_leader_epoch == route.leader_epoch;
@@ -160,6 +169,7 @@ impl FastPath {
             reads_count: 0,
             due_ms: self.now.monotonic_ms + (request.max_wait_ms.max(0) as u64).min(WAIT_MS_MAX),
             must_respond: self.is_stopping || request.max_wait_ms <= 0,
+            is_revoked: false,
         })
     }
 
@@ -174,6 +184,10 @@ impl FastPath {
         let Some(Request::Fetch(fetch)) = client.requests.front_mut() else { return None };
         if fetch.reads_count > 0 {
             return None;
+        }
+        if fetch.is_revoked {
+            fetch.entries.iter_mut().for_each(|entry| entry.records = Records::Empty);
+            return Some(self.build_fetch_response(store, fetch));
         }
         let totals = self.collect_records(store, op, fetch);
         if fetch.reads_count > 0 {

@@ -14,6 +14,7 @@
 use super::budget::Reservation;
 use super::deadlines::Deadlines;
 use super::feeds::Feeds;
+use super::grants::{Access, Grants};
 use super::mailbox::AppendResult;
 use super::pending_ops::{PendingOp, PendingOps};
 use super::produce::{are_distinct, entry_of, Entry};
@@ -90,6 +91,7 @@ pub struct Messages {
     pub limits: MessageLimits,
     pub pending_ops: PendingOps,
     pub feeds: Feeds,
+    pub(super) grants: Grants,
     /// Decoder scratch space, reused across messages.
     message: ProduceMessage,
     in_flight: HashMap<u64, InFlightMessage>,
@@ -115,6 +117,7 @@ impl Messages {
             limits: MessageLimits::default(),
             pending_ops: PendingOps::for_messages(shard),
             feeds: Feeds::default(),
+            grants: Grants::default(),
             message: ProduceMessage::default(),
             in_flight: HashMap::new(),
             next: 0,
@@ -222,6 +225,7 @@ impl FastPath {
     }
 
     fn dispatch_message<S: Sockets>(&mut self, net: &mut Net<S>, event: NetEvent) {
+        self.messages.grants.observe(&event);
         match event {
             NetEvent::Frame { connection, .. } | NetEvent::ProtocolViolation { connection, .. } => {
                 self.dispatch_message_frame(net, connection, event)
@@ -279,7 +283,9 @@ impl FastPath {
 
     /// Whether the message could start on the fast path, apart from what JavaScript has in flight.
     fn is_eligible_message<S: Sockets>(&mut self, net: &Net<S>, event: &NetEvent) -> bool {
-        self.read_message(net, event, |fast_path, bytes, message| fast_path.eligible_entries(bytes, message)).is_some()
+        let NetEvent::Frame { connection, .. } = *event else { return false };
+        self.read_message(net, event, |fast_path, bytes, message| fast_path.eligible_entries(connection, bytes, message))
+            .is_some()
     }
 
     /// Decodes a produce message and passes it to `act`. Returns `None` if the frame is not a produce message or `act`
@@ -319,7 +325,7 @@ impl FastPath {
         if size > self.messages.limits.size_max || !self.messages.is_within_limits(connection, message.request_id, size) {
             return None;
         }
-        let entries = self.eligible_entries(bytes, message)?;
+        let entries = self.eligible_entries(connection, bytes, message)?;
         let reservation = self.request_budget.reserve(entries.len() * size_of::<Entry>())?;
         let key = self.messages.next;
         let batches = message.entries.iter().map(|entry| bytes.slice(entry.batch.clone()));
@@ -348,7 +354,7 @@ impl FastPath {
     }
 
     /// Returns `None` if the message or one of its batches needs slow-path validation.
-    fn eligible_entries(&self, bytes: Masked, message: &ProduceMessage) -> Option<Vec<Entry>> {
+    fn eligible_entries(&self, connection: ConnectionNumber, bytes: Masked, message: &ProduceMessage) -> Option<Vec<Entry>> {
         // Eligible only with acks from all replicas or from the leader, and with no minimum durability required of the topic.
         let is_eligible = message.acks <= 1 && message.durability_min <= 1 && !message.entries.is_empty();
         if !is_eligible || !self.routing.accepts_writes {
@@ -359,7 +365,8 @@ impl FastPath {
             let name = bytes.slice(entry.topic.clone()).copy_to(name_buffer.get_mut(..entry.topic.len())?);
             let policy = self.routing.topic(name, &TopicName::Text(0..name.len()))?;
             let route = policy.partition(i32::try_from(entry.partition).ok()?)?;
-            entry_of(route, policy.produce?, bytes.slice(entry.batch.clone()), self.now)
+            let rules = policy.produce.filter(|_| self.messages.grants.allows(connection, policy.id, Access::Write))?;
+            entry_of(route, rules, bytes.slice(entry.batch.clone()), self.now)
         });
         let entries: Vec<Entry> = entries.collect::<Option<_>>()?;
         are_distinct(&entries).then_some(entries)

@@ -25,6 +25,7 @@ mod deadlines;
 mod dispatch;
 pub mod feeds;
 mod fetch;
+mod grants;
 mod links;
 mod mailbox;
 mod messages;
@@ -40,6 +41,7 @@ mod sending;
 mod tests;
 mod websocket_output;
 
+pub use grants::{Access, Protocol};
 pub use links::{Link, Links};
 pub use mailbox::Mailbox;
 pub use messages::{InFlightUsage, MessageLimits, MessageRejection, Messages};
@@ -54,6 +56,7 @@ use crate::storage::{Event, Now, ReadError, Store};
 use budget::Budget;
 use client::Client;
 use deadlines::Deadlines;
+use grants::Grants;
 use mailbox::AppendResult;
 use pending_ops::{origin_shard_of, PendingOps};
 use read_memory::ReadMemory;
@@ -121,6 +124,8 @@ pub struct FastPath {
     clients: HashMap<ConnectionNumber, Box<Client>>,
     /// Listeners that require authentication.
     authenticating_listeners: HashSet<u32>,
+    /// The grants of Kafka connections.
+    grants: Grants,
     /// Connections with frames held until JavaScript has responded to earlier requests.
     deferred: Vec<ConnectionNumber>,
     /// Connections that may be able to make progress. Each appears at most once.
@@ -167,6 +172,7 @@ impl FastPath {
             now_us: 0,
             clients: HashMap::new(),
             authenticating_listeners: HashSet::new(),
+            grants: Grants::default(),
             deferred: Vec::new(),
             ready_queue: VecDeque::new(),
             delayed_fetches: FxHashMap::default(),

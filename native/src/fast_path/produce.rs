@@ -2,6 +2,7 @@
 
 use super::budget::Reservation;
 use super::client::{Client, Request};
+use super::grants::Access;
 use super::mailbox::AppendResult;
 use super::pending_ops::{is_websocket_op, PendingOp};
 use super::rejection::{Outcome, Rejection};
@@ -109,9 +110,9 @@ impl FastPath {
     }
 
     /// Whether the request would start on the fast path, given enough memory and ring space.
-    pub(super) fn is_eligible_produce(&mut self, frame: &[u8]) -> bool {
+    pub(super) fn is_eligible_produce(&mut self, number: ConnectionNumber, frame: &[u8]) -> bool {
         let mut request = std::mem::take(&mut self.produce);
-        let is_eligible = request.read(frame) && self.entries_of(frame, &request).is_some();
+        let is_eligible = request.read(frame) && self.entries_of(number, frame, &request).is_some();
         self.produce = request;
         is_eligible
     }
@@ -123,7 +124,7 @@ impl FastPath {
         frame: &[u8],
         request: &ProduceRequest,
     ) -> Option<(Produce, Reservation)> {
-        let entries = self.entries_of(frame, request)?;
+        let entries = self.entries_of(number, frame, request)?;
         let records_size: usize = request.partitions.iter().filter_map(|one| one.records.as_ref().map(Range::len)).sum();
         let outline_size = frame.len() - records_size;
         let reservation = self.request_budget.reserve(outline_size + entries.len() * size_of::<Entry>())?;
@@ -152,7 +153,7 @@ impl FastPath {
     }
 
     /// Returns `None` if the request or one of its batches needs slow-path validation.
-    fn entries_of(&self, frame: &[u8], request: &ProduceRequest) -> Option<Vec<Entry>> {
+    fn entries_of(&self, number: ConnectionNumber, frame: &[u8], request: &ProduceRequest) -> Option<Vec<Entry>> {
         let is_eligible = request.version >= VERSION_MIN && !request.is_transactional && matches!(request.acks, -1..=1);
         if !is_eligible
             || !self.routing.accepts_writes
@@ -164,7 +165,7 @@ impl FastPath {
         let mut entries = Vec::with_capacity(request.partitions.len());
         for topic in &request.topics {
             let policy = self.routing.topic(frame, &topic.name)?;
-            let rules = policy.produce?;
+            let rules = policy.produce.filter(|_| self.grants.allows(number, policy.id, Access::Write))?;
             for partition in &request.partitions[topic.partitions.clone()] {
                 let route = policy.partition(partition.index)?;
                 entries.push(entry_of(route, rules, Masked::unmasked(&frame[partition.records.clone()?]), self.now)?);

@@ -1,6 +1,5 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.js';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import type { Frame } from '../../../ts/gateway/frame.js';
 import { Members } from '../../../ts/gateway/members/members.js';
@@ -21,10 +20,10 @@ import { Tails } from '../../../ts/gateway/tails.js';
 import { Connection, type Socket } from '../../../ts/gateway/websocket/connection.js';
 import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.js';
 import { failed, ok } from '../../../ts/model/result.js';
-import { noAuditLog } from '../../../ts/model/security/audit.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
+import { withoutAuthorization } from '../../support/gateway/authorization.js';
 import { localLeaders } from '../../support/gateway/local-leaders.js';
 import { quietLoginOperations } from '../../support/gateway/login.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
@@ -125,9 +124,8 @@ class Harness implements Socket {
     );
     this.connection = new Connection(this, {
       operations: {
-        authorizer: new AclAuthorizer(undefined, { security: cluster.security, audit: noAuditLog }),
-        audit: noAuditLog,
         ...quietLoginOperations(cluster, cluster, clock),
+        ...withoutAuthorization(cluster.security, cluster),
         routing,
         leaders,
         commands: cluster,

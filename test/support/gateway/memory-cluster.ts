@@ -13,6 +13,8 @@ import type {
 } from '../../../ts/model/ports.js';
 import { produceRulesOf } from '../../../ts/model/produce-rules.js';
 import { failed, ok, type Result } from '../../../ts/model/result.js';
+import type { Acl, AclFilter } from '../../../ts/model/security/acl.js';
+import { aclKey, aclOfKey, matchesFilter } from '../../../ts/model/security/acl-table.js';
 import { SecurityReplica } from '../../../ts/model/security/tables.js';
 import type { TopicConfigs } from '../../../ts/model/topic-config.js';
 
@@ -214,6 +216,18 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
 
   async createTokenKey() {
     return failed<Failure>({ error: 'unsupported-version' });
+  }
+
+  async createAcls(acls: readonly Acl[]): Promise<Result<void, Failure>> {
+    this.security.apply(acls.map((acl) => ({ table: 'acls', key: aclKey(acl), value: '' })));
+    return ok(undefined);
+  }
+
+  async deleteAcls(filters: readonly AclFilter[]): Promise<Result<readonly (readonly Acl[])[], Failure>> {
+    const all = Array.from(this.security.tables.acls.keys(), aclOfKey);
+    const matches = filters.map((filter) => all.filter((acl) => matchesFilter(acl, filter)));
+    this.security.apply(matches.flat().map((acl) => ({ table: 'acls', key: aclKey(acl), value: undefined })));
+    return ok(matches);
   }
 
   async electLeaders() {

@@ -8,7 +8,7 @@ import { type GatewayWiring, wire } from '../../../ts/broker/threads/wiring.js';
 import { ControlPlane } from '../../../ts/cluster/control-plane.js';
 import { singleNodeEvents, singleNodeOptions } from '../../../ts/cluster/single-node.fixture.js';
 import { coordinatorDefaults } from '../../../ts/coordinator/settings.js';
-import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.js';
+import { VisibleAssignment } from '../../../ts/gateway/authorization/visible-assignment.js';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
 import { anonymousIdentity } from '../../../ts/gateway/kafka/authentication.js';
@@ -28,13 +28,13 @@ import { Routing } from '../../../ts/gateway/routing.js';
 import { defaultSettings } from '../../../ts/gateway/settings.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Shares } from '../../../ts/gateway/share/shares.js';
+import { noGrants } from '../../../ts/gateway/sockets/fast-path-grants.js';
 import { Tails } from '../../../ts/gateway/tails.js';
 import type { BrokerConfig } from '../../../ts/model/broker-config.js';
 import { readBrokerConfig } from '../../../ts/model/broker-config-reader.js';
 import { nodeSettings } from '../../../ts/model/node-settings.js';
 import type { ClusterWatch, Failure, SystemClock } from '../../../ts/model/ports.js';
 import { failed, ok } from '../../../ts/model/result.js';
-import { noAuditLog } from '../../../ts/model/security/audit.js';
 import type { ShareHost } from '../../../ts/model/share-records.js';
 import { topicDefaultsOf } from '../../../ts/model/topic-defaults.js';
 import { copierOf } from '../../../ts/native/copy.js';
@@ -44,6 +44,7 @@ import type { Api } from '../../../ts/wire/kafka/api.js';
 import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
 import { Reader } from '../../../ts/wire/kafka/reader.js';
 import { FakeGroupCluster } from '../fake-group-cluster.js';
+import { withoutAuthorization } from '../gateway/authorization.js';
 import { localLeaders } from '../gateway/local-leaders.js';
 import { quietLoginOperations } from '../gateway/login.js';
 import { newProduce } from '../gateway/produce-operation.js';
@@ -164,8 +165,7 @@ export class KafkaHarness implements Peer {
       routing,
       leaders,
       commands,
-      authorizer: new AclAuthorizer(undefined, { security: watch.view.security, audit: noAuditLog }),
-      audit: noAuditLog,
+      ...withoutAuthorization(watch.view.security, commands),
       nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) },
       ...quietLoginOperations(watch, commands, clock),
       missing,
@@ -238,6 +238,8 @@ export class KafkaHarness implements Peer {
         failoverWaits: { whenSettled: (_: unknown, respond: () => void) => respond() },
         clientHost: '127.0.0.1',
         identity,
+        grants: noGrants,
+        assignment: new VisibleAssignment(),
         runInOrder,
         sessions: this.#sessions,
         shareSessions: new ShareSessions(operations.localShares, new ShareSessionBudget()),

@@ -38,7 +38,16 @@ export class SecuredListener {
     const { fastPath: sockets } = this.#kafka;
     const noMetrics = { countRejected: () => undefined };
     const { batchSizeMax } = limits;
-    const fastPath = sockets && new KafkaFastPath({ ...sockets, ...noMetrics, cluster: watch, batchSizeMax });
+    const fastPath =
+      sockets &&
+      new KafkaFastPath({
+        ...sockets,
+        ...noMetrics,
+        cluster: watch,
+        batchSizeMax,
+        authorizer: harness.operations.authorizer,
+        wake: this.#kafka.wake,
+      });
     fastPath?.setAcceptsWrites(true);
     this.#server = new Server({
       ...kafkaSettings,

@@ -24,6 +24,8 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   alterUsers: ClusterCommands['alterUsers'] = (...args) => this.#call('alterUsers', args);
   storeInitialUsers: ClusterCommands['storeInitialUsers'] = (...args) => this.#call('storeInitialUsers', args);
   createTokenKey: ClusterCommands['createTokenKey'] = (...args) => this.#call('createTokenKey', args);
+  createAcls: ClusterCommands['createAcls'] = (...args) => this.#call('createAcls', args);
+  deleteAcls: ClusterCommands['deleteAcls'] = (...args) => this.#call('deleteAcls', args);
   electLeaders: ClusterCommands['electLeaders'] = (...args) => this.#call('electLeaders', args);
   describeQuorum: ClusterCommands['describeQuorum'] = (...args) => this.#call('describeQuorum', args);
   allocateProducer: ClusterCommands['allocateProducer'] = (...args) => this.#call('allocateProducer', args);

@@ -10,6 +10,7 @@ import { ok } from '../../model/result.js';
 import { scramMechanisms } from '../../model/security/users.js';
 import { isVersionRange } from '../../peer/hello.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, recordOf, shape } from '../../peer/json.js';
+import { createAcls, deleteAcls } from '../commands/acls.js';
 import { addPartitions } from '../commands/add-partitions.js';
 import { allocateProducerIds } from '../commands/allocate-producer-ids.js';
 import { alterGroupConfigs } from '../commands/alter-group-configs.js';
@@ -143,6 +144,9 @@ const decisions = {
     storeInitialUsers,
   ),
   createTokenKey: once({ replacesExisting: isBoolean, fresh: isFresh }, createTokenKey),
+  // A second copy could restore an ACL that was deleted in between.
+  createAcls: once({ acls: listOf(isRecord) }, createAcls),
+  deleteAcls: once({ filters: listOf(isRecord) }, deleteAcls),
   electLeaders: once(
     {
       kind: (kind) => kind === 'preferred' || kind === 'unclean',

@@ -6,6 +6,7 @@ import type { Assignments, Clock, ClusterCommands, ConfigChange, NewTopic, Rando
 import { failed, ok, type Result } from '../../model/result.js';
 import type { InitialUser, UserChange } from '../../model/security/users.js';
 import type { FreshValues } from '../commands/users.js';
+import type { Acl, AclFilter } from '../../model/security/acl.js';
 import type { ControllerClient } from '../controller/client.js';
 import { type NewProducer, ProducerIdBlock } from '../controller/producer-ids.js';
 import { type BodyOf, type ControllerSettings, type DecisionName, decide, type ResultOf } from '../controller/requests.js';
@@ -101,6 +102,15 @@ export class AdminCommands implements ClusterCommands {
 
   createTokenKey(replacesExisting: boolean): Promise<Result<void, Failure>> {
     return this.#run('createTokenKey', { replacesExisting, fresh: this.#freshValues() });
+  }
+
+  async createAcls(acls: readonly Acl[]): Promise<Result<void, Failure>> {
+    const result = await this.#run('createAcls', { acls });
+    return result.ok ? ok(undefined) : result;
+  }
+
+  deleteAcls(filters: readonly AclFilter[]): Promise<Result<readonly (readonly Acl[])[], Failure>> {
+    return this.#run('deleteAcls', { filters });
   }
 
   electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>> {

@@ -1,41 +1,72 @@
-import type { Failure } from '../../model/errors.js';
+import type { ErrorName, Failure } from '../../model/errors.js';
+import type { ResourceType } from '../../model/security/acl.js';
 import type { Action } from '../../model/security/actions.js';
-import type { AuditLog, Requester } from '../../model/security/audit.js';
+import type { Requester } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Principal } from '../../model/security/principal.js';
-import type { SecurityView } from '../../model/security/tables.js';
+import type { SecurityChange, SecurityView } from '../../model/security/tables.js';
 import type { AuthorizationSettings } from '../settings.js';
+import { AclIndex } from './acl-index.js';
+import { type AccessPolicy, evaluate } from './evaluate.js';
 
 export interface AclAuthorizerPorts {
   readonly security: SecurityView;
-  readonly audit: AuditLog;
+  onDenied(requester: Requester, action: Action): void;
 }
 
-/** One data thread's authorizer. */
+/** One data thread's authorizer. It keeps an index of the ACLs in step with the cluster's metadata. */
 export class AclAuthorizer implements Authorizer {
   readonly isEnabled: boolean;
-  readonly #superUsers: ReadonlySet<string>;
+  /** `undefined` if security is off. */
+  readonly policy: AccessPolicy | undefined;
   readonly #ports: AclAuthorizerPorts;
   readonly #callbacks = new Set<() => void>();
 
   constructor(settings: AuthorizationSettings | undefined, ports: AclAuthorizerPorts) {
     this.isEnabled = settings !== undefined;
-    this.#superUsers = new Set(settings?.superUsers);
     this.#ports = ports;
+    if (settings === undefined) return;
+    const index = new AclIndex();
+    this.policy = { ...settings, index };
+    for (const key of ports.security.tables.acls.keys()) index.add(key);
+    ports.security.onChange((changes) => this.#apply(index, changes));
   }
 
-  allows({ name, scope }: Principal, _action: Action): boolean {
-    return !this.isEnabled || (scope === undefined && this.#superUsers.has(name));
+  allows(principal: Principal, action: Action): boolean {
+    return this.policy === undefined || evaluate(this.policy, principal, action).isAllowed;
   }
 
   check(requester: Requester, action: Action): Failure | undefined {
     if (this.allows(requester.principal, action)) return undefined;
-    this.#ports.audit.record({ type: 'denial', requester, action });
-    return { error: 'cluster-authorization-failed' };
+    this.#ports.onDenied(requester, action);
+    // The message leaves out the resource's name, because a client that named a topic by its ID may not know it.
+    const message = `not authorized: the request needs the ${action.operation} permission on the ${action.resourceType}`;
+    return { error: denialErrors[action.resourceType], message };
   }
 
   onChange(callback: () => void): () => void {
     this.#callbacks.add(callback);
     return () => void this.#callbacks.delete(callback);
   }
+
+  #apply(index: AclIndex, changes: readonly SecurityChange[]): void {
+    const own = changes.filter(({ table }) => table === 'acls');
+    if (own.length === 0) return;
+    for (const { key, value } of own) {
+      if (value === undefined) index.delete(key);
+      else index.add(key);
+    }
+    // A callback may start or end others.
+    for (const callback of [...this.#callbacks]) if (this.#callbacks.has(callback)) callback();
+  }
 }
+
+/** No request needs a permission on a delegation token or a user. */
+const denialErrors: Readonly<Record<ResourceType, ErrorName>> = {
+  topic: 'topic-authorization-failed',
+  group: 'group-authorization-failed',
+  cluster: 'cluster-authorization-failed',
+  'transactional-id': 'transactional-id-authorization-failed',
+  'delegation-token': 'cluster-authorization-failed',
+  user: 'cluster-authorization-failed',
+};

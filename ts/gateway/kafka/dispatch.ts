@@ -1,3 +1,4 @@
+import { anonymous } from '../../model/security/principal.js';
 import { isWithin } from '../../wire/kafka/api.js';
 import { CodecError } from '../../wire/kafka/codec-error.js';
 import { encodeResponse, readRequestHeader, rejectApiVersions } from '../../wire/kafka/frames.js';
@@ -6,19 +7,21 @@ import { saslHandshake } from '../../wire/kafka/schema/17-sasl-handshake.js';
 import { apiVersions } from '../../wire/kafka/schema/18-api-versions.js';
 import { saslAuthenticate } from '../../wire/kafka/schema/36-sasl-authenticate.js';
 import type { Encoded } from '../../wire/kafka/writer.js';
+import { Access } from '../authorization/access.js';
 import { clientName } from '../client-name.js';
+import { accessRules } from './access-rules.js';
 import type { ApiHandler, RequestContext } from './apis/handler.js';
 import type { FinishedResponse } from './pipeline.js';
 import type { SaslServer } from './sasl-server.js';
 
 /** The part of the request context that is the same for all requests on a connection. */
-export type ConnectionContext = Omit<RequestContext, 'clientId' | 'close'>;
+export type ConnectionContext = Omit<RequestContext, 'clientId' | 'access' | 'close'>;
 
 /** APIs that may be called before authentication. */
 const preAuthApis: ReadonlySet<number> = new Set([apiVersions.key, saslHandshake.key, saslAuthenticate.key]);
 
 /**
- * Dispatches one request frame: reads the header, finds the API handler, decodes the body and starts the handler.
+ * Dispatches one request frame: reads the header, finds the API handler, decodes the body, applies the API's access rule and starts the handler.
  *
  * Returns a reason if the connection must close, or passes it to `close` if that only turns out later. An unsupported
  * request has no response that the client could parse, and after a decoding error the stream cannot be trusted.
@@ -51,7 +54,8 @@ function decodeAndHandle(
   const { key, version, correlationId, clientId } = readRequestHeader(reader);
   if (clientId !== null) context.identity.clientId ??= clientName(clientId);
   const handler = handlers.get(key);
-  if (handler === undefined) return `unsupported API key ${key} (version ${version})`;
+  const rule = accessRules[key];
+  if (handler === undefined || rule === undefined) return `unsupported API key ${key} (version ${version})`;
   const { api } = handler;
   if (context.identity.principal === undefined && !preAuthApis.has(key))
     return `unexpected ${api.name} request before authentication`;
@@ -78,12 +82,22 @@ function decodeAndHandle(
   };
   const { operations, listener, clientHost, identity, runInOrder, sessions, shareSessions, failoverWaits, sequenceGuard } =
     context;
+  const requester = { principal: principal ?? anonymous(clientHost), protocol: 'kafka', request: api.name, clientId } as const;
+  const access = new Access(operations, requester);
+  if (typeof rule === 'object' && access.isEnforced) {
+    const denial = access.checkAll(rule.needs(request));
+    if (denial !== undefined)
+      return void respond(() => encodeResponse(api, version, correlationId, rule.denied(denial, request, version)), noop);
+  }
   handler.handle(
     {
       operations,
       listener,
       clientHost,
       identity,
+      access,
+      grants: context.grants,
+      assignment: context.assignment,
       runInOrder,
       sessions,
       shareSessions,

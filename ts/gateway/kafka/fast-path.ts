@@ -1,9 +1,11 @@
 import type { ErrorName } from '../../model/errors.js';
 import type { ClusterWatch } from '../../model/ports.js';
+import type { Authorizer } from '../../model/security/authorizer.js';
 import type { FastPathCounters, FastPathRejection } from '../../native/fast-path.js';
 import { encodeResponse, readRequestHeader } from '../../wire/kafka/frames.js';
 import { Reader } from '../../wire/kafka/reader.js';
 import { produce } from '../../wire/kafka/schema/00-produce.js';
+import { FastPathGrants } from '../sockets/fast-path-grants.js';
 import { type FastPathSockets, resultsOf } from '../sockets/fast-path-results.js';
 import { closeOnError, producedResponse, withLeaderHints } from './apis/00-produce.js';
 import type { Listener } from './brokers.js';
@@ -13,6 +15,9 @@ export type { FastPathCounters };
 
 export interface FastPathPorts extends FastPathSockets {
   readonly cluster: ClusterWatch;
+  readonly authorizer: Authorizer;
+  /** Schedules a tick of the Kafka sockets. */
+  readonly wake: () => void;
   readonly batchSizeMax: number;
   readonly countRejected: (error: ErrorName) => void;
 }
@@ -31,11 +36,14 @@ const noBytes = new Uint8Array(0);
  * let native code handle eligible requests by itself, and builds the error responses for requests that it rejects.
  */
 export class KafkaFastPath {
+  /** Serves WebSocket connections too. */
+  readonly grants: FastPathGrants;
   readonly #ports: FastPathPorts;
 
   constructor(ports: FastPathPorts) {
     this.#ports = ports;
     const { fastPath, cluster, batchSizeMax } = ports;
+    this.grants = new FastPathGrants(fastPath, ports.authorizer, ports.wake);
     const policiesOf = (names: Iterable<string>) =>
       [...new Set(names)].flatMap((name) => {
         const topic = cluster.view.topic(name);

@@ -45,6 +45,8 @@ function sizeOfTopic(name: string): number {
 export class FetchSession {
   readonly id: number;
   readonly isById: boolean;
+  /** The name of the principal that opened the session. */
+  readonly owner: string;
   readonly createdMs: number;
   usedMs: number;
   /** The epoch that the next request must carry. */
@@ -57,8 +59,9 @@ export class FetchSession {
    */
   readonly #order = new Set<Partition>();
 
-  constructor(id: number, isById: boolean, nowMs: number) {
+  constructor(id: number, isById: boolean, nowMs: number, owner: string) {
     this.id = id;
+    this.owner = owner;
     this.isById = isById;
     this.createdMs = nowMs;
     this.usedMs = nowMs;

@@ -15,7 +15,7 @@ import { type FetchRequest, type FetchResponse, FetchSession, sessionSizeOf, typ
 // A session belongs to the gateway thread that created it. The client may continue it over another connection. If the kernel
 // assigns that connection to another thread, the session is unknown there and the client starts a new one, as after a broker
 // restart. Session ids are random, so a collision with another client's session at the same epoch is possible but very
-// unlikely.
+// unlikely. Only the principal that opened a session can continue or close it, because its responses list its topics.
 
 /** A session idle for this long can be evicted for any new one. A session older than this can be evicted for a larger one. */
 const evictionMs = 120_000;
@@ -62,18 +62,21 @@ export class FetchSessions {
    * Resolves a request against its session, or returns a Kafka error code. Requests for one session must be passed in
    * order.
    */
-  resolve(request: FetchRequest, isById: boolean, nowMs: number): Result<FetchContext, number> {
+  resolve(request: FetchRequest, isById: boolean, nowMs: number, owner = ''): Result<FetchContext, number> {
     const { sessionId, sessionEpoch, topics } = request;
-    if (sessionEpoch !== initialEpoch && sessionEpoch !== finalEpoch) return this.#continueSession(request, isById, nowMs);
-    this.#close(this.#sessions.get(sessionId));
-    return ok(sessionEpoch === finalEpoch ? sessionlessContext(topics) : this.#newSessionContext(topics, isById));
+    const found = this.#sessions.get(sessionId);
+    const session = found?.owner === owner ? found : undefined;
+    if (sessionEpoch !== initialEpoch && sessionEpoch !== finalEpoch)
+      return this.#continueSession(session, request, isById, nowMs);
+    this.#close(session);
+    return ok(sessionEpoch === finalEpoch ? sessionlessContext(topics) : this.#newSessionContext(topics, isById, owner));
   }
 
-  #newSessionContext(topics: readonly TopicRequest[], isById: boolean): FetchContext {
+  #newSessionContext(topics: readonly TopicRequest[], isById: boolean, owner: string): FetchContext {
     return {
       topics,
       buildResponse: (responses, nowMs) => {
-        const session = this.#open(topics, isById, nowMs);
+        const session = this.#open(topics, isById, nowMs, owner);
         session?.recordSent(responses);
         return { sessionId: session?.id ?? 0, responses };
       },
@@ -81,11 +84,11 @@ export class FetchSessions {
   }
 
   /** Returns `undefined` if the fetch is too small or the cache is full. The client then keeps sending full requests. */
-  #open(topics: readonly TopicRequest[], isById: boolean, nowMs: number): FetchSession | undefined {
+  #open(topics: readonly TopicRequest[], isById: boolean, nowMs: number, owner: string): FetchSession | undefined {
     const partitionsCount = topics.reduce((sum, { partitions }) => sum + partitions.length, 0);
     if (partitionsCount < Math.max(1, this.#limits.partitionsMin)) return undefined;
     if (!this.#ensureCapacity(sessionSizeOf(topics), nowMs)) return undefined;
-    const session = new FetchSession(this.#newId(), isById, nowMs);
+    const session = new FetchSession(this.#newId(), isById, nowMs, owner);
     session.addOrUpdate(topics);
     this.#sessions.set(session.id, session);
     this.#size += session.size;
@@ -98,8 +101,12 @@ export class FetchSessions {
     return id === 0 || this.#sessions.has(id) ? this.#newId() : id;
   }
 
-  #continueSession(request: FetchRequest, isById: boolean, nowMs: number): Result<FetchContext, number> {
-    const session = this.#sessions.get(request.sessionId);
+  #continueSession(
+    session: FetchSession | undefined,
+    request: FetchRequest,
+    isById: boolean,
+    nowMs: number,
+  ): Result<FetchContext, number> {
     if (session === undefined) return failed(kafkaErrors.FETCH_SESSION_ID_NOT_FOUND.code);
     if (session.epoch !== request.sessionEpoch) return failed(kafkaErrors.INVALID_FETCH_SESSION_EPOCH.code);
     if (session.isById !== isById) return failed(kafkaErrors.FETCH_SESSION_TOPIC_ID_ERROR.code);

@@ -7,9 +7,11 @@ import type { RejectCode } from '../../native/net-abi.js';
 import { withLeases } from '../../ring/link/held.js';
 import type { MemoryBudget } from '../../ring/memory-budget.js';
 import type { LoginSettings } from '../../security/settings.js';
+import { VisibleAssignment } from '../authorization/visible-assignment.js';
 import type { Operations } from '../operations/operations.js';
 import { ProducerSequenceGuard } from '../operations/sequence-guard.js';
 import { transportOf } from '../sockets/client-transport.js';
+import { noGrants } from '../sockets/fast-path-grants.js';
 import type { FastPathSockets } from '../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../sockets/oversize-buffers.js';
 import { busiestMax, type TrafficSource } from '../traffic.js';
@@ -298,6 +300,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
       listener: { protocol, index, advertised },
       clientHost: transport.host,
       identity,
+      grants: this.fastPath?.grants.of({ protocol: 'kafka', number }, () => identity.principal) ?? noGrants,
+      assignment: new VisibleAssignment(),
       sessions: this.sessions,
       shareSessions: new ShareSessions(operations.localShares, this.#shareSessionBudget),
       failoverWaits: this.#failoverWaits,
@@ -317,11 +321,15 @@ export class KafkaServer implements NetEvents, TrafficSource {
       { authenticator: operations.authenticator, settings, clock },
       {
         onPrincipal: (isFirst) => {
-          if (!isFirst) return;
+          // A new token may have a narrower scope.
+if (!isFirst) return this.#connections.get(number)?.context.grants.revoke();
           net.onLogin(number);
           this.fastPath?.admit(number);
         },
-        onEnd: (cause, reason) => this.#abort(number, cause, reason),
+        onEnd: (cause, reason) => {
+this.#connections.get(number)?.context.grants.revoke();
+this.#abort(number, cause, reason);
+},
       },
     );
   }

@@ -14,6 +14,9 @@ import {
 
 type BatchRange = Pick<HeldBatches, 'base' | 'next' | 'size' | 'generation'>;
 
+/** Ends a fetch's wait. Without `needsResults` it is cancelled, and may complete with no results. */
+type StopFetch = (options?: { readonly needsResults: boolean }) => void;
+
 /** The fetch operation for all protocols. Reads partitions concurrently and waits if too little data is available. */
 export class Fetch {
   readonly ports: FetchPorts;
@@ -54,10 +57,10 @@ export class Fetch {
    * Starts a fetch. `done` is called once, possibly before this returns. The returned function cancels the fetch, which
    * then completes without waiting for more data.
    */
-  start(request: FetchRequest, done: (result: FetchResult) => void): () => void {
+  start(request: FetchRequest, done: (result: FetchResult) => void): StopFetch {
     if (!request.entries.some(mayHaveDiverged)) return this.#read(request, done);
     let isCancelled = false;
-    let cancel = () => {
+    let cancel: StopFetch = () => {
       isCancelled = true;
     };
     findDivergences(request.entries, (diverged) => {
@@ -68,19 +71,19 @@ export class Fetch {
         let next = 0;
         done({ results: request.entries.flatMap((_, index) => diverged.get(index) ?? results[next++] ?? []), release });
       });
-      if (isCancelled) cancel();
+      if (isCancelled) cancel({ needsResults: true });
     });
-    return () => cancel();
+    return (options) => cancel(options);
   }
 
-  #read(request: FetchRequest, done: (result: FetchResult) => void): () => void {
+  #read(request: FetchRequest, done: (result: FetchResult) => void): StopFetch {
     const sizeMax = request.isBorrowed ? request.sizeMax : Math.min(request.sizeMax, this.ports.sizeMax);
     // Never wait for more bytes than fit in a response.
     const sizeMin = Math.min(request.sizeMin, sizeMax);
     const waitMs = this.#isShuttingDown ? 0 : request.waitMs;
     const fetch = new DelayedFetch(this.ports, this.waiting, { ...request, sizeMin, sizeMax, waitMs }, done);
     fetch.start();
-    return () => fetch.cancel();
+    return (options) => (options?.needsResults === true ? fetch.completeNow() : fetch.cancel());
   }
 }
 

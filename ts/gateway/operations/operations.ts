@@ -6,6 +6,7 @@ import type { Leaders } from '../leaders.js';
 import type { Routing } from '../routing.js';
 import type { Shares } from '../share/shares.js';
 import type { SessionLimits } from '../websocket/session.js';
+import type { Acls } from './acls.js';
 import type { Fetch } from './fetch.js';
 import type { GroupOffsets } from './group-offsets.js';
 import type { GroupRouting } from './group-routing.js';
@@ -17,9 +18,10 @@ import type { Users } from './users.js';
 
 /** The protocol-independent operations that the Kafka, WebSocket and HTTP handlers share. */
 export interface Operations {
-  /** The other operations check nothing, unless they take a requester. Their callers must ask the authorizer first. */
+  /** The other operations check nothing, unless they take an `Access`. Their callers must ask the authorizer first. */
   readonly authorizer: Authorizer;
   readonly audit: AuditLog;
+  readonly acls: Acls;
   readonly routing: Routing;
   readonly leaders: Leaders;
   readonly commands: ClusterCommands;

@@ -160,6 +160,19 @@ export class Subscription implements ReaderOwner, Deadline {
     done?.(failed({ error: 'invalid-request', message: 'the subscription was cancelled before it started' }));
   }
 
+  /** Ends the subscription, and reports the failure for each of its partitions, or for partition 0 if it has none. */
+  fail(failure: Failure): void {
+    if (!this.isStarted) {
+      this.#failStart(failure);
+      return;
+    }
+    const partitions = this.#readers.map((reader) => ({ partition: reader.partition, topicId: this.#topicIdOf(reader) }));
+    if (partitions.length === 0) partitions.push({ partition: 0, topicId: this.#topicId });
+    this.close();
+    this.#owner.onSubscriptionClosed(this);
+    for (const each of partitions) this.#owner.emit({ subscriptionId: this.id, ...each, detail: { kind: 'failed', failure } });
+  }
+
   // Callbacks from readers.
 
   onStarted(reader: Reader, divergence: Divergence | undefined): void {

@@ -206,6 +206,17 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     return true;
   }
 
+  /**
+   * Ends each subscription for whose topic `denialOf` returns an error. Leaving a feed recalls it from native code, so no later
+   * batch reaches this connection.
+   */
+  revoke(denialOf: (topic: string) => Failure | undefined): void {
+    for (const subscription of this.#subscriptions) {
+      const denial = denialOf(subscription.name);
+      if (denial !== undefined) subscription.fail(denial);
+    }
+  }
+
   /** Credit for a subscription that has already ended is ignored. */
   addCredit(id: number, size: number): void {
     this.#find(id)?.addCredit(size);

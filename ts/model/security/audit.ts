@@ -1,4 +1,3 @@
-import type { ErrorName } from '../errors.js';
 import type { Action } from './actions.js';
 import type { Principal } from './principal.js';
 
@@ -39,7 +38,7 @@ interface ChangeEvent {
   /** What was changed, as plain JSON data. */
   readonly details: object;
   /** Absent if the change succeeded. After some errors, such as `timed-out`, it may have been applied. */
-  readonly error?: ErrorName | undefined;
+  readonly error?: string | undefined;
 }
 
 /** No field of an event may hold a secret. Its strings come from clients, so they can be long. */

@@ -97,6 +97,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('kafka-go', ['franz-go', 'sarama', 'kafka-go', 'kafka-exporter'], 'go'),
   conformanceStage('kafka-tools', ['kafka-tools-admin', 'kafka-tools-checks', 'kafka-tools-records'], 'jvm'),
   conformanceStage('differential', ['differential'], 'jvm'),
+  conformanceStage('differential-acls', ['differential-acls'], 'jvm'),
   conformanceStage('kafka-static-members', ['static-members'], 'jvm'),
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'], 'jvm'),
   conformanceStage('prometheus', ['prometheus'], 'prometheus'),

@@ -2,7 +2,7 @@
 
 use super::fixture::{Fixture, TOPIC};
 use crate::fast_path::feeds::Feed;
-use crate::fast_path::{MessageLimits, Outcome};
+use crate::fast_path::{Access, MessageLimits, Outcome, Protocol};
 use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::io::AlignedBuffer;
 use crate::net::{ConnectionNumber, Framing, Net, NetEvent, NetSettings, RecvBufferId, SlowPathState};
@@ -341,4 +341,31 @@ fn stalled_subscriber_is_reported_to_javascript() {
     let is_reported =
         |event: &NetEvent| matches!(event, NetEvent::Drained { connection, unsent: 1.. } if *connection == reader.number);
     assert!(server.events.iter().any(is_reported));
+}
+
+#[test]
+fn message_needs_a_write_grant_once_grants_are_required() {
+    let mut server = WebSocketFixture::seeded(20);
+    server.fixture.fast_path.require_grants();
+    let client = server.connect();
+    let is_served = |server: &mut WebSocketFixture| {
+        client.send(&message(7, &[(0, batch(1))]));
+        server.settle();
+        let is_served = server.js_frames.is_empty();
+        assert_eq!(client.messages().len(), usize::from(is_served));
+        server.process_in_js(SlowPathState::Idle);
+        is_served
+    };
+    server.fixture.fast_path.grant(Protocol::Kafka, client.number, TOPIC, Access::Write);
+    server.fixture.fast_path.grant(Protocol::WebSocket, client.number, TOPIC, Access::Read);
+    assert!(!is_served(&mut server));
+    for revokes_all in [false, true] {
+        server.fixture.fast_path.grant(Protocol::WebSocket, client.number, TOPIC, Access::Write);
+        assert!(is_served(&mut server));
+        match revokes_all {
+            true => server.fixture.fast_path.revoke_all_grants(),
+            false => server.fixture.fast_path.revoke_grants(Protocol::WebSocket, client.number),
+        }
+        assert!(!is_served(&mut server));
+    }
 }

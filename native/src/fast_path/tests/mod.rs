@@ -3,6 +3,7 @@ mod fake_javascript;
 mod fetch;
 mod fixture;
 mod frames;
+mod grants;
 mod handover;
 mod messages;
 mod produce;

@@ -1,5 +1,6 @@
 import type { ClusterView, Failure, TransactionVersion } from '../../../model/ports.js';
 import { failed, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
 import { produce } from '../../../wire/kafka/schema/00-produce.js';
@@ -45,6 +46,13 @@ export const produceHandler = apiHandler(produce, (context, request, respond, ve
   const { transactionalId } = request;
   const transactionVersion: TransactionVersion = version >= newFlowFrom ? 2 : 0;
   const plan = planOf(context, request, version);
+  if (context.access.isEnforced && transactionalId === null) {
+    const { routing } = context.operations;
+    context.grants.offer(
+      'write',
+      plan.entries.flatMap(({ topic }) => routing.topic(topic) ?? []),
+    );
+  }
   const produceRequest = {
     // acks=0 runs as acks=1, so that a rejection can still be reported by closing the connection.
     acks: acks === 'all' ? 'all' : 'leader',
@@ -123,7 +131,7 @@ function isZstd(batch: Uint8Array | null): boolean {
 }
 
 /** Builds the entries for the produce operation, and a function that maps its results back to the request's partitions. */
-function planOf({ operations, sequenceGuard }: RequestContext, { topicData }: Request, version: number) {
+function planOf({ operations, sequenceGuard, access }: RequestContext, { topicData, transactionalId }: Request, version: number) {
   const entries: ProduceEntry[] = [];
   const { view } = operations.routing;
   let isReplicated = false;
@@ -132,9 +140,12 @@ function planOf({ operations, sequenceGuard }: RequestContext, { topicData }: Re
     operations.produce.count.rejected(failure.error);
     return failure;
   };
+  const transactionDenial = transactionalId === null ? undefined : access.check(actions.transact(transactionalId));
   const slots = topicData.map(({ name, topicId, partitionData }) => {
     const isById = version >= topicIdsFrom;
     const topic = resolveTopicName(operations.routing, { name, topicId, isById });
+    const denial = transactionDenial ?? (topic.ok ? access.check(actions.produce(topic.value)) : undefined);
+    if (denial !== undefined) return partitionData.map(() => reject(denial));
     const sequenceCheck = (index: number, batch: Uint8Array, leaderEpoch?: number, isStillLeader?: () => boolean) =>
       sequenceGuard.checkFor(`${isById ? topicId : name} ${index}`, batch, leaderEpoch, isStillLeader);
     if (!topic.ok) {

@@ -1,9 +1,12 @@
 import type { Offset } from '../../../model/offset.js';
-import type { ClusterView, Isolation } from '../../../model/ports.js';
+import type { ClusterView, Failure, Isolation } from '../../../model/ports.js';
+import { failed, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import { effectiveConfig } from '../../../model/topic-config.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { fetch as fetchApi } from '../../../wire/kafka/schema/01-fetch.js';
+import type { Access } from '../../authorization/access.js';
 import type { Fetch } from '../../operations/fetch.js';
 import type { FetchEntry, FetchResult } from '../../operations/fetch-types.js';
 import type { RoutedPartition, Routing } from '../../routing.js';
@@ -20,8 +23,14 @@ const leaderHintsFrom = 16;
 
 export const fetchHandler = apiHandler(fetchApi, (context, request, respond, version) => {
   context.runInOrder(() => {
+    const { access, grants } = context;
     const { clock, fetch } = context.operations;
-    const fetchContext = context.sessions.resolve(request, version >= topicIdsFrom, clock.monotonicMs());
+    const fetchContext = context.sessions.resolve(
+      request,
+      version >= topicIdsFrom,
+      clock.monotonicMs(),
+      access.requester.principal.name,
+    );
     if (!fetchContext.ok) {
       respond({ errorCode: fetchContext.error, sessionId: 0, responses: [] });
       return noop;
@@ -36,10 +45,21 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       sizeMin: hasErrors || plan.entries.length === 0 ? 0 : request.minBytes,
       waitMs: plan.entries.length === 0 || hasErrors ? 0 : Math.min(request.maxWaitMs, waitMsMax),
     };
-    return fetch.start(fetchRequest, ({ results, release }) => {
+    if (access.isEnforced && request.sessionId === 0)
+      grants.offer(
+        'read',
+        plan.entries.map(({ routed }) => routed.topic),
+      );
+    const stopWatching = access.watch(
+      () => plan.entries.map(({ routed }) => actions.consume(routed.topic.name)),
+      () => stop({ needsResults: true }),
+    );
+    const stop = fetch.start(fetchRequest, ({ results, release }) => {
+      stopWatching();
       const { responses, nodeEndpoints } = withLeaderHints(context, plan.mapResults(results, isolation), version);
       respond({ ...fetchContext.value.buildResponse(responses, clock.monotonicMs()), nodeEndpoints }, release);
     });
+    return stop;
   });
 });
 
@@ -76,8 +96,10 @@ function isZstd(view: ClusterView, name: string): boolean {
 /** The source of a partition's response: the index of a fetch entry, or an error code determined before reading. */
 type ResponseSource = { readonly entry: number } | { readonly code: number };
 
-function planOf({ operations: { routing, fetch } }: RequestContext, topics: readonly TopicRequest[], version: number) {
+function planOf({ operations: { routing, fetch }, access }: RequestContext, topics: readonly TopicRequest[], version: number) {
   const entries: FetchEntry[] = [];
+  /** For each requested topic, its name if the client may read it. */
+  const allowedNames: (string | undefined)[] = [];
   let hasRejections = false;
   /** Adds a fetch entry and returns 0, or returns an error code. */
   const add = (name: string, partitionRequest: PartitionRequest): number => {
@@ -91,7 +113,8 @@ function planOf({ operations: { routing, fetch } }: RequestContext, topics: read
     return 0;
   };
   const sources = topics.map(({ topic: name, topicId, partitions }) => {
-    const topic = resolveTopicName(routing, { name, topicId, isById: version >= topicIdsFrom });
+    const topic = readable(access, resolveTopicName(routing, { name, topicId, isById: version >= topicIdsFrom }));
+    allowedNames.push(topic.ok ? topic.value : undefined);
     return partitions.map((partition): ResponseSource => {
       const code = topic.ok ? add(topic.value, partition) : codeOf(topic.error);
       if (code === 0) return { entry: entries.length - 1 };
@@ -100,14 +123,24 @@ function planOf({ operations: { routing, fetch } }: RequestContext, topics: read
     });
   });
   const mapResults = (results: FetchResult['results'], isolation: Isolation): readonly TopicResponse[] =>
-    topics.map(({ topic, topicId, partitions }, at) => ({
-      topic,
-      topicId,
-      partitions: partitions.map((partition, index) =>
-        partitionResponse({ routing, fetch, entries, results, isolation }, partition, sources[at]?.[index]),
-      ),
-    }));
+    topics.map(({ topic, topicId, partitions }, at) => {
+      // The ACLs may have changed while the fetch waited.
+      const name = allowedNames[at];
+      const denial = name === undefined ? undefined : access.check(actions.consume(name));
+      const sourceOf = (index: number) => (denial === undefined ? sources[at]?.[index] : { code: codeOf(denial) });
+      const outcome = { routing, fetch, entries, results, isolation };
+      return {
+        topic,
+        topicId,
+        partitions: partitions.map((partition, index) => partitionResponse(outcome, partition, sourceOf(index))),
+      };
+    });
   return { entries, hasRejections, mapResults };
+}
+
+function readable(access: Access, topic: Result<string, Failure>): Result<string, Failure> {
+  const denial = topic.ok ? access.check(actions.consume(topic.value)) : undefined;
+  return denial === undefined ? topic : failed(denial);
 }
 
 interface Outcome {

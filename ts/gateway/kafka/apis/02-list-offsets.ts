@@ -1,12 +1,13 @@
 import type { Failure, FoundOffset, Isolation, PartitionDescription } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
 import { listOffsets } from '../../../wire/kafka/schema/02-list-offsets.js';
 import { visibleEndOf } from '../../isolation.js';
 import { newestRecord } from '../../operations/newest-record.js';
 import type { RoutedPartition } from '../../routing.js';
-import { eachPartition } from './each-partition.js';
+import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';
 import { findLed } from './leadership.js';
 
@@ -34,8 +35,12 @@ const minVersions: ReadonlyMap<number, number> = new Map([
 
 export const listOffsetsHandler = apiHandler(listOffsets, (context, { topics, isolationLevel }, respond, version) => {
   const isolation = isolationOf(isolationLevel);
-  eachPartition(
+  eachAllowedPartition(
     topics,
+    {
+      denialOf: ({ name }) => context.access.check(actions.describeTopic(name)),
+      denied: ({ partitionIndex }, denial) => errorResponse(partitionIndex, codeOf(denial)),
+    },
     ({ name }, partition, report: Report) => {
       const reportForVersion: Report = (response) => report(forVersion(response, version));
       if (isSupported(partition.timestamp, version)) find(context, name, partition, isolation, reportForVersion);

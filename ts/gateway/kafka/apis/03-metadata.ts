@@ -1,11 +1,12 @@
 import type { TopicId } from '../../../model/ids.js';
 import { isInternalTopic } from '../../../model/internal-topics.js';
 import type { ClusterView, Failure, PartitionRoute, TopicRoute } from '../../../model/ports.js';
+import { actions } from '../../../model/security/actions.js';
 import { topicNameError } from '../../../model/topic-name.js';
 import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
 import { metadata } from '../../../wire/kafka/schema/03-metadata.js';
 import { Brokers } from '../brokers.js';
-import { allClusterOperations, allTopicOperations } from './authorized.js';
+import { authorizedClusterOperations, authorizedOperationsOn } from './authorized.js';
 import { distinct } from './distinct.js';
 import { apiHandler, codeOf, type RequestContext } from './handler.js';
 import { partitionMetadata } from './partitions.js';
@@ -29,7 +30,8 @@ export const metadataHandler = apiHandler(metadata, (context, request, respond, 
     (view) => routesOf(view, requested),
     () => {
       if (requested !== undefined) return find(context, requested, request.allowAutoTopicCreation, respondWith);
-      const topics = [...context.operations.routing.view.topics()];
+      const { operations, access } = context;
+      const topics = [...operations.routing.view.topics()].filter(({ name }) => access.allows(actions.describeTopic(name)));
       respondWith(topics.map((topic) => ({ name: topic.name, topicId: topic.topicId, found: topic })));
     },
   );
@@ -43,13 +45,22 @@ function* routesOf(view: ClusterView, requested: readonly RequestedTopic[] | und
 function responseOf(context: RequestContext, request: Request, lookups: readonly TopicLookup[], version: number): Response {
   const { view } = context.operations.routing;
   const brokers = new Brokers(view, context.listener);
-  const topicAuthorizedOperations = request.includeTopicAuthorizedOperations ? allTopicOperations : undefined;
+  const { access } = context;
+  const operationsOn = ({ name, found }: TopicLookup) => {
+    const isDenied = 'error' in found && found.error === 'topic-authorization-failed';
+    return request.includeTopicAuthorizedOperations && name !== null && !isDenied
+      ? authorizedOperationsOn(access, 'topic', name)
+      : undefined;
+  };
   return {
     brokers: brokers.live,
     clusterId: view.clusterId,
     controllerId: brokers.controllerId,
-    topics: lookups.map((each) => ({ ...topicMetadata(each, brokers, view.nodeId, version), topicAuthorizedOperations })),
-    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? allClusterOperations : undefined,
+    topics: lookups.map((each) => ({
+      ...topicMetadata(each, brokers, view.nodeId, version),
+      topicAuthorizedOperations: operationsOn(each),
+    })),
+    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? authorizedClusterOperations(access) : undefined,
   };
 }
 
@@ -60,7 +71,7 @@ interface RequestedTopic {
 
 /** Looks up, and possibly auto-creates, each topic independently, so that one failure does not affect the others. */
 function find(
-  { operations: { routing, missing } }: RequestContext,
+  { operations: { routing, missing }, access }: RequestContext,
   requested: readonly RequestedTopic[],
   createsMissing: boolean,
   done: (lookups: readonly TopicLookup[]) => void,
@@ -75,19 +86,30 @@ function find(
     // Clients that look up a topic by id send an empty name instead of null.
     if (name === null || topicId !== noTopicId) {
       const topic = routing.view.topicById(topicId);
-      lookups[index] = { name: topic?.name ?? null, topicId, found: topic ?? noTopicOf(topicId) };
+      const denial = topic && access.check(actions.describeTopic(topic.name));
+      if (denial === undefined) lookups[index] = { name: topic?.name ?? null, topicId, found: topic ?? noTopicOf(topicId) };
+      else lookups[index] = { name: null, topicId, found: denial };
+      continue;
+    }
+    const isToBeCreated = createsMissing && !isInternalTopic(name) && missing.isMissing(name);
+    const denial =
+      access.check(actions.describeTopic(name)) ??
+      (isToBeCreated && routing.view.autoCreateTopics ? access.check(actions.createTopic(name)) : undefined);
+    if (denial !== undefined) {
+      lookups[index] = { name, topicId: noTopicId, found: denial };
       continue;
     }
     const recordResult = (failure?: Failure) => {
       const topic = routing.topic(name);
       lookups[index] = { name, topicId: noTopicId, found: topic ?? failure ?? noTopicNamed(name) };
     };
-    if (!createsMissing || isInternalTopic(name) || !missing.isMissing(name)) {
+    if (!isToBeCreated) {
       recordResult();
       continue;
     }
     waiting += 1;
     const rejection = missing.ensure(name, (failure) => {
+      access.recordChange('auto-create-topic', { topic: name }, failure?.error);
       recordResult(failure !== undefined && isControllerOutage(failure) ? { error: 'leader-not-available' } : failure);
       completeOne();
     });

@@ -1,5 +1,7 @@
+import { actions } from '../../../model/security/actions.js';
 import { offsetCommit } from '../../../wire/kafka/schema/08-offset-commit.js';
 import { commitOffsets } from '../../operations/commit-offsets.js';
+import { AuthorizedItems, errorPerPartition, topicDenial } from './authorized.js';
 import { groupCode, orUndefined, partitionCommitOf, topicForResponse, topicFromRequest } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
@@ -8,12 +10,13 @@ const retentionUpTo = 4;
 const knowsMissingGroupsFrom = 9;
 const topicIdsFrom = 10;
 
-export const offsetCommitHandler = apiHandler(offsetCommit, ({ operations }, request, respond, version) => {
+export const offsetCommitHandler = apiHandler(offsetCommit, (context, request, respond, version) => {
   const topics = request.topics.map((topic) => ({
     ...topicFromRequest(topic, version, topicIdsFrom),
     partitions: topic.partitions.map(partitionCommitOf),
   }));
   const hasRetention = version <= retentionUpTo && request.retentionTimeMs >= 0;
+  const authorized = new AuthorizedItems(topics, (topic) => topicDenial(context, actions.consume, topic));
   const commit = {
     groupId: request.groupId,
     memberId: request.memberId,
@@ -21,9 +24,10 @@ export const offsetCommitHandler = apiHandler(offsetCommit, ({ operations }, req
     generationId: request.generationIdOrMemberEpoch,
     retentionMs: hasRetention ? request.retentionTimeMs : undefined,
     supportsGroupIdNotFound: version >= knowsMissingGroupsFrom,
-    topics,
+    topics: authorized.allowed,
   };
-  commitOffsets(operations, commit, (outcomes) =>
+  commitOffsets(context.operations, commit, (ofAllowed) => {
+    const outcomes = authorized.merge(ofAllowed, errorPerPartition);
     respond({
       topics: topics.map((topic, at) => ({
         ...topicForResponse(topic),
@@ -31,6 +35,6 @@ export const offsetCommitHandler = apiHandler(offsetCommit, ({ operations }, req
           return { partitionIndex: partition, errorCode: groupCode(outcomes[at]?.[index]) };
         }),
       })),
-    }),
-  );
+    });
+  });
 });

@@ -1,15 +1,16 @@
-import type { GroupRejection } from '../../../model/group-requests.js';
 import type { TopicId } from '../../../model/ids.js';
-import type { Result } from '../../../model/result.js';
+import { failed, ok, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
 import { offsetFetch } from '../../../wire/kafka/schema/09-offset-fetch.js';
 import { type FetchedTopic, type FetchOffsets, fetchOffsets } from '../../operations/fetch-offsets.js';
 import { mapBounded } from '../../operations/map-bounded.js';
-import type { Operations } from '../../operations/operations.js';
+import type { PartitionError } from '../../operations/partition-requests.js';
+import { AuthorizedItems, topicDenial } from './authorized.js';
 import { distinct, distinctPartitions } from './distinct.js';
 import { groupCode, topicForResponse, topicFromRequest } from './group-codes.js';
-import { apiHandler } from './handler.js';
+import { apiHandler, type RequestContext } from './handler.js';
 import { findDuplicates } from './outcome.js';
 
 const groupErrorFrom = 2;
@@ -17,12 +18,12 @@ const groupsFrom = 8;
 const topicIdsFrom = 10;
 
 type Request = Decoded<typeof offsetFetch.request.fields>;
-type Fetched = Result<readonly FetchedTopic[], GroupRejection>;
+type Fetched = Result<readonly FetchedTopic[], { readonly error: PartitionError }>;
 type GroupResponse = NonNullable<Encodable<typeof offsetFetch.response.fields>['groups']>[number];
 
-export const offsetFetchHandler = apiHandler(offsetFetch, ({ operations }, request, respond, version) => {
+export const offsetFetchHandler = apiHandler(offsetFetch, (context, request, respond, version) => {
   if (version >= groupsFrom) {
-    fetchGroups(operations, request, version, (groups) => respond({ groups }));
+    fetchGroups(context, request, version, (groups) => respond({ groups }));
     return;
   }
   // Versions 0 and 1 have no null topic list, so they cannot request all topics.
@@ -31,7 +32,7 @@ export const offsetFetchHandler = apiHandler(offsetFetch, ({ operations }, reque
     topics: topicsIn(request.topics, version),
     requiresStable: request.requireStable,
   };
-  fetchOffsets(operations, requested, (fetched) => {
+  fetchAllowed(context, requested, (fetched) => {
     const { topics, errorCode } = groupResponse(fetched);
     const fitsGroupErrorCode = errorCode === 0 || version >= groupErrorFrom;
     respond({ errorCode, topics: fitsGroupErrorCode ? topics : topicsWithError(requested.topics ?? [], errorCode) });
@@ -41,7 +42,7 @@ export const offsetFetchHandler = apiHandler(offsetFetch, ({ operations }, reque
 const duplicateGroup = { topics: [], errorCode: kafkaErrors.INVALID_REQUEST.code };
 
 function fetchGroups(
-  operations: Operations,
+  context: RequestContext,
   { groups, requireStable }: Request,
   version: number,
   done: (groups: readonly GroupResponse[]) => void,
@@ -53,10 +54,31 @@ function fetchGroups(
       const member = memberId || memberEpoch >= 0 ? { memberId: memberId ?? '', memberEpoch } : undefined;
       const requested = { groupId, member, topics: topicsIn(topics, version), requiresStable: requireStable };
       if (duplicates.has(groupId)) report({ groupId, ...duplicateGroup });
-      else fetchOffsets(operations, requested, (fetched) => report({ groupId, ...groupResponse(fetched) }));
+      else fetchAllowed(context, requested, (fetched) => report({ groupId, ...groupResponse(fetched) }));
     },
     done,
   );
+}
+
+/** A request for all topics gets only those that the client may describe. */
+function fetchAllowed(context: RequestContext, request: FetchOffsets, done: (fetched: Fetched) => void): void {
+  const { operations, access } = context;
+  const denial = access.check(actions.describeGroup(request.groupId));
+  if (denial !== undefined) {
+    done(failed(denial));
+    return;
+  }
+  const topics =
+    request.topics && new AuthorizedItems(request.topics, (topic) => topicDenial(context, actions.describeTopic, topic));
+  fetchOffsets(operations, { ...request, topics: topics?.allowed }, (fetched) => {
+    if (!fetched.ok) return done(fetched);
+    if (topics === undefined) return done(ok(fetched.value.filter(({ name }) => access.allows(actions.describeTopic(name)))));
+    const merged = topics.merge(fetched.value, (topic, { error }) => ({
+      ...topic,
+      partitions: topic.partitions.map((partition) => ({ partition, committed: undefined, error })),
+    }));
+    done(ok(merged));
+  });
 }
 
 function topicsIn(

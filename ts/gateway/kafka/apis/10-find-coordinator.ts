@@ -1,8 +1,10 @@
 import { noNode } from '../../../model/cluster.js';
+import { actions } from '../../../model/security/actions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { findCoordinator } from '../../../wire/kafka/schema/10-find-coordinator.js';
 import { Brokers } from '../brokers.js';
-import { apiHandler, messageOf, type RequestContext } from './handler.js';
+import { AuthorizedItems } from './authorized.js';
+import { apiHandler, codeOf, messageOf, type RequestContext } from './handler.js';
 
 const keyTypes = { group: 0, transaction: 1 } as const;
 const batchedFrom = 4;
@@ -17,10 +19,17 @@ interface Found {
 
 export const findCoordinatorHandler = apiHandler(findCoordinator, (context, request, respond, version) => {
   const keys = version < batchedFrom ? [request.key] : request.coordinatorKeys;
-  prepare(context, request.keyType, keys, (find) => {
-    if (version < batchedFrom) respond(find(request.key));
-    else respond({ coordinators: keys.map((key) => ({ key, ...find(key) })) });
-  });
+  const actionOn = request.keyType === keyTypes.group ? actions.describeGroup : actions.describeTransaction;
+  const isKnownType = request.keyType === keyTypes.group || request.keyType === keyTypes.transaction;
+  const authorized = new AuthorizedItems(keys, (key) => (isKnownType ? context.access.check(actionOn(key)) : undefined));
+  const finish = (ofAllowed: readonly Found[]) => {
+    const found = authorized.merge(ofAllowed, (_, denial) => errorResult(codeOf(denial), messageOf(denial)));
+    if (version < batchedFrom) respond(found[0]);
+    else respond({ coordinators: found.map((each, index) => ({ key: keys[index] ?? '', ...each })) });
+  };
+  // A client without any permission must not cause the coordinators' topic to be created.
+  if (authorized.allowed.length === 0) finish([]);
+  else prepare(context, request.keyType, authorized.allowed, (find) => finish(authorized.allowed.map(find)));
 });
 
 /** Passes a function that finds a key's coordinator to `done`, once the coordinators' topic exists. */

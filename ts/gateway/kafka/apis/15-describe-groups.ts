@@ -1,32 +1,43 @@
+import type { Failure } from '../../../model/errors.js';
 import type { GroupResponse } from '../../../model/group-requests.js';
+import { failed, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { describeGroups } from '../../../wire/kafka/schema/15-describe-groups.js';
 import { mapBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
+import { groupOperationsField } from './group-access.js';
 import { groupCode } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
 const missingIsErrorFrom = 6;
-/** Kafka's authorized-operations bits for READ, DELETE and DESCRIBE. There is no access control yet. */
-const allOperations = (1 << 3) | (1 << 6) | (1 << 8);
 
-export const describeGroupsHandler = apiHandler(describeGroups, ({ operations }, request, respond, version) => {
+type Described = GroupResponse<'describe'> | Result<never, Failure>;
+
+export const describeGroupsHandler = apiHandler(describeGroups, ({ operations, access }, request, respond, version) => {
   const { includeAuthorizedOperations } = request;
   const groups = distinct(request.groups, (groupId) => groupId);
-  const authorized = includeAuthorizedOperations ? { authorizedOperations: allOperations } : {};
-  mapBounded<string, GroupResponse<'describe'>>(
+  const authorized = (groupId = '') => groupOperationsField(access, groupId, includeAuthorizedOperations);
+  mapBounded<string, Described>(
     groups,
-    (groupId, done) => operations.groups.send('describe', { groupId }, done),
+    (groupId, done) => {
+      const denial = access.check(actions.describeGroup(groupId));
+      if (denial === undefined) operations.groups.send('describe', { groupId }, done);
+      else done(failed(denial));
+    },
     (described) =>
       respond({
-        groups: described.map((each, index) => ({ ...groupResponse(groups[index] ?? '', each, version), ...authorized })),
+        groups: described.map((each, index) => ({
+          ...groupResponse(groups[index] ?? '', each, version),
+          ...authorized(groups[index]),
+        })),
       }),
   );
 });
 
 const unknown = { groupState: '', protocolType: '', protocolData: '', members: [] } as const;
 
-function groupResponse(groupId: string, described: GroupResponse<'describe'>, version: number) {
+function groupResponse(groupId: string, described: Described, version: number) {
   if (!described.ok) return { errorCode: groupCode(described.error.error), groupId, ...unknown };
   const { state, protocolType, protocolName, members } = described.value;
   const isMissing = state === 'Dead' && version >= missingIsErrorFrom;

@@ -1,9 +1,12 @@
 import type { Assignments, NewTopic, TopicRoute } from '../../../model/ports.js';
 import { failed, ok, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import { checkTopicConfigs } from '../../../model/topic-config.js';
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { createTopics } from '../../../wire/kafka/schema/19-create-topics.js';
+import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { topicEntries } from './config-entries.js';
 import { distinct } from './distinct.js';
@@ -13,17 +16,26 @@ import { findDuplicates, type Outcome, outcomeOf, rejected, succeeded } from './
 type Request = Decoded<typeof createTopics.request.fields>;
 type RequestedTopic = Request['topics'][number];
 
-export const createTopicsHandler = apiHandler(createTopics, ({ operations }, { topics, validateOnly }, respond) => {
+export const createTopicsHandler = apiHandler(createTopics, ({ operations, access }, { topics, validateOnly }, respond) => {
   const duplicates = findDuplicates(topics.map(({ name }) => name));
   const distinctTopics = distinct(topics, ({ name }) => name);
   const created = mapBoundedAsync(distinctTopics, async (requested) => {
     const { name } = requested;
     if (duplicates.has(name)) return { name, ...rejected('INVALID_REQUEST', 'Duplicate topic name.') };
+    const denial = access.check(actions.createTopic(name));
+    if (denial !== undefined) return { name, ...outcomeOf(denial) };
     const topic = newTopicOf(requested);
     if (!topic.ok) return { name, ...topic.error };
-    const result = await operations.commands.createTopic(topic.value, validateOnly);
+    const result = await auditedCommands(operations.commands, access).createTopic(topic.value, validateOnly);
     if (!result.ok) return { name, ...outcomeOf(result.error) };
-    return { name, ...succeeded, ...descriptionOf(operations, result.value, topic.value, validateOnly) };
+    const description = descriptionOf(operations, result.value, topic.value, validateOnly);
+    if (access.allows(actions.describeTopicConfigs(name))) return { name, ...succeeded, ...description };
+    return {
+      name,
+      ...succeeded,
+      topicId: description.topicId,
+      topicConfigErrorCode: kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code,
+    };
   });
   void created.then((results) => respond({ topics: results.map(withDefaultConfigs) }));
 });

@@ -1,7 +1,9 @@
 import type { TopicId } from '../../../model/ids.js';
+import { type Action, actions } from '../../../model/security/actions.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { deleteTopics } from '../../../wire/kafka/schema/20-delete-topics.js';
+import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { apiHandler, type RequestContext } from './handler.js';
@@ -12,7 +14,8 @@ interface RequestedTopic {
   readonly topicId: TopicId;
 }
 
-export const deleteTopicsHandler = apiHandler(deleteTopics, ({ operations }, request, respond) => {
+export const deleteTopicsHandler = apiHandler(deleteTopics, (context, request, respond) => {
+  const { operations, access } = context;
   const requested = requestedTopics(request);
   const duplicates = findDuplicates(requested.map(keyOf));
   const deleted = mapBoundedAsync(distinct(requested, keyOf), async (each) => {
@@ -21,8 +24,9 @@ export const deleteTopicsHandler = apiHandler(deleteTopics, ({ operations }, req
     const topicId = each.name === null ? each.topicId : (routing.topic(each.name)?.topicId ?? noTopicId);
     const outcome = duplicates.has(keyOf(each))
       ? rejected('INVALID_REQUEST', 'Duplicate topic name or id.')
-      : await deleteOne(operations, each, resolvedName);
-    return { name: resolvedName, topicId, ...outcome };
+      : await deleteOne(context, each, resolvedName);
+    const isVisible = resolvedName === null || access.allows(seeTopic(resolvedName));
+    return { ...(isVisible ? { name: resolvedName, topicId } : each), ...outcome };
   });
   void deleted.then((responses) => respond({ responses }));
 });
@@ -36,8 +40,13 @@ function keyOf({ name, topicId }: RequestedTopic): string {
   return name === null ? `id ${topicId}` : `name ${name}`;
 }
 
+/** Whatever allows deleting every topic also reveals them. */
+function seeTopic(name: string): Action {
+  return { ...actions.deleteTopic(name), ...actions.describeTopic(name) };
+}
+
 async function deleteOne(
-  { commands }: RequestContext['operations'],
+  { operations, access }: RequestContext,
   { name, topicId }: RequestedTopic,
   resolvedName: string | null,
 ): Promise<Outcome> {
@@ -45,6 +54,14 @@ async function deleteOne(
     return rejected('INVALID_REQUEST', 'You may not specify both topic name and topic id.');
   if (name === null && topicId === noTopicId) return rejected('INVALID_REQUEST', 'Neither topic name nor id were specified.');
   if (resolvedName === null) return outcomeOf({ error: 'stale-topic-id' });
+  const hidden = access.check(seeTopic(resolvedName));
+  if (hidden !== undefined) return outcomeOf(hidden);
+  // As in Kafka, a client that may describe a missing topic learns that it is missing.
+  const isMissing = operations.routing.topic(resolvedName) === undefined;
+  if (isMissing && !access.allows(actions.deleteTopic(resolvedName))) return outcomeOf({ error: 'unknown-topic' });
+  const denial = access.check(actions.deleteTopic(resolvedName));
+  if (denial !== undefined) return outcomeOf(denial);
+  const commands = auditedCommands(operations.commands, access);
   const result = await (name === null ? commands.deleteTopic(resolvedName, topicId) : commands.deleteTopic(resolvedName));
   return result.ok ? succeeded : outcomeOf(result.error);
 }

@@ -1,10 +1,11 @@
 import { type Offset, offset as offsetOf } from '../../../model/offset.js';
 import type { Failure } from '../../../model/ports.js';
 import { failed, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import type { Encodable } from '../../../wire/kafka/field.js';
 import { deleteRecords } from '../../../wire/kafka/schema/21-delete-records.js';
 import { deleteRecords as deleteRecordsOperation } from '../../operations/delete-records.js';
-import { eachPartition } from './each-partition.js';
+import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, codeOf } from './handler.js';
 import { isLedElsewhere, notLeader, routeIn } from './leadership.js';
 
@@ -13,9 +14,13 @@ const everything = -1;
 
 type Response = Encodable<typeof deleteRecords.response.fields>['topics'][number]['partitions'][number];
 
-export const deleteRecordsHandler = apiHandler(deleteRecords, ({ operations }, { topics }, respond) => {
-  eachPartition(
+export const deleteRecordsHandler = apiHandler(deleteRecords, ({ operations, access }, { topics }, respond) => {
+  eachAllowedPartition(
     topics,
+    {
+      denialOf: ({ name }) => access.check(actions.deleteRecords(name)),
+      denied: ({ partitionIndex }, denial): Response => ({ partitionIndex, lowWatermark: -1, errorCode: codeOf(denial) }),
+    },
     ({ name }, { partitionIndex, offset }, report: (response: Response) => void) => {
       const onResult = (result: Result<Offset, Failure>) =>
         report({
@@ -27,7 +32,11 @@ export const deleteRecordsHandler = apiHandler(deleteRecords, ({ operations }, {
       if (isLedElsewhere(view, routeIn(view, name, partitionIndex))) return onResult(failed(notLeader));
       if (offset < everything) return onResult(failed({ error: 'offset-out-of-range' }));
       const before = offset === everything ? undefined : offsetOf(offset);
-      deleteRecordsOperation(operations.routing, { topic: name, partition: partitionIndex, before }, onResult);
+      const deletion = { topic: name, partition: partitionIndex, before };
+      deleteRecordsOperation(operations.routing, deletion, (result) => {
+        access.recordChange('delete-records', deletion, result.ok ? undefined : result.error.error);
+        onResult(result);
+      });
     },
     (responses) => respond({ topics: topics.map(({ name }, index) => ({ name, partitions: responses[index] ?? [] })) }),
   );

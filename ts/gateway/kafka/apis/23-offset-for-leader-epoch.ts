@@ -1,15 +1,20 @@
 import type { Failure } from '../../../model/ports.js';
-import { ok, type Result } from '../../../model/result.js';
+import { failed, ok, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import type { Encodable } from '../../../wire/kafka/field.js';
 import { offsetForLeaderEpoch } from '../../../wire/kafka/schema/23-offset-for-leader-epoch.js';
 import { type EpochEnd, endOfEpoch } from '../../operations/end-of-epoch.js';
-import { eachPartition } from './each-partition.js';
+import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, consumerCodeOf } from './handler.js';
 import { findLed } from './leadership.js';
 
-export const offsetForLeaderEpochHandler = apiHandler(offsetForLeaderEpoch, ({ operations }, { topics }, respond) => {
-  eachPartition(
+export const offsetForLeaderEpochHandler = apiHandler(offsetForLeaderEpoch, ({ operations, access }, { topics }, respond) => {
+  eachAllowedPartition(
     topics,
+    {
+      denialOf: ({ topic }) => access.check({ ...actions.describeTopic(topic), alternative: actions.actAsBroker }),
+      denied: ({ partition }, denial) => responseOf(partition, failed(denial)),
+    },
     ({ topic }, { partition, currentLeaderEpoch, leaderEpoch }, report: (response: Response) => void) => {
       const found = findLed(operations.routing, topic, partition, currentLeaderEpoch);
       if (!found.ok) return report({ partition, errorCode: found.error });

@@ -1,4 +1,5 @@
 import { transactionsTopic } from '../../../model/internal-topics.js';
+import { actions } from '../../../model/security/actions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { addPartitionsToTxn } from '../../../wire/kafka/schema/24-add-partitions-to-txn.js';
 import { distinctPartitions } from './distinct.js';
@@ -9,7 +10,7 @@ import { transactionCodeOf } from './transaction-codes.js';
 const fencedFrom = 2;
 
 /** Adds all of the partitions or none. */
-export const addPartitionsToTxnHandler = apiHandler(addPartitionsToTxn, ({ operations }, request, respond, version) => {
+export const addPartitionsToTxnHandler = apiHandler(addPartitionsToTxn, ({ operations, access }, request, respond, version) => {
   const topics = distinctPartitions(request.v3AndBelowTopics);
   const respondWith = (codeFor: (topic: string, partition: number) => number) =>
     respond({
@@ -18,7 +19,9 @@ export const addPartitionsToTxnHandler = apiHandler(addPartitionsToTxn, ({ opera
         resultsByPartition: partitions.map((index) => ({ partitionIndex: index, partitionErrorCode: codeFor(name, index) })),
       })),
     });
+  const denied = new Set(topics.map(({ name }) => name).filter((name) => access.check(actions.produce(name)) !== undefined));
   const rejectionOf = (topic: string, partition: number) => {
+    if (denied.has(topic)) return kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code;
     if (topic === transactionsTopic) return kafkaErrors.INVALID_TOPIC_EXCEPTION.code;
     return routeIn(operations.routing.view, topic, partition) === undefined
       ? kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code

@@ -3,10 +3,9 @@ import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
 import { writeTxnMarkers } from '../../../wire/kafka/schema/27-write-txn-markers.js';
 import { mapBounded } from '../../operations/map-bounded.js';
-import type { Operations } from '../../operations/operations.js';
 import { distinctPartitions } from './distinct.js';
 import { eachPartition } from './each-partition.js';
-import { apiHandler, codeOf } from './handler.js';
+import { apiHandler, codeOf, type RequestContext } from './handler.js';
 import { findLed } from './leadership.js';
 
 type Marker = Decoded<typeof writeTxnMarkers.request.fields>['markers'][number];
@@ -14,7 +13,7 @@ type MarkerResponse = Encodable<typeof writeTxnMarkers.response.fields>['markers
 type PartitionResponse = MarkerResponse['topics'][number]['partitions'][number];
 
 /** Serves only the abort that `kafka-transactions.sh abort` sends. Coordinators write their markers through the peer port. */
-export const writeTxnMarkersHandler = apiHandler(writeTxnMarkers, ({ operations }, { markers }, respond) => {
+export const writeTxnMarkersHandler = apiHandler(writeTxnMarkers, (context, { markers }, respond) => {
   mapBounded<Marker, MarkerResponse>(
     markers,
     (marker, done) => {
@@ -22,7 +21,7 @@ export const writeTxnMarkersHandler = apiHandler(writeTxnMarkers, ({ operations 
       eachPartition(
         requested,
         ({ name: topic }, partition, report: (response: PartitionResponse) => void) =>
-          abort(operations, marker, { topic, partition }, (errorCode) => report({ partitionIndex: partition, errorCode })),
+          abort(context, marker, { topic, partition }, (errorCode) => report({ partitionIndex: partition, errorCode })),
         (responses) => {
           const topics = requested.map(({ name }, index) => ({ name, partitions: responses[index] ?? [] }));
           done({ producerId: marker.producerId, topics });
@@ -34,7 +33,7 @@ export const writeTxnMarkersHandler = apiHandler(writeTxnMarkers, ({ operations 
 });
 
 function abort(
-  { routing, transactions }: Operations,
+  { operations: { routing, transactions }, access }: RequestContext,
   marker: Marker,
   target: TopicPartition,
   done: (code: number) => void,
@@ -50,7 +49,11 @@ function abort(
       if (marker.producerEpoch !== producer.producerEpoch) return done(kafkaErrors.INVALID_PRODUCER_EPOCH.code);
       if (marker.coordinatorEpoch < producer.coordinatorEpoch) return done(kafkaErrors.TRANSACTION_COORDINATOR_FENCED.code);
       if (producer.transactionStart === undefined) return done(0);
-      transactions.abortOpen(target, producer, (aborted) => done(aborted.ok ? 0 : codeOf(aborted.error)));
+      transactions.abortOpen(target, producer, (aborted) => {
+        const details = { ...target, producerId: producer.producerId };
+        access.recordChange('abort-transaction', details, aborted.ok ? undefined : aborted.error.error);
+        done(aborted.ok ? 0 : codeOf(aborted.error));
+      });
     });
   }
 }

@@ -1,6 +1,8 @@
+import { actions } from '../../../model/security/actions.js';
 import { txnOffsetCommit } from '../../../wire/kafka/schema/28-txn-offset-commit.js';
 import { commitOffsets } from '../../operations/commit-offsets.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
+import { AuthorizedItems, errorPerPartition, topicDenial } from './authorized.js';
 import { groupCode, orUndefined, partitionCommitOf } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
@@ -8,13 +10,14 @@ const loadingFrom = 2;
 const abortableFrom = 4;
 const newFlowFrom = 5;
 
-export const txnOffsetCommitHandler = apiHandler(txnOffsetCommit, ({ operations }, request, respond, version) => {
+export const txnOffsetCommitHandler = apiHandler(txnOffsetCommit, (context, request, respond, version) => {
   const { groupId, memberId, generationId, transactionalId, producerId, producerEpoch } = request;
   const topics = request.topics.map(({ name, partitions }) => ({
     name,
     topicId: undefined,
     partitions: partitions.map(partitionCommitOf),
   }));
+  const authorized = new AuthorizedItems(topics, (topic) => topicDenial(context, actions.consume, topic));
   const commit = {
     groupId,
     memberId,
@@ -22,9 +25,10 @@ export const txnOffsetCommitHandler = apiHandler(txnOffsetCommit, ({ operations 
     generationId,
     supportsGroupIdNotFound: false,
     transaction: { transactionalId, producerId, producerEpoch, transactionVersion: version >= newFlowFrom ? 2 : 0 },
-    topics,
+    topics: authorized.allowed,
   } as const;
-  commitOffsets(operations, commit, (outcomes) =>
+  commitOffsets(context.operations, commit, (ofAllowed) => {
+    const outcomes = authorized.merge(ofAllowed, errorPerPartition);
     respond({
       topics: topics.map(({ name, partitions }, at) => ({
         name,
@@ -32,8 +36,8 @@ export const txnOffsetCommitHandler = apiHandler(txnOffsetCommit, ({ operations 
           return { partitionIndex: partition, errorCode: groupCode(forVersion(outcomes[at]?.[index], version)) };
         }),
       })),
-    }),
-  );
+    });
+  });
 });
 
 /** Replaces the errors that the client's version does not know. */

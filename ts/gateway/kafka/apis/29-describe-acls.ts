@@ -1,13 +1,34 @@
+import type { Failure } from '../../../model/errors.js';
+import type { Acl } from '../../../model/security/acl.js';
 import { describeAcls } from '../../../wire/kafka/schema/29-describe-acls.js';
+import { aclFields, filterOf } from './acl-codes.js';
 import { apiHandler } from './handler.js';
-import { rejected } from './outcome.js';
+import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
 
 /**
  * The response of a Kafka broker without an authorizer. Tools treat it as "no ACLs", whereas an unsupported API would make
  * them fail.
  */
-export const noAcls = rejected('SECURITY_DISABLED', 'No Authorizer is configured on the broker.');
+const noAcls = rejected('SECURITY_DISABLED', 'No Authorizer is configured on the broker.');
 
-export const describeAclsHandler = apiHandler(describeAcls, (_context, _request, respond) => {
-  respond({ ...noAcls, resources: [] });
+export function aclOutcomeOf(failure: Failure | undefined): Outcome {
+  if (failure === undefined) return succeeded;
+  return failure.error === 'security-disabled' ? noAcls : outcomeOf(failure);
+}
+
+export const describeAclsHandler = apiHandler(describeAcls, ({ operations, access }, filter, respond) => {
+  const listed = operations.acls.list(access, filterOf(filter));
+  respond(listed.ok ? { ...succeeded, resources: byPattern(listed.value) } : { ...aclOutcomeOf(listed.error), resources: [] });
 });
+
+function byPattern(acls: readonly Acl[]) {
+  type Fields = ReturnType<typeof aclFields>;
+  const patterns = new Map<string, Fields & { readonly acls: Fields[] }>();
+  for (const fields of acls.map(aclFields)) {
+    const key = `${fields.resourceType} ${fields.patternType} ${fields.resourceName}`;
+    const pattern = patterns.get(key) ?? { ...fields, acls: [] };
+    pattern.acls.push(fields);
+    patterns.set(key, pattern);
+  }
+  return [...patterns.values()];
+}

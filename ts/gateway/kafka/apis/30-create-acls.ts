@@ -1,7 +1,10 @@
 import { createAcls } from '../../../wire/kafka/schema/30-create-acls.js';
-import { noAcls } from './29-describe-acls.js';
+import { aclOutcomeOf } from './29-describe-acls.js';
+import { aclOfCreation } from './acl-codes.js';
 import { apiHandler } from './handler.js';
 
-export const createAclsHandler = apiHandler(createAcls, (_context, { creations }, respond) => {
-  respond({ results: creations.map(() => noAcls) });
+export const createAclsHandler = apiHandler(createAcls, ({ operations, access }, { creations }, respond) => {
+  void operations.acls.create(access, creations.map(aclOfCreation)).then((created) => {
+    respond({ results: creations.map((_, index) => aclOutcomeOf(created.ok ? created.value[index] : created.error)) });
+  });
 });

@@ -1,4 +1,5 @@
 import { isInternalTopic } from '../../../model/internal-topics.js';
+import { type Action, actions } from '../../../model/security/actions.js';
 import { topicNameError } from '../../../model/topic-name.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { describeConfigs } from '../../../wire/kafka/schema/32-describe-configs.js';
@@ -11,15 +12,22 @@ type Request = Decoded<typeof describeConfigs.request.fields>;
 type Resource = Request['resources'][number];
 type ConfigLookup = Outcome & { readonly configs: readonly ConfigEntry[] };
 
-export const describeConfigsHandler = apiHandler(describeConfigs, ({ operations }, request, respond) => {
+export const describeConfigsHandler = apiHandler(describeConfigs, ({ operations, access }, request, respond) => {
   const keyOf = ({ resourceType, resourceName }: Resource) => `${resourceType} ${resourceName}`;
   const results = distinct(request.resources, keyOf).map((resource) => {
-    const { configs, ...outcome } = lookUpConfigs(operations, resource);
+    const denial = access.check(actionOn(resource));
+    const { configs, ...outcome } =
+      denial === undefined ? lookUpConfigs(operations, resource) : { ...outcomeOf(denial), configs: [] };
     const { resourceType, resourceName } = resource;
     return { ...outcome, resourceType, resourceName, configs: selectConfigs(configs, resource, request) };
   });
   respond({ results });
 });
+
+function actionOn({ resourceType: type, resourceName: name }: Resource): Action {
+  if (type === resourceType.topic) return actions.describeTopicConfigs(name);
+  return type === resourceType.group ? actions.describeGroupConfigs(name) : actions.describeClusterConfigs;
+}
 
 /** Selects the requested configs. A null or empty key list selects all of them. */
 function selectConfigs(

@@ -1,17 +1,24 @@
+import { actions } from '../../../model/security/actions.js';
 import { createPartitions } from '../../../wire/kafka/schema/37-create-partitions.js';
+import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';
 import { findDuplicates, outcomeOf, rejected, succeeded } from './outcome.js';
 
-export const createPartitionsHandler = apiHandler(createPartitions, ({ operations }, { topics, validateOnly }, respond) => {
-  const duplicates = findDuplicates(topics.map(({ name }) => name));
-  const distinctTopics = distinct(topics, ({ name }) => name);
-  const grown = mapBoundedAsync(distinctTopics, async ({ name, count, assignments }) => {
-    if (duplicates.has(name)) return { name, ...rejected('INVALID_REQUEST', 'Duplicate topic name.') };
-    const replicas = assignments?.map(({ brokerIds }) => brokerIds);
-    const result = await operations.commands.addPartitions(name, count, validateOnly, replicas);
-    return { name, ...(result.ok ? succeeded : outcomeOf(result.error)) };
-  });
-  void grown.then((results) => respond({ results }));
-});
+export const createPartitionsHandler = apiHandler(
+  createPartitions,
+  ({ operations, access }, { topics, validateOnly }, respond) => {
+    const duplicates = findDuplicates(topics.map(({ name }) => name));
+    const distinctTopics = distinct(topics, ({ name }) => name);
+    const grown = mapBoundedAsync(distinctTopics, async ({ name, count, assignments }) => {
+      if (duplicates.has(name)) return { name, ...rejected('INVALID_REQUEST', 'Duplicate topic name.') };
+      const denial = access.check(actions.addPartitions(name));
+      if (denial !== undefined) return { name, ...outcomeOf(denial) };
+      const replicas = assignments?.map(({ brokerIds }) => brokerIds);
+      const result = await auditedCommands(operations.commands, access).addPartitions(name, count, validateOnly, replicas);
+      return { name, ...(result.ok ? succeeded : outcomeOf(result.error)) };
+    });
+    void grown.then((results) => respond({ results }));
+  },
+);

@@ -2,9 +2,9 @@ import type { LeaderElectionRequest, LeaderElectionResult } from '../../../model
 import type { Failure } from '../../../model/ports.js';
 import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
 import { electLeaders } from '../../../wire/kafka/schema/43-elect-leaders.js';
-import type { Operations } from '../../operations/operations.js';
+import { auditedCommands } from '../../authorization/audited-commands.js';
 import { distinctPartitions } from './distinct.js';
-import { apiHandler, codeOf } from './handler.js';
+import { apiHandler, codeOf, type RequestContext } from './handler.js';
 import { routeIn } from './leadership.js';
 import { outcomeOf, succeeded } from './outcome.js';
 
@@ -16,7 +16,7 @@ type Partitions = LeaderElectionRequest['partitions'];
 const electionKinds: readonly LeaderElectionRequest['kind'][] = ['preferred', 'unclean'];
 const topLevelErrorFrom = 1;
 
-export const electLeadersHandler = apiHandler(electLeaders, ({ operations }, request, respond, version) => {
+export const electLeadersHandler = apiHandler(electLeaders, (context, request, respond, version) => {
   const partitions = partitionsOf(request);
   const reject = (failure: Failure) =>
     respond({
@@ -25,7 +25,7 @@ export const electLeadersHandler = apiHandler(electLeaders, ({ operations }, req
     });
   const kind = electionKinds[request.electionType];
   if (kind === undefined) return reject({ error: 'invalid-request', message: `Unknown election type ${request.electionType}.` });
-  void elect(operations, kind, partitions).then((results) =>
+  void elect(context, kind, partitions).then((results) =>
     'error' in results ? reject(results) : respond({ errorCode: 0, replicaElectionResults: byTopic(results) }),
   );
 });
@@ -38,14 +38,15 @@ function partitionsOf({ topicPartitions }: Request): Partitions {
 
 /** Rejects unknown partitions here, so that the size of the forwarded command does not depend on what a client makes up. */
 async function elect(
-  { routing: { view }, commands }: Operations,
+  { operations, access }: RequestContext,
   kind: LeaderElectionRequest['kind'],
   requested: Partitions,
 ): Promise<readonly LeaderElectionResult[] | Failure> {
+  const { view } = operations.routing;
   const exists = ({ topic, partition }: NonNullable<Partitions>[number]) => routeIn(view, topic, partition) !== undefined;
   const failure: Failure = { error: 'unknown-partition' };
   const unknown = (requested ?? []).filter((each) => !exists(each)).map((each) => ({ ...each, failure }));
-  const elected = await commands.electLeaders(
+  const elected = await auditedCommands(operations.commands, access).electLeaders(
     requested === undefined ? { kind } : { kind, partitions: requested.filter(exists) },
   );
   return elected.ok ? [...elected.value, ...unknown] : elected.error;

@@ -1,4 +1,3 @@
-import { assert } from '../../../model/assert.js';
 import { failed, ok, type Result } from '../../../model/result.js';
 import {
   principalNameError,
@@ -21,9 +20,7 @@ type Alteration = Request['deletions'][number] | Request['upsertions'][number];
 export const alterUserScramCredentialsHandler = apiHandler(
   alterUserScramCredentials,
   (context, { deletions, upsertions }, respond) => {
-    const { operations, identity, clientId } = context;
-    const { principal } = identity;
-    assert(principal !== undefined, 'only authenticated requests are dispatched');
+    const { operations, access } = context;
     const alterations = [...deletions, ...upsertions];
     const duplicates = findDuplicates(alterations.map(({ name }) => name));
     const outcomes = new Map<string, Outcome>();
@@ -33,8 +30,7 @@ export const alterUserScramCredentialsHandler = apiHandler(
       outcomes.set(alteration.name, change.ok ? succeeded : change.error);
       if (change.ok) changes.push(change.value);
     }
-    const requester = { principal, protocol: 'kafka', request: alterUserScramCredentials.name, clientId } as const;
-    void operations.users.alter(requester, changes).then((results) => {
+    void operations.users.alter(access.requester, changes).then((results) => {
       for (const [index, { name }] of changes.entries()) {
         const result = results[index];
         if (result?.ok === false) outcomes.set(name, outcomeOf(result.error));

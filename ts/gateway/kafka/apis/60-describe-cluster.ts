@@ -1,13 +1,13 @@
 import { describeCluster } from '../../../wire/kafka/schema/60-describe-cluster.js';
 import { Brokers } from '../brokers.js';
-import { allClusterOperations } from './authorized.js';
+import { authorizedClusterOperations } from './authorized.js';
 import { apiHandler } from './handler.js';
 import { rejected, succeeded } from './outcome.js';
 
 /** Kafka's endpoint types. */
 const endpoint = { brokers: 1, controllers: 2 } as const;
 
-export const describeClusterHandler = apiHandler(describeCluster, ({ operations, listener }, request, respond) => {
+export const describeClusterHandler = apiHandler(describeCluster, ({ operations, listener, access }, request, respond) => {
   const { view } = operations.routing;
   const { clusterId } = view;
   const { endpointType } = request;
@@ -18,7 +18,7 @@ export const describeClusterHandler = apiHandler(describeCluster, ({ operations,
       clusterId,
       controllerId,
       brokers: (request.includeFencedBrokers ? all : live).map(({ nodeId: brokerId, ...broker }) => ({ brokerId, ...broker })),
-      clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? allClusterOperations : undefined,
+      clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? authorizedClusterOperations(access) : undefined,
     });
     return;
   }

@@ -1,19 +1,24 @@
 import type { Failure, KnownProducer } from '../../../model/ports.js';
 import { failed, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import type { Encodable } from '../../../wire/kafka/field.js';
 import { describeProducers } from '../../../wire/kafka/schema/61-describe-producers.js';
 import { distinctPartitions } from './distinct.js';
-import { eachPartition } from './each-partition.js';
+import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, codeOf, messageOf } from './handler.js';
 import { notLeader, routeIn } from './leadership.js';
 
 type Response = Encodable<typeof describeProducers.response.fields>['topics'][number]['partitions'][number];
 
-export const describeProducersHandler = apiHandler(describeProducers, ({ operations }, { topics }, respond) => {
+export const describeProducersHandler = apiHandler(describeProducers, ({ operations, access }, { topics }, respond) => {
   const { routing, transactions } = operations;
   const requested = distinctPartitions(topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions })));
-  eachPartition(
+  eachAllowedPartition(
     requested,
+    {
+      denialOf: ({ name }) => access.check(actions.describeProducers(name)),
+      denied: (partitionIndex, denial) => responseOf(partitionIndex, failed(denial)),
+    },
     ({ name }, partitionIndex, report: (response: Response) => void) => {
       const onResult = (result: Result<readonly KnownProducer[], Failure>) => report(responseOf(partitionIndex, result));
       // `kafka-transactions.sh find-hanging --broker-id` also asks followers. They respond with their leader's producers.

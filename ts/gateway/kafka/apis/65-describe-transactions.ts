@@ -1,3 +1,5 @@
+import { failed, ok } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import type { TransactionResponse } from '../../../model/transactions.js';
 import type { Encodable } from '../../../wire/kafka/field.js';
 import { describeTransactions } from '../../../wire/kafka/schema/65-describe-transactions.js';
@@ -7,14 +9,24 @@ import { apiHandler, codeOf } from './handler.js';
 
 type Described = Encodable<typeof describeTransactions.response.fields>['transactionStates'][number];
 
-export const describeTransactionsHandler = apiHandler(describeTransactions, ({ operations }, { transactionalIds }, respond) => {
-  mapBounded<string, Described>(
-    [...new Set(transactionalIds)],
-    (transactionalId, report) =>
-      operations.transactions.send('describe', { transactionalId }, (response) => report(describedOf(transactionalId, response))),
-    (transactionStates) => respond({ transactionStates }),
-  );
-});
+export const describeTransactionsHandler = apiHandler(
+  describeTransactions,
+  ({ operations, access }, { transactionalIds }, respond) => {
+    mapBounded<string, Described>(
+      [...new Set(transactionalIds)],
+      (transactionalId, report) => {
+        const denial = access.check(actions.describeTransaction(transactionalId));
+        if (denial !== undefined) return report(describedOf(transactionalId, failed(denial)));
+        operations.transactions.send('describe', { transactionalId }, (response) => {
+          if (!response.ok) return report(describedOf(transactionalId, response));
+          const partitions = response.value.partitions.filter(({ topic }) => access.allows(actions.describeTopic(topic)));
+          report(describedOf(transactionalId, ok({ ...response.value, partitions })));
+        });
+      },
+      (transactionStates) => respond({ transactionStates }),
+    );
+  },
+);
 
 const nothing = { state: '', timeoutMs: 0, startedMs: 0, producerId: 0, producerEpoch: 0, partitions: [] } as const;
 

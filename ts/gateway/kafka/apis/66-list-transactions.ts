@@ -1,3 +1,4 @@
+import { actions } from '../../../model/security/actions.js';
 import { transactionStates } from '../../../model/transactions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { listTransactions } from '../../../wire/kafka/schema/66-list-transactions.js';
@@ -6,7 +7,7 @@ import { apiHandler } from './handler.js';
 /** Includes the two states of Kafka in which no ID is ever listed. */
 const knownStates: ReadonlySet<string> = new Set([...transactionStates, 'PrepareEpochFence', 'Dead']);
 
-export const listTransactionsHandler = apiHandler(listTransactions, ({ operations }, request, respond) => {
+export const listTransactionsHandler = apiHandler(listTransactions, ({ operations, access }, request, respond) => {
   const { stateFilters, producerIdFilters: producerIds, durationFilter } = request;
   const states = transactionStates.filter((state) => stateFilters.includes(state));
   const unknownStateFilters = [...new Set(stateFilters)].filter((state) => !knownStates.has(state));
@@ -14,7 +15,9 @@ export const listTransactionsHandler = apiHandler(listTransactions, ({ operation
     return respond({ errorCode: 0, unknownStateFilters, transactionStates: [] });
   const filter = { states, producerIds, ...(durationFilter < 0 ? {} : { durationMsMin: durationFilter }) };
   operations.transactions.listHere(filter, (listed) => {
-    const found = listed.ok ? listed.value : [];
+    const found = (listed.ok ? listed.value : []).filter((each) =>
+      access.allows(actions.describeTransaction(each.transactionalId)),
+    );
     respond({
       // Admin clients retry only this error.
       errorCode: listed.ok ? 0 : kafkaErrors.COORDINATOR_LOAD_IN_PROGRESS.code,

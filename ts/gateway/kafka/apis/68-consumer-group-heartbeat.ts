@@ -28,7 +28,9 @@ export const consumerGroupHeartbeatHandler = apiHandler(consumerGroupHeartbeat, 
   };
   context.operations.groups.send('consumerHeartbeat', heartbeat, (response) => {
     if (!response.ok) return respond(groupErrorOf(response.error));
-    const { assignment, ...member } = response.value;
+    const { assignment: assigned, ...member } = response.value;
+    const subscriber = { groupId, memberId: member.memberId, topics: heartbeat.topics };
+    const assignment = member.memberEpoch < 0 ? undefined : context.assignment.filter(context.access, subscriber, assigned);
     respond({ ...member, errorCode: 0, assignment: assignment && { topicPartitions: assignment } });
   });
 });

@@ -1,27 +1,32 @@
-import type { DescribedMember, NamedPartitions } from '../../../model/group-members.js';
-import type { GroupResponse } from '../../../model/group-requests.js';
+import type { DescribedMember, DescribedModernGroup, NamedPartitions } from '../../../model/group-members.js';
+import type { Result } from '../../../model/result.js';
 import { consumerGroupDescribe } from '../../../wire/kafka/schema/69-consumer-group-describe.js';
 import { mapBounded } from '../../operations/map-bounded.js';
-import { allGroupOperations } from './authorized.js';
 import { distinct } from './distinct.js';
-import { groupErrorOf } from './group-codes.js';
+import { describeModernGroup, groupOperationsField } from './group-access.js';
 import { apiHandler } from './handler.js';
+import type { Outcome } from './outcome.js';
 
-export const consumerGroupDescribeHandler = apiHandler(consumerGroupDescribe, ({ operations }, request, respond) => {
+export const consumerGroupDescribeHandler = apiHandler(consumerGroupDescribe, (context, request, respond) => {
   const groupIds = distinct(request.groupIds, (groupId) => groupId);
-  const authorized = request.includeAuthorizedOperations ? { authorizedOperations: allGroupOperations } : {};
-  mapBounded<string, GroupResponse<'describeModern'>>(
+  const authorized = (groupId = '') => groupOperationsField(context.access, groupId, request.includeAuthorizedOperations);
+  mapBounded<string, Result<DescribedModernGroup, Outcome>>(
     groupIds,
-    (groupId, done) => operations.groups.send('describeModern', { groupId, type: 'consumer' }, done),
+    (groupId, done) => describeModernGroup(context, { groupId, type: 'consumer' }, done),
     (described) =>
-      respond({ groups: described.map((each, index) => ({ ...groupResponse(groupIds[index] ?? '', each), ...authorized })) }),
+      respond({
+        groups: described.map((each, index) => ({
+          ...groupResponse(groupIds[index] ?? '', each),
+          ...authorized(groupIds[index]),
+        })),
+      }),
   );
 });
 
 const unknown = { groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] } as const;
 
-function groupResponse(groupId: string, described: GroupResponse<'describeModern'>) {
-  if (!described.ok) return { ...groupErrorOf(described.error), groupId, ...unknown };
+function groupResponse(groupId: string, described: Result<DescribedModernGroup, Outcome>) {
+  if (!described.ok) return { ...described.error, groupId, ...unknown };
   const { state: groupState, groupEpoch, assignmentEpoch, assignor: assignorName, members } = described.value;
   return { errorCode: 0, groupId, groupState, groupEpoch, assignmentEpoch, assignorName, members: members.map(memberResponse) };
 }

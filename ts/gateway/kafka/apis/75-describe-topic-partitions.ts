@@ -1,12 +1,14 @@
 import { isInternalTopic } from '../../../model/internal-topics.js';
 import type { TopicRoute } from '../../../model/ports.js';
+import { actions } from '../../../model/security/actions.js';
 import { topicNameError } from '../../../model/topic-name.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
 import { describeTopicPartitions } from '../../../wire/kafka/schema/75-describe-topic-partitions.js';
+import type { Access } from '../../authorization/access.js';
 import type { Routing } from '../../routing.js';
 import { Brokers } from '../brokers.js';
-import { allTopicOperations } from './authorized.js';
+import { authorizedOperationsOn } from './authorized.js';
 import { apiHandler, codeOf } from './handler.js';
 import { partitionMetadata } from './partitions.js';
 
@@ -19,14 +21,22 @@ const partitionsMax = 2000;
 
 export const describeTopicPartitionsHandler = apiHandler(
   describeTopicPartitions,
-  ({ operations: { routing }, listener }, request, respond) => {
-    respond(pageOf(routing, new Brokers(routing.view, listener), request));
+  ({ operations: { routing }, listener, access }, request, respond) => {
+    respond(pageOf(routing, access, new Brokers(routing.view, listener), request));
   },
 );
 
 /** Returns one page of topics in name order, from the cursor up to the partition limit. */
-function pageOf(routing: Routing, brokers: Brokers, { topics: requested, cursor, responsePartitionLimit }: Request): Response {
-  const all = requested.length === 0 ? [...routing.view.topics()] : requested;
+function pageOf(
+  routing: Routing,
+  access: Access,
+  brokers: Brokers,
+  { topics: requested, cursor, responsePartitionLimit }: Request,
+): Response {
+  const all =
+    requested.length === 0
+      ? [...routing.view.topics()].filter(({ name }) => access.allows(actions.describeTopic(name)))
+      : requested;
   const names = [...new Set(all.map(({ name }) => name))].sort();
   if (cursor !== null && (cursor.partitionIndex < 0 || (requested.length > 0 && !names.includes(cursor.topicName)))) {
     return { topics: names.map((name) => withoutPartitions(name, kafkaErrors.INVALID_REQUEST.code)) };
@@ -37,12 +47,14 @@ function pageOf(routing: Routing, brokers: Brokers, { topics: requested, cursor,
     const first = name === cursor?.topicName ? cursor.partitionIndex : 0;
     if (left === 0) return { topics, nextCursor: { topicName: name, partitionIndex: first } };
     const topic = routing.topic(name);
-    if (topic === undefined) {
-      topics.push(withoutPartitions(name, missingTopicCode(name)));
+    const denial = access.check(actions.describeTopic(name));
+    if (topic === undefined || denial !== undefined) {
+      topics.push(withoutPartitions(name, denial === undefined ? missingTopicCode(name) : codeOf(denial)));
       continue;
     }
     const partitions = topic.partitions.slice(first, first + left);
-    topics.push(withPartitions({ ...topic, partitions }, brokers, routing.view.nodeId));
+    const topicAuthorizedOperations = authorizedOperationsOn(access, 'topic', name);
+    topics.push({ ...withPartitions({ ...topic, partitions }, brokers, routing.view.nodeId), topicAuthorizedOperations });
     left -= partitions.length;
     const next = first + partitions.length;
     if (next < topic.partitions.length) return { topics, nextCursor: { topicName: name, partitionIndex: next } };
@@ -66,7 +78,6 @@ function withPartitions({ name, topicId, partitions }: TopicRoute, brokers: Brok
       eligibleLeaderReplicas: route.elr,
       lastKnownElr: [],
     })),
-    topicAuthorizedOperations: allTopicOperations,
   };
 }
 

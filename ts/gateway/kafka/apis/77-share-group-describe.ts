@@ -1,24 +1,24 @@
-import type { GroupResponse } from '../../../model/group-requests.js';
+import type { DescribedModernGroup } from '../../../model/group-members.js';
+import type { Result } from '../../../model/result.js';
 import { shareGroupDescribe } from '../../../wire/kafka/schema/77-share-group-describe.js';
 import { mapBounded } from '../../operations/map-bounded.js';
-import { allGroupOperations } from './authorized.js';
 import { distinct } from './distinct.js';
-import { groupErrorOf } from './group-codes.js';
+import { describeModernGroup, groupOperationsField } from './group-access.js';
 import { apiHandler } from './handler.js';
+import type { Outcome } from './outcome.js';
 
-export const shareGroupDescribeHandler = apiHandler(shareGroupDescribe, ({ operations }, request, respond) => {
+export const shareGroupDescribeHandler = apiHandler(shareGroupDescribe, (context, request, respond) => {
   const groupIds = distinct(request.groupIds, (groupId) => groupId);
-  const authorizedOperations = request.includeAuthorizedOperations ? allGroupOperations : undefined;
+  const authorized = (groupId: string) => groupOperationsField(context.access, groupId, request.includeAuthorizedOperations);
   mapBounded<string, ReturnType<typeof groupResponse>>(
     groupIds,
-    (groupId, done) =>
-      operations.groups.send('describeModern', { groupId, type: 'share' }, (each) => done(groupResponse(groupId, each))),
-    (groups) => respond({ groups: groups.map((each) => ({ ...each, authorizedOperations })) }),
+    (groupId, done) => describeModernGroup(context, { groupId, type: 'share' }, (each) => done(groupResponse(groupId, each))),
+    (groups) => respond({ groups: groups.map((each) => ({ ...each, ...authorized(each.groupId) })) }),
   );
 });
 
-function groupResponse(groupId: string, described: GroupResponse<'describeModern'>) {
-  if (!described.ok) return { ...groupErrorOf(described.error), groupId, members: [] };
+function groupResponse(groupId: string, described: Result<DescribedModernGroup, Outcome>) {
+  if (!described.ok) return { ...described.error, groupId, members: [] };
   const { state: groupState, groupEpoch, assignmentEpoch, assignor: assignorName } = described.value;
   const members = described.value.members.map(({ rackId = null, topics, assignment, ...member }) => ({
     ...member,

@@ -1,8 +1,12 @@
-import { type FetchedShare, partitionKeyOf, type SharedPartition } from '../../../model/share-records.js';
+import { failed } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
+import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareFetchRequest } from '../../../model/share-records.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { shareFetch } from '../../../wire/kafka/schema/78-share-fetch.js';
 import { type ShareSession, shareSessionEpochs } from '../share-sessions.js';
+import { AuthorizedItems } from './authorized.js';
 import { apiHandler, type RequestContext } from './handler.js';
+import { outcomeOf } from './outcome.js';
 import {
   type Acknowledged,
   acknowledge,
@@ -11,6 +15,7 @@ import {
   invalidRequest,
   memberOf,
   partitionsIn,
+  readDenials,
   sessionError,
   shareErrorOf,
 } from './share-requests.js';
@@ -34,6 +39,9 @@ export const shareFetchHandler = apiHandler(shareFetch, (context, request, respo
     const session = context.shareSessions.resolve(member, epoch, { added, forgotten });
     if (!session.ok) return void respond(sessionError(session.error));
     return acknowledgeAndFetch(context, session.value, request, (acknowledged, fetched) => {
+      // The ACLs may have changed while the fetch waited. The locks of records that are not sent expire.
+      const denial = context.access.check(actions.joinGroup(member.groupId));
+      if (denial !== undefined) return respond({ ...outcomeOf(denial), responses: [], nodeEndpoints: [] });
       const acquisitionLockTimeoutMs = context.operations.routing.view.groupConfigOf(member.groupId).shareRecordLockDurationMs;
       respond({ errorCode: 0, acquisitionLockTimeoutMs, ...byTopic(context, partitionResponses(acknowledged, fetched)) });
     });
@@ -65,12 +73,43 @@ function acknowledgeAndFetch(
   const limits = { recordsMax: maxRecords, isRecordsMaxStrict: shareAcquireMode === recordLimitMode, sizeMax: maxBytes };
   const partitions = [...session.partitions.values()];
   const waitMs = hasFailure() ? 0 : maxWaitMs;
-  stopWaiting = context.operations.localShares.fetch({ ...session.member, ...limits, partitions, waitMs }, (result) => {
+  stopWaiting = fetchAllowed(context, { ...session.member, ...limits, partitions, waitMs }, (result) => {
     fetched = result;
     session.onFetched(result);
     if (acknowledged !== undefined) done(acknowledged, result);
   });
   return stopWaiting;
+}
+
+/** Fetches the partitions that the client may read. A denial ends the wait, also one that begins during it. */
+function fetchAllowed(
+  context: RequestContext,
+  request: ShareFetchRequest,
+  done: (fetched: readonly FetchedShare[]) => void,
+): () => void {
+  const { access, operations } = context;
+  if (!access.isEnforced) return operations.localShares.fetch(request, done);
+  const authorized = new AuthorizedItems(request.partitions, readDenials(context));
+  const { allowed: partitions } = authorized;
+  const denied = authorized.denied.map(({ item, denial }) => ({ ...item, result: failed(denial) }));
+  const topics = partitions.flatMap(({ topicId }) => operations.routing.view.topicById(topicId)?.name ?? []);
+  const stopWatching = access.watch(
+    () => [actions.joinGroup(request.groupId), ...topics.map(actions.consume)],
+    () => stop(),
+  );
+  const stop = operations.localShares.fetch(
+    { ...request, partitions, waitMs: denied.length > 0 ? 0 : request.waitMs },
+    (fetched) => {
+      stopWatching();
+      const denialOf = readDenials(context);
+      const checked = fetched.map((each) => {
+        const denial = denialOf(each);
+        return denial === undefined ? each : { ...each, result: failed(denial) };
+      });
+      done([...checked, ...denied]);
+    },
+  );
+  return stop;
 }
 
 const none = new Uint8Array(0);

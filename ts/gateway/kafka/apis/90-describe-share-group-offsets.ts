@@ -1,3 +1,5 @@
+import type { Failure } from '../../../model/errors.js';
+import { actions } from '../../../model/security/actions.js';
 import type { DescribedShareOffset } from '../../../model/share-requests.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { describeShareGroupOffsets } from '../../../wire/kafka/schema/90-describe-share-group-offsets.js';
@@ -6,44 +8,64 @@ import { mapBounded } from '../../operations/map-bounded.js';
 import type { Operations } from '../../operations/operations.js';
 import { distinct, distinctPartitions, type RequestedPartitions } from './distinct.js';
 import { groupErrorOf } from './group-codes.js';
-import { apiHandler } from './handler.js';
+import { apiHandler, type RequestContext } from './handler.js';
+import { outcomeOf } from './outcome.js';
 
 type GroupResult = (typeof describeShareGroupOffsets)['response']['fields']['groups']['in'][number];
 type TopicResult = GroupResult['topics'][number];
 /** The offsets of one topic, by partition. */
 type TopicOffsets = ReadonlyMap<number, DescribedShareOffset>;
 
-export const describeShareGroupOffsetsHandler = apiHandler(describeShareGroupOffsets, ({ operations }, request, respond) => {
+export const describeShareGroupOffsetsHandler = apiHandler(describeShareGroupOffsets, (context, request, respond) => {
   const groups = distinct(request.groups, ({ groupId }) => groupId).map(({ groupId, topics }) => ({
     groupId,
     requested: topics && distinctPartitions(topics.map(({ topicName: name, partitions }) => ({ name, partitions }))),
   }));
   mapBounded<(typeof groups)[number], GroupResult>(
     groups,
-    ({ groupId, requested }, done) => describeGroup(operations, groupId, requested, done),
+    ({ groupId, requested }, done) => describeGroup(context, groupId, requested, done),
     (described) => respond({ groups: described }),
   );
 });
 
 /** A missing group has no offsets, like a missing group in OffsetFetch. */
 function describeGroup(
-  operations: Operations,
+  { operations, access }: RequestContext,
   groupId: string,
   requested: readonly RequestedPartitions[] | null,
   done: (result: GroupResult) => void,
 ): void {
+  const denial = access.check(actions.describeGroup(groupId));
+  if (denial !== undefined) {
+    done({ groupId, topics: [], ...outcomeOf(denial) });
+    return;
+  }
   operations.groups.send('describeShareOffsets', { groupId }, (described) => {
     if (!described.ok && described.error.error !== 'group-id-not-found')
       return done({ groupId, topics: [], ...groupErrorOf(described.error) });
     const byTopic = new Map<string, Map<number, DescribedShareOffset>>();
     for (const each of described.ok ? described.value : [])
       byTopic.set(each.topic, (byTopic.get(each.topic) ?? new Map()).set(each.partition, each));
+    const stored = Array.from(byTopic, ([name, offsets]) => ({ name, partitions: [...offsets.keys()] }));
     mapBounded<RequestedPartitions, TopicResult>(
-      requested ?? Array.from(byTopic, ([name, offsets]) => ({ name, partitions: [...offsets.keys()] })),
-      (topic, onTopic) => describeTopic(operations, groupId, topic, byTopic.get(topic.name) ?? new Map(), onTopic),
+      requested ?? stored.filter(({ name }) => access.allows(actions.describeTopic(name))),
+      (topic, onTopic) => {
+        const hidden = access.check(actions.describeTopic(topic.name));
+        if (hidden === undefined) describeTopic(operations, groupId, topic, byTopic.get(topic.name) ?? new Map(), onTopic);
+        else onTopic(deniedTopic(topic, hidden));
+      },
       (topics) => done({ groupId, topics, errorCode: 0 }),
     );
   });
+}
+
+function deniedTopic({ name, partitions }: RequestedPartitions, denial: Failure): TopicResult {
+  const unknown = { startOffset: -1, leaderEpoch: -1, ...outcomeOf(denial) };
+  return {
+    topicName: name,
+    topicId: noTopicId,
+    partitions: partitions.map((partitionIndex) => ({ partitionIndex, ...unknown })),
+  };
 }
 
 /** The lag is unknown (-1) for a partition without a start offset or without a leader. */

@@ -1,4 +1,5 @@
 import { isOffset } from '../../../model/offset.js';
+import { actions } from '../../../model/security/actions.js';
 import type { ShareOffset } from '../../../model/share-requests.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { alterShareGroupOffsets } from '../../../wire/kafka/schema/91-alter-share-group-offsets.js';
@@ -8,11 +9,13 @@ import { type Outcome, outcomeOf, succeeded } from './outcome.js';
 
 export const alterShareGroupOffsetsHandler = apiHandler(
   alterShareGroupOffsets,
-  ({ operations }, { groupId, topics }, respond) => {
+  ({ operations, access }, { groupId, topics }, respond) => {
     const offsets: ShareOffset[] = [];
     const responses = topics.map(({ topicName, partitions }) => {
-      const topic = operations.routing.topic(topicName);
+      const denial = access.check(actions.consume(topicName));
+      const topic = denial === undefined ? operations.routing.topic(topicName) : undefined;
       const add = (partition: number, startOffset: number): Outcome => {
+        if (denial !== undefined) return outcomeOf(denial);
         if (topic?.partitions[partition] === undefined)
           return outcomeOf({ error: topic === undefined ? 'unknown-topic' : 'unknown-partition' });
         if (!isOffset(startOffset))
@@ -29,8 +32,10 @@ export const alterShareGroupOffsetsHandler = apiHandler(
         })),
       };
     });
-    operations.groups.send('alterShareOffsets', { groupId, offsets }, (altered) =>
-      respond(altered.ok ? { errorCode: 0, responses } : { ...groupErrorOf(altered.error), responses: [] }),
-    );
+    operations.groups.send('alterShareOffsets', { groupId, offsets }, (altered) => {
+      const details = { group: groupId, topics: [...new Set(offsets.map(({ topic }) => topic))] };
+      access.recordChange('reset-offsets', details, altered.ok ? undefined : altered.error.error);
+      respond(altered.ok ? { errorCode: 0, responses } : { ...groupErrorOf(altered.error), responses: [] });
+    });
   },
 );

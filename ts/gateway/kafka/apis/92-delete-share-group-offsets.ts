@@ -1,4 +1,5 @@
 import type { Failure } from '../../../model/ports.js';
+import { actions } from '../../../model/security/actions.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { deleteShareGroupOffsets } from '../../../wire/kafka/schema/92-delete-share-group-offsets.js';
 import { distinct } from './distinct.js';
@@ -8,18 +9,25 @@ import { outcomeOf, succeeded } from './outcome.js';
 
 const noOffsets: Failure = { error: 'unknown-topic', message: 'There is no offset information to delete.' };
 
-export const deleteShareGroupOffsetsHandler = apiHandler(deleteShareGroupOffsets, ({ operations }, request, respond) => {
-  const topics = distinct(request.topics, ({ topicName }) => topicName).map(({ topicName }) => ({
-    topicName,
-    topicId: operations.routing.topic(topicName)?.topicId ?? noTopicId,
-  }));
+export const deleteShareGroupOffsetsHandler = apiHandler(deleteShareGroupOffsets, ({ operations, access }, request, respond) => {
+  const topics = distinct(request.topics, ({ topicName }) => topicName).map(({ topicName }) => {
+    const denial = access.check(actions.consume(topicName));
+    const topic = denial === undefined ? operations.routing.topic(topicName) : undefined;
+    return { topicName, topicId: topic?.topicId ?? noTopicId, denial };
+  });
   const topicIds = topics.map(({ topicId }) => topicId).filter((topicId) => topicId !== noTopicId);
   operations.groups.send('deleteShareOffsets', { groupId: request.groupId, topicIds }, (deleted) => {
+    const names = topics.filter(({ topicId }) => topicId !== noTopicId).map(({ topicName }) => topicName);
+    access.recordChange(
+      'delete-offsets',
+      { group: request.groupId, topics: names },
+      deleted.ok ? undefined : deleted.error.error,
+    );
     if (!deleted.ok) return respond({ ...groupErrorOf(deleted.error), responses: [] });
     const found = new Set(deleted.value);
-    const responses = topics.map((each) => {
+    const responses = topics.map(({ denial, ...each }) => {
       const failure: Failure = each.topicId === noTopicId ? { error: 'unknown-topic' } : noOffsets;
-      return { ...each, ...(found.has(each.topicId) ? succeeded : outcomeOf(failure)) };
+      return { ...each, ...(found.has(each.topicId) ? succeeded : outcomeOf(denial ?? failure)) };
     });
     respond({ errorCode: 0, responses });
   });

@@ -1,6 +1,8 @@
 import type { ConfigChange } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
+import { type Action, actions } from '../../../model/security/actions.js';
 import { topicDefaultRow } from '../../../model/topic-defaults.js';
+import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { brokerLoggerMessage, checkBrokerId } from './32-describe-configs.js';
 import { resourceType } from './config-entries.js';
@@ -18,7 +20,7 @@ export interface Resource {
  * `changeOf`.
  */
 export function alterResources<R extends Resource>(
-  operations: RequestContext['operations'],
+  context: RequestContext,
   { resources, validateOnly }: { readonly resources: readonly R[]; readonly validateOnly: boolean },
   changeOf: (resource: R) => Result<ConfigChange, Outcome>,
 ) {
@@ -28,27 +30,34 @@ export function alterResources<R extends Resource>(
     const { resourceType, resourceName } = resource;
     const outcome = duplicates.has(keyOf(resource))
       ? rejected('INVALID_REQUEST', 'Each resource must appear at most once.')
-      : await alter(operations, resource, changeOf, validateOnly);
+      : await alter(context, resource, changeOf, validateOnly);
     return { ...outcome, resourceType, resourceName };
   });
 }
 
 async function alter<R extends Resource>(
-  operations: RequestContext['operations'],
+  { operations, access }: RequestContext,
   resource: R,
   changeOf: (resource: R) => Result<ConfigChange, Outcome>,
   validateOnly: boolean,
 ): Promise<Outcome> {
+  const denial = access.check(actionOn(resource));
+  if (denial !== undefined) return outcomeOf(denial);
   const rejection = validateResource(operations, resource);
   if (rejection !== undefined) return rejection;
   const change = changeOf(resource);
   if (!change.ok) return change.error;
-  const { commands } = operations;
+  const commands = auditedCommands(operations.commands, access);
   const { resourceType: type, resourceName: name } = resource;
   const result = await (type === resourceType.broker
     ? commands.alterTopicDefaults(change.value, validateOnly)
     : commands[type === resourceType.group ? 'alterGroupConfigs' : 'alterTopic'](name, change.value, validateOnly));
   return result.ok ? succeeded : outcomeOf(result.error);
+}
+
+function actionOn({ resourceType: type, resourceName: name }: Resource): Action {
+  if (type === resourceType.topic) return actions.alterTopicConfigs(name);
+  return type === resourceType.group ? actions.alterGroupConfigs(name) : actions.alterClusterConfigs;
 }
 
 /** Validates a resource. Only topics, groups and the default broker resource, whose name is empty, can be altered. */

@@ -1,42 +1,77 @@
-// Authorized-operations bit fields, with one bit per Kafka ACL operation code. There is no access control, so everything is
-// allowed.
+// Helpers for the handlers that authorize each resource of a request, and the authorized-operations bit fields.
 
-const operation = {
-  read: 3,
-  write: 4,
-  create: 5,
-  delete: 6,
-  alter: 7,
-  describe: 8,
-  clusterAction: 9,
-  describeConfigs: 10,
-  alterConfigs: 11,
-  idempotentWrite: 12,
-} as const;
+import type { Failure } from '../../../model/errors.js';
+import { clusterResourceName, type Operation } from '../../../model/security/acl.js';
+import { type Action, actions } from '../../../model/security/actions.js';
+import type { Access } from '../../authorization/access.js';
+import type { NamedTopic } from '../../operations/named-topic.js';
+import { operationCodeOf } from './acl-codes.js';
+import type { RequestContext } from './handler.js';
 
-function all(...names: readonly (keyof typeof operation)[]): number {
-  return names.reduce((bits, name) => bits | (1 << operation[name]), 0);
+/**
+ * Checks an action on a topic that is given by name or by ID. An unknown ID is not denied, as in Kafka, so the caller must
+ * reject it before anything else can run.
+ */
+export function topicDenial(
+  { access, operations }: Pick<RequestContext, 'access' | 'operations'>,
+  actionOn: (topic: string) => Action,
+  { name, topicId }: Partial<NamedTopic>,
+): Failure | undefined {
+  if (!access.isEnforced) return undefined;
+  const resolved = topicId === undefined ? name : operations.routing.view.topicById(topicId)?.name;
+  return resolved === undefined ? undefined : access.check(actionOn(resolved));
 }
 
-export const allTopicOperations = all(
-  'read',
-  'write',
-  'create',
-  'delete',
-  'alter',
-  'describe',
-  'describeConfigs',
-  'alterConfigs',
-);
+/** Splits a request's items into allowed and denied ones, and later merges their results in the original order. */
+export class AuthorizedItems<T> {
+  readonly allowed: readonly T[];
+  readonly #items: readonly T[];
+  readonly #denials: readonly (Failure | undefined)[];
 
-export const allGroupOperations = all('read', 'delete', 'describe', 'describeConfigs', 'alterConfigs');
+  constructor(items: readonly T[], denialOf: (item: T) => Failure | undefined) {
+    this.#items = items;
+    this.#denials = items.map(denialOf);
+    this.allowed = items.filter((_, index) => this.#denials[index] === undefined);
+  }
 
-export const allClusterOperations = all(
-  'create',
-  'alter',
-  'describe',
-  'clusterAction',
-  'describeConfigs',
-  'alterConfigs',
-  'idempotentWrite',
-);
+  get denied(): readonly { readonly item: T; readonly denial: Failure }[] {
+    return this.#denials.flatMap((denial, index) => (denial === undefined ? [] : [{ item: this.#items[index] as T, denial }]));
+  }
+
+  /** `results` has one element for each allowed item. */
+  merge<R>(results: readonly R[], denied: (item: T, denial: Failure) => R): readonly R[] {
+    let next = 0;
+    return this.#items.map((item, index) => {
+      const denial = this.#denials[index];
+      return denial === undefined ? (results[next++] as R) : denied(item, denial);
+    });
+  }
+}
+
+/** The result of a topic whose partitions are all denied. */
+export function errorPerPartition({ partitions }: { readonly partitions: readonly unknown[] }, { error }: Failure) {
+  return partitions.map(() => error);
+}
+
+const reportedOperations = {
+  topic: ['read', 'write', 'create', 'delete', 'alter', 'describe', 'describe-configs', 'alter-configs'],
+  group: ['read', 'delete', 'describe', 'describe-configs', 'alter-configs'],
+  cluster: ['create', 'alter', 'describe', 'cluster-action', 'describe-configs', 'alter-configs', 'idempotent-write'],
+} as const satisfies Readonly<Record<string, readonly Operation[]>>;
+
+/** The operations that the client may perform on a resource, with one bit per operation code. */
+export function authorizedOperationsOn(
+  access: Access,
+  resourceType: keyof typeof reportedOperations,
+  resourceName: string,
+): number {
+  let bits = 0;
+  for (const operation of reportedOperations[resourceType])
+    if (access.allows({ operation, resourceType, resourceName })) bits |= 1 << operationCodeOf(operation);
+  return bits;
+}
+
+/** A client that may not describe the cluster is told of no operations. */
+export function authorizedClusterOperations(access: Access): number {
+  return access.allows(actions.describeCluster) ? authorizedOperationsOn(access, 'cluster', clusterResourceName) : 0;
+}

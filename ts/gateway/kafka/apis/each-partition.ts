@@ -1,4 +1,6 @@
+import type { Failure } from '../../../model/errors.js';
 import { mapBounded } from '../../operations/map-bounded.js';
+import { AuthorizedItems } from './authorized.js';
 
 /**
  * Calls `handle` for every partition of every topic in a request. When all calls have completed, passes the results to
@@ -22,5 +24,21 @@ export function eachPartition<T extends { readonly partitions: readonly unknown[
         }),
       );
     },
+  );
+}
+
+/** Like `eachPartition`, but checks each topic first. The partitions of a denied topic get the response of `denied`. */
+export function eachAllowedPartition<T extends { readonly partitions: readonly unknown[] }, R>(
+  topics: readonly T[],
+  {
+    denialOf,
+    denied,
+  }: { denialOf(topic: T): Failure | undefined; denied(partition: T['partitions'][number], denial: Failure): R },
+  handle: (topic: T, partition: T['partitions'][number], report: (response: R) => void) => void,
+  done: (responses: readonly (readonly R[])[]) => void,
+): void {
+  const items = new AuthorizedItems(topics, denialOf);
+  eachPartition(items.allowed, handle, (responses) =>
+    done(items.merge(responses, ({ partitions }, denial) => partitions.map((partition) => denied(partition, denial)))),
   );
 }

@@ -3,8 +3,11 @@ import type { Isolation } from '../../../model/ports.js';
 import type { Api } from '../../../wire/kafka/api.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { Decoded, Encodable, Fields } from '../../../wire/kafka/field.js';
+import type { Access } from '../../authorization/access.js';
+import type { VisibleAssignment } from '../../authorization/visible-assignment.js';
 import type { Operations } from '../../operations/operations.js';
 import type { ProducerSequenceGuard } from '../../operations/sequence-guard.js';
+import type { ConnectionGrants } from '../../sockets/fast-path-grants.js';
 import type { Identity } from '../authentication.js';
 import type { Listener } from '../brokers.js';
 import type { FailoverWaits } from '../failover-waits.js';
@@ -19,6 +22,12 @@ export interface RequestContext {
   readonly clientId: string | null;
   /** The client's identity. It is authenticated for every API except ApiVersions and the SASL APIs. */
   readonly identity: Identity;
+  /** Authorizes this request. access-rules.ts says what has been checked before the handler starts. */
+  readonly access: Access;
+  /** This connection's grants on the fast path. */
+  readonly grants: ConnectionGrants;
+  /** The assignment of this connection's consumer group member. */
+  readonly assignment: VisibleAssignment;
   /**
    * Defers a task until all earlier responses on this connection have been sent. Use it for responses that hold much memory
    * until they are sent.

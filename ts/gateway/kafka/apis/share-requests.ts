@@ -4,6 +4,7 @@ import type { TopicId } from '../../../model/ids.js';
 import type { Offset } from '../../../model/offset.js';
 import type { Failure } from '../../../model/ports.js';
 import { failed, ok, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import {
   type Acknowledgement,
   acknowledgeTypes,
@@ -14,6 +15,7 @@ import {
 } from '../../../model/share-records.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { acknowledgedTopics } from '../../../wire/kafka/schema/78-share-fetch.js';
+import { topicDenial } from './authorized.js';
 import { consumerCodeOf, messageOf, type RequestContext } from './handler.js';
 import { LeaderHints } from './leadership.js';
 import { type Outcome, succeeded } from './outcome.js';
@@ -57,21 +59,34 @@ export function partitionsIn({ topics }: ShareRequest) {
   );
 }
 
+/** Returns a function that says whether the client may not read a partition. It checks each topic once. */
+export function readDenials(context: RequestContext): (partition: SharedPartition) => Failure | undefined {
+  if (!context.access.isEnforced) return () => undefined;
+  const known = new Map<TopicId, Failure | undefined>();
+  return ({ topicId }) => {
+    if (!known.has(topicId)) known.set(topicId, topicDenial(context, actions.consume, { topicId }));
+    return known.get(topicId);
+  };
+}
+
 /** Applies a request's acknowledgements, and returns the outcome of each partition that has any. */
 export function acknowledge(
-  { operations }: RequestContext,
+  context: RequestContext,
   member: ShareMember,
   request: ShareRequest,
   done: (outcomes: readonly Acknowledged[]) => void,
 ): void {
   const valid: PartitionAcknowledgements[] = [];
   const invalid: Acknowledged[] = [];
+  const denialOf = readDenials(context);
   for (const { batches, ...key } of partitionsIn(request).filter(({ batches }) => batches.length > 0)) {
     const decoded = acknowledgementsOf(batches, request.isRenewAck);
-    if (decoded.ok) valid.push({ ...key, acknowledgements: decoded.value });
+    const denial = denialOf(key);
+    if (denial !== undefined) invalid.push({ ...key, failure: denial });
+    else if (decoded.ok) valid.push({ ...key, acknowledgements: decoded.value });
     else invalid.push({ ...key, failure: { error: 'invalid-request', message: decoded.error } });
   }
-  operations.localShares.acknowledge(member, valid, (failures) =>
+  context.operations.localShares.acknowledge(member, valid, (failures) =>
     done([...valid.map(({ topicId, partition }, index) => ({ topicId, partition, failure: failures[index] })), ...invalid]),
   );
 }

@@ -1,0 +1,197 @@
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { noTopicId } from '../../../ts/wire/kafka/field.js';
+import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
+import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
+import { fetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
+import { listOffsets } from '../../../ts/wire/kafka/schema/02-list-offsets.js';
+import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
+import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
+import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
+import { deleteTopics } from '../../../ts/wire/kafka/schema/20-delete-topics.js';
+import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
+import { addPartitionsToTxn } from '../../../ts/wire/kafka/schema/24-add-partitions-to-txn.js';
+import { describeTransactions } from '../../../ts/wire/kafka/schema/65-describe-transactions.js';
+import { consumerGroupHeartbeat } from '../../../ts/wire/kafka/schema/68-consumer-group-heartbeat.js';
+import { consumerGroupDescribe } from '../../../ts/wire/kafka/schema/69-consumer-group-describe.js';
+import { shareFetch } from '../../../ts/wire/kafka/schema/78-share-fetch.js';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { eventually } from '../../support/kafka/cluster.js';
+import { toWireBytes } from '../../support/kafka/messages.js';
+import type { KafkaSocket } from '../../support/kafka/socket.js';
+import { metricsOf, totalOf } from '../../support/metrics.js';
+import { killAll, type RunningNode } from '../../support/node-process.mjs';
+import { aclOf, addAcls, errorsIn, fieldsIn, setAcls, throwOnError } from '../../support/security/kafka-acls.js';
+import { commitOf, fetchFrom, type NamedTopic, produceTo, type Resources } from '../../support/security/kafka-cases.js';
+import { createFilledTopic, createResources } from '../../support/security/kafka-resources.js';
+import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
+
+// What the matrix cannot show: grants and their revocation, requests that are partly allowed, and indirect ways to learn of a topic.
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+const denied = ['TOPIC_AUTHORIZATION_FAILED'];
+/** Longer than the test's time limit, so only a revocation can end the wait. */
+const foreverMs = 200_000;
+
+let node: RunningNode;
+let admin: KafkaSocket;
+let alice: KafkaSocket;
+let resources: Resources;
+let topic: NamedTopic;
+let hidden: NamedTopic;
+
+beforeAll(async () => {
+  node = await startSecuredNode(['--shards', '1', '--offsets-topic-num-partitions', '1', '--transaction-state-log-num-partitions', '1']);
+  admin = await connectAs(node.kafka, 'admin');
+  resources = await createResources(admin, '');
+  [topic, hidden] = [resources.topic, await createFilledTopic(admin, 'oracle')];
+});
+beforeEach(async () => {
+  alice = await connectAs(node.kafka, 'alice');
+});
+
+// The admin's connection never produces or fetches between two readings.
+const metric = async (name: string, label?: string) => totalOf(`millrace_gateway_${name}`, await metricsOf(node.url), label);
+const fastPathCount = () => metric('kafka_fast_path_requests_total');
+const untilWaiting = () => eventually(async () => expect(await metric('delayed_fetches')).toBe(1));
+const recordsSizeOf = (response: unknown) => fieldsIn(response, /^records$/).reduce<number>((sum, each) => sum + (each as Uint8Array).length, 0);
+
+async function endOf({ name }: NamedTopic): Promise<number> {
+  const { topics } = await admin.request(listOffsets, 1, { replicaId: -1, topics: [{ name, partitions: [{ partitionIndex: 0, timestamp: -1 }] }] });
+  return topics[0]?.partitions[0]?.offset ?? -1;
+}
+
+test('an allowed request earns the fast path for that connection, topic and direction only', async () => {
+  await setAcls(admin, [aclOf('topic', topic.name, 'write'), aclOf('topic', hidden.name, 'read')]);
+  const bob = await connectAs(node.kafka, 'bob');
+  const [before, deniedBefore] = [await fastPathCount(), await metric('authorization_denials_total', 'topic')];
+  for (const version of [12, 13]) {
+    throwOnError(await alice.request(produce, version, produceTo(topic)));
+    throwOnError(await alice.request(fetch, version, fetchFrom(hidden)));
+    expect(errorsIn(await alice.request(produce, version, produceTo(hidden)))).toEqual(denied);
+    expect(errorsIn(await alice.request(fetch, version, fetchFrom(topic)))).toEqual(denied);
+    expect(errorsIn(await bob.request(produce, version, produceTo(topic)))).toEqual(denied);
+  }
+  expect([(await fastPathCount()) - before, (await metric('authorization_denials_total', 'topic')) - deniedBefore]).toEqual([2, 6]);
+  await addAcls(admin, [aclOf('topic', 'or', 'write', { patternType: 'prefixed', permission: 'deny' })]);
+  const end = await endOf(topic);
+  expect(errorsIn(await alice.request(produce, 12, produceTo(topic)))).toEqual(denied);
+  expect(await endOf(topic)).toBe(end);
+});
+
+test('a revocation ends a fetch that waits on the fast path, and the next one is denied', async () => {
+  await setAcls(admin, [aclOf('topic', topic.name, 'read')]);
+  const end = await endOf(topic);
+  throwOnError(await alice.request(fetch, 13, fetchFrom(topic)));
+  const before = await fastPathCount();
+  const waiting = alice.request(fetch, 13, fetchFrom(topic, end, foreverMs));
+  await untilWaiting();
+  expect(await fastPathCount()).toBe(before + 1);
+  await setAcls(admin, []);
+  expect(recordsSizeOf(await waiting)).toBe(0);
+  expect(errorsIn(await alice.request(fetch, 13, fetchFrom(topic)))).toEqual(denied);
+});
+
+test('a revocation ends a fetch that waits on the slow path, and its other topics are unaffected', async () => {
+  await setAcls(admin, [aclOf('topic', '*', 'read')]);
+  const topics = [...fetchFrom(topic, await endOf(topic)).topics, ...fetchFrom(hidden, await endOf(hidden)).topics];
+  const waiting = alice.request(fetch, 9, { minBytes: 1, maxWaitMs: foreverMs, topics });
+  await untilWaiting();
+  await addAcls(admin, [aclOf('topic', hidden.name, 'read', { permission: 'deny' })]);
+  expect((await waiting).responses.map(errorsIn)).toEqual([[], denied]);
+});
+
+test.each(['topic', 'group'] as const)('revoking access to the %s ends a waiting share fetch', async (type) => {
+  const groupId = resources.shareGroup;
+  await setAcls(admin, [aclOf('topic', '*', 'read'), aclOf('group', '*', 'read')]);
+  const topics = [{ topicId: hidden.topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }];
+  const request = { groupId, memberId: type, minBytes: 1, maxRecords: 1, batchSize: 1, topics, forgottenTopicsData: [] };
+  throwOnError(await alice.request(shareFetch, 1, { ...request, shareSessionEpoch: 0, maxWaitMs: 0 }));
+  const before = await metric('kafka_requests_total');
+  const waiting = alice.request(shareFetch, 1, { ...request, shareSessionEpoch: 1, maxWaitMs: foreverMs });
+  await eventually(async () => expect(await metric('kafka_requests_total')).toBe(before + 1));
+  await addAcls(admin, [aclOf(type, '*', 'read', { permission: 'deny' })]);
+  expect(errorsIn(await waiting)).toEqual([`${type.toUpperCase()}_AUTHORIZATION_FAILED`]);
+});
+
+test('a denied produce with acks=0 closes the connection and stores nothing', async () => {
+  await setAcls(admin, []);
+  const end = await endOf(topic);
+  const frame = toWireBytes(encodeRequest(produce, 12, 1, null, { ...produceTo(topic), acks: 0 }));
+  await expect(alice.roundTrip(frame.subarray(4))).rejects.toThrow('closed');
+  expect(await endOf(topic)).toBe(end);
+});
+
+test('the allowed topics of a request are served beside the denied ones', async () => {
+  await setAcls(admin, [aclOf('topic', topic.name, 'all'), aclOf('group', '*', 'all')]);
+  const both = [hidden, topic];
+  const produced = await alice.request(produce, 13, { ...produceTo(topic), topicData: both.flatMap((each) => produceTo(each).topicData) });
+  const fetched = await alice.request(fetch, 13, { ...fetchFrom(topic), topics: both.flatMap((each) => fetchFrom(each).topics) });
+  const committed = await alice.request(offsetCommit, 10, { ...commitOf('g', topic), topics: both.flatMap((each) => commitOf('g', each).topics) });
+  const listed = await alice.request(listOffsets, 1, { replicaId: -1, topics: both.map(({ name }) => ({ name, partitions: [{ partitionIndex: 0, timestamp: -1 }] })) });
+  for (const topics of [produced.responses, fetched.responses, committed.topics, listed.topics]) expect(topics.map(errorsIn)).toEqual([denied, []]);
+  expect(fetched.responses.map((each) => recordsSizeOf(each) > 0)).toEqual([false, true]);
+});
+
+test('a hidden topic looks like a missing one, and its name and ID cannot be derived from each other', async () => {
+  await setAcls(admin, []);
+  const byName = async (name: string) => {
+    const responses = [await alice.request(metadata, 12, { topics: [{ name }] }), await alice.request(deleteTopics, 6, { timeoutMs: 1, topics: [{ name, topicId: noTopicId }] })];
+    return JSON.stringify(responses).replaceAll(name, 'NAME');
+  };
+  expect(await byName(hidden.name)).toBe(await byName('missing'));
+  const deleted = await alice.request(deleteTopics, 6, { timeoutMs: 1, topics: [{ topicId: hidden.topicId }] });
+  expect([errorsIn(deleted), JSON.stringify(deleted).includes(hidden.name)]).toEqual([denied, false]);
+});
+
+test('internal topics need ACLs like any other, and using a group does not reveal them', async () => {
+  await setAcls(admin, [aclOf('group', '*', 'all'), aclOf('transactional-id', '*', 'all')]);
+  expect((await alice.request(metadata, 12, { topics: null })).topics).toEqual([]);
+  for (const name of ['__consumer_offsets', '__transaction_state'])
+    expect(errorsIn(await alice.request(fetch, 12, fetchFrom({ name, topicId: noTopicId })))).toEqual(denied);
+});
+
+test('a topic is created without showing its configs to a client that may not describe them', async () => {
+  await setAcls(admin, [aclOf('cluster', 'kafka-cluster', 'create')]);
+  const topics = [{ name: 'fresh', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }];
+  expect((await alice.request(createTopics, 7, { topics })).topics).toMatchObject([{ errorCode: 0, topicConfigErrorCode: 29, configs: null }]);
+});
+
+test('a described transaction omits hidden topics', async () => {
+  const transactionalId = 'open';
+  const { producerId, producerEpoch } = throwOnError(await admin.request(initProducerId, 4, { transactionalId, transactionTimeoutMs: 60_000 }));
+  const added = { v3AndBelowTransactionalId: transactionalId, v3AndBelowProducerId: producerId, v3AndBelowProducerEpoch: producerEpoch };
+  throwOnError(await admin.request(addPartitionsToTxn, 3, { ...added, v3AndBelowTopics: [topic, hidden].map(({ name }) => ({ name, partitions: [0] })) }));
+  await setAcls(admin, [aclOf('transactional-id', '*', 'describe'), aclOf('topic', topic.name, 'describe')]);
+  expect(fieldsIn(await alice.request(describeTransactions, 0, { transactionalIds: [transactionalId] }), /^topic$/)).toEqual([topic.name]);
+});
+
+test('a regular expression assigns only topics that the member may describe', async () => {
+  await setAcls(admin, [aclOf('group', '*', 'read'), aclOf('topic', topic.name, 'read')]);
+  const member = { groupId: 'by-regex', memberId: 'm', memberEpoch: 0 };
+  const assigned: unknown[][] = [];
+  const beat = async (fields = {}) => {
+    const { memberEpoch, assignment } = throwOnError(await alice.request(consumerGroupHeartbeat, 1, { ...member, ...fields }));
+    member.memberEpoch = memberEpoch;
+    if ((assignment?.topicPartitions.length ?? 0) > 0) assigned.push([...fieldsIn(assignment, /^topicId$/)].sort());
+  };
+  await beat({ rebalanceTimeoutMs: 60_000, subscribedTopicRegex: 'or.*', topicPartitions: [] });
+  await eventually(async () => {
+    await beat();
+    expect(assigned).toEqual([[topic.topicId]]);
+  });
+  const described = throwOnError(await alice.request(consumerGroupDescribe, 1, { groupIds: [member.groupId], includeAuthorizedOperations: false }));
+  expect(new Set(fieldsIn(described, /^topicName$/))).toEqual(new Set([topic.name]));
+  await addAcls(admin, [aclOf('topic', hidden.name, 'describe')]);
+  await beat();
+  expect(assigned.at(-1)).toEqual([topic.topicId, hidden.topicId].sort());
+});
+
+test('a group whose members name a hidden topic cannot be described', async () => {
+  const joining = { groupId: 'by-name', memberId: 'm', memberEpoch: 0, rebalanceTimeoutMs: 60_000, topicPartitions: [] };
+  throwOnError(await admin.request(consumerGroupHeartbeat, 1, { ...joining, subscribedTopicNames: [hidden.name] }));
+  await setAcls(admin, [aclOf('group', '*', 'describe')]);
+  const described = await alice.request(consumerGroupDescribe, 1, { groupIds: [joining.groupId], includeAuthorizedOperations: false });
+  expect([errorsIn(described), described.groups[0]?.members]).toEqual([denied, []]);
+});

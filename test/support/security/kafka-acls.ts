@@ -1,0 +1,50 @@
+import { aclFields } from '../../../ts/gateway/kafka/apis/acl-codes.js';
+import type { Acl, AclOperation, ResourceType } from '../../../ts/model/security/acl.js';
+import { createAcls } from '../../../ts/wire/kafka/schema/30-create-acls.js';
+import { deleteAcls } from '../../../ts/wire/kafka/schema/31-delete-acls.js';
+import type { KafkaSocket } from '../kafka/socket.js';
+import { errorName } from '../kafka/transactions.js';
+
+/** An ACL that allows Alice something, unless `changes` say otherwise. */
+export function aclOf(resourceType: ResourceType, resourceName: string, operation: AclOperation, changes: Partial<Acl> = {}): Acl {
+  return { resourceType, patternType: 'literal', resourceName, principal: 'User:alice', host: '*', operation, permission: 'allow', ...changes };
+}
+
+export function creationOf(acl: Acl) {
+  const { patternType: resourcePatternType, ...fields } = aclFields(acl);
+  return { ...fields, resourcePatternType };
+}
+
+export const anyAcl = { resourceTypeFilter: 1, resourceNameFilter: null, patternTypeFilter: 1, principalFilter: null, hostFilter: null, operation: 1, permissionType: 1 } as const;
+
+export async function addAcls(admin: KafkaSocket, acls: readonly Acl[]): Promise<void> {
+  if (acls.length > 0) throwOnError(await admin.request(createAcls, 3, { creations: acls.map(creationOf) }));
+}
+
+/** Replaces all ACLs. */
+export async function setAcls(admin: KafkaSocket, acls: readonly Acl[]): Promise<void> {
+  throwOnError(await admin.request(deleteAcls, 3, { filters: [anyAcl] }));
+  await addAcls(admin, acls);
+}
+
+export function throwOnError<T>(response: T): T {
+  const errors = errorsIn(response);
+  if (errors.length > 0) throw new Error(`the request failed with ${errors.join(', ')}`);
+  return response;
+}
+
+/** The values of all fields, at any depth, whose name matches. */
+export function fieldsIn(value: unknown, name: RegExp): readonly unknown[] {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return [];
+  return Object.entries(value).flatMap(([key, field]) => (name.test(key) ? [field] : fieldsIn(field, name)));
+}
+
+/** The distinct errors anywhere in a response, by name and in alphabetical order. */
+export function errorsIn(response: unknown): readonly string[] {
+  const codes = fieldsIn(response, /errorCode$/i).filter((code) => code !== 0);
+  return [...new Set(codes.map((code) => errorName(code as number) ?? String(code)))].sort();
+}
+
+export function denialsIn(response: unknown): readonly string[] {
+  return errorsIn(response).filter((name) => name.endsWith('_AUTHORIZATION_FAILED'));
+}

@@ -1,0 +1,55 @@
+import { failed, ok } from '../../model/result.js';
+import type { Acl, AclFilter } from '../../model/security/acl.js';
+import { aclFilterProblem, aclKey, aclLimits, aclOfKey, aclProblem, matchesFilter } from '../../model/security/acl-table.js';
+import type { Image } from '../metadata/image.js';
+import type { Decision } from './decision.js';
+import { securityEntry, securityVersionFailure } from './security-entries.js';
+
+const { countMax, tableLengthMax, changesMax, filtersMax } = aclLimits;
+
+/** Creates all of the ACLs or none. Creating one that exists is not an error. */
+export function createAcls(image: Image, { acls }: { readonly acls: readonly Acl[] }): Decision<undefined> {
+  const failure = securityVersionFailure(image);
+  if (failure !== undefined) return failed(failure);
+  if (acls.length > changesMax) return invalid(`a request may create at most ${changesMax} ACLs, not ${acls.length}`);
+  const problem = acls.map(aclProblem).find((each) => each !== undefined);
+  if (problem !== undefined) return invalid(problem);
+  const table = image.security.acls;
+  const added = [...new Set(acls.map(aclKey))].filter((key) => !table.has(key));
+  if (table.size + added.length > countMax || totalLength(table.keys()) + totalLength(added) > tableLengthMax) {
+    const message = `the cluster has ${table.size} ACLs, and may have at most ${countMax} with ${tableLengthMax} characters in total; delete unused ones, or combine some into prefixed patterns`;
+    return failed({ error: 'policy-violation', message });
+  }
+  return ok({ records: added.map((key) => securityEntry('acls', key, '')), response: undefined });
+}
+
+/** Deletes the ACLs that match any filter, and responds with the matches of each. */
+export function deleteAcls(
+  image: Image,
+  { filters }: { readonly filters: readonly AclFilter[] },
+): Decision<readonly (readonly Acl[])[]> {
+  if (filters.length > filtersMax) return invalid(`a request may have at most ${filtersMax} filters, not ${filters.length}`);
+  const problem = filters.map(aclFilterProblem).find((each) => each !== undefined);
+  if (problem !== undefined) return invalid(problem);
+  const all = Array.from(image.security.acls.keys(), aclOfKey);
+  const matches: (readonly Acl[])[] = [];
+  let count = 0;
+  for (const filter of filters) {
+    const matching = all.filter((acl) => matchesFilter(acl, filter));
+    count += matching.length;
+    if (count > changesMax) return invalid(`a request may delete at most ${changesMax} ACLs; use narrower filters`);
+    matches.push(matching);
+  }
+  const records = Array.from(new Set(matches.flat()), (acl) => securityEntry('acls', aclKey(acl), undefined));
+  return ok({ records, response: matches });
+}
+
+function invalid(message: string): Decision<never> {
+  return failed({ error: 'invalid-request', message });
+}
+
+function totalLength(keys: Iterable<string>): number {
+  let length = 0;
+  for (const key of keys) length += key.length;
+  return length;
+}

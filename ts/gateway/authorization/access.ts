@@ -1,0 +1,62 @@
+import type { Failure } from '../../model/errors.js';
+import type { Action } from '../../model/security/actions.js';
+import type { AuditLog, Requester } from '../../model/security/audit.js';
+import type { Authorizer } from '../../model/security/authorizer.js';
+
+export interface AccessPorts {
+  readonly authorizer: Authorizer;
+  readonly audit: AuditLog;
+}
+
+const noop = () => undefined;
+
+/** The authorizer and the audit log as one request uses them, in any protocol. */
+export class Access {
+  readonly requester: Requester;
+  readonly #ports: AccessPorts;
+
+  constructor(ports: AccessPorts, requester: Requester) {
+    this.#ports = ports;
+    this.requester = requester;
+  }
+
+  /** False if security is off. A handler may then skip the work of listing its actions. */
+  get isEnforced(): boolean {
+    return this.#ports.authorizer.isEnabled;
+  }
+
+  /** See `Authorizer.allows`. */
+  allows(action: Action): boolean {
+    return this.#ports.authorizer.allows(this.requester.principal, action);
+  }
+
+  /** See `Authorizer.check`. */
+  check(action: Action): Failure | undefined {
+    return this.#ports.authorizer.check(this.requester, action);
+  }
+
+  /** Returns the error of the first action that is denied. */
+  checkAll(actions: Iterable<Action>): Failure | undefined {
+    for (const action of actions) {
+      const denial = this.check(action);
+      if (denial !== undefined) return denial;
+    }
+    return undefined;
+  }
+
+  /**
+   * For a request that waits: calls `onRevoked` after each change of the ACLs that leaves one of the actions denied. The
+   * caller must call the returned function when the request ends.
+   */
+  watch(actions: () => readonly Action[], onRevoked: () => void): () => void {
+    if (!this.isEnforced) return noop;
+    return this.#ports.authorizer.onChange(() => {
+      if (!actions().every((action) => this.allows(action))) onRevoked();
+    });
+  }
+
+  /** Audits an administrative change that was attempted. */
+  recordChange(change: string, details: object, error?: string): void {
+    if (this.isEnforced) this.#ports.audit.record({ type: 'change', requester: this.requester, change, details, error });
+  }
+}

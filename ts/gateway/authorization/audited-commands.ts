@@ -1,0 +1,55 @@
+import type { Failure } from '../../model/errors.js';
+import type { ClusterCommands, ConfigChange } from '../../model/ports.js';
+import type { Result } from '../../model/result.js';
+import type { Access } from './access.js';
+
+export type AuditedCommands = Pick<
+  ClusterCommands,
+  'createTopic' | 'deleteTopic' | 'addPartitions' | 'alterTopic' | 'alterTopicDefaults' | 'alterGroupConfigs' | 'electLeaders'
+>;
+
+/** Wraps the commands so that each is audited as a change by this request. It authorizes nothing. */
+export function auditedCommands(commands: ClusterCommands, access: Access): AuditedCommands {
+  /** `configs` is recorded only after a success. A rejected config may be a password that was meant for another product. */
+  const audit = async <T>(
+    change: string,
+    details: object,
+    validateOnly: boolean,
+    running: Promise<Result<T, Failure>>,
+    configs?: ConfigChange | Readonly<Record<string, string>>,
+  ) => {
+    const result = await running;
+    if (validateOnly) return result;
+    if (result.ok) access.recordChange(change, configs === undefined ? details : { ...details, configs });
+    else access.recordChange(change, details, result.error.error);
+    return result;
+  };
+  return {
+    createTopic: (topic, validateOnly) => {
+      const { name, partitions, replicationFactor, configs } = topic;
+      const details = { topic: name, partitions, replicationFactor };
+      return audit('create-topic', details, validateOnly, commands.createTopic(topic, validateOnly), configs);
+    },
+    deleteTopic: (...args) => audit('delete-topic', { topic: args[0] }, false, commands.deleteTopic(...args)),
+    addPartitions: (topic, partitions, validateOnly, assignments) =>
+      audit(
+        'add-partitions',
+        { topic, partitions },
+        validateOnly,
+        commands.addPartitions(topic, partitions, validateOnly, assignments),
+      ),
+    alterTopic: (topic, change, validateOnly) =>
+      audit('alter-topic', { topic }, validateOnly, commands.alterTopic(topic, change, validateOnly), change),
+    alterTopicDefaults: (change, validateOnly) =>
+      audit('alter-topic-defaults', {}, validateOnly, commands.alterTopicDefaults(change, validateOnly), change),
+    alterGroupConfigs: (group, change, validateOnly) =>
+      audit('alter-group-configs', { group }, validateOnly, commands.alterGroupConfigs(group, change, validateOnly), change),
+    electLeaders: (request) =>
+      audit(
+        'elect-leaders',
+        { kind: request.kind, partitionsCount: request.partitions?.length },
+        false,
+        commands.electLeaders(request),
+      ),
+  };
+}

@@ -1,0 +1,112 @@
+// Evaluates an action against the ACLs, as Kafka's StandardAuthorizer does. The first of these rules that applies decides:
+//
+//   1. The principal has a scope that does not cover the action: denied. Kafka has no such rule.
+//   2. The principal is a super user: allowed.
+//   3. An ACL denies the operation: denied, however specific an allowing ACL is.
+//   4. An ACL allows the operation, or one that implies it: allowed.
+//   5. No ACL at all covers the resource, and `allow.everyone.if.no.acl.found` is set: allowed.
+//   6. Otherwise: denied.
+//
+// An action with an alternative is allowed if either is. All functions here are pure.
+
+import {
+  type Acl,
+  coversName,
+  impliesOperation,
+  type Operation,
+  type ResourceType,
+  wildcard,
+  wildcardPrincipal,
+} from '../../model/security/acl.js';
+import type { Action } from '../../model/security/actions.js';
+import { canonicalHost } from '../../model/security/host.js';
+import type { Principal, ScopeEntry } from '../../model/security/principal.js';
+import type { AuthorizationSettings } from '../settings.js';
+import type { AclIndex, IndexedAcl } from './acl-index.js';
+
+export interface Verdict {
+  readonly isAllowed: boolean;
+  /** The rule that decided. */
+  readonly reason: 'outside-scope' | 'super-user' | 'denying-acl' | 'allowing-acl' | 'unprotected-resource' | 'no-allowing-acl';
+  /** The ACL that decided, if one did. */
+  readonly acl?: Acl;
+}
+
+export interface AccessPolicy extends AuthorizationSettings {
+  readonly index: AclIndex;
+}
+
+const outsideScope: Verdict = { isAllowed: false, reason: 'outside-scope' };
+const superUser: Verdict = { isAllowed: true, reason: 'super-user' };
+const unprotected: Verdict = { isAllowed: true, reason: 'unprotected-resource' };
+const notAllowed: Verdict = { isAllowed: false, reason: 'no-allowing-acl' };
+
+export function evaluate(policy: AccessPolicy, principal: Principal, action: Action): Verdict {
+  if (principal.scope !== undefined && !isInScope(principal.scope, action)) return outsideScope;
+  return policy.superUsers.includes(principal.name) ? superUser : byAcls(policy, principal, action);
+}
+
+function isInScope(scope: readonly ScopeEntry[], { operation, resourceType, resourceName, alternative }: Action): boolean {
+  const covers = (entry: ScopeEntry) =>
+    entry.resourceType === resourceType &&
+    impliesOperation(entry.operation, operation) &&
+    (resourceName === undefined || coversName(entry, resourceName));
+  return scope.some(covers) || (alternative !== undefined && isInScope(scope, alternative));
+}
+
+function byAcls(
+  policy: AccessPolicy,
+  principal: Principal,
+  { operation, resourceType, resourceName, alternative }: Action,
+): Verdict {
+  const verdict =
+    resourceName === undefined
+      ? onAnyResource(policy, principal, operation, resourceType)
+      : onResource(policy, principal, operation, resourceType, resourceName);
+  if (verdict.isAllowed || alternative === undefined) return verdict;
+  const other = byAcls(policy, principal, alternative);
+  return other.isAllowed ? other : verdict;
+}
+
+function onResource(policy: AccessPolicy, principal: Principal, operation: Operation, type: ResourceType, name: string): Verdict {
+  const patterns = policy.index.patternsOf(type, name);
+  if (patterns.length === 0) return policy.allowsEveryoneWithoutAcl ? unprotected : notAllowed;
+  let allowing: Acl | undefined;
+  for (const byPrincipal of patterns) {
+    for (const entries of [byPrincipal.get(principal.name), byPrincipal.get(wildcardPrincipal)]) {
+      for (const entry of entries ?? []) {
+        if (!applies(entry, principal, operation)) continue;
+        if (entry.acl.permission === 'deny') return { isAllowed: false, reason: 'denying-acl', acl: entry.acl };
+        allowing ??= entry.acl;
+      }
+    }
+  }
+  return allowing === undefined ? notAllowed : { isAllowed: true, reason: 'allowing-acl', acl: allowing };
+}
+
+function applies({ acl, host }: IndexedAcl, principal: Principal, operation: Operation): boolean {
+  const isForOperation =
+    acl.permission === 'allow'
+      ? impliesOperation(acl.operation, operation)
+      : acl.operation === operation || acl.operation === 'all';
+  return isForOperation && (host === undefined || host === principal.host || host === canonicalHost(principal.host));
+}
+
+/** No stored name contains a lone surrogate. Appending one gives a name that only the given prefix, or a shorter one, covers. */
+const unusedSuffix = '\ud800';
+
+/** If the operation is allowed on any resource, it is allowed on one of the names that this function tries. */
+function onAnyResource(policy: AccessPolicy, principal: Principal, operation: Operation, type: ResourceType): Verdict {
+  const onUnnamed = onResource(policy, principal, operation, type, unusedSuffix);
+  if (onUnnamed.isAllowed || onUnnamed.reason === 'denying-acl') return onUnnamed;
+  for (const name of [principal.name, wildcardPrincipal]) {
+    for (const entry of policy.index.ofPrincipal(type, name)) {
+      const { permission, patternType, resourceName } = entry.acl;
+      if (permission === 'deny' || !applies(entry, principal, operation)) continue;
+      const example = patternType === 'literal' && resourceName !== wildcard ? resourceName : resourceName + unusedSuffix;
+      const verdict = onResource(policy, principal, operation, type, example);
+      if (verdict.isAllowed) return verdict;
+    }
+  }
+  return notAllowed;
+}

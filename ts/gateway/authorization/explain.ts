@@ -1,0 +1,31 @@
+import type { Acl } from '../../model/security/acl.js';
+import type { Action } from '../../model/security/actions.js';
+import type { Principal } from '../../model/security/principal.js';
+import { type AccessPolicy, evaluate, type Verdict } from './evaluate.js';
+
+export interface Explanation extends Verdict {
+  /** One sentence for a person. */
+  readonly message: string;
+}
+
+/** Evaluates an action exactly as a request would be evaluated, and says why. */
+export function explain(policy: AccessPolicy, principal: Principal, action: Action): Explanation {
+  const verdict = evaluate(policy, principal, action);
+  const { operation, resourceType, resourceName } = action;
+  const resource = resourceName === undefined ? `any ${resourceType}` : `${resourceType} ${resourceName}`;
+  const outcome = `${principal.name} from ${principal.host} ${verdict.isAllowed ? 'has' : 'lacks'} ${operation} on ${resource}`;
+  return { ...verdict, message: `${outcome}, because ${reasonOf(verdict)}.` };
+}
+
+function reasonOf({ reason, acl }: Verdict): string {
+  if (acl !== undefined) return describeAcl(acl);
+  if (reason === 'super-user') return 'it is listed in super.users';
+  if (reason === 'outside-scope') return "its token's scope does not cover that";
+  if (reason === 'unprotected-resource') return 'no ACL covers the resource and allow.everyone.if.no.acl.found is set';
+  return 'no ACL allows it';
+}
+
+function describeAcl({ permission, operation, principal, host, patternType, resourceType, resourceName }: Acl): string {
+  const verb = permission === 'allow' ? 'allows' : 'denies';
+  return `an ACL ${verb} ${operation} to ${principal} from ${host} on ${patternType} ${resourceType} ${resourceName}`;
+}

@@ -1,0 +1,56 @@
+import type { Failure } from '../../../model/errors.js';
+import type { DescribedModernGroup, ModernGroupType, NamedPartitions } from '../../../model/group-members.js';
+import type { GroupRejection } from '../../../model/group-requests.js';
+import { failed, ok, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
+import type { Access } from '../../authorization/access.js';
+import { authorizedOperationsOn } from './authorized.js';
+import { groupErrorOf } from './group-codes.js';
+import type { RequestContext } from './handler.js';
+import { type Outcome, outcomeOf } from './outcome.js';
+
+/** Describes a consumer group or a share group, if the client may describe it and the topics assigned in it. */
+export function describeModernGroup(
+  { operations, access }: RequestContext,
+  { groupId, type }: { readonly groupId: string; readonly type: ModernGroupType },
+  done: (described: Result<DescribedModernGroup, Outcome>) => void,
+): void {
+  const denial = access.check(actions.describeGroup(groupId));
+  if (denial !== undefined) {
+    done(failed(outcomeOf(denial)));
+    return;
+  }
+  operations.groups.send('describeModern', { groupId, type }, (described: Result<DescribedModernGroup, GroupRejection>) => {
+    if (!described.ok) return done(failed(groupErrorOf(described.error)));
+    const visible = access.isEnforced ? visiblePartOf(access, described.value) : described;
+    done(visible.ok ? visible : failed(outcomeOf(visible.error)));
+  });
+}
+
+/**
+ * As in Kafka, an assigned topic that the client may not describe hides the whole group. Topics that only a regular expression
+ * matched are left out instead, because the coordinator matches them without regard to ACLs.
+ */
+function visiblePartOf(access: Access, group: DescribedModernGroup): Result<DescribedModernGroup, Failure> {
+  const isVisible = ({ topic }: NamedPartitions) => access.allows(actions.describeTopic(topic));
+  for (const { topics, regex, assignment, targetAssignment } of group.members) {
+    const named = new Set(topics);
+    const assigned = [...assignment, ...targetAssignment].filter(
+      ({ topic }) => topic !== '' && (regex === undefined || named.has(topic)),
+    );
+    const denial = access.checkAll(assigned.map(({ topic }) => actions.describeTopic(topic)));
+    if (denial !== undefined) return failed(denial);
+  }
+  const members = group.members.map((member) => ({
+    ...member,
+    assignment: member.assignment.filter(isVisible),
+    targetAssignment: member.targetAssignment.filter(isVisible),
+  }));
+  return ok({ ...group, members });
+}
+
+/** The field for a described group. It is left out unless the client asked for it and may describe the group. */
+export function groupOperationsField(access: Access, groupId: string, isRequested: boolean) {
+  const isShown = isRequested && access.allows(actions.describeGroup(groupId));
+  return isShown ? { authorizedOperations: authorizedOperationsOn(access, 'group', groupId) } : {};
+}

@@ -1,0 +1,100 @@
+import type { Failure } from '../../model/errors.js';
+import type { ClusterCommands } from '../../model/ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import { type Acl, type AclFilter, aclOperations, resourceTypes } from '../../model/security/acl.js';
+import { aclFilterProblem, aclKey, aclLimits, aclOfKey, aclProblem, matchesFilter } from '../../model/security/acl-table.js';
+import { type Action, actions } from '../../model/security/actions.js';
+import type { Principal } from '../../model/security/principal.js';
+import type { Access } from '../authorization/access.js';
+import type { AccessPolicy } from '../authorization/evaluate.js';
+import { type Explanation, explain } from '../authorization/explain.js';
+
+/**
+ * Manages ACLs for every protocol. Each method authorizes its request, validates its arguments down to the types of their
+ * fields, and audits what it changes. A change resolves once every connected node enforces it, or after a second without a
+ * node's confirmation.
+ */
+export class Acls {
+  readonly #policy: AccessPolicy | undefined;
+  readonly #commands: Pick<ClusterCommands, 'createAcls' | 'deleteAcls'>;
+
+  /** `policy` is undefined if security is off. */
+  constructor(policy: AccessPolicy | undefined, commands: Pick<ClusterCommands, 'createAcls' | 'deleteAcls'>) {
+    this.#policy = policy;
+    this.#commands = commands;
+  }
+
+  /** Returns the error of each ACL, or `undefined` if it now exists. The valid ones are created together. */
+  async create(access: Access, acls: readonly Acl[]): Promise<Result<readonly (Failure | undefined)[], Failure>> {
+    const admitted = this.#admit(access, actions.alterCluster);
+    if (!admitted.ok) return admitted;
+    if (acls.length > aclLimits.changesMax) return failed(invalid(`a request may create at most ${aclLimits.changesMax} ACLs`));
+    const problems = acls.map(aclProblem);
+    // The round trip drops any other fields.
+    const valid = acls.filter((_, index) => problems[index] === undefined).map((acl) => aclOfKey(aclKey(acl)));
+    const created = valid.length === 0 ? undefined : await this.#commands.createAcls(valid);
+    const failure = created?.ok === false ? created.error : undefined;
+    for (const acl of valid) access.recordChange('create-acl', acl, failure?.error);
+    return ok(problems.map((problem) => (problem === undefined ? failure : invalid(problem))));
+  }
+
+  /** Returns the matching ACLs, in the same order on every node. */
+  list(access: Access, filter: AclFilter): Result<readonly Acl[], Failure> {
+    const admitted = this.#admit(access, actions.describeCluster);
+    if (!admitted.ok) return admitted;
+    const problem = aclFilterProblem(filter);
+    if (problem !== undefined) return failed(invalid(problem));
+    const matching = admitted.value.index.all().filter((acl) => matchesFilter(acl, filter));
+    return ok(matching.map(aclKey).sort().map(aclOfKey));
+  }
+
+  /** Returns the deleted ACLs of each filter. If any filter is invalid, nothing is deleted. */
+  async delete(access: Access, requested: readonly AclFilter[]): Promise<Result<readonly (readonly Acl[])[], Failure>> {
+    const admitted = this.#admit(access, actions.alterCluster);
+    if (!admitted.ok) return admitted;
+    if (requested.length > aclLimits.filtersMax)
+      return failed(invalid(`a request may have at most ${aclLimits.filtersMax} filters`));
+    const problem = requested.map(aclFilterProblem).find((each) => each !== undefined);
+    if (problem !== undefined) return failed(invalid(problem));
+    const filters = requested.map(knownFieldsOf);
+    const deleted = await this.#commands.deleteAcls(filters);
+    if (deleted.ok) for (const acl of deleted.value.flat()) access.recordChange('delete-acl', acl);
+    else for (const filter of filters) access.recordChange('delete-acl', filter, deleted.error.error);
+    return deleted;
+  }
+
+  /** Says whether `principal`, which need not exist, may perform the action on this node now, and why. */
+  explain(access: Access, principal: Principal, action: Action): Result<Explanation, Failure> {
+    const admitted = this.#admit(access, actions.describeCluster);
+    if (!admitted.ok) return admitted;
+    const { resourceType, operation, resourceName = '' } = action;
+    if (!resourceTypes.includes(resourceType))
+      return failed(invalid(`the resource type must be one of ${resourceTypes.join(', ')}`));
+    if (!aclOperations.slice(1).includes(operation))
+      return failed(invalid(`the operation must be one of ${aclOperations.slice(1).join(', ')}`));
+    const problem = aclFilterProblem({ resourceName, principal: principal.name, host: principal.host });
+    return problem === undefined ? ok(explain(admitted.value, principal, action)) : failed(invalid(problem));
+  }
+
+  #admit(access: Access, action: Action): Result<AccessPolicy, Failure> {
+    if (this.#policy === undefined) return failed({ error: 'security-disabled' });
+    const denial = access.check(action);
+    return denial === undefined ? ok(this.#policy) : failed(denial);
+  }
+}
+
+function invalid(message: string): Failure {
+  return { error: 'invalid-request', message };
+}
+
+function knownFieldsOf({
+  resourceType,
+  patternType,
+  resourceName,
+  principal,
+  host,
+  operation,
+  permission,
+}: AclFilter): AclFilter {
+  return { resourceType, patternType, resourceName, principal, host, operation, permission };
+}

@@ -1,0 +1,71 @@
+import type { TopicRoute } from '../../model/ports.js';
+import { actions } from '../../model/security/actions.js';
+import type { Authorizer } from '../../model/security/authorizer.js';
+import type { Principal } from '../../model/security/principal.js';
+import type { FastPath, FastPathConnection } from '../../native/fast-path.js';
+
+export type TopicAccess = 'read' | 'write';
+export type GrantedTopic = Pick<TopicRoute, 'name' | 'topicId'>;
+
+/** One connection's grants. They end with the connection. */
+export interface ConnectionGrants {
+  /** Call after a produce or fetch on the slow path. Grants those of the topics that the current principal may use. */
+  offer(access: TopicAccess, topics: Iterable<GrantedTopic>): void;
+  /** Call whenever the connection's principal changes or its session ends. */
+  revoke(): void;
+}
+
+/** For a connection without a fast path, or with security off. */
+export const noGrants: ConnectionGrants = { offer: () => undefined, revoke: () => undefined };
+
+/**
+ * Issues the grants that the fast path spends (native/src/fast_path/grants.rs), for both protocols of one thread. A change of
+ * the ACLs revokes all of them, and each connection earns its own again with one request on the slow path.
+ */
+export class FastPathGrants {
+  readonly #fastPath: FastPath;
+  readonly #authorizer: Authorizer;
+  readonly #wake: () => void;
+
+  /** Must be created before the first connection is accepted. `wake` schedules a tick of the Kafka sockets. */
+  constructor(fastPath: FastPath, authorizer: Authorizer, wake: () => void) {
+    this.#fastPath = fastPath;
+    this.#authorizer = authorizer;
+    this.#wake = wake;
+    if (!authorizer.isEnabled) return;
+    fastPath.requireGrants();
+    authorizer.onChange(() => {
+      fastPath.revokeAllGrants();
+      wake();
+    });
+  }
+
+  /** `principalOf` is read at each offer, because a request may have waited while its connection logged in again. */
+  of(connection: FastPathConnection, principalOf: () => Principal | undefined): ConnectionGrants {
+    if (!this.#authorizer.isEnabled) return noGrants;
+    return {
+      offer: (access, topics) => this.#offer(connection, principalOf(), access, topics),
+      revoke: () => {
+        this.#fastPath.revokeGrants(connection);
+        this.#wake();
+      },
+    };
+  }
+
+  #offer(
+    connection: FastPathConnection,
+    principal: Principal | undefined,
+    access: TopicAccess,
+    topics: Iterable<GrantedTopic>,
+  ): void {
+    if (principal === undefined) return;
+    const actionOn = access === 'write' ? actions.produce : actions.consume;
+    const allowed = [...new Set(topics)].filter(({ name }) => this.#authorizer.allows(principal, actionOn(name)));
+    if (allowed.length > 0)
+      this.#fastPath.grant(
+        connection,
+        access,
+        allowed.map(({ topicId }) => topicId),
+      );
+  }
+}

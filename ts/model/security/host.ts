@@ -1,0 +1,20 @@
+const ipv4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
+const ipv6 = /^\[?([\da-f:.]{2,45})(?:%[\w.-]+)?\]?$/i;
+const mappedIpv4 = /^::ffff:([\da-f]{1,4}):([\da-f]{1,4})$/;
+
+/**
+ * Returns one spelling for each IP address, or `undefined` if the text is not one. Java writes ::1 as 0:0:0:0:0:0:0:1, and a
+ * dual-stack listener sees 10.0.0.1 as ::ffff:10.0.0.1. A rule that denies a host must apply in any of these cases.
+ */
+export function canonicalHost(text: string): string | undefined {
+  if (ipv4.test(text)) return text;
+  const url = `http://[${ipv6.exec(text)?.[1]}]`;
+  if (!URL.canParse(url)) return undefined;
+  const address = new URL(url).hostname.slice(1, -1);
+  const groups = mappedIpv4.exec(address)?.slice(1);
+  if (groups === undefined) return address;
+  return groups
+    .map((group) => Number.parseInt(group, 16))
+    .flatMap((value) => [value >> 8, value & 0xff])
+    .join('.');
+}
