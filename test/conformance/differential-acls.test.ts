@@ -51,7 +51,11 @@ share.coordinator.state.topic.num.partitions=1
 share.coordinator.state.topic.replication.factor=1
 share.coordinator.state.topic.min.isr=1
 `;
-  const started = await startKafkaFromJars(await installedJars('../../bench/peers/kafka'), join(await newDirectory(), 'kafka'), properties);
+  const started = await startKafkaFromJars(
+    await installedJars('../../bench/peers/kafka'),
+    join(await newDirectory(), 'kafka'),
+    properties,
+  );
   if (!isAvailable(started)) throw new Error(started.unavailable);
   kafka = started.value;
   brokers = [
@@ -77,7 +81,13 @@ function randomAcls(prefix: string, needs: readonly Acl[]): fc.Arbitrary<readonl
     })
     .map(({ need, pattern, operation = need.operation, ...rest }): Acl => {
       const { resourceType, resourceName: name } = need;
-      const names = { literal: name, wildcard: '*', prefix: name, 'short-prefix': name.slice(0, prefix.length + 1), 'literal-prefix': prefix };
+      const names = {
+        literal: name,
+        wildcard: '*',
+        prefix: name,
+        'short-prefix': name.slice(0, prefix.length + 1),
+        'literal-prefix': prefix,
+      };
       const patternType = pattern === 'prefix' || pattern === 'short-prefix' ? 'prefixed' : 'literal';
       return { ...rest, resourceType, operation, patternType, resourceName: resourceType === 'cluster' ? name : names[pattern] };
     });
@@ -110,7 +120,11 @@ test('random ACLs allow and deny the same requests', async () => {
     const prefix = `r${round}-`;
     const cases = await Promise.all(brokers.map(async ({ admin }) => kafkaCases(await createResources(admin, prefix))));
     const needs = cases[0]?.flatMap(({ needs }) => needs) ?? [];
-    const [[acls, pick] = [[], 0]] = fc.sample(fc.tuple(randomAcls(prefix, needs), fc.nat()), { seed: seed + round, numRuns: 1, unbiased: true });
+    const [[acls, pick] = [[], 0]] = fc.sample(fc.tuple(randomAcls(prefix, needs), fc.nat()), {
+      seed: seed + round,
+      numRuns: 1,
+      unbiased: true,
+    });
     const [ours = [], theirs = []] = await Promise.all(
       brokers.map(async (broker, index) => {
         await install(broker, acls, `${prefix}marker`);
@@ -127,7 +141,8 @@ test('random ACLs allow and deny the same requests', async () => {
     );
     for (const [index, { title, version, outcome, errors }] of ours.entries()) {
       const [our, their] = [outcome, theirs[index]?.outcome].map((each) => JSON.stringify(each));
-      if (our !== their) differences.push(`round ${round}, ${title} v${version}: ${our} ${errors}, but Kafka: ${their} ${theirs[index]?.errors}`);
+      if (our !== their)
+        differences.push(`round ${round}, ${title} v${version}: ${our} ${errors}, but Kafka: ${their} ${theirs[index]?.errors}`);
       seen[outcome.denials.length > 0 ? 'denied' : 'allowed'].add(title);
     }
   }
@@ -157,7 +172,15 @@ test('filters select the same ACLs', async () => {
 
 test('the same ACLs are invalid', async () => {
   const valid = creationOf(aclOf('topic', 'valid', 'read'));
-  const changes = [{}, { resourceName: '' }, { principal: 'alice' }, { principal: 'Group:a' }, { resourceType: 4 }, { resourceType: 7 }, { operation: 15 }];
+  const changes = [
+    {},
+    { resourceName: '' },
+    { principal: 'alice' },
+    { principal: 'Group:a' },
+    { resourceType: 4 },
+    { resourceType: 7 },
+    { operation: 15 },
+  ];
   const creations = changes.map((change) => ({ ...valid, ...change }));
   const [ours, theirs] = await Promise.all(brokers.map(({ admin }) => admin.request(createAcls, 3, { creations })));
   expect(ours?.results.map(errorsIn)).toEqual(theirs?.results.map(errorsIn));

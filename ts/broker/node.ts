@@ -243,6 +243,8 @@ export class Node {
     // The data threads are already running and would keep the process alive.
     if (!running.ok) onFatal(running.error);
     else if (node.addresses !== undefined) node.#checkReplicationFactor(config['default.replication.factor'] ?? 1);
+    if (!config['security.enable'] && node.#controlPlane.image.security.acls.size > 0)
+      log.warn({}, 'the cluster has ACLs, but this node allows every request; start it with --security-enable');
     return running.ok ? ok(node) : running;
   }
 

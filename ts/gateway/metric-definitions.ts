@@ -35,6 +35,8 @@ export const rejectionErrors = [
   'unknown-topic',
   'unknown-partition',
   'invalid-topic',
+  'topic-authorization-failed',
+  'transactional-id-authorization-failed',
   'stale-topic-id',
   'not-leader',
   'leader-not-available',

@@ -1,8 +1,8 @@
 import { type Counter, type MetricsBuffer, MetricsWriter } from '../metrics/buffer.js';
+import type { ResourceType } from '../model/security/acl.js';
 import { loginMechanisms } from '../model/security/login.js';
 import { type LoginCounts, loginOutcomes } from '../security/authenticator.js';
 import { sessionEndReasons } from '../security/sessions.js';
-import type { ResourceType } from '../model/security/acl.js';
 import { closeCodes } from '../wire/websocket/frames.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
 import type { FastPathCounters } from './kafka/fast-path.js';

@@ -103,6 +103,7 @@ test.each([
   [{ 'gateway-advertised': 'https://a:1' }, /https:..a:1, but gateway has no https listener/],
   [{ ...certificate, kafka: 'SASL_SSL://127.0.0.1:1', 'ssl.client.auth': 'required' }, /applies only to SSL:.. listeners/],
   [{ ...certificate, kafka: 'SSL://127.0.0.1:1', 'ssl.client.auth': 'requested' }, /requires ssl.ca.location/],
+  [{ 'super-users': 'User:CN=a,O=b; admin' }, /super.users contains admin;/],
   [{ quorum: '2@a:1' }, /must include this node \(1\)/],
   [{ quorum: '1@a:1,2@b:1' }, /requires the peer setting/],
   [{ 'group-min-session-timeout-ms': '7', 'group-max-session-timeout-ms': '6' }, /must not exceed group.max.session.timeout.ms/],

@@ -24,7 +24,9 @@ test('an ACL takes effect on every thread of every node, and on a node that was 
   const admin = await connect(1);
   const topicOn = async (nodeId: number) => {
     const name = `on-${nodeId}`;
-    const topics = [{ name, numPartitions: -1, replicationFactor: -1, assignments: [{ partitionIndex: 0, brokerIds: [nodeId] }], configs: [] }];
+    const topics = [
+      { name, numPartitions: -1, replicationFactor: -1, assignments: [{ partitionIndex: 0, brokerIds: [nodeId] }], configs: [] },
+    ];
     const [created] = throwOnError(await admin.request(createTopics, 7, { topics })).topics;
     return { name, topicId: created?.topicId as never };
   };
@@ -34,14 +36,17 @@ test('an ACL takes effect on every thread of every node, and on a node that was 
     topics.slice(0, 2).flatMap((topic, index) =>
       Array.from({ length: 6 }, async () => {
         const socket = await connect(index + 1);
-        for (const _ of [1, 2]) await eventually(async () => void throwOnError(await socket.request(produce, 12, produceTo(topic))));
+        for (const _ of [1, 2])
+          await eventually(async () => void throwOnError(await socket.request(produce, 12, produceTo(topic))));
         throwOnError(await socket.request(fetch, 12, fetchFrom(topic)));
         return { socket, topic };
       }),
     ),
   );
   // Only a revocation can end these fetches within the test's time limit.
-  const waiting = clients.map(({ socket, topic }) => socket.request(fetch, 12, { ...fetchFrom(topic, 0, 200_000), minBytes: 1 << 20 }));
+  const waiting = clients.map(({ socket, topic }) =>
+    socket.request(fetch, 12, { ...fetchFrom(topic, 0, 200_000), minBytes: 1 << 20 }),
+  );
   await cluster.node(3).kill('SIGTERM');
   const acl = aclOf('topic', 'on-', 'all', { patternType: 'prefixed', principal: 'User:*', permission: 'deny' });
   await eventually(() => addAcls(admin, [acl]));

@@ -42,7 +42,14 @@ let topic: NamedTopic;
 let hidden: NamedTopic;
 
 beforeAll(async () => {
-  node = await startSecuredNode(['--shards', '1', '--offsets-topic-num-partitions', '1', '--transaction-state-log-num-partitions', '1']);
+  node = await startSecuredNode([
+    '--shards',
+    '1',
+    '--offsets-topic-num-partitions',
+    '1',
+    '--transaction-state-log-num-partitions',
+    '1',
+  ]);
   admin = await connectAs(node.kafka, 'admin');
   resources = await createResources(admin, '');
   [topic, hidden] = [resources.topic, await createFilledTopic(admin, 'oracle')];
@@ -55,10 +62,14 @@ beforeEach(async () => {
 const metric = async (name: string, label?: string) => totalOf(`millrace_gateway_${name}`, await metricsOf(node.url), label);
 const fastPathCount = () => metric('kafka_fast_path_requests_total');
 const untilWaiting = () => eventually(async () => expect(await metric('delayed_fetches')).toBe(1));
-const recordsSizeOf = (response: unknown) => fieldsIn(response, /^records$/).reduce<number>((sum, each) => sum + (each as Uint8Array).length, 0);
+const recordsSizeOf = (response: unknown) =>
+  fieldsIn(response, /^records$/).reduce<number>((sum, each) => sum + (each as Uint8Array).length, 0);
 
 async function endOf({ name }: NamedTopic): Promise<number> {
-  const { topics } = await admin.request(listOffsets, 1, { replicaId: -1, topics: [{ name, partitions: [{ partitionIndex: 0, timestamp: -1 }] }] });
+  const { topics } = await admin.request(listOffsets, 1, {
+    replicaId: -1,
+    topics: [{ name, partitions: [{ partitionIndex: 0, timestamp: -1 }] }],
+  });
   return topics[0]?.partitions[0]?.offset ?? -1;
 }
 
@@ -73,7 +84,9 @@ test('an allowed request earns the fast path for that connection, topic and dire
     expect(errorsIn(await alice.request(fetch, version, fetchFrom(topic)))).toEqual(denied);
     expect(errorsIn(await bob.request(produce, version, produceTo(topic)))).toEqual(denied);
   }
-  expect([(await fastPathCount()) - before, (await metric('authorization_denials_total', 'topic')) - deniedBefore]).toEqual([2, 6]);
+  expect([(await fastPathCount()) - before, (await metric('authorization_denials_total', 'topic')) - deniedBefore]).toEqual([
+    2, 6,
+  ]);
   await addAcls(admin, [aclOf('topic', 'or', 'write', { patternType: 'prefixed', permission: 'deny' })]);
   const end = await endOf(topic);
   expect(errorsIn(await alice.request(produce, 12, produceTo(topic)))).toEqual(denied);
@@ -118,7 +131,7 @@ test.each(['topic', 'group'] as const)('revoking access to the %s ends a waiting
 test('a denied produce with acks=0 closes the connection and stores nothing', async () => {
   await setAcls(admin, []);
   const end = await endOf(topic);
-  const frame = toWireBytes(encodeRequest(produce, 12, 1, null, { ...produceTo(topic), acks: 0 }));
+  const frame = toWireBytes(encodeRequest(produce, 12, { correlationId: 1, clientId: null }, { ...produceTo(topic), acks: 0 }));
   await expect(alice.roundTrip(frame.subarray(4))).rejects.toThrow('closed');
   expect(await endOf(topic)).toBe(end);
 });
@@ -126,18 +139,31 @@ test('a denied produce with acks=0 closes the connection and stores nothing', as
 test('the allowed topics of a request are served beside the denied ones', async () => {
   await setAcls(admin, [aclOf('topic', topic.name, 'all'), aclOf('group', '*', 'all')]);
   const both = [hidden, topic];
-  const produced = await alice.request(produce, 13, { ...produceTo(topic), topicData: both.flatMap((each) => produceTo(each).topicData) });
+  const produced = await alice.request(produce, 13, {
+    ...produceTo(topic),
+    topicData: both.flatMap((each) => produceTo(each).topicData),
+  });
   const fetched = await alice.request(fetch, 13, { ...fetchFrom(topic), topics: both.flatMap((each) => fetchFrom(each).topics) });
-  const committed = await alice.request(offsetCommit, 10, { ...commitOf('g', topic), topics: both.flatMap((each) => commitOf('g', each).topics) });
-  const listed = await alice.request(listOffsets, 1, { replicaId: -1, topics: both.map(({ name }) => ({ name, partitions: [{ partitionIndex: 0, timestamp: -1 }] })) });
-  for (const topics of [produced.responses, fetched.responses, committed.topics, listed.topics]) expect(topics.map(errorsIn)).toEqual([denied, []]);
+  const committed = await alice.request(offsetCommit, 10, {
+    ...commitOf('g', topic),
+    topics: both.flatMap((each) => commitOf('g', each).topics),
+  });
+  const listed = await alice.request(listOffsets, 1, {
+    replicaId: -1,
+    topics: both.map(({ name }) => ({ name, partitions: [{ partitionIndex: 0, timestamp: -1 }] })),
+  });
+  for (const topics of [produced.responses, fetched.responses, committed.topics, listed.topics])
+    expect(topics.map(errorsIn)).toEqual([denied, []]);
   expect(fetched.responses.map((each) => recordsSizeOf(each) > 0)).toEqual([false, true]);
 });
 
 test('a hidden topic looks like a missing one, and its name and ID cannot be derived from each other', async () => {
   await setAcls(admin, []);
   const byName = async (name: string) => {
-    const responses = [await alice.request(metadata, 12, { topics: [{ name }] }), await alice.request(deleteTopics, 6, { timeoutMs: 1, topics: [{ name, topicId: noTopicId }] })];
+    const responses = [
+      await alice.request(metadata, 12, { topics: [{ name }] }),
+      await alice.request(deleteTopics, 6, { timeoutMs: 1, topics: [{ name, topicId: noTopicId }] }),
+    ];
     return JSON.stringify(responses).replaceAll(name, 'NAME');
   };
   expect(await byName(hidden.name)).toBe(await byName('missing'));
@@ -155,16 +181,31 @@ test('internal topics need ACLs like any other, and using a group does not revea
 test('a topic is created without showing its configs to a client that may not describe them', async () => {
   await setAcls(admin, [aclOf('cluster', 'kafka-cluster', 'create')]);
   const topics = [{ name: 'fresh', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }];
-  expect((await alice.request(createTopics, 7, { topics })).topics).toMatchObject([{ errorCode: 0, topicConfigErrorCode: 29, configs: null }]);
+  expect((await alice.request(createTopics, 7, { topics })).topics).toMatchObject([
+    { errorCode: 0, topicConfigErrorCode: 29, configs: null },
+  ]);
 });
 
 test('a described transaction omits hidden topics', async () => {
   const transactionalId = 'open';
-  const { producerId, producerEpoch } = throwOnError(await admin.request(initProducerId, 4, { transactionalId, transactionTimeoutMs: 60_000 }));
-  const added = { v3AndBelowTransactionalId: transactionalId, v3AndBelowProducerId: producerId, v3AndBelowProducerEpoch: producerEpoch };
-  throwOnError(await admin.request(addPartitionsToTxn, 3, { ...added, v3AndBelowTopics: [topic, hidden].map(({ name }) => ({ name, partitions: [0] })) }));
+  const { producerId, producerEpoch } = throwOnError(
+    await admin.request(initProducerId, 4, { transactionalId, transactionTimeoutMs: 60_000 }),
+  );
+  const added = {
+    v3AndBelowTransactionalId: transactionalId,
+    v3AndBelowProducerId: producerId,
+    v3AndBelowProducerEpoch: producerEpoch,
+  };
+  throwOnError(
+    await admin.request(addPartitionsToTxn, 3, {
+      ...added,
+      v3AndBelowTopics: [topic, hidden].map(({ name }) => ({ name, partitions: [0] })),
+    }),
+  );
   await setAcls(admin, [aclOf('transactional-id', '*', 'describe'), aclOf('topic', topic.name, 'describe')]);
-  expect(fieldsIn(await alice.request(describeTransactions, 0, { transactionalIds: [transactionalId] }), /^topic$/)).toEqual([topic.name]);
+  expect(fieldsIn(await alice.request(describeTransactions, 0, { transactionalIds: [transactionalId] }), /^topic$/)).toEqual([
+    topic.name,
+  ]);
 });
 
 test('a regular expression assigns only topics that the member may describe', async () => {
@@ -181,7 +222,9 @@ test('a regular expression assigns only topics that the member may describe', as
     await beat();
     expect(assigned).toEqual([[topic.topicId]]);
   });
-  const described = throwOnError(await alice.request(consumerGroupDescribe, 1, { groupIds: [member.groupId], includeAuthorizedOperations: false }));
+  const described = throwOnError(
+    await alice.request(consumerGroupDescribe, 1, { groupIds: [member.groupId], includeAuthorizedOperations: false }),
+  );
   expect(new Set(fieldsIn(described, /^topicName$/))).toEqual(new Set([topic.name]));
   await addAcls(admin, [aclOf('topic', hidden.name, 'describe')]);
   await beat();
@@ -192,6 +235,9 @@ test('a group whose members name a hidden topic cannot be described', async () =
   const joining = { groupId: 'by-name', memberId: 'm', memberEpoch: 0, rebalanceTimeoutMs: 60_000, topicPartitions: [] };
   throwOnError(await admin.request(consumerGroupHeartbeat, 1, { ...joining, subscribedTopicNames: [hidden.name] }));
   await setAcls(admin, [aclOf('group', '*', 'describe')]);
-  const described = await alice.request(consumerGroupDescribe, 1, { groupIds: [joining.groupId], includeAuthorizedOperations: false });
+  const described = await alice.request(consumerGroupDescribe, 1, {
+    groupIds: [joining.groupId],
+    includeAuthorizedOperations: false,
+  });
   expect([errorsIn(described), described.groups[0]?.members]).toEqual([denied, []]);
 });

@@ -42,7 +42,9 @@ test('every API has a case for each of its versions', () => {
   // Every client of these tests logs in with the SASL APIs before it has any ACL.
   const all = apis
     .filter(({ name }) => !name.startsWith('Sasl'))
-    .flatMap(({ name, served: [first, last] }) => Array.from({ length: last - first + 1 }, (_, index) => `${name} ${first + index}`));
+    .flatMap(({ name, served: [first, last] }) =>
+      Array.from({ length: last - first + 1 }, (_, index) => `${name} ${first + index}`),
+    );
   expect(all.filter((each) => !covered.has(each))).toEqual([]);
 });
 
@@ -58,14 +60,20 @@ describe.each(['true', 'false'])('with --fast-path %s', (fastPath) => {
     const shards = fastPath === 'true' ? '1' : '3';
     const small = ['--offsets-topic-num-partitions', '2', '--transaction-state-log-num-partitions', '2'];
     const { kafka, listeners } = await startSecuredNode(['--fast-path', fastPath, '--shards', shards, ...small]);
-    [admin, alice, anonymous] = await Promise.all([connectAs(kafka, 'admin'), connectAs(kafka, 'alice'), KafkaSocket.open(listeners[1] ?? '')]);
+    [admin, alice, anonymous] = await Promise.all([
+      connectAs(kafka, 'admin'),
+      connectAs(kafka, 'alice'),
+      KafkaSocket.open(listeners[1] ?? ''),
+    ]);
     resources = await createResources(admin, '');
     cases = kafkaCases(resources);
   });
 
   /** Everything that a request of the cases could change, as the super user sees it. */
   async function state(): Promise<readonly unknown[]> {
-    const reads = cases.filter(({ title }) => /^(Describe(Configs|Share|Trans|TopicP)|List(Groups|Offsets)|OffsetFetch)/.test(title));
+    const reads = cases.filter(({ title }) =>
+      /^(Describe(Configs|Share|Trans|TopicP)|List(Groups|Offsets)|OffsetFetch)/.test(title),
+    );
     const responses: unknown[] = [];
     for (const { send, versions } of reads) responses.push(await send(admin, versions.at(-1) ?? 0));
     const topics = [{ name: resources.doomedTopics[0].name, partitions: [{ partitionIndex: 0, timestamp: -2 }] }];
@@ -77,7 +85,10 @@ describe.each(['true', 'false'])('with --fast-path %s', (fastPath) => {
     // These apply to another user, and to Alice from another host.
     const others = [{ principal: 'User:bob' }, { host: '192.0.2.1' }];
     const types = ['topic', 'group', 'transactional-id', 'cluster'] as const;
-    await setAcls(admin, types.flatMap((type) => others.map((other) => aclOf(type, type === 'cluster' ? 'kafka-cluster' : '*', 'all', other))));
+    await setAcls(
+      admin,
+      types.flatMap((type) => others.map((other) => aclOf(type, type === 'cluster' ? 'kafka-cluster' : '*', 'all', other))),
+    );
     for (const each of cases) {
       const [need] = each.needs;
       if (need === undefined) continue;

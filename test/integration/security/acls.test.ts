@@ -33,7 +33,9 @@ test('every ACL operation is denied without a permission on the cluster, and eac
     acls.explain(alice, alice.requester.principal, actions.consume('a')),
   ];
   expect(results).toMatchObject(results.map(() => ({ error: { error: 'cluster-authorization-failed' } })));
-  expect(events).toMatchObject(['alter', 'alter', 'describe', 'describe'].map((operation) => ({ type: 'denial', action: { operation } })));
+  expect(events).toMatchObject(
+    ['alter', 'alter', 'describe', 'describe'].map((operation) => ({ type: 'denial', action: { operation } })),
+  );
   expect(cluster.security.tables.acls.size).toBe(0);
 });
 
@@ -42,8 +44,12 @@ test('valid ACLs are created beside invalid ones, and each change is audited wit
   const created = await acls.create(admin, [aclOf('topic', '', 'read'), { ...read, password: 'x' } as typeof read]);
   expect(created).toMatchObject({ value: [{ error: 'invalid-request' }, undefined] });
   expect(acls.list(admin, { principal: 'User:alice' })).toEqual({ ok: true, value: [read] });
-  expect(acls.explain(admin, alice.requester.principal, actions.consume('a'))).toMatchObject({ value: { isAllowed: true, acl: read } });
-  expect(acls.explain(admin, alice.requester.principal, { ...actions.consume('a'), resourceType: 'x' as 'topic' }).ok).toBe(false);
+  expect(acls.explain(admin, alice.requester.principal, actions.consume('a'))).toMatchObject({
+    value: { isAllowed: true, acl: read },
+  });
+  expect(acls.explain(admin, alice.requester.principal, { ...actions.consume('a'), resourceType: 'x' as 'topic' }).ok).toBe(
+    false,
+  );
   expect(await acls.delete(admin, [{}])).toEqual({ ok: true, value: [[read]] });
   const { requester } = admin;
   expect(events).toEqual(['create-acl', 'delete-acl'].map((change) => ({ type: 'change', requester, change, details: read })));
@@ -52,7 +58,8 @@ test('valid ACLs are created beside invalid ones, and each change is audited wit
 test('a command is audited with its outcome, without rejected configs, and not if it only validates', async () => {
   const { cluster, admin, events } = setUp();
   const commands = auditedCommands(cluster, admin);
-  for (const validateOnly of [true, false]) await commands.createTopic({ name: 'a', configs: { 'retention.ms': '1' } }, validateOnly);
+  for (const validateOnly of [true, false])
+    await commands.createTopic({ name: 'a', configs: { 'retention.ms': '1' } }, validateOnly);
   await commands.alterTopicDefaults({ set: { 'ssl.key.password': 'hunter2' }, reset: [] }, false);
   expect(events).toMatchObject([
     { change: 'create-topic', details: { topic: 'a', configs: { 'retention.ms': '1' } }, error: undefined },
@@ -65,7 +72,10 @@ test('a watch reports only changes that deny one of its actions, until it is end
   const { cluster, alice } = setUp();
   await cluster.createAcls([read]);
   let count = 0;
-  const stop = alice.watch(() => [actions.consume('a')], () => count++);
+  const stop = alice.watch(
+    () => [actions.consume('a')],
+    () => count++,
+  );
   await cluster.createAcls([aclOf('topic', 'b', 'read')]);
   expect(count).toBe(0);
   await cluster.deleteAcls([read]);

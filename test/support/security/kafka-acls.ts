@@ -6,8 +6,22 @@ import type { KafkaSocket } from '../kafka/socket.js';
 import { errorName } from '../kafka/transactions.js';
 
 /** An ACL that allows Alice something, unless `changes` say otherwise. */
-export function aclOf(resourceType: ResourceType, resourceName: string, operation: AclOperation, changes: Partial<Acl> = {}): Acl {
-  return { resourceType, patternType: 'literal', resourceName, principal: 'User:alice', host: '*', operation, permission: 'allow', ...changes };
+export function aclOf(
+  resourceType: ResourceType,
+  resourceName: string,
+  operation: AclOperation,
+  changes: Partial<Acl> = {},
+): Acl {
+  return {
+    resourceType,
+    patternType: 'literal',
+    resourceName,
+    principal: 'User:alice',
+    host: '*',
+    operation,
+    permission: 'allow',
+    ...changes,
+  };
 }
 
 export function creationOf(acl: Acl) {
@@ -15,7 +29,15 @@ export function creationOf(acl: Acl) {
   return { ...fields, resourcePatternType };
 }
 
-export const anyAcl = { resourceTypeFilter: 1, resourceNameFilter: null, patternTypeFilter: 1, principalFilter: null, hostFilter: null, operation: 1, permissionType: 1 } as const;
+export const anyAcl = {
+  resourceTypeFilter: 1,
+  resourceNameFilter: null,
+  patternTypeFilter: 1,
+  principalFilter: null,
+  hostFilter: null,
+  operation: 1,
+  permissionType: 1,
+} as const;
 
 export async function addAcls(admin: KafkaSocket, acls: readonly Acl[]): Promise<void> {
   if (acls.length > 0) throwOnError(await admin.request(createAcls, 3, { creations: acls.map(creationOf) }));

@@ -59,10 +59,10 @@ import { shareAcknowledge } from '../../../ts/wire/kafka/schema/79-share-acknowl
 import { describeShareGroupOffsets } from '../../../ts/wire/kafka/schema/90-describe-share-group-offsets.js';
 import { alterShareGroupOffsets } from '../../../ts/wire/kafka/schema/91-alter-share-group-offsets.js';
 import { deleteShareGroupOffsets } from '../../../ts/wire/kafka/schema/92-delete-share-group-offsets.js';
-import type { KafkaSocket } from '../kafka/socket.js';
-import { BatchPlan, type BatchOptions } from '../../../ts/wire/records/build.js';
+import { type BatchOptions, BatchPlan } from '../../../ts/wire/records/build.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
-import { attributeBits } from '../../../ts/wire/records/layout.js';
+import { attributeBits } from '../../../ts/wire/records/header.js';
+import type { KafkaSocket } from '../kafka/socket.js';
 import { aclOf, anyAcl, creationOf } from './kafka-acls.js';
 
 export interface NamedTopic {
@@ -137,13 +137,15 @@ const timeoutMs = 10_000;
 const stranger = { producerId: 1 << 30, producerEpoch: 0 };
 
 export function kafkaCases(resources: Resources): readonly KafkaCase[] {
-  return [recordCases, topicCases, configCases, groupCases, offsetCases, shareCases, transactionCases, clusterCases].flatMap((casesOf) => casesOf(resources));
+  return [recordCases, topicCases, configCases, groupCases, offsetCases, shareCases, transactionCases, clusterCases].flatMap(
+    (casesOf) => casesOf(resources),
+  );
 }
 
 function batchOf(value: string, options: BatchOptions = {}): Uint8Array {
-  const plan = new BatchPlan([{ timestamp: Date.now(), key: null, value: Buffer.from(value) }], options);
+  const plan = new BatchPlan([{ timestamp: Date.now(), key: null, value: Buffer.from(value) }]);
   const bytes = new Uint8Array(plan.size);
-  plan.write(bytes, crc32c);
+  plan.write(bytes, crc32c, options);
   return bytes;
 }
 
@@ -157,7 +159,11 @@ export function fetchFrom({ name, topicId }: NamedTopic, fetchOffset = 0, maxWai
 }
 
 export function commitOf(groupId: string, topic: NamedTopic, committedOffset = 0) {
-  return { groupId, memberId: '', topics: [{ ...topic, partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: '' }] }] };
+  return {
+    groupId,
+    memberId: '',
+    topics: [{ ...topic, partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: '' }] }],
+  };
 }
 
 function recordCases({ topic }: Resources): readonly KafkaCase[] {
@@ -167,8 +173,14 @@ function recordCases({ topic }: Resources): readonly KafkaCase[] {
     caseOf(produce, [onTopic(name, 'write')], produceTo(topic), { variant: 'by ID', from: 13, secret: name }),
     caseOf(fetch, [onTopic(name, 'read')], fetchFrom(topic), { upTo: 12 }),
     caseOf(fetch, [onTopic(name, 'read')], fetchFrom(topic), { variant: 'by ID', from: 13, secret: name }),
-    caseOf(listOffsets, [onTopic(name, 'describe')], { replicaId: -1, topics: [{ name, partitions: [{ partitionIndex: 0, timestamp: -1 }] }] }),
-    caseOf(offsetForLeaderEpoch, [onTopic(name, 'describe')], { replicaId: -1, topics: [{ topic: name, partitions: [{ partition: 0, leaderEpoch: 0 }] }] }),
+    caseOf(listOffsets, [onTopic(name, 'describe')], {
+      replicaId: -1,
+      topics: [{ name, partitions: [{ partitionIndex: 0, timestamp: -1 }] }],
+    }),
+    caseOf(offsetForLeaderEpoch, [onTopic(name, 'describe')], {
+      replicaId: -1,
+      topics: [{ topic: name, partitions: [{ partition: 0, leaderEpoch: 0 }] }],
+    }),
     caseOf(describeProducers, [onTopic(name, 'read')], { topics: [{ name, partitionIndexes: [0] }] }),
   ];
 }
@@ -178,20 +190,45 @@ function topicCases({ topic, doomedTopics, newTopics }: Resources): readonly Kaf
   const [byName, byId] = doomedTopics;
   const [created, autoCreated] = newTopics;
   const describe = [onTopic(name, 'describe')];
-  const withOperations = (version: number) => ({ includeTopicAuthorizedOperations: version >= 8, includeClusterAuthorizedOperations: version >= 8 && version <= 10 });
+  const withOperations = (version: number) => ({
+    includeTopicAuthorizedOperations: version >= 8,
+    includeClusterAuthorizedOperations: version >= 8 && version <= 10,
+  });
   const deletion = (doomed: NamedTopic) => [onTopic(doomed.name, 'delete'), onTopic(doomed.name, 'describe')];
   return [
     caseOf(metadata, describe, (version) => ({ topics: [{ name }], ...withOperations(version) }), { secret: topicId }),
-    caseOf(metadata, describe, { topics: [{ name }], ...withOperations(10) }, { variant: 'cluster operations', from: 10, upTo: 10 }),
+    caseOf(
+      metadata,
+      describe,
+      { topics: [{ name }], ...withOperations(10) },
+      { variant: 'cluster operations', from: 10, upTo: 10 },
+    ),
     caseOf(metadata, describe, { topics: [{ name: null, topicId }] }, { variant: 'by ID', from: 12, secret: name }),
     caseOf(metadata, describe, { topics: null }, { variant: 'all', from: 1, lists: name }),
-    caseOf(metadata, [onTopic(autoCreated, 'describe'), onTopic(autoCreated, 'create')], { topics: [{ name: autoCreated }] }, { variant: 'automatic creation' }),
+    caseOf(
+      metadata,
+      [onTopic(autoCreated, 'describe'), onTopic(autoCreated, 'create')],
+      { topics: [{ name: autoCreated }] },
+      { variant: 'automatic creation' },
+    ),
     caseOf(describeTopicPartitions, describe, { topics: [{ name }] }, { secret: topicId }),
     caseOf(describeTopicPartitions, describe, { topics: [] }, { variant: 'all', lists: name }),
-    caseOf(createTopics, [onTopic(created, 'create')], { topics: [{ name: created, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }] }),
-    caseOf(createPartitions, [onTopic(byName.name, 'alter')], { topics: [{ name: byName.name, count: 2, assignments: null }], timeoutMs, validateOnly: false }),
-    caseOf(deleteRecords, [onTopic(byName.name, 'delete')], { topics: [{ name: byName.name, partitions: [{ partitionIndex: 0, offset: -1 }] }], timeoutMs }),
-    caseOf(deleteTopics, deletion(byName), (version) => ({ timeoutMs, ...(version < 6 ? { topicNames: [byName.name] } : { topics: [{ name: byName.name, topicId: noTopicId }] }) })),
+    caseOf(createTopics, [onTopic(created, 'create')], {
+      topics: [{ name: created, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }],
+    }),
+    caseOf(createPartitions, [onTopic(byName.name, 'alter')], {
+      topics: [{ name: byName.name, count: 2, assignments: null }],
+      timeoutMs,
+      validateOnly: false,
+    }),
+    caseOf(deleteRecords, [onTopic(byName.name, 'delete')], {
+      topics: [{ name: byName.name, partitions: [{ partitionIndex: 0, offset: -1 }] }],
+      timeoutMs,
+    }),
+    caseOf(deleteTopics, deletion(byName), (version) => ({
+      timeoutMs,
+      ...(version < 6 ? { topicNames: [byName.name] } : { topics: [{ name: byName.name, topicId: noTopicId }] }),
+    })),
     caseOf(deleteTopics, deletion(byId), { timeoutMs, topics: [{ topicId: byId.topicId }] }, { variant: 'by ID', from: 6 }),
   ];
 }
@@ -200,7 +237,13 @@ function configCases({ topic, group }: Resources): readonly KafkaCase[] {
   const kinds = [
     { variant: 'topic', resourceType: 2, resourceName: topic.name, name: 'retention.ms', on: onTopic },
     { variant: 'group', resourceType: 32, resourceName: group, name: 'consumer.session.timeout.ms', on: onGroup },
-    { variant: 'cluster', resourceType: 4, resourceName: '', name: 'producer.id.expiration.ms', on: (_: string, operation: Operation) => onCluster(operation) },
+    {
+      variant: 'cluster',
+      resourceType: 4,
+      resourceName: '',
+      name: 'producer.id.expiration.ms',
+      on: (_: string, operation: Operation) => onCluster(operation),
+    },
   ];
   return kinds.flatMap(({ variant, name, on, ...resource }) => {
     const needs = (operation: Operation) => [on(resource.resourceName, operation)];
@@ -222,7 +265,13 @@ function groupCases({ topic, group: groupId, consumerGroup, doomedGroup }: Resou
   const [read, describe] = [[onGroup(groupId, 'read')], [onGroup(groupId, 'describe')]];
   const member = { groupId, memberId: 'unknown', generationId: 1 };
   const protocols = [{ name: 'range', metadata: new Uint8Array(0) }];
-  const joining = { groupId: consumerGroup, memberId: 'member', memberEpoch: 0, rebalanceTimeoutMs: timeoutMs, topicPartitions: [] };
+  const joining = {
+    groupId: consumerGroup,
+    memberId: 'member',
+    memberEpoch: 0,
+    rebalanceTimeoutMs: timeoutMs,
+    topicPartitions: [],
+  };
   return [
     caseOf(findCoordinator, describe, findOf(0, groupId), { variant: 'group' }),
     caseOf(joinGroup, read, { ...member, sessionTimeoutMs: 10_000, protocolType: 'consumer', protocols }),
@@ -232,14 +281,20 @@ function groupCases({ topic, group: groupId, consumerGroup, doomedGroup }: Resou
     caseOf(describeGroups, describe, (version) => ({ groups: [groupId], includeAuthorizedOperations: version >= 3 })),
     caseOf(listGroups, describe, {}, { lists: groupId }),
     caseOf(deleteGroups, [onGroup(doomedGroup, 'delete')], { groupsNames: [doomedGroup] }),
-    caseOf(consumerGroupHeartbeat, [onGroup(consumerGroup, 'read'), onTopic(topic.name, 'describe')], { ...joining, subscribedTopicNames: [topic.name] }),
+    caseOf(consumerGroupHeartbeat, [onGroup(consumerGroup, 'read'), onTopic(topic.name, 'describe')], {
+      ...joining,
+      subscribedTopicNames: [topic.name],
+    }),
     caseOf(consumerGroupDescribe, describe, { groupIds: [groupId], includeAuthorizedOperations: false }),
   ];
 }
 
 function offsetCases({ topic, group: groupId }: Resources): readonly KafkaCase[] {
   const { name } = topic;
-  const [commit, describe] = (['read', 'describe'] as const).map((operation) => [onGroup(groupId, operation), onTopic(name, operation)]) as [Acl[], Acl[]];
+  const [commit, describe] = (['read', 'describe'] as const).map((operation) => [
+    onGroup(groupId, operation),
+    onTopic(name, operation),
+  ]) as [Acl[], Acl[]];
   const fetchOf = (topics: readonly (NamedTopic & { partitionIndexes: number[] })[] | null) => (version: number) =>
     version < 8 ? { groupId, topics } : { groups: [{ groupId, topics }] };
   return [
@@ -247,7 +302,10 @@ function offsetCases({ topic, group: groupId }: Resources): readonly KafkaCase[]
     caseOf(offsetCommit, commit, commitOf(groupId, topic, 1), { variant: 'by ID', from: 10, secret: name }),
     caseOf(offsetFetch, describe, fetchOf([{ ...topic, partitionIndexes: [0] }])),
     caseOf(offsetFetch, describe, fetchOf(null), { variant: 'all', from: 2, upTo: 9, lists: name }),
-    caseOf(offsetDelete, [onGroup(groupId, 'delete'), onTopic(name, 'read')], { groupId, topics: [{ name, partitions: [{ partitionIndex: 0 }] }] }),
+    caseOf(offsetDelete, [onGroup(groupId, 'delete'), onTopic(name, 'read')], {
+      groupId,
+      topics: [{ name, partitions: [{ partitionIndex: 0 }] }],
+    }),
   ];
 }
 
@@ -256,24 +314,44 @@ export function shareOffsetOf(groupId: string, topicName: string, startOffset = 
 }
 
 function shareCases({ topic: { name, topicId }, shareGroup: groupId }: Resources): readonly KafkaCase[] {
-  const [read, describe] = (['read', 'describe'] as const).map((operation) => [onGroup(groupId, operation), onTopic(name, operation)]) as [Acl[], Acl[]];
+  const [read, describe] = (['read', 'describe'] as const).map((operation) => [
+    onGroup(groupId, operation),
+    onTopic(name, operation),
+  ]) as [Acl[], Acl[]];
   const member = { groupId, memberId: 'AAAAAAAAAAAAAAAAAAAAAw' };
   const topicsWith = (acknowledgementBatches: { firstOffset: number; lastOffset: number; acknowledgeTypes: number[] }[]) => [
     { topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] },
   ];
   const limits = { maxWaitMs: 0, minBytes: 0, maxRecords: 1, batchSize: 1 };
   const opening = { ...member, ...limits, shareSessionEpoch: 0, topics: topicsWith([]), forgottenTopicsData: [] };
-  const acknowledgement = { ...member, shareSessionEpoch: -1, topics: topicsWith([{ firstOffset: 0, lastOffset: 0, acknowledgeTypes: [2] }]) };
+  const acknowledgement = {
+    ...member,
+    shareSessionEpoch: -1,
+    topics: topicsWith([{ firstOffset: 0, lastOffset: 0, acknowledgeTypes: [2] }]),
+  };
   const leaving = { ...member, memberEpoch: -1, subscribedTopicNames: [name] };
   return [
-    caseOf(describeShareGroupOffsets, describe, { groups: [{ groupId, topics: [{ topicName: name, partitions: [0] }] }] }, { secret: topicId }),
+    caseOf(
+      describeShareGroupOffsets,
+      describe,
+      { groups: [{ groupId, topics: [{ topicName: name, partitions: [0] }] }] },
+      { secret: topicId },
+    ),
     caseOf(describeShareGroupOffsets, describe, { groups: [{ groupId, topics: null }] }, { variant: 'all', lists: name }),
     caseOf(alterShareGroupOffsets, read, shareOffsetOf(groupId, name, 1), { secret: topicId }),
     caseOf(shareGroupDescribe, [onGroup(groupId, 'describe')], { groupIds: [groupId], includeAuthorizedOperations: true }),
     caseOf(shareGroupHeartbeat, [onGroup(groupId, 'read'), onTopic(name, 'describe')], leaving),
     caseOf(shareFetch, read, opening, { secret: name }),
-    caseOf(shareAcknowledge, read, acknowledgement, { secret: name, prepare: (socket) => socket.request(shareFetch, 1, opening) }),
-    caseOf(deleteShareGroupOffsets, [onGroup(groupId, 'delete'), onTopic(name, 'read')], { groupId, topics: [{ topicName: name }] }, { secret: topicId }),
+    caseOf(shareAcknowledge, read, acknowledgement, {
+      secret: name,
+      prepare: (socket) => socket.request(shareFetch, 1, opening),
+    }),
+    caseOf(
+      deleteShareGroupOffsets,
+      [onGroup(groupId, 'delete'), onTopic(name, 'read')],
+      { groupId, topics: [{ topicName: name }] },
+      { secret: topicId },
+    ),
   ];
 }
 
@@ -281,14 +359,29 @@ function transactionCases({ topic, group: groupId, transactionalId }: Resources)
   const { name } = topic;
   const [write, describe] = [onTransaction(transactionalId, 'write'), onTransaction(transactionalId, 'describe')];
   const producer = { transactionalId, ...stranger };
-  const records = batchOf('a', { producerId: BigInt(stranger.producerId), producerEpoch: 0, baseSequence: 0, attributes: attributeBits.transactional });
+  const records = batchOf('a', {
+    producerId: BigInt(stranger.producerId),
+    producerEpoch: 0,
+    baseSequence: 0,
+    attributes: attributeBits.transactional,
+  });
   const topicData = [{ ...topic, partitionData: [{ index: 0, records }] }];
   const marker = { ...stranger, transactionResult: false, coordinatorEpoch: 0, topics: [{ name, partitionIndexes: [0] }] };
   return [
     caseOf(findCoordinator, [describe], findOf(1, transactionalId), { variant: 'transaction', from: 1 }),
     caseOf(initProducerId, [write], { transactionalId, transactionTimeoutMs: timeoutMs }),
-    caseOf(initProducerId, [onTopic('*', 'write')], { transactionalId: null, transactionTimeoutMs: timeoutMs }, { variant: 'idempotent' }),
-    caseOf(produce, [write, onTopic(name, 'write')], { transactionalId, acks: -1, timeoutMs, topicData }, { variant: 'transactional' }),
+    caseOf(
+      initProducerId,
+      [onTopic('*', 'write')],
+      { transactionalId: null, transactionTimeoutMs: timeoutMs },
+      { variant: 'idempotent' },
+    ),
+    caseOf(
+      produce,
+      [write, onTopic(name, 'write')],
+      { transactionalId, acks: -1, timeoutMs, topicData },
+      { variant: 'transactional' },
+    ),
     caseOf(addPartitionsToTxn, [write, onTopic(name, 'write')], {
       v3AndBelowTransactionalId: transactionalId,
       v3AndBelowProducerId: stranger.producerId,
@@ -296,7 +389,10 @@ function transactionCases({ topic, group: groupId, transactionalId }: Resources)
       v3AndBelowTopics: [{ name, partitions: [0] }],
     }),
     caseOf(addOffsetsToTxn, [write, onGroup(groupId, 'read')], { ...producer, groupId }),
-    caseOf(txnOffsetCommit, [write, onGroup(groupId, 'read'), onTopic(name, 'read')], { ...producer, ...commitOf(groupId, topic, 1) }),
+    caseOf(txnOffsetCommit, [write, onGroup(groupId, 'read'), onTopic(name, 'read')], {
+      ...producer,
+      ...commitOf(groupId, topic, 1),
+    }),
     caseOf(endTxn, [write], { ...producer, committed: true }),
     caseOf(writeTxnMarkers, [onCluster('alter')], { markers: [marker] }),
     caseOf(describeTransactions, [describe], { transactionalIds: [transactionalId] }),

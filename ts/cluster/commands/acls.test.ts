@@ -9,7 +9,15 @@ import { snapshotRecords } from '../metadata/snapshot.js';
 import { createAcls, deleteAcls } from './acls.js';
 import { TestCluster } from './cluster.fixture.js';
 
-const aclOn = (resourceName: string): Acl => ({ resourceType: 'topic', patternType: 'literal', resourceName, principal: 'User:é', host: '*', operation: 'read', permission: 'allow' });
+const aclOn = (resourceName: string): Acl => ({
+  resourceType: 'topic',
+  patternType: 'literal',
+  resourceName,
+  principal: 'User:é',
+  host: '*',
+  operation: 'read',
+  permission: 'allow',
+});
 const [a, b] = [aclOn('a'), aclOn('b')];
 
 function imageWith(acls: readonly Acl[]): Image {
@@ -23,7 +31,9 @@ test('ACLs are stored once, kept in snapshots, and deleted by filter without cha
   const before = cluster.image;
   expect(createAcls(before, { acls: [b] })).toMatchObject({ value: { records: [] } });
   const snapshot = decodeRecords(encodeRecords(snapshotRecords(before)));
-  expect(snapshot.ok && reduce(emptyImage, snapshot.value)).toMatchObject({ value: { after: { security: imageWith([a, b]).security } } });
+  expect(snapshot.ok && reduce(emptyImage, snapshot.value)).toMatchObject({
+    value: { after: { security: imageWith([a, b]).security } },
+  });
   const deletion = deleteAcls(before, { filters: [{ resourceName: 'a' }, { resourceName: 'c' }, a] });
   const records = deletion.ok ? deletion.value.records : [];
   expect(decodeRecords(encodeRecords(records))).toEqual({ ok: true, value: records });
@@ -34,7 +44,9 @@ test('ACLs are stored once, kept in snapshots, and deleted by filter without cha
 test('an invalid ACL, an invalid filter or an old metadata version changes nothing', () => {
   const image = imageWith([a]);
   expect(createAcls(image, { acls: [b, aclOn('')] })).toMatchObject({ error: { error: 'invalid-request' } });
-  expect(deleteAcls(image, { filters: [{}, { operation: 'x' as 'all' }] })).toMatchObject({ error: { error: 'invalid-request' } });
+  expect(deleteAcls(image, { filters: [{}, { operation: 'x' as 'all' }] })).toMatchObject({
+    error: { error: 'invalid-request' },
+  });
   expect(createAcls({ ...image, metadataVersion: 1 }, { acls: [b] })).toMatchObject({ error: { error: 'unsupported-version' } });
 });
 
@@ -43,6 +55,9 @@ test('the number of ACLs, their total size and the size of a deletion are limite
   expect(createAcls(full, { acls: [aclOn('7')] }).ok).toBe(true);
   expect(createAcls(full, { acls: [a] })).toMatchObject({ error: { error: 'policy-violation' } });
   expect(deleteAcls(full, { filters: [{}] })).toMatchObject({ error: { message: expect.stringContaining('narrower') } });
+  const long = Array.from({ length: 2_000 }, (_, index) => aclOn(String(index).padEnd(1_000, '.')));
+  for (const decision of [createAcls(imageWith([]), { acls: long }), deleteAcls(imageWith(long), { filters: [{}] })])
+    expect(decision).toMatchObject({ error: { message: expect.stringContaining('characters in total') } });
   const heavy = imageWith([aclOn('x'.repeat(aclLimits.tableLengthMax))]);
   expect(createAcls(heavy, { acls: [a] })).toMatchObject({ error: { error: 'policy-violation' } });
 });

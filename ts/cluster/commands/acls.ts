@@ -1,6 +1,6 @@
 import { failed, ok } from '../../model/result.js';
 import type { Acl, AclFilter } from '../../model/security/acl.js';
-import { aclFilterProblem, aclKey, aclLimits, aclOfKey, aclProblem, matchesFilter } from '../../model/security/acl-table.js';
+import { aclFilterProblem, aclKey, aclLimits, aclOfKey, aclProblem, changeSizeProblem, totalLength, matchesFilter } from '../../model/security/acl-table.js';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
 import { securityEntry, securityVersionFailure } from './security-entries.js';
@@ -11,8 +11,7 @@ const { countMax, tableLengthMax, changesMax, filtersMax } = aclLimits;
 export function createAcls(image: Image, { acls }: { readonly acls: readonly Acl[] }): Decision<undefined> {
   const failure = securityVersionFailure(image);
   if (failure !== undefined) return failed(failure);
-  if (acls.length > changesMax) return invalid(`a request may create at most ${changesMax} ACLs, not ${acls.length}`);
-  const problem = acls.map(aclProblem).find((each) => each !== undefined);
+  const problem = acls.map(aclProblem).find((each) => each !== undefined) ?? changeSizeProblem(acls);
   if (problem !== undefined) return invalid(problem);
   const table = image.security.acls;
   const added = [...new Set(acls.map(aclKey))].filter((key) => !table.has(key));
@@ -37,19 +36,15 @@ export function deleteAcls(
   for (const filter of filters) {
     const matching = all.filter((acl) => matchesFilter(acl, filter));
     count += matching.length;
-    if (count > changesMax) return invalid(`a request may delete at most ${changesMax} ACLs; use narrower filters`);
     matches.push(matching);
+    if (count > changesMax) break;
   }
+  const tooLarge = changeSizeProblem(matches.flat());
+  if (tooLarge !== undefined) return invalid(tooLarge);
   const records = Array.from(new Set(matches.flat()), (acl) => securityEntry('acls', aclKey(acl), undefined));
   return ok({ records, response: matches });
 }
 
 function invalid(message: string): Decision<never> {
   return failed({ error: 'invalid-request', message });
-}
-
-function totalLength(keys: Iterable<string>): number {
-  let length = 0;
-  for (const key of keys) length += key.length;
-  return length;
 }

@@ -471,7 +471,8 @@ test('another principal can neither continue nor close a session', () => {
   const sessions = new FetchSessions(largeLimits, sequentialRandom());
   const opened = sessions.resolve(fetchRequest({ topics: [topicOf('a', [partitionRequest(0)])] }), false, 0, 'User:alice');
   const { sessionId = 0 } = opened.ok ? opened.value.buildResponse([], 0) : {};
-  const resolve = (sessionEpoch: number, owner: string) => sessions.resolve(fetchRequest({ sessionId, sessionEpoch }), false, 0, owner);
+  const resolve = (sessionEpoch: number, owner: string) =>
+    sessions.resolve(fetchRequest({ sessionId, sessionEpoch }), false, 0, owner);
   expect(resolve(1, 'User:bob')).toEqual({ ok: false, error: code('FETCH_SESSION_ID_NOT_FOUND') });
   resolve(-1, 'User:bob');
   expect(resolve(1, 'User:alice')).toMatchObject({ value: { topics: [{ topic: 'a' }] } });

@@ -322,14 +322,14 @@ export class KafkaServer implements NetEvents, TrafficSource {
       {
         onPrincipal: (isFirst) => {
           // A new token may have a narrower scope.
-if (!isFirst) return this.#connections.get(number)?.context.grants.revoke();
+          if (!isFirst) return this.#connections.get(number)?.context.grants.revoke();
           net.onLogin(number);
           this.fastPath?.admit(number);
         },
         onEnd: (cause, reason) => {
-this.#connections.get(number)?.context.grants.revoke();
-this.#abort(number, cause, reason);
-},
+          this.#connections.get(number)?.context.grants.revoke();
+          this.#abort(number, cause, reason);
+        },
       },
     );
   }

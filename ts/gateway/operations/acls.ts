@@ -2,7 +2,7 @@ import type { Failure } from '../../model/errors.js';
 import type { ClusterCommands } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type Acl, type AclFilter, aclOperations, resourceTypes } from '../../model/security/acl.js';
-import { aclFilterProblem, aclKey, aclLimits, aclOfKey, aclProblem, matchesFilter } from '../../model/security/acl-table.js';
+import { aclFilterProblem, aclKey, aclLimits, aclOfKey, aclProblem, changeSizeProblem, matchesFilter } from '../../model/security/acl-table.js';
 import { type Action, actions } from '../../model/security/actions.js';
 import type { Principal } from '../../model/security/principal.js';
 import type { Access } from '../authorization/access.js';
@@ -28,10 +28,11 @@ export class Acls {
   async create(access: Access, acls: readonly Acl[]): Promise<Result<readonly (Failure | undefined)[], Failure>> {
     const admitted = this.#admit(access, actions.alterCluster);
     if (!admitted.ok) return admitted;
-    if (acls.length > aclLimits.changesMax) return failed(invalid(`a request may create at most ${aclLimits.changesMax} ACLs`));
     const problems = acls.map(aclProblem);
     // The round trip drops any other fields.
     const valid = acls.filter((_, index) => problems[index] === undefined).map((acl) => aclOfKey(aclKey(acl)));
+    const tooLarge = changeSizeProblem(valid);
+    if (tooLarge !== undefined) return failed(invalid(tooLarge));
     const created = valid.length === 0 ? undefined : await this.#commands.createAcls(valid);
     const failure = created?.ok === false ? created.error : undefined;
     for (const acl of valid) access.recordChange('create-acl', acl, failure?.error);

@@ -3,7 +3,15 @@ import type { Acl, AclFilter } from './acl.js';
 import { aclFilterProblem, aclKey, aclOfKey, aclProblem, matchesFilter } from './acl-table.js';
 import { canonicalHost } from './host.js';
 
-const acl: Acl = { resourceType: 'topic', patternType: 'prefixed', resourceName: 'ab', principal: 'User:alice', host: '*', operation: 'read', permission: 'allow' };
+const acl: Acl = {
+  resourceType: 'topic',
+  patternType: 'prefixed',
+  resourceName: 'ab',
+  principal: 'User:alice',
+  host: '*',
+  operation: 'read',
+  permission: 'allow',
+};
 
 test('the stored key of an ACL keeps its format', () => {
   const key = '["topic","prefixed","ab","User:alice","*","read","allow"]';
@@ -27,9 +35,12 @@ test.each<[object, RegExp]>([
   expect(aclProblem({ ...acl, ...change })).toMatch(message);
 });
 
-test.each([{ resourceType: 'unknown' }, { patternType: 'any' }, { operation: null }, { permission: 1 }, { principal: null }])('the filter %j is invalid', (filter) => {
-  expect(aclFilterProblem(filter as AclFilter)).toBeDefined();
-});
+test.each([{ resourceType: 'unknown' }, { patternType: 'any' }, { operation: null }, { permission: 1 }, { principal: null }])(
+  'the filter %j is invalid',
+  (filter) => {
+    expect(aclFilterProblem(filter as AclFilter)).toBeDefined();
+  },
+);
 
 test.each<[AclFilter, readonly string[]]>([
   [{}, ['prefixed ab', 'literal ab', 'literal abc', 'literal *']],
@@ -41,7 +52,9 @@ test.each<[AclFilter, readonly string[]]>([
   [{ principal: 'User:*' }, []],
 ])('the filter %j selects %j', (filter, expected) => {
   const acls = [acl, ...['ab', 'abc', '*'].map((resourceName): Acl => ({ ...acl, patternType: 'literal', resourceName }))];
-  expect(acls.filter((each) => matchesFilter(each, filter)).map((each) => `${each.patternType} ${each.resourceName}`)).toEqual(expected);
+  expect(acls.filter((each) => matchesFilter(each, filter)).map((each) => `${each.patternType} ${each.resourceName}`)).toEqual(
+    expected,
+  );
 });
 
 test.each([

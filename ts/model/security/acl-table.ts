@@ -17,11 +17,13 @@ import { canonicalHost } from './host.js';
 export const aclLimits = {
   countMax: 50_000,
   /** Total length of all keys. */
-  tableLengthMax: 16 << 20,
+  tableLengthMax: 8 << 20,
   /** Length of a resource name or a principal. */
   nameLengthMax: 1_000,
   /** ACLs that one request may create or delete, as in Kafka. */
   changesMax: 10_000,
+  /** Total length of their keys. A change is one entry of the metadata log, and one message between nodes. */
+  changeLengthMax: 2 << 20,
   filtersMax: 1_000,
 } as const;
 
@@ -53,6 +55,19 @@ export function aclProblem(acl: Acl): string | undefined {
   // Kafka accepts any text, but a rule with a host name or a subnet would silently never apply.
   if (host !== wildcard && canonicalHost(host) === undefined) return 'the host is invalid; use an IP address, or * for all';
   return undefined;
+}
+
+/** Says why one request cannot create or delete all of these valid ACLs, or returns `undefined`. */
+export function changeSizeProblem(acls: readonly Acl[]): string | undefined {
+  const { changesMax, changeLengthMax } = aclLimits;
+  if (acls.length <= changesMax && totalLength(acls.map(aclKey)) <= changeLengthMax) return undefined;
+  return `a request may create or delete at most ${changesMax} ACLs, with ${changeLengthMax} characters in total; split it, or use narrower filters`;
+}
+
+export function totalLength(keys: Iterable<string>): number {
+  let length = 0;
+  for (const key of keys) length += key.length;
+  return length;
 }
 
 /** Like `aclProblem`, for a filter. */

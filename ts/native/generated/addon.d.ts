@@ -229,6 +229,14 @@ export interface BindingFastPath {
   setAcceptsWrites(acceptsWrites: boolean): void
   /** Keeps this listener's connections off the fast path until they are admitted. Call before the listener's first tick. */
   requireAuthentication(listener: number): void
+  /** From now on, every request of either protocol needs grants. Call before the first connection is accepted. */
+  requireGrants(): void
+  /** Lets a connection read or write the topics with these ids. */
+  grant(isWebSocket: boolean, connection: number, isWrite: boolean, topics: ReadonlyArray<string>): void
+  /** Revokes one connection's grants. The next tick responds to its fetches. */
+  revokeGrants(isWebSocket: boolean, connection: number): void
+  /** Revokes the grants of all connections. The next tick responds to their fetches. */
+  revokeAllGrants(): void
   /**
    * Sets whether appends to this shard must take the slow path, because an oversize batch is on its way there outside the
    * ring.

@@ -95,7 +95,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('login-go', ['login-franz-go'], 'go'),
   conformanceStage('kafka-python', ['confluent-kafka', 'aiokafka', 'kafka-python'], 'python311'),
   conformanceStage('kafka-go', ['franz-go', 'sarama', 'kafka-go', 'kafka-exporter'], 'go'),
-  conformanceStage('kafka-tools', ['kafka-tools-admin', 'kafka-tools-checks', 'kafka-tools-records'], 'jvm'),
+  conformanceStage('kafka-tools', ['kafka-tools-acls', 'kafka-tools-admin', 'kafka-tools-checks', 'kafka-tools-records'], 'jvm'),
   conformanceStage('differential', ['differential'], 'jvm'),
   conformanceStage('differential-acls', ['differential-acls'], 'jvm'),
   conformanceStage('kafka-static-members', ['static-members'], 'jvm'),
