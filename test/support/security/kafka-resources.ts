@@ -1,16 +1,17 @@
+import { vi } from 'vitest';
 import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
 import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
 import { findCoordinator } from '../../../ts/wire/kafka/schema/10-find-coordinator.js';
 import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
 import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
 import { alterShareGroupOffsets } from '../../../ts/wire/kafka/schema/91-alter-share-group-offsets.js';
-import { eventually } from '../kafka/cluster.js';
+import { untilSettled } from '../kafka/cluster.js';
 import type { KafkaSocket } from '../kafka/socket.js';
 import { throwOnError } from './kafka-acls.js';
 import { commitOf, type NamedTopic, produceTo, type Resources, shareOffsetOf } from './kafka-cases.js';
 
 /** Repeats a request until it succeeds, because new topics and coordinators take a moment. */
-const untilDone = (send: () => Promise<unknown>) => eventually(async () => void throwOnError(await send()));
+const untilDone = (send: () => Promise<unknown>) => vi.waitFor(async () => throwOnError(await send()), untilSettled);
 
 /** Creates a topic with one partition and one record, on a broker that is alone. */
 export async function createFilledTopic(admin: KafkaSocket, name: string): Promise<NamedTopic> {
