@@ -1,11 +1,11 @@
 // Checks that individually valid broker settings are consistent with each other.
 
-import { parseSuperUsers } from './security/principal.js';
 import type { BrokerConfig, BrokerSettingName } from './broker-config.js';
 import { groupConfigSettingsConflict } from './group-config.js';
 import { formatListener } from './listeners.js';
 import { type Address, formatAddress, isWildcard } from './quantities.js';
 import { loginConflict } from './security/login-config.js';
+import { parseSuperUsers } from './security/principal.js';
 import { tlsConflict } from './tls-config.js';
 import { topicDefaultsConflict } from './topic-defaults.js';
 
@@ -15,7 +15,8 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
   const clusterProblem = clusterConflict(config);
   if (clusterProblem !== undefined) return clusterProblem;
   const superUser = parseSuperUsers(config['super.users']).find((name) => !/^User:./.test(name));
-  if (superUser !== undefined) return `super.users contains ${superUser}; write each as User:NAME, and separate them with semicolons`;
+  if (superUser !== undefined)
+    return `super.users contains ${superUser}; write each as User:NAME, and separate them with semicolons`;
   if (config['group.min.session.timeout.ms'] > config['group.max.session.timeout.ms'])
     return 'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms';
   const exposed = [...config.kafka, ...config.gateway, peer].find(

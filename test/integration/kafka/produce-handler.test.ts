@@ -4,7 +4,6 @@ import { produceHandler } from '../../../ts/gateway/kafka/apis/00-produce.js';
 import type { RequestContext } from '../../../ts/gateway/kafka/apis/handler.js';
 import { topicPolicyOf } from '../../../ts/gateway/kafka/fast-path-policy.js';
 import type { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
-import type { Operations } from '../../../ts/gateway/operations/operations.js';
 import { ProducerSequenceGuard } from '../../../ts/gateway/operations/sequence-guard.js';
 import type { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
@@ -32,7 +31,8 @@ function produceResponses(append: Append, rejection?: Failure, partitionRoute = 
   const deadlines = new Deadlines(clock);
   const produce = newProduce({ routing, missing, node, deadlines, clock });
   const sequenceGuard = new ProducerSequenceGuard(clock, () => undefined);
-  const context = { operations: { produce, routing } as unknown as Operations, sequenceGuard } as RequestContext;
+  const access = { isEnforced: false, check: () => undefined };
+  const context = { operations: { produce, routing }, sequenceGuard, access } as unknown as RequestContext;
   const partitionData = [{ index: 0, records: new Uint8Array(61) }];
   const request = {
     transactionalId: null,

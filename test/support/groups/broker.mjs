@@ -14,6 +14,7 @@ const { planMemory } = await import(`${dist}broker/config/memory.js`);
 const { planThreads } = await import(`${dist}broker/threads/thread-plan.js`);
 const { wire } = await import(`${dist}broker/threads/wiring.js`);
 const { anonymousIdentity } = await import(`${dist}gateway/kafka/authentication.js`);
+const { VisibleAssignment } = await import(`${dist}gateway/authorization/visible-assignment.js`);
 const { dispatch } = await import(`${dist}gateway/kafka/dispatch.js`);
 const { handlers } = await import(`${dist}gateway/kafka/apis/index.js`);
 const { ProducerSequenceGuard } = await import(`${dist}gateway/operations/sequence-guard.js`);
@@ -163,6 +164,7 @@ export class Broker {
         failoverWaits: { whenSettled: (/** @type {unknown} */ _, /** @type {() => void} */ respond) => respond() },
         clientHost: '192.0.2.7',
         identity: anonymousIdentity('127.0.0.1'),
+        assignment: new VisibleAssignment(),
         sequenceGuard: new ProducerSequenceGuard(systemClock(), () => undefined),
       };
       const reply = (/** @type {any} */ { encoded, sent }) => {

@@ -1,6 +1,15 @@
 import { failed, ok } from '../../model/result.js';
 import type { Acl, AclFilter } from '../../model/security/acl.js';
-import { aclFilterProblem, aclKey, aclLimits, aclOfKey, aclProblem, changeSizeProblem, totalLength, matchesFilter } from '../../model/security/acl-table.js';
+import {
+  aclFilterProblem,
+  aclKey,
+  aclLimits,
+  aclOfKey,
+  aclProblem,
+  changeSizeProblem,
+  matchesFilter,
+  totalLength,
+} from '../../model/security/acl-table.js';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
 import { securityEntry, securityVersionFailure } from './security-entries.js';

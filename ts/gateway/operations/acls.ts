@@ -2,7 +2,15 @@ import type { Failure } from '../../model/errors.js';
 import type { ClusterCommands } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type Acl, type AclFilter, aclOperations, resourceTypes } from '../../model/security/acl.js';
-import { aclFilterProblem, aclKey, aclLimits, aclOfKey, aclProblem, changeSizeProblem, matchesFilter } from '../../model/security/acl-table.js';
+import {
+  aclFilterProblem,
+  aclKey,
+  aclLimits,
+  aclOfKey,
+  aclProblem,
+  changeSizeProblem,
+  matchesFilter,
+} from '../../model/security/acl-table.js';
 import { type Action, actions } from '../../model/security/actions.js';
 import type { Principal } from '../../model/security/principal.js';
 import type { Access } from '../authorization/access.js';

@@ -17,7 +17,7 @@ function askNewLeader(timestamp: number, version: number): unknown {
   const routing = { view: { nodeId: 1, topic: () => ({ partitions: [route] }) }, find: () => ok({ route, calls }) };
   const request = { topics: [{ name: 't', partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp }] }] };
   let response: unknown;
-  const context = { operations: { routing } } as unknown as RequestContext;
+  const context = { operations: { routing }, access: { check: () => undefined } } as unknown as RequestContext;
   listOffsetsHandler.handle(
     context,
     request,

@@ -89,26 +89,20 @@ function fetchAllowed(
 ): () => void {
   const { access, operations } = context;
   if (!access.isEnforced) return operations.localShares.fetch(request, done);
-  const authorized = new AuthorizedItems(request.partitions, readDenials(context));
-  const { allowed: partitions } = authorized;
-  const denied = authorized.denied.map(({ item, denial }) => ({ ...item, result: failed(denial) }));
+  const { allowed: partitions, denied } = new AuthorizedItems(request.partitions, readDenials(context));
   const topics = partitions.flatMap(({ topicId }) => operations.routing.view.topicById(topicId)?.name ?? []);
   const stopWatching = access.watch(
     () => [actions.joinGroup(request.groupId), ...topics.map(actions.consume)],
     () => stop(),
   );
-  const stop = operations.localShares.fetch(
-    { ...request, partitions, waitMs: denied.length > 0 ? 0 : request.waitMs },
-    (fetched) => {
-      stopWatching();
-      const denialOf = readDenials(context);
-      const checked = fetched.map((each) => {
-        const denial = denialOf(each);
-        return denial === undefined ? each : { ...each, result: failed(denial) };
-      });
-      done([...checked, ...denied]);
-    },
-  );
+  const waitMs = denied.length > 0 ? 0 : request.waitMs;
+  const stop = operations.localShares.fetch({ ...request, partitions, waitMs }, (fetched) => {
+    stopWatching();
+    const denialOf = readDenials(context);
+    const revoked = new AuthorizedItems(partitions, denialOf).denied;
+    const failures = [...denied, ...revoked].map(({ item, denial }) => ({ ...item, result: failed(denial) }));
+    done([...fetched.filter((each) => denialOf(each) === undefined), ...failures]);
+  });
   return stop;
 }
 
