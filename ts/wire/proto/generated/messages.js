@@ -4795,6 +4795,17 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[88] = "ERROR_CODE_GROUP_MAX_SIZE_REACHED"] = 88;
             values[valuesById[89] = "ERROR_CODE_INCONSISTENT_GROUP_PROTOCOL"] = 89;
             values[valuesById[100] = "ERROR_CODE_INVALID_RECORD_STATE"] = 100;
+            values[valuesById[110] = "ERROR_CODE_TOPIC_AUTHORIZATION_FAILED"] = 110;
+            values[valuesById[111] = "ERROR_CODE_GROUP_AUTHORIZATION_FAILED"] = 111;
+            values[valuesById[112] = "ERROR_CODE_CLUSTER_AUTHORIZATION_FAILED"] = 112;
+            values[valuesById[113] = "ERROR_CODE_TRANSACTIONAL_ID_AUTHORIZATION_FAILED"] = 113;
+            values[valuesById[114] = "ERROR_CODE_SECURITY_DISABLED"] = 114;
+            values[valuesById[115] = "ERROR_CODE_AUTHENTICATION_FAILED"] = 115;
+            values[valuesById[116] = "ERROR_CODE_SESSION_ENDED"] = 116;
+            values[valuesById[117] = "ERROR_CODE_TOO_MANY_LOGINS"] = 117;
+            values[valuesById[118] = "ERROR_CODE_UNKNOWN_USER"] = 118;
+            values[valuesById[119] = "ERROR_CODE_USER_EXISTS"] = 119;
+            values[valuesById[120] = "ERROR_CODE_UNACCEPTABLE_CREDENTIAL"] = 120;
             return values;
         })();
 
