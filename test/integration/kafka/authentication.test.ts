@@ -7,7 +7,7 @@ import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
 import { type Identity, SecuredIdentity } from '../../../ts/gateway/kafka/authentication.js';
 import { type ConnectionContext, dispatch } from '../../../ts/gateway/kafka/dispatch.js';
 import { saslMechanisms } from '../../../ts/model/security/login-config.js';
-import type { Principal } from '../../../ts/model/security/principal.js';
+import type { Principal, ScopeEntry } from '../../../ts/model/security/principal.js';
 import { defaultLoginSettings } from '../../../ts/security/settings.js';
 import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
 import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
@@ -174,10 +174,10 @@ const admin = { ...origin, principal: { name: 'User:admin', host: '127.0.0.1' } 
 const alice = { mechanism: 'PLAIN', name: 'alice', secret: 'secret' } as const;
 const served = async (client: KafkaSocket) => (await client.request(metadata, 9, { topics: [] })).brokers.length === 1;
 
-async function tokenFor(name: string, password: string, lifetimeMs: number): Promise<string> {
+async function tokenFor(name: string, password: string, lifetimeMs: number, scope?: readonly ScopeEntry[]): Promise<string> {
   const { authenticator } = listener.operations;
   const login = await authenticator.password({ protocol: 'http', host: '127.0.0.1' }, name, password);
-  const issued = login.ok ? await authenticator.issueToken(login.value, origin, { lifetimeMs }) : login;
+  const issued = login.ok ? await authenticator.issueToken(login.value, origin, { lifetimeMs, scope }) : login;
   return issued.ok ? issued.value.token : expect.fail(issued.error.error);
 }
 
@@ -285,6 +285,19 @@ test('deleting a user closes its connections, even one that only waits for a fet
   expect(await outcome).toBe('the connection is closed');
   expect(await served(other)).toBe(true);
   other.close();
+});
+
+test('a token with another scope cannot keep the requests of an earlier one alive', async () => {
+  const reading = async (resourceName: string) => {
+    const scope = [{ resourceType: 'topic', patternType: 'literal', resourceName, operation: 'read' }] as const;
+    return { mechanism: 'OAUTHBEARER', secret: await tokenFor('alice', 'secret', 600_000, scope) } as const;
+  };
+  const client = await connectWith(listener.address, await reading('wide'));
+  expect((await authenticate(client, await reading('wide'))).errorCode).toBe(0);
+  listener.reasons.length = 0;
+  await authenticate(client, await reading('narrow')).catch(() => undefined);
+  expect(await served(client).catch(() => false)).toBe(false);
+  expect(listener.reasons).toEqual(['the new token has another scope; the client must reconnect']);
 });
 
 test('an expired token closes the connection, unless the client has re-authenticated with a newer one', async () => {

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { ClientTransport, KafkaProtocol } from '../../model/listeners.js';
 import type { SystemClock } from '../../model/ports.js';
 import type { Authenticator, Login } from '../../model/security/login.js';
@@ -12,15 +13,15 @@ export interface LoginPorts {
 }
 
 export interface IdentityEvents {
-  /** The connection has a new principal. `isFirst` is false after a re-authentication, which may have changed its scope. */
-  onPrincipal(isFirst: boolean): void;
+  /** The connection has a principal. Not called again after a re-authentication, which changes only the expiry. */
+  onPrincipal(): void;
   /** The connection must close at once, without the responses that it is still owed. */
   onEnd(cause: 'rejected' | 'login-timeout' | 'session-ended', reason: string): void;
 }
 
 /** A connection's principal and client id. Has the same lifetime as the connection. */
 export interface Identity {
-  /** `undefined` until the client has authenticated. Once set, it stays set and keeps its name. */
+  /** `undefined` until the client has authenticated. Once set, it stays set and keeps its name and scope. */
   readonly principal: Principal | undefined;
   /** The client id from the request headers. The client chooses it freely, so it cannot be trusted. */
   clientId: string | undefined;
@@ -81,6 +82,11 @@ export class SecuredIdentity implements Identity {
   }
 
   #onLogin(login: Login): void {
+    // Waiting fetches were authorized under the old scope. They would go on reading after the old token has expired.
+    if (this.principal !== undefined && !isDeepStrictEqual(this.principal.scope, login.principal.scope)) {
+      this.#end('session-ended', 'the new token has another scope; the client must reconnect');
+      return;
+    }
     this.#cancel?.();
     this.#cancel = this.#ports.authenticator.watch(login, ({ error, message }) => this.#end('session-ended', message ?? error));
     this.#setPrincipal(login.principal);
@@ -89,7 +95,7 @@ export class SecuredIdentity implements Identity {
   #setPrincipal(principal: Principal): void {
     const isFirst = this.principal === undefined;
     this.principal = principal;
-    this.#events.onPrincipal(isFirst);
+    if (isFirst) this.#events.onPrincipal();
   }
 
   #end(...event: Parameters<IdentityEvents['onEnd']>): void {

@@ -320,9 +320,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
       transport,
       { authenticator: operations.authenticator, settings, clock },
       {
-        onPrincipal: (isFirst) => {
-          // A new token may have a narrower scope.
-          if (!isFirst) return this.#connections.get(number)?.context.grants.revoke();
+        onPrincipal: () => {
           net.onLogin(number);
           this.fastPath?.admit(number);
         },
