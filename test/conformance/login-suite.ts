@@ -70,8 +70,9 @@ export function loginSuite(open: (kafka: string) => Promise<Driver>): () => Driv
 
   describe.each(saslMechanisms)('%s', (mechanism) => {
     test('keeps producing across a re-authentication', async () => {
-      await openAs(mechanism, 'alice', password);
+      // Counted before the client exists, so that none of its connections is between being opened and logging in.
       const before = await extraLoginsCount();
+      await openAs(mechanism, 'alice', password);
       do {
         await driver.call('send', { topic: 'logins' });
         await sleep(50);
