@@ -31,16 +31,29 @@ export function kafkaJars(cache: string): Peer<string> {
   return failure === undefined ? { value: jars } : { unavailable: `no Kafka: ${failure}` };
 }
 
-/** Starts a combined broker and controller with a 1 GiB heap. It acknowledges from the page cache. */
-export async function startKafka(cache: string, directory: string, moreProperties = ''): Promise<Peer<KafkaBroker>> {
+/**
+ * Starts a combined broker and controller with a 1 GiB heap. It acknowledges from the page cache. With `securedPort`, it
+ * also has a SASL_SSL listener, which `moreProperties` must configure.
+ */
+export async function startKafka(
+  cache: string,
+  directory: string,
+  moreProperties = '',
+  securedPort?: number,
+): Promise<Peer<KafkaBroker>> {
   const found = kafkaJars(cache);
-  return isAvailable(found) ? startKafkaFromJars(found.value, directory, moreProperties) : found;
+  return isAvailable(found) ? startKafkaFromJars(found.value, directory, moreProperties, securedPort) : found;
 }
 
 /** Starts a broker from jars that are already downloaded. */
-export async function startKafkaFromJars(jars: string, directory: string, moreProperties = ''): Promise<Peer<KafkaBroker>> {
+export async function startKafkaFromJars(
+  jars: string,
+  directory: string,
+  moreProperties = '',
+  securedPort?: number,
+): Promise<Peer<KafkaBroker>> {
   const [port, controllerPort] = [await freePort(), await freePort()];
-  const properties = `${propertiesOf(1, port, controllerPort)}controller.quorum.bootstrap.servers=127.0.0.1:${controllerPort}
+  const properties = `${propertiesOf(1, port, controllerPort, securedPort)}controller.quorum.bootstrap.servers=127.0.0.1:${controllerPort}
 offsets.topic.replication.factor=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
@@ -80,13 +93,14 @@ async function launch(args: readonly string[], address: string): Promise<KafkaBr
   return { ...server, address, restart: () => launch(args, address) };
 }
 
-function propertiesOf(nodeId: number, port: number, controllerPort: number): string {
+function propertiesOf(nodeId: number, port: number, controllerPort: number, securedPort?: number): string {
+  const secured = securedPort === undefined ? '' : `,SASL_SSL://127.0.0.1:${securedPort}`;
   return `process.roles=broker,controller
 node.id=${nodeId}
-listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}
-advertised.listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}
+listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}${secured}
+advertised.listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}${secured}
 controller.listener.names=CONTROLLER
-listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
+listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL
 num.partitions=1
 socket.listen.backlog.size=1024
 group.initial.rebalance.delay.ms=0

@@ -118,6 +118,21 @@ export const kafkaScenarios: readonly Scenario[] = [
     }),
   ),
   {
+    name: 'kafka-secured',
+    program: 'kafka-secured.js',
+    cases: cases('produce 1 KiB', 'consume 1 KiB'),
+    coresAwake: ['none'],
+    headline: { ours: 'ours_cpu_per_gb', peer: 'kafka_cpu_per_gb', unit: 'CPU-s per GB' },
+    goals: [atMost('cpu_ratio', 0.5), atMost('acls_cpu_ratio', 1.03)],
+    remarks: [
+      remark('ours_mb_per_s', 'MB/s'),
+      remark('kafka_mb_per_s', 'Kafka'),
+      remark('plain_cpu_per_gb', 'CPU-s per GB without security'),
+      remark('acls_cpu_per_gb', 'with 10,000 ACLs'),
+    ],
+    secondsMax: 1800,
+  },
+  {
     name: 'kafka-partitions',
     program: 'kafka-partitions.js',
     cases: cases('2000'),

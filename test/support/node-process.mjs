@@ -10,6 +10,7 @@ const main = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
  * @property {number} pid
  * @property {string} gateway The WebSocket and HTTP address, as host:port.
  * @property {string} url
+ * @property {readonly string[]} urls The URLs of all gateway listeners.
  * @property {string} kafka The first Kafka listener, as host:port.
  * @property {readonly string[]} listeners All Kafka listeners.
  * @property {readonly string[]} log The log lines so far.
@@ -80,11 +81,12 @@ export async function startNode(data, options = [], processOptions = {}) {
   const lines = createInterface({ input: child.stdout });
   const ready = await Promise.race([once(lines, 'line').then(([line]) => String(line)), exited.then(() => undefined)]);
   if (ready === undefined) throw new Error(`the node exited before it was ready:\n${log.join('\n')}`);
-  const { pid, gateway, kafka } = JSON.parse(ready);
+  const { pid, gateway, gateways = [gateway], kafka } = JSON.parse(ready);
   return {
     pid,
     url: gateway,
-    gateway: gateway.replace('http://', ''),
+    urls: gateways,
+    gateway: gateway.replace(/^https?:\/\//, ''),
     kafka: kafka[0] ?? '',
     listeners: kafka,
     log,

@@ -197,10 +197,12 @@ export class GatewaySubsystem {
   async listen(): Promise<Result<GatewayAddresses, string>> {
     const kafka = this.#kafka?.listen();
     if (kafka?.ok === false) return kafka;
-    const port = await this.#gateway.listen();
-    if (!port.ok) return port;
-    const address = formatAddress({ host: this.#settings.host, port: port.value });
-    return ok({ gateway: `http://${address}`, kafka: kafka?.value ?? [] });
+    const ports = await this.#gateway.listen();
+    if (!ports.ok) return ports;
+    const gateways = this.#settings.listeners.map(
+      ({ protocol, host }, index) => `${protocol}://${formatAddress({ host, port: ports.value[index] ?? 0 })}`,
+    );
+    return ok({ gateways, kafka: kafka?.value ?? [] });
   }
 
   /** Serves a gateway of another node, on a connection that the cluster thread has accepted. */

@@ -20,14 +20,15 @@ export interface HttpChoice {
 
 /** Chooses the HTTP server. Fails if a setting requires uWebSockets.js and it cannot be used. */
 export function chooseHttpServer({ httpServer, webSockets }: GatewaySettings): Result<HttpChoice, string> {
+  const servesWebSockets = webSockets?.relaysWebSockets ?? true;
   if (httpServer === 'node') {
-    return webSockets === undefined
+    return servesWebSockets
       ? failed('websocket-implementation=library cannot be combined with http-server=node; remove one of them')
       : ok({ library: undefined, message: 'serving HTTP with node:http, as the http-server setting requires' });
   }
   if (loaded.ok) return ok({ library: loaded.value, message: 'serving HTTP with uWebSockets.js' });
-  if (webSockets === undefined || httpServer === 'library') {
-    const setting = webSockets === undefined ? 'websocket-implementation' : 'http-server';
+  if (servesWebSockets || httpServer === 'library') {
+    const setting = servesWebSockets ? 'websocket-implementation' : 'http-server';
     return failed(`${setting}=library needs ${serverProblem(loaded.error)}. Without that setting, the node runs on node:http`);
   }
   return ok({

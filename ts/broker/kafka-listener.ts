@@ -33,8 +33,14 @@ export class KafkaListener {
   #isClosed = false;
 
   constructor(settings: KafkaSettings, connectionLimiter: BindingConnectionLimiter, loop: TickLoop, clock: Clock) {
-    const { poolSize, requestSizeMax, idleMs } = settings;
-    const opened = Net.open({ pool: allocateShared(poolSize), limiter: connectionLimiter, frameSizeMax: requestSizeMax, idleMs });
+    const { poolSize, requestSizeMax, idleMs, tls } = settings;
+    const opened = Net.open({
+      pool: allocateShared(poolSize),
+      limiter: connectionLimiter,
+      frameSizeMax: requestSizeMax,
+      idleMs,
+      ...tls,
+    });
     assert(opened.ok, opened.ok ? '' : `could not open the Kafka socket layer: ${opened.error.message}`);
     this.net = opened.value;
     this.wake = () => loop.wakeSoon();
@@ -83,8 +89,8 @@ export class KafkaListener {
   listen(): Result<readonly string[], string> {
     const { listeners, sharesPort, socketBuffers } = this.#settings;
     const addresses: string[] = [];
-    for (const { host, port } of listeners) {
-      const listening = this.net.listen(host, port, { sharesPort, buffers: socketBuffers });
+    for (const { host, port, clientAuth } of listeners) {
+      const listening = this.net.listen(host, port, { sharesPort, buffers: socketBuffers, clientAuth });
       if (!listening.ok)
         return failed(
           `cannot listen on ${formatAddress({ host, port })}: ${listening.error.message}; choose a different --kafka address`,

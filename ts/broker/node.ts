@@ -14,7 +14,7 @@ import { offsetsTopic, transactionsTopic } from '../model/internal-topics.js';
 import type { LogLevel } from '../model/log-level.js';
 import { nodeSettings } from '../model/node-settings.js';
 import type { Clock, ConnectionUsage, Failure } from '../model/ports.js';
-import { type Address, formatAddress } from '../model/quantities.js';
+import { formatAddress } from '../model/quantities.js';
 import type { ReplicaLogEnd } from '../model/replication.js';
 import { failed, ok, type Result } from '../model/result.js';
 import type { InitialUser } from '../model/security/users.js';
@@ -51,10 +51,14 @@ import type { CommandCall, CommandName, NodeHealth } from './threads/messages.js
 import { memoryOf, planThreads } from './threads/thread-plan.js';
 import { DataThreadHost, type ThreadEvents } from './threads/threads.js';
 import { wire } from './threads/wiring.js';
+import { advertisedTlsHosts, TlsFiles } from './tls-files.js';
 
 export interface NodeAddresses {
   readonly kafka: readonly string[];
+  /** The URL of the first gateway listener. */
   readonly gateway: string;
+  /** The URLs of all gateway listeners. Absent if there is only one. */
+  readonly gateways?: readonly string[];
   readonly peer?: string;
 }
 
@@ -103,6 +107,7 @@ export class Node {
   readonly #stallDetector: StallDetector;
   readonly #records = new RecordPool(defaultSettings.bodiesSizeMax);
   readonly #cleaner: LogCleaner;
+  readonly #tls: TlsFiles | undefined;
   #addresses: NodeAddresses | undefined;
   readonly #health: HealthMonitor;
   readonly #shardFailures: ShardFailures;
@@ -113,6 +118,7 @@ export class Node {
   private constructor(
     config: BrokerConfig,
     directory: DataDirectory,
+    tls: TlsFiles | undefined,
     workers: readonly Worker[],
     clock: Clock,
     log: Logger,
@@ -121,6 +127,7 @@ export class Node {
     this.#log = log;
     this.#data = config.data;
     this.#directory = directory;
+    this.#tls = tls;
     // Use the number of prepared threads, because the number of available cores may have changed since.
     const shardsCount = workers.length;
     const plan = planThreads(shardsCount);
@@ -185,7 +192,7 @@ export class Node {
     });
     const facts = { nodeId, autoCreateTopics: config['auto.create.topics.enable'], groupSettings: groupConfigSettingsOf(config) };
     const { batchSizeMax } = directory.report;
-    const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax);
+    const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax, tls?.credentialsId);
     const node = { dataDirectory: resolve(config.data), settings: nodeSettings(config) };
     const coordinators = coordinatorSettings(config, batchSizeMax);
     const transactions = transactionSettings(config);
@@ -228,6 +235,8 @@ export class Node {
   ): Promise<Result<Node, NodeExit>> {
     const users = readInitialUsers(config['initial-users']);
     if (!users.ok) return users;
+    const tls = await TlsFiles.load(config, { clock, log });
+    if (!tls.ok) return failed({ reason: 'wrongUsage', message: tls.error });
     const claimed = await claimPorts(listenAddresses(config));
     if (!claimed.ok) return failed(exitForPortError(config.data, claimed.error));
     const claims = claimed.value;
@@ -238,8 +247,8 @@ export class Node {
     }
     const directory = opened.value;
     const bound = boundConfig(config, claims);
-    const node = new Node(bound, directory, workers, clock, log, onFatal);
-    const running = await node.#start(bound.peer, claims, users.value, stopping);
+    const node = new Node(bound, directory, tls.value, workers, clock, log, onFatal);
+    const running = await node.#start(bound, claims, users.value, stopping);
     // The data threads are already running and would keep the process alive.
     if (!running.ok) onFatal(running.error);
     else if (node.addresses !== undefined) node.#checkReplicationFactor(config['default.replication.factor'] ?? 1);
@@ -249,17 +258,20 @@ export class Node {
   }
 
   async #start(
-    peer: Address | undefined,
+    config: BrokerConfig,
     claims: readonly PortClaim[],
     initialUsers: readonly InitialUser[],
     stopping: Promise<void>,
   ): Promise<Result<void, NodeExit>> {
+    const { peer, gateway: listeners } = config;
     const ready = new Promise<true>((resolve) => {
       this.#onReady = () => resolve(true);
     });
-    const [gatewayClaim] = claims;
+    // The response is plain HTTP, so an https listener resets its connections until the node is ready.
+    const gatewayClaim = claims[listeners.findIndex(({ protocol }) => protocol === 'http')];
     gatewayClaim?.respondWith(() => startingResponse(this.#controlPlane.obstacle ?? 'the node is opening its partitions'));
     await Promise.all(this.#threads.map((thread) => thread.opened()));
+    this.#tls?.start(advertisedTlsHosts(config), (status) => this.#health.setTls(status));
     this.#controlPlane.start();
     if (peer !== undefined) {
       await releasePorts(claims.slice(-1));
@@ -276,7 +288,13 @@ export class Node {
     if (problem?.ok === false) return failed({ reason: 'failed', message: problem.error });
     const [gateway] = gateways;
     assert(gateway?.ok === true, 'a node must have at least one gateway');
-    this.#addresses = { kafka: gateway.value.kafka, gateway: gateway.value.gateway, ...(peer && { peer: formatAddress(peer) }) };
+    const { kafka, gateways: urls } = gateway.value;
+    this.#addresses = {
+      kafka,
+      gateway: urls[0] ?? '',
+      ...(urls.length > 1 && { gateways: urls }),
+      ...(peer && { peer: formatAddress(peer) }),
+    };
     this.#disk.start();
     this.#stallDetector.start();
     this.#cleaner.start();
@@ -384,6 +402,7 @@ export class Node {
    * the data directory.
    */
   async stop(reason: string): Promise<readonly string[]> {
+    this.#tls?.stop();
     this.#disk.stop();
     this.#machine.stop();
     this.#stallDetector.stop();

@@ -74,11 +74,12 @@ export class WebSocketListener implements WebSocketSockets {
       frameSizeMax: receivedSizeMax(limits.messageSizeMax),
       idleMs: limits.idleMsMax * 2,
       slowFrameMs,
+      ...webSockets.tls,
     });
     assert(opened.ok, opened.ok ? '' : `could not open the WebSocket socket layer: ${opened.error.message}`);
     this.net = opened.value;
-    this.fastPath = fastPath;
-    if (fastPath !== undefined) this.net.joinFastPath(fastPath.fastPath, messageLimits(settings));
+    this.fastPath = webSockets.relaysWebSockets ? undefined : fastPath;
+    if (this.fastPath !== undefined) this.net.joinFastPath(this.fastPath.fastPath, messageLimits(settings));
     this.sharesPort = webSockets.sharesPort;
     this.socketBuffers = webSockets.socketBuffers;
     this.wake = () => loop.wakeSoon();

@@ -1,5 +1,6 @@
 import { type BrokerSettingName, toKebabCase } from '../model/broker-config.js';
 import { loginSettings } from '../model/security/login-config.js';
+import { tlsSettings } from '../model/tls-config.js';
 import { topicDefaultSettings } from '../model/topic-defaults.js';
 import type { HelpSection } from './command.js';
 
@@ -15,18 +16,12 @@ const otherTopicDefaults = (Object.keys(topicDefaultSettings) as Name[]).filter(
 export const startSections: readonly HelpSection[] = [
   common('Node', ['data', 'config', 'node-id', 'shards', 'memory']),
   common('Network', ['kafka', 'kafka-advertised', 'gateway', 'gateway-advertised', 'origins', 'insecure']),
-  common('TLS', ['ssl.certificate.location', 'ssl.key.location', 'ssl.ca.location', 'ssl.client.auth']),
   common('Cluster', ['peer', 'quorum', 'join']),
   common('Topics', ['num.partitions', 'auto.create.topics.enable', ...commonTopicDefaults]),
   advanced('Logging', ['log-level']),
   advanced('Data directory', ['data-must-exist', 'disk-full-percent', 'quarantine-corrupt']),
   advanced('Replication', ['rack', 'peer-advertised', 'default.replication.factor']),
-  advanced('TLS details', [
-    'listener.name.sasl_ssl.ssl.client.auth',
-    'listener.name.https.ssl.client.auth',
-    'ssl.enabled.protocols',
-    'ssl-handshake-timeout-ms',
-  ]),
+  advanced('TLS', Object.keys(tlsSettings) as Name[]),
   advanced('Login', Object.keys(loginSettings) as Name[]),
   advanced('Limits', [
     'partitions-max',

@@ -32,6 +32,7 @@ import { HttpHandler } from './http/http.js';
 import type { HttpRequest, HttpResponse } from './http/message.js';
 import { NodeHttpServer } from './http/node-server.js';
 import type { RecordViews, StaticFiles } from './http/ports.js';
+import { RelayedClients } from './http/relayed-clients.js';
 import { KafkaFastPath } from './kafka/fast-path.js';
 import { KafkaServer, type KafkaSockets } from './kafka/server.js';
 import { Leaders } from './leaders.js';
@@ -235,7 +236,7 @@ export class Gateway implements Deadline {
       beforeMetrics: () => this.#sampleMetricsNow(),
     });
     this.webSockets = ports.webSockets && this.#createNativeWebSocketServer(ports.webSockets);
-    this.#listener = this.webSockets ?? this.#createUwsServer();
+    this.#listener = this.webSockets ?? this.#createUwsServer({ servesWebSockets: true });
     this.#traffic = new TrafficSampler(ports.clock, () =>
       [this.kafkaServer, this.webSockets].filter((kafkaServer) => kafkaServer !== undefined),
     );
@@ -269,11 +270,11 @@ export class Gateway implements Deadline {
     this.#proxyServer.accept(socket, nodeId);
   }
 
-  /** Starts listening. Returns the bound port or an error message. */
-  async listen(): Promise<Result<number, string>> {
-    const port = await this.#listener.listen();
-    if (port.ok) this.#deadlines.add(sweepMs, this);
-    return port;
+  /** Starts listening. Returns the bound port of each listener, or an error message. */
+  async listen(): Promise<Result<readonly number[], string>> {
+    const ports = await this.#listener.listen();
+    if (ports.ok) this.#deadlines.add(sweepMs, this);
+    return ports;
   }
 
   /** Samples traffic for one second and returns the busiest connections. */
@@ -488,26 +489,24 @@ export class Gateway implements Deadline {
     });
   }
 
-  #createUwsServer(socketPath?: string): UwsServer {
+  #createUwsServer(role: Pick<ServerOptions, 'relay' | 'servesWebSockets'>): UwsServer {
     const { library, copy } = this.#ports;
     assert(library !== undefined, 'a gateway needs either native sockets or uWebSockets.js');
     const frameSizeMax = this.#settings.limits.fetchSizeMax + frameHeaderMax;
-    return new UwsServer(this.#listenerPorts(), {
-      library,
-      copy,
-      frameSizeMax,
-      ...(socketPath === undefined ? {} : { socketPath }),
-    });
+    return new UwsServer(this.#listenerPorts(), { library, copy, frameSizeMax, ...role });
   }
 
   #createNativeWebSocketServer(sockets: WebSocketSockets): NativeWebSocketServer {
     const { messagesSizeMax, sendsFiles } = this.#settings;
     const { clock, log } = this.#ports;
-    const { socketPath } = sockets;
-    const http = this.#ports.library ? this.#createUwsServer(socketPath) : new NodeHttpServer(this.#listenerPorts(), socketPath);
+    const relay = { socketPath: sockets.socketPath, clients: new RelayedClients() };
+    const servesWebSockets = this.#settings.webSockets?.relaysWebSockets === true;
+    const library = this.#ports.library && this.#createUwsServer({ relay, servesWebSockets });
     return new NativeWebSocketServer(this.#listenerPorts(), {
       ...sockets,
-      http,
+      http: library ?? new NodeHttpServer(this.#listenerPorts(), relay.socketPath, relay.clients),
+      relayedClients: relay.clients,
+      webSocketBackend: servesWebSockets ? library : undefined,
       oversizeMemoryMax: messagesSizeMax,
       allowsZeroCopy: sendsFiles,
       countRejected: this.#metrics.produce.rejected,
@@ -518,15 +517,14 @@ export class Gateway implements Deadline {
   }
 
   #listenerPorts(): WebSocketListenerPorts {
-    const { host, port, limits, bodySizeMax, bodiesSizeMax } = this.#settings;
+    const { listeners, limits, bodySizeMax, bodiesSizeMax } = this.#settings;
     return {
-      host,
-      port,
+      listeners,
       messageSizeMax: receivedSizeMax(limits.messageSizeMax),
       bodySizeMax,
       bodiesSizeMax,
       idleMsMax: limits.idleMsMax * 2,
-      admit: (name, origin) => this.#admission.check(name, origin),
+      admit: (name, origin, isTls) => this.#admission.check(name, origin, isTls),
       open: (socket) => this.#open(socket),
       hasCapacity: () => !this.#isDraining && this.#ports.connectionLimiter.hasCapacity(),
       serve: (request) => this.#serve(request),
@@ -536,6 +534,7 @@ export class Gateway implements Deadline {
         const onceKey = by === 'origin' ? reason : undefined;
         this.#ports.log.info({ address, reason }, 'connection or request rejected', onceKey);
       },
+      countRejection: (by) => this.#metrics.rejected(by),
       onRecallRequested: (channel) => this.#subscriptions.onRecallRequested(channel),
       onFault: this.#ports.onFault,
     };

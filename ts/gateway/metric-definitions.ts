@@ -59,7 +59,7 @@ export const gatewayMetricDefinitions = {
   connectionsRejected: counter(
     'gateway_websocket_connections_rejected',
     'none',
-    'WebSocket connections and HTTP requests rejected, by reason: Host or Origin not allowed, unsupported protocol, connection limit reached, or system out of resources. Each rejection is logged.',
+    'WebSocket connections and HTTP requests rejected, by reason: Host or Origin not allowed, unsupported protocol, connection limit reached, system out of resources, or TLS handshake failed or timed out. Rejections are logged.',
     valuesOf('reason', rejectionKinds),
   ),
   connectionsClosed: counter(
@@ -222,7 +222,7 @@ export const gatewayMetricDefinitions = {
   kafkaRejected: counter(
     'gateway_kafka_connections_rejected',
     'none',
-    'Kafka connections rejected, by reason: connections-max, connections-per-address-max or the open file limit was reached, or the system was out of resources. Each rejection is logged.',
+    'Kafka connections rejected, by reason: connections-max, connections-per-address-max or the open file limit was reached, the system was out of resources, or the TLS handshake failed or timed out. Rejections are logged.',
     valuesOf('reason', rejectCodes),
   ),
   kafkaClosed: counter(

@@ -1,4 +1,5 @@
-import type { KafkaProtocol } from '../model/listeners.js';
+import type { GatewayProtocol, KafkaProtocol, ListenerAddress } from '../model/listeners.js';
+import type { ClientAuth } from '../model/tls-config.js';
 import { defaultLoginSettings, type LoginSettings } from '../security/settings.js';
 import type { FetchSessionsLimits } from './kafka/fetch-sessions.js';
 import type { SessionLimits } from './websocket/session.js';
@@ -6,11 +7,26 @@ import type { SessionLimits } from './websocket/session.js';
 /** A listener for Kafka clients. */
 export interface KafkaListenerSettings {
   readonly protocol: KafkaProtocol;
+  /** Set exactly if the protocol uses TLS. */
+  readonly clientAuth: ClientAuth | undefined;
   /** An IP address, not a host name. */
   readonly host: string;
   readonly port: number;
   /** The address that Metadata responses advertise to clients of this listener. */
   readonly advertised: { readonly host: string; readonly port: number };
+}
+
+/** A listener for WebSocket and HTTP clients. Port 0 picks a free port. */
+export interface GatewayListenerSettings extends ListenerAddress<GatewayProtocol> {
+  /** Set exactly if the protocol uses TLS. */
+  readonly clientAuth: ClientAuth | undefined;
+}
+
+/** Settings for native sockets that have a TLS listener. */
+export interface TlsSettings {
+  /** Identifies the node's certificate, key and authorities in native code. */
+  readonly credentialsId: number;
+  readonly handshakeMs: number;
 }
 
 /** Kernel buffer sizes for each connection. `undefined` leaves the size to the kernel. */
@@ -21,6 +37,7 @@ export interface SocketBuffers {
 
 export interface KafkaSettings {
   readonly listeners: readonly KafkaListenerSettings[];
+  readonly tls: TlsSettings | undefined;
   /** Whether other gateway threads of this node listen on the same port. */
   readonly sharesPort: boolean;
   /** Size of the receive buffer pool, in bytes. */
@@ -44,6 +61,9 @@ export interface KafkaSettings {
 
 /** Settings for WebSockets on native sockets. */
 export interface WebSocketSettings {
+  readonly tls: TlsSettings | undefined;
+  /** The native sockets only terminate TLS, and relay WebSocket connections to uWebSockets.js like HTTP connections. */
+  readonly relaysWebSockets: boolean;
   /** Size of the receive buffer pool, in bytes. */
   readonly poolSize: number;
   /** Whether other gateway threads of this node listen on the same port. */
@@ -67,9 +87,8 @@ export interface GatewaySettings {
   readonly httpServer: 'auto' | 'library' | 'node';
   /** If absent, there is no Kafka listener. */
   readonly kafka?: KafkaSettings;
-  readonly host: string;
-  /** 0 picks a free port. */
-  readonly port: number;
+  /** Without `webSockets`, there is exactly one, and it is plain. */
+  readonly listeners: readonly GatewayListenerSettings[];
   /** Host names by which clients know this node, with or without a port. */
   readonly advertised: readonly string[];
   /** Additional origins whose web pages may use this node. */
@@ -122,8 +141,7 @@ export const defaultLimits: SessionLimits = {
 export const defaultSettings: GatewaySettings = {
   login: defaultLoginSettings,
   httpServer: 'auto',
-  host: '127.0.0.1',
-  port: 9080,
+  listeners: [{ protocol: 'http', host: '127.0.0.1', port: 9080, clientAuth: undefined }],
   advertised: [],
   origins: [],
   limits: defaultLimits,

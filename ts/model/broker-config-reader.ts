@@ -29,10 +29,13 @@ export interface SettingSources {
   readonly options?: Readonly<Record<string, string>>;
 }
 
-/** MILLRACE_ variables that are not settings: the config file path, the CLI's gateway, and variables read by this repository's tests. */
+/** MILLRACE_ variables that are not settings: the config file path, the CLI's connection, and variables read by this repository's tests. */
 const nonSettingVariables: ReadonlySet<string> = new Set([
   'MILLRACE_CONFIG',
   'MILLRACE_BOOTSTRAP',
+  'MILLRACE_SSL_CA',
+  'MILLRACE_SSL_CERT',
+  'MILLRACE_SSL_KEY',
   'MILLRACE_CHROMIUM',
   'MILLRACE_MAY_SKIP',
   'MILLRACE_NO_SKIP',

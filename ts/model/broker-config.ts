@@ -70,7 +70,7 @@ export const brokerSettings = {
     kind: 'listeners',
     protocols: kafkaProtocols,
     default: '127.0.0.1:9092',
-    help: 'Addresses to listen on for Kafka clients. Each may start with PLAINTEXT://, which is the default, SSL://, SASL_PLAINTEXT:// or SASL_SSL://.',
+    help: 'Addresses to listen on for Kafka clients. Each may start with SSL://, SASL_SSL:// or SASL_PLAINTEXT://.',
   },
   'kafka-advertised': {
     kind: 'addresses',
@@ -81,12 +81,12 @@ export const brokerSettings = {
     kind: 'listeners',
     protocols: gatewayProtocols,
     default: '127.0.0.1:9080',
-    help: 'Address to listen on for WebSocket and HTTP clients. With https:// in front, it uses TLS. Give two addresses to serve both http and https.',
+    help: 'Addresses for WebSocket and HTTP; https:// means TLS.',
   },
   'gateway-advertised': {
     kind: 'addresses',
     protocols: gatewayProtocols,
-    help: 'Addresses that WebSocket and HTTP clients use to reach this node. An address without http:// or https:// belongs to the first --gateway address. Each listener advertises its first address, and requests with any other Host header are rejected. Port 0 means the bound port. Defaults to the bound address.',
+    help: 'Addresses that clients use for the first --gateway address, or for the one that their prefix names. The first is advertised, and other Host headers are rejected. Port 0 means the bound port. Defaults to the bound address.',
   },
   peer: {
     kind: 'address',
@@ -259,7 +259,7 @@ export const brokerSettings = {
   },
   origins: {
     kind: 'origins',
-    help: 'Additional web origins allowed to use this node. By default only pages served by the node itself are allowed.',
+    help: 'Web origins allowed to use this node, besides the pages that it serves itself.',
   },
   'auto.create.topics.enable': {
     kind: 'flag',

@@ -52,6 +52,20 @@ export function addressesFor(protocol: ListenerProtocol, listeners: readonly str
   });
 }
 
+/**
+ * Gives each node the one gateway address that suits a client, as HOST:PORT: the https address for a client that uses TLS, and
+ * otherwise the http address. It is empty if the node has no such listener.
+ */
+export function withGatewaysFor<Node extends { readonly gateway: string }>(
+  { isTls }: ClientTransport,
+  nodes: readonly Node[],
+): readonly Node[] {
+  return nodes.map((node) => {
+    const [address] = addressesFor(isTls ? 'https' : 'http', node.gateway.split(','));
+    return { ...node, gateway: address === undefined ? '' : formatAddress(address) };
+  });
+}
+
 /** A certificate that the TLS handshake has verified against `ssl.ca.location`, and whose key the client holds. */
 export interface ClientCertificate {
   /** The subject as Java's `X500Principal.getName()` writes it (RFC 2253): "CN=alice,OU=shop,O=Example". */
@@ -62,7 +76,7 @@ export interface ClientCertificate {
 
 /** How a client is connected. It comes from the socket and the TLS handshake, never from anything else that the client sends. */
 export interface ClientTransport {
-  /** The client's IP address, without brackets or port. An IPv4 client of an IPv6 listener has its IPv4 address. */
+  /** The client's IP address, without brackets or port. */
   readonly host: string;
   readonly isTls: boolean;
   /** `undefined` unless the listener asks for client certificates and the client has presented one. */

@@ -30,13 +30,13 @@ export interface PartialFrame {
 }
 
 /** Reasons for rejecting an incoming connection. */
-export const rejectCodes = ['too-many-connections', 'too-many-per-address', 'io'] as const;
+export const rejectCodes = ['too-many-connections', 'too-many-per-address', 'io', 'tls-handshake', 'tls-timeout'] as const;
 
 export type RejectCode = (typeof rejectCodes)[number];
 
 /** Receives the events of a tick. Connection numbers are never reused. */
 export interface NetEvents {
-  /** `listener` is the index that `listen` returned. */
+  /** `listener` is the index that `listen` returned. On a TLS listener, the handshake is complete. */
   accepted(connection: number, listener: number): void;
   /**
    * A complete frame without its length prefix: `size` bytes at `position` in `memory`. The bytes stay valid until

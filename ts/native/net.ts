@@ -1,6 +1,7 @@
 import { assert } from '../model/assert.js';
 import type { FileLocation } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
+import type { ClientAuth } from '../model/tls-config.js';
 import { type Failure, resultOf } from './failure.js';
 import { FastPath } from './fast-path.js';
 import type {
@@ -11,6 +12,7 @@ import type {
   BindingWakeup,
   ConnectionTraffic,
   DetachedSocket,
+  HandshakeFailure,
   Listener,
   MessageLimits,
   NetCounters,
@@ -39,6 +41,8 @@ export type { NetEvents } from './net-abi.js';
 
 export interface ListenOptions {
   readonly sharesPort?: boolean;
+  /** If given, the listener uses TLS with the credentials of `NetOptions`. */
+  readonly clientAuth?: ClientAuth | undefined;
   /** Kernel buffer sizes of each connection. An absent size leaves the choice to the kernel. */
   readonly buffers?: { readonly receive?: number | undefined; readonly send?: number | undefined };
 }
@@ -77,6 +81,10 @@ export interface NetOptions {
   /** Maximum unsent bytes buffered for one connection. The next field limits the total. */
   readonly unsentMax?: number;
   readonly unsentTotalMax?: number;
+  /** The id of the credentials for TLS listeners. */
+  readonly credentialsId?: number;
+  /** How long a TLS handshake may take. */
+  readonly handshakeMs?: number;
 }
 
 const defaults: BindingNetOptions = {
@@ -88,6 +96,7 @@ const defaults: BindingNetOptions = {
   tickSizeMax: 256 << 10,
   idleMs: 600_000,
   slowFrameMs: 30_000,
+  handshakeMs: 10_000,
   lingerMs: 2000,
   unsentMax: 1 << 20,
   unsentTotalMax: 16 << 20,
@@ -196,8 +205,12 @@ export class Net {
    * instances of this user listen on one port and share its connections. A caller that needs exclusive use of the port must
    * check for that separately first.
    */
-  listen(host: string, port: number, { sharesPort = false, buffers = {} }: ListenOptions = {}): Result<Listener, Failure> {
-    const listener = resultOf(this.#native.listen(host, port, sharesPort));
+  listen(
+    host: string,
+    port: number,
+    { sharesPort = false, buffers = {}, clientAuth }: ListenOptions = {},
+  ): Result<Listener, Failure> {
+    const listener = resultOf(this.#native.listen(host, port, sharesPort, clientAuth));
     if (!listener.ok || (buffers.receive === undefined && buffers.send === undefined)) return listener;
     const failure = this.#native.setBuffers(listener.value.index, buffers.receive, buffers.send) ?? undefined;
     return failure === undefined ? listener : failed(failure);
@@ -471,6 +484,14 @@ export class Net {
   }
 
   /**
+   * Stops looking for frames in the connection's input. Each `frame` event then holds whatever bytes have arrived, one event at a
+   * time. The connection stays open after `ended`.
+   */
+  passThrough(connection: number): void {
+    this.#native.passThrough(connection);
+  }
+
+  /**
    * Cancels all queued sends from a leased file, which must happen before the file may change. A tick is then due and
    * reports how much was sent.
    */
@@ -536,6 +557,16 @@ export class Net {
   /** The peer's address and port, or undefined once the connection has closed. */
   peer(connection: number): string | undefined {
     return this.#native.peer(connection) ?? undefined;
+  }
+
+  /** The verified certificate of the connection's client, in DER format. */
+  peerCertificate(connection: number): Uint8Array | undefined {
+    return this.#native.peerCertificate(connection) ?? undefined;
+  }
+
+  /** Takes the details for a `rejected` event with a TLS code. Only the first few of a burst have them. */
+  takeHandshakeFailure(): HandshakeFailure | undefined {
+    return this.#native.takeHandshakeFailure() ?? undefined;
   }
 
   /** Resets the traffic counts that `heaviest` uses. */

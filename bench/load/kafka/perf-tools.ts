@@ -57,8 +57,15 @@ export interface PerfConsumed extends ToolRun {
 }
 
 /** Consumes `count` records from the beginning. The time to join the group is excluded. */
-export async function perfConsume(jars: string, address: string, topic: string, count: number): Promise<PerfConsumed> {
+export async function perfConsume(
+  jars: string,
+  address: string,
+  topic: string,
+  count: number,
+  properties: PerfProduce['properties'] = {},
+): Promise<PerfConsumed> {
   const args = ['--bootstrap-server', address, '--topic', topic, '--num-records', String(count), '--hide-header'];
+  for (const [key, value] of Object.entries(properties)) args.push('--command-property', `${key}=${value}`);
   const run = await runJava(jars, 'org.apache.kafka.tools.ConsumerPerformance', args, secondsMax);
   // The columns are: start, end, MB, MB/s, records, records/s, rebalance ms, fetch ms, fetch MB/s and fetch records/s.
   const cells = (run.lines.findLast((line) => line.split(', ').length === 10) ?? '').split(', ');

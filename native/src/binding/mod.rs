@@ -30,6 +30,7 @@ pub mod ring;
 pub mod shared_memory;
 pub mod store;
 mod store_counters;
+pub mod tls;
 pub mod trace;
 pub mod transactions;
 pub mod tuning;

@@ -18,12 +18,14 @@ use super::net_abi::{
 };
 use super::shared_memory::SharedMemory;
 use super::store::BindingStore;
+use super::tls::credentials_of;
 use super::wakeup::BindingWakeup;
 use crate::fast_path::MessageLimits;
+use crate::io::socket::tls::{ClientAuth, TlsCredentials, TlsSockets};
 use crate::io::socket::{is_address_in_use, open_sockets, BufferSizes, OpenedSockets, Sockets, SocketsChoice};
 use crate::io::{FileSpan, RawSlice};
-use crate::net::{ConnectionLimiter, Framing, Net, NetEvent, NetSettings, SendChunk, Source, Unfinished};
-use napi::bindgen_prelude::{Either, Env, Function};
+use crate::net::{ConnectionLimiter, Framing, Net, NetEvent, NetSettings, SendChunk, Source, TlsListener, Unfinished};
+use napi::bindgen_prelude::{Either, Env, Function, Uint8Array};
 use napi_derive::napi;
 use std::cell::{Cell, RefCell, RefMut};
 use std::net::{IpAddr, SocketAddr};
@@ -45,6 +47,16 @@ pub struct BindingNetOptions {
     pub linger_ms: f64,
     pub unsent_max: f64,
     pub unsent_total_max: f64,
+    /// The id of the TLS credentials. Without them, all listeners are plain.
+    pub credentials_id: Option<u32>,
+    pub handshake_ms: f64,
+}
+
+/// A TLS handshake that failed or timed out.
+#[napi(object, js_name = "HandshakeFailure")]
+pub struct BindingHandshakeFailure {
+    pub address: String,
+    pub reason: String,
 }
 
 /// A listening socket.
@@ -114,6 +126,7 @@ pub struct BindingNet {
     pub(super) messages_driver: DriverSlot,
     name: &'static str,
     fallback_reason: Option<String>,
+    credentials: Option<Arc<TlsCredentials>>,
     /// Registered memory regions, such as rings. Region `n` is at index `n - 1`.
     pub(super) memories: Vec<SharedMemory>,
     events: Vec<NetEvent>,
@@ -165,6 +178,7 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
         tick_size_max: options.tick_size_max as usize,
         idle_ms: options.idle_ms as u64,
         slow_frame_ms: options.slow_frame_ms as u64,
+        handshake_ms: options.handshake_ms as u64,
         linger_ms: options.linger_ms as u64,
         unsent_max: options.unsent_max as usize,
         unsent_total_max: options.unsent_total_max as usize,
@@ -172,6 +186,9 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
     let OpenedSockets { sockets, fallback_reason } =
         open_sockets(choice).map_err(|why| BindingFailure::new(FailureCode::NoIo, why))?;
     let name = sockets.name();
+    let released = || BindingFailure::new(FailureCode::WrongSetting, "the TLS credentials have been released".to_owned());
+    let credentials = options.credentials_id.map(|id| credentials_of(id).ok_or_else(released)).transpose()?;
+    let sockets = if credentials.is_some() { Box::new(TlsSockets::over(sockets)) } else { sockets };
     let net = Net::new(sockets, settings, slice_of(pool), limiter)
         .map_err(|why| BindingFailure::new(FailureCode::WrongSetting, why))?;
     Ok(BindingNet {
@@ -181,6 +198,7 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
         messages_driver: DriverSlot::default(),
         name,
         fallback_reason,
+        credentials,
         memories: Vec::new(),
         events: Vec::new(),
         parts: Vec::new(),
@@ -203,6 +221,16 @@ impl BindingNet {
         RefMut::filter_map(self.net.borrow_mut(), Option::as_mut).ok()
     }
 
+    fn tls_listener(&self, client_auth: &str) -> Result<TlsListener, String> {
+        let client_auth = match client_auth {
+            "none" => ClientAuth::None,
+            "requested" => ClientAuth::Requested,
+            "required" => ClientAuth::Required,
+            other => return Err(format!("unknown client authentication {other}: expected none, requested or required")),
+        };
+        Ok(TlsListener { credentials: self.credentials.clone().ok_or("a TLS listener needs credentials")?, client_auth })
+    }
+
     #[napi(getter, ts_return_type = "'uring' | 'epoll'")]
     pub fn sockets(&self) -> String {
         self.name.to_owned()
@@ -214,10 +242,21 @@ impl BindingNet {
         self.fallback_reason.clone()
     }
 
-    /// Listens on an IP address. Host names are not resolved, and port 0 picks a free port.
+    /// Listens on an IP address. Host names are not resolved, and port 0 picks a free port. With `client_auth`, the
+    /// listener uses TLS.
     #[napi]
-    pub fn listen(&mut self, host: String, port: u32, shares_port: bool) -> Either<BindingListener, BindingFailure> {
+    pub fn listen(
+        &mut self,
+        host: String,
+        port: u32,
+        shares_port: bool,
+        #[napi(ts_arg_type = "'none' | 'requested' | 'required' | undefined")] client_auth: Option<String>,
+    ) -> Either<BindingListener, BindingFailure> {
         guarded(|| {
+            let tls = match client_auth.map(|mode| self.tls_listener(&mode)).transpose() {
+                Ok(tls) => tls,
+                Err(message) => return Either::B(BindingFailure::new(FailureCode::WrongSetting, message)),
+            };
             let Some(mut net) = self.enter() else { return Either::B(BindingFailure::closed()) };
             let address = match (host.parse::<IpAddr>(), u16::try_from(port)) {
                 (Ok(ip), Ok(port)) => SocketAddr::new(ip, port),
@@ -228,7 +267,11 @@ impl BindingNet {
                     ))
                 }
             };
-            match net.listen(address, shares_port) {
+            let listening = match tls {
+                Some(tls) => net.listen_tls(address, shares_port, tls),
+                None => net.listen(address, shares_port),
+            };
+            match listening {
                 Ok((index, bound)) => {
                     Either::A(BindingListener { index, host: bound.ip().to_string(), port: u32::from(bound.port()) })
                 }
@@ -360,6 +403,21 @@ impl BindingNet {
     #[napi]
     pub fn peer(&mut self, connection: f64) -> Option<String> {
         guarded(|| self.enter()?.peer(connection as u64).map(|peer| peer.to_string()))
+    }
+
+    /// The verified certificate of the connection's client, in DER format.
+    #[napi]
+    pub fn peer_certificate(&mut self, connection: f64) -> Option<Uint8Array> {
+        guarded(|| self.enter()?.peer_certificate(connection as u64).map(|bytes| bytes.to_vec().into()))
+    }
+
+    /// Takes the details of the oldest failed TLS handshake. Only the first few of a burst are kept.
+    #[napi]
+    pub fn take_handshake_failure(&mut self) -> Option<BindingHandshakeFailure> {
+        guarded(|| {
+            let (address, reason) = self.enter()?.take_handshake_failure()?;
+            Some(BindingHandshakeFailure { address: address.to_string(), reason })
+        })
     }
 
     #[napi]

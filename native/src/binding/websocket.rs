@@ -103,6 +103,17 @@ impl BindingNet {
         });
     }
 
+    /// Stops looking for frames in the connection's input. Its frame events then hold whatever bytes have arrived.
+    #[napi]
+    pub fn pass_through(&mut self, connection: f64) {
+        guarded(|| {
+            self.native_calls += 1;
+            if let Some(net) = &mut *self.net.borrow_mut() {
+                net.pass_through(connection as u64);
+            }
+        });
+    }
+
     /// Transfers the connection to the caller. No further events are reported for it. Returns `None` if it has already closed.
     #[napi]
     pub fn detach(&mut self, connection: f64) -> Option<BindingDetachedSocket> {

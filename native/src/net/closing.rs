@@ -40,7 +40,9 @@ impl<S: Sockets> Net<S> {
         self.close_listeners();
         for number in self.connections.numbers() {
             let connection = self.connections.get_mut(number).expect("the connection was just listed");
-            if connection.phase == Phase::Open {
+            if connection.phase == Phase::Handshaking {
+                self.finish(number, CloseReason::Drained);
+            } else if connection.phase == Phase::Open {
                 connection.phase = Phase::Draining;
                 self.stop_input(number);
                 self.close_if_done(number);
@@ -80,7 +82,7 @@ impl<S: Sockets> Net<S> {
 
     /// Shuts down our side and waits for the peer to close. Closing with unread input would send a reset, which discards
     /// responses that the peer has not read yet.
-    fn linger(&mut self, number: ConnectionNumber, reason: CloseReason) {
+    pub(super) fn linger(&mut self, number: ConnectionNumber, reason: CloseReason) {
         let until_ms = self.now_ms + self.settings.linger_ms;
         let connection = self.connections.get_mut(number).expect("a live connection");
         if connection.is_eof {
@@ -95,7 +97,7 @@ impl<S: Sockets> Net<S> {
     pub(super) fn finish_on_error(&mut self, number: ConnectionNumber, error: IoError) {
         let requested = self.connections.get(number).and_then(|connection| match connection.phase {
             Phase::Closing(reason) | Phase::Lingering { reason, .. } => Some(reason),
-            Phase::Open | Phase::Draining => None,
+            Phase::Handshaking | Phase::Open | Phase::Draining => None,
         });
         let found = if is_reset(error) { CloseReason::PeerReset } else { CloseReason::Io(error) };
         self.finish(number, requested.unwrap_or(found));
@@ -122,7 +124,9 @@ impl<S: Sockets> Net<S> {
         let connection = self.connections.remove(number).expect("a live connection");
         self.sockets.close(connection.socket);
         self.forget(number, &connection);
-        self.events.push_back(NetEvent::Closed { connection: number, reason, partial });
+        if self.handshakes.remove(number).is_none() {
+            self.events.push_back(NetEvent::Closed { connection: number, reason, partial });
+        }
     }
 
     fn forget(&mut self, number: ConnectionNumber, connection: &Connection) {

@@ -2,7 +2,7 @@
 //! whenever its slot is reused, so a stale number never refers to a different connection.
 
 use super::event::{CloseReason, ConnectionNumber};
-use super::frame::{FrameScan, Framing};
+use super::frame::{FrameScan, FrameSize, Framing};
 use super::pool::RecvBufferId;
 use super::send_buffered::ChannelNumber;
 use super::send_queue::SendQueue;
@@ -48,6 +48,8 @@ pub enum MemoryWait {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
+    /// The TLS handshake is in progress, and the caller does not know the connection yet.
+    Handshaking,
     Open,
     /// Accepts no more frames. Closes when all frames are completed.
     Draining,
@@ -82,6 +84,8 @@ pub struct Connection {
     pub is_handshake_done: bool,
     /// The maximum frame size until the connection has logged in. `None` after that, and if it need not log in.
     pub login_frame_size_max: Option<u32>,
+    /// The input is relayed instead of being split into frames (`Net::pass_through`).
+    pub is_passthrough: bool,
     pub in_flight: u32,
     pub partial_since_ms: Option<u64>,
     /// `round_size` is the number of bytes received in round number `round`.
@@ -126,6 +130,7 @@ impl Connection {
             has_had_frame: false,
             is_handshake_done: settings.framing == Framing::Kafka,
             login_frame_size_max: None,
+            is_passthrough: false,
             in_flight: 0,
             partial_since_ms: None,
             round: 0,
@@ -145,7 +150,7 @@ impl Connection {
 
     /// The most frames that may be delivered and not yet completed.
     pub fn in_flight_max(&self, settings: &NetSettings) -> u32 {
-        if self.is_handshake_done && self.login_frame_size_max.is_none() {
+        if self.is_handshake_done && self.login_frame_size_max.is_none() && !self.is_passthrough {
             settings.in_flight_max
         } else {
             1
@@ -154,11 +159,16 @@ impl Connection {
 
     /// Scans for the connection's next frame at the start of `bytes`.
     pub fn scan_frame(&self, settings: &NetSettings, bytes: &[u8]) -> FrameScan {
+        match bytes.len() {
+            0 if self.is_passthrough => return FrameScan::Partial(FrameSize::AtLeast(settings.chunk_size)),
+            total if self.is_passthrough => return FrameScan::Complete { prefix: 0, total },
+            _ => {}
+        }
         settings.framing.scan(bytes, self.login_frame_size_max.unwrap_or(settings.frame_size_max), !self.has_had_frame)
     }
 
     pub fn has_no_pending_work(&self) -> bool {
-        self.in_flight == 0 && self.has_no_unsent() && !self.is_blocked && !self.has_unflushed
+        !self.is_passthrough && self.in_flight == 0 && self.has_no_unsent() && !self.is_blocked && !self.has_unflushed
     }
 
     pub fn is_output_idle(&self) -> bool {

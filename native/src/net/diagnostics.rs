@@ -2,7 +2,7 @@ use super::event::ConnectionNumber;
 use std::collections::VecDeque;
 use std::net::IpAddr;
 
-/// The most samples of malformed input that are kept until they are taken.
+/// The most samples of malformed input, and the most failed handshakes, that are kept until they are taken.
 const SAMPLES_MAX: usize = 64;
 /// The most bytes in one sample.
 const SAMPLE_SIZE_MAX: usize = 32;
@@ -13,6 +13,7 @@ pub struct Diagnostics {
     /// The address of the last connection that was rejected because of a limit.
     pub last_rejected: Option<IpAddr>,
     malformed_samples: VecDeque<(ConnectionNumber, String)>,
+    handshake_failures: VecDeque<(IpAddr, String)>,
 }
 
 impl Diagnostics {
@@ -22,6 +23,16 @@ impl Diagnostics {
             self.malformed_samples.pop_front();
         }
         self.malformed_samples.push_back((number, bytes[..bytes.len().min(SAMPLE_SIZE_MAX)].escape_ascii().to_string()));
+    }
+
+    pub fn add_handshake_failure(&mut self, address: IpAddr, reason: String) {
+        if self.handshake_failures.len() < SAMPLES_MAX {
+            self.handshake_failures.push_back((address, reason));
+        }
+    }
+
+    pub fn take_handshake_failure(&mut self) -> Option<(IpAddr, String)> {
+        self.handshake_failures.pop_front()
     }
 
     pub fn take_malformed_sample(&mut self, number: ConnectionNumber) -> Option<String> {

@@ -11,7 +11,7 @@ pub type ConnectionNumber = u64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NetEvent {
-    /// `listener` is the listener's index, in the order of the `listen` calls.
+    /// `listener` is the listener's index, in the order of the `listen` calls. On a TLS listener, the handshake is complete.
     Accepted { connection: ConnectionNumber, listener: u32 },
     /// A complete frame without its prefix: `size` bytes at `position`, in the pool (`memory` 0) or in an oversize buffer.
     /// The bytes stay valid until `release`, and the frame counts as in flight until `complete_frame`. For WebSocket, `head` is
@@ -85,6 +85,10 @@ pub enum CloseReason {
 pub enum RejectReason {
     TooManyConnections,
     TooManyFromAddress,
+    /// The TLS handshake failed. `Net::take_handshake_failure` says why.
+    TlsHandshake,
+    /// The TLS handshake took too long.
+    TlsTimeout,
     /// Includes running out of descriptors. Accepting resumes after a short pause.
     Io(IoError),
 }

@@ -55,7 +55,7 @@ impl<S: Sockets> Net<S> {
         match connection.phase {
             Phase::Open => {}
             Phase::Lingering { .. } => return self.discard(number),
-            Phase::Draining | Phase::Closing(_) => return None,
+            Phase::Handshaking | Phase::Draining | Phase::Closing(_) => return None,
         }
         if !self.deliver_frames(number, events_max) {
             return None;
@@ -374,6 +374,8 @@ fn head_of(framing: Framing, prefix: &[u8], is_first: bool) -> (u16, Mask) {
     match framing {
         Framing::Kafka => (0, Mask::NONE),
         Framing::WebSocket if is_first => (websocket::HANDSHAKE, Mask::NONE),
+        // Only bytes that are passed through have no prefix.
+        Framing::WebSocket if prefix.is_empty() => (0, Mask::NONE),
         Framing::WebSocket => (u16::from(prefix[0]), Mask(websocket::key_of(prefix))),
     }
 }

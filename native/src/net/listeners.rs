@@ -3,7 +3,8 @@
 use super::connections::Connection;
 use super::event::{NetEvent, RejectReason};
 use super::frame::Framing;
-use super::Net;
+use super::{Net, TlsListener};
+use crate::io::socket::tls::TlsSession;
 use crate::io::socket::{BufferSizes, SocketId, SocketNumber, Sockets};
 use crate::io::{IoError, IoResult};
 use std::net::SocketAddr;
@@ -14,12 +15,15 @@ const LISTENER: SocketNumber = 1 << 53;
 const ACCEPTS_MAX: usize = 128;
 /// Pause after a failed accept, for example when out of descriptors.
 const PAUSE_MS: u64 = 100;
+/// Pause while too many TLS handshakes are in progress.
+const HANDSHAKES_PAUSE_MS: u64 = 10;
 /// Minimum interval between error events of a failing listener, because each one becomes a log line.
 const QUIET_MS: u64 = 10_000;
 
 struct Listener {
     /// `None` once the listener is closed.
     socket: Option<SocketId>,
+    tls: Option<TlsListener>,
     has_waiting: bool,
     retry_at_ms: Option<u64>,
     quiet_until_ms: u64,
@@ -60,10 +64,24 @@ impl Listeners {
 impl<S: Sockets> Net<S> {
     /// Starts listening. Returns the listener's index and its bound address, with the actual port if port 0 was requested.
     pub fn listen(&mut self, address: SocketAddr, shares_port: bool) -> IoResult<(u32, SocketAddr)> {
+        self.add_listener(address, shares_port, None)
+    }
+
+    /// Like `listen`, for connections that use TLS. Fails if the sockets have no TLS layer, or the credentials cannot verify
+    /// the client certificates that the listener asks for.
+    pub fn listen_tls(&mut self, address: SocketAddr, shares_port: bool, tls: TlsListener) -> IoResult<(u32, SocketAddr)> {
+        if self.sockets.tls().is_none() || tls.credentials.server_session(tls.client_auth).is_err() {
+            return Err(IoError::INVALID);
+        }
+        self.add_listener(address, shares_port, Some(tls))
+    }
+
+    fn add_listener(&mut self, address: SocketAddr, shares_port: bool, tls: Option<TlsListener>) -> IoResult<(u32, SocketAddr)> {
         let index = self.listeners.listeners.len();
         let (socket, bound) = self.sockets.listen(address, shares_port, LISTENER | index as u64)?;
         self.listeners.listeners.push(Listener {
             socket: Some(socket),
+            tls,
             has_waiting: false,
             retry_at_ms: None,
             quiet_until_ms: 0,
@@ -94,7 +112,12 @@ impl<S: Sockets> Net<S> {
             let listener = &mut self.listeners.listeners[index];
             let Some(socket) = Listeners::may_accept(listener, self.now_ms) else { continue };
             listener.retry_at_ms = None;
+            let uses_tls = listener.tls.is_some();
             for _ in 0..ACCEPTS_MAX {
+                if uses_tls && !self.has_room_for_handshake() {
+                    self.listeners.listeners[index].retry_at_ms = Some(self.now_ms + HANDSHAKES_PAUSE_MS);
+                    break;
+                }
                 match self.sockets.accept(socket) {
                     Ok((connection, peer)) => self.admit(index as u32, connection, peer),
                     Err(error) => {
@@ -120,12 +143,16 @@ impl<S: Sockets> Net<S> {
         }
     }
 
-    fn reject(&mut self, listener: u32, reason: RejectReason) {
+    pub(super) fn reject(&mut self, listener: u32, reason: RejectReason) {
         self.counters.rejected += 1;
         self.events.push_back(NetEvent::Rejected { listener, reason });
     }
 
     fn admit(&mut self, listener: u32, socket: SocketId, peer: SocketAddr) {
+        let Ok(session) = self.new_session(listener) else {
+            self.sockets.close(socket);
+            return self.reject(listener, RejectReason::Io(IoError::INVALID));
+        };
         if let Err(reason) = self.acquire_slot(peer) {
             self.sockets.close(socket);
             self.diagnostics.last_rejected = Some(peer.ip());
@@ -141,8 +168,17 @@ impl<S: Sockets> Net<S> {
             return self.reject(listener, RejectReason::Io(error));
         }
         self.counters.accepted += 1;
-        self.events.push_back(NetEvent::Accepted { connection: number, listener });
+        match session {
+            Some(session) => self.start_handshake(number, listener, session),
+            None => self.events.push_back(NetEvent::Accepted { connection: number, listener }),
+        }
         self.schedule_deadline(self.now_ms + self.settings.idle_ms);
+    }
+
+    /// The TLS session for a new connection, or `None` on a plain listener.
+    fn new_session(&self, listener: u32) -> Result<Option<TlsSession>, String> {
+        let tls = self.listeners.listeners[listener as usize].tls.as_ref();
+        tls.map(|tls| tls.credentials.server_session(tls.client_auth)).transpose()
     }
 
     /// Checks the connection limits. On the WebSocket listener only some connections become clients, so only the socket is

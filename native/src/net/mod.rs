@@ -21,6 +21,7 @@ mod connections;
 mod diagnostics;
 pub mod event;
 pub mod frame;
+mod handshakes;
 mod input;
 mod listeners;
 mod login;
@@ -42,6 +43,7 @@ mod wait_queue;
 pub use connection_limiter::{ConnectionLimiter, ConnectionLimits};
 pub use event::{CloseReason, ConnectionNumber, NetEvent, PartialFrame, RejectReason};
 pub use frame::Framing;
+pub use handshakes::TlsListener;
 pub use output::{FullSockets, SendChunk, Source, Unfinished};
 pub use pool::RecvBufferId;
 pub use send_buffered::ChannelNumber;
@@ -53,6 +55,7 @@ use crate::io::socket::{Readiness, Sockets};
 use crate::io::{AlignedBuffer, RawSlice};
 use connections::{Connection, Connections, MemoryWait, Phase, RecvCursor};
 use diagnostics::Diagnostics;
+use handshakes::Handshakes;
 use input::ReceiveBatch;
 use listeners::Listeners;
 use login::LoginLimits;
@@ -81,6 +84,7 @@ pub struct Net<S: Sockets> {
     settings: NetSettings,
     now_ms: u64,
     listeners: Listeners,
+    handshakes: Handshakes,
     connections: Connections,
     limiter: Arc<ConnectionLimiter>,
     is_draining: bool,
@@ -119,6 +123,7 @@ impl<S: Sockets> Net<S> {
             settings,
             now_ms: 0,
             listeners: Listeners::default(),
+            handshakes: Handshakes::default(),
             connections: Connections::default(),
             limiter,
             is_draining: false,
@@ -150,6 +155,7 @@ impl<S: Sockets> Net<S> {
         self.counters.ticks += 1;
         self.queue.start_round();
         self.poll();
+        self.advance_handshakes();
         self.accept_waiting();
         self.expire();
         self.resume_send();
@@ -191,6 +197,7 @@ impl<S: Sockets> Net<S> {
             || !self.events.is_empty()
             || !self.queue.is_empty()
             || self.listeners.has_waiting(self.now_ms)
+            || self.handshakes.has_readable()
             || self.sockets.has_pending_events()
     }
 
@@ -212,7 +219,9 @@ impl<S: Sockets> Net<S> {
         if ready.is_writable && (!connection.has_no_unsent() || connection.is_blocked) {
             self.writable.push(ready.number);
         }
-        if ready.is_readable {
+        if ready.is_readable && connection.phase == Phase::Handshaking {
+            self.handshakes.on_readable(ready.number);
+        } else if ready.is_readable {
             self.enqueue(ready.number);
         }
     }
@@ -250,6 +259,15 @@ impl<S: Sockets> Net<S> {
         self.close_if_done(number);
     }
 
+    /// Stops looking for frames in the connection's input, for a caller that relays its bytes to another server. Each
+    /// `Frame` event then holds whatever has arrived, and only one is in flight at a time. EOF is reported as `PeerShutdown`,
+    /// and the caller must close the connection.
+    pub fn pass_through(&mut self, number: ConnectionNumber) {
+        if let Some(connection) = self.connections.get_mut(number) {
+            connection.is_passthrough = true;
+        }
+    }
+
     /// Provides the requested oversize buffer, which must fit the whole frame. Returns false, without using the buffer, if
     /// the connection is gone.
     pub fn grant_oversize(&mut self, oversize_id: u64, memory: RawSlice) -> bool {
@@ -281,6 +299,11 @@ impl<S: Sockets> Net<S> {
     #[must_use]
     pub fn last_rejected(&self) -> Option<IpAddr> {
         self.diagnostics.last_rejected
+    }
+
+    /// Takes the client's address and the reason for the oldest failed TLS handshake. Only the first few of a burst are kept.
+    pub fn take_handshake_failure(&mut self) -> Option<(IpAddr, String)> {
+        self.diagnostics.take_handshake_failure()
     }
 
     // Accessors.
@@ -345,7 +368,11 @@ impl<S: Sockets> Net<S> {
     /// When `tick` must be called even if no I/O event occurs.
     #[must_use]
     pub fn deadline_ms(&self) -> Option<u64> {
-        [self.deadline_ms, self.listeners.retry_at_ms(), self.send_progress.deadline_ms()].into_iter().flatten().min()
+        let handshake_ms = self.handshakes.deadline_ms(self.settings.handshake_ms);
+        [self.deadline_ms, self.listeners.retry_at_ms(), handshake_ms, self.send_progress.deadline_ms()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     pub fn sockets(&mut self) -> &mut S {

@@ -16,6 +16,8 @@ pub struct NetSettings {
     pub idle_ms: u64,
     /// Time allowed for a frame to arrive while other connections wait for the kind of memory that it holds (pool or oversize).
     pub slow_frame_ms: u64,
+    /// Time allowed for a TLS handshake.
+    pub handshake_ms: u64,
     /// How long input is still read after we close a connection, so that the peer sees EOF instead of a reset.
     pub linger_ms: u64,
     /// Memory limits for unsent bytes: per connection, and in total.
@@ -33,6 +35,7 @@ impl Default for NetSettings {
             tick_size_max: 256 << 10,
             idle_ms: 600_000,
             slow_frame_ms: 30_000,
+            handshake_ms: 10_000,
             linger_ms: 2_000,
             unsent_max: 1 << 20,
             unsent_total_max: 16 << 20,

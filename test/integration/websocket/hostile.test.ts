@@ -44,6 +44,7 @@ const limits = {
 };
 
 class Harness implements Socket {
+  readonly transport = { host: '192.0.2.7', isTls: false, certificate: undefined };
   readonly clock = new ManualClock();
   readonly cluster = new MemoryCluster();
   readonly shard = new MemoryShard();

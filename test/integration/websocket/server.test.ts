@@ -480,7 +480,8 @@ describe.each(webSocketTransports)('%s sockets', (transport) => {
 
   test('listen fails if the port is in use', async () => {
     const server = await start();
-    const second = new TestGateway({ port: server.port }, undefined, transport);
+    const listeners = [{ protocol: 'http', host: '127.0.0.1', port: server.port, clientAuth: undefined }] as const;
+    const second = new TestGateway({ listeners }, undefined, transport);
     expect(await second.gateway.listen()).toEqual({
       ok: false,
       error: expect.stringContaining(`127.0.0.1:${server.port} is in use`),

@@ -1,4 +1,4 @@
-import { WebSocket } from 'ws';
+import { type ClientOptions, WebSocket } from 'ws';
 import { offset } from '../../../ts/model/offset.js';
 import type { ClientMessage, ServerMessage } from '../../../ts/wire/proto/generated/messages.js';
 import { type Draft, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
@@ -30,12 +30,23 @@ export class Client {
 
   constructor(
     port: number,
-    options: { host?: string; headers?: Record<string, string>; protocol?: string; keepsRecords?: boolean } = {},
+    options: {
+      host?: string;
+      headers?: Record<string, string>;
+      protocol?: string;
+      keepsRecords?: boolean;
+      tls?: ClientOptions;
+    } = {},
   ) {
     this.#keepsRecords = options.keepsRecords ?? true;
-    this.socket = new WebSocket(`ws://${options.host ?? '127.0.0.1'}:${port}/v1`, options.protocol ?? 'millrace.v1', {
-      headers: options.headers ?? {},
-    });
+    this.socket = new WebSocket(
+      `${options.tls ? 'wss' : 'ws'}://${options.host ?? '127.0.0.1'}:${port}/v1`,
+      options.protocol ?? 'millrace.v1',
+      {
+        ...options.tls,
+        headers: options.headers ?? {},
+      },
+    );
     this.socket.on('message', (bytes: Buffer) => this.#onMessage(new Uint8Array(bytes)));
     this.socket.on('close', (code: number, reason: Buffer) => {
       this.closed = { code, reason: reason.toString() };

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Gateway, receivedSizeMax } from '../../../ts/gateway/gateway.js';
 import { decodeRecords } from '../../../ts/gateway/http/record-views.js';
-import { defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
+import { defaultSettings, type GatewaySettings, type TlsSettings } from '../../../ts/gateway/settings.js';
 import { slowFrameMs } from '../../../ts/gateway/websocket/message-assembler.js';
 import type { NativeWebSocketServer, WebSocketSockets } from '../../../ts/gateway/websocket/native/server.js';
 import { MetricsRegistry } from '../../../ts/metrics/registry.js';
@@ -86,11 +86,16 @@ class NativeSockets implements WebSocketSockets {
   #isScheduled = false;
   #isShut = false;
 
-  constructor(messageSizeMax: number, connectionLimiter: ReturnType<typeof createConnectionLimiter>, clock: SystemClock) {
+  constructor(
+    messageSizeMax: number,
+    connectionLimiter: ReturnType<typeof createConnectionLimiter>,
+    clock: SystemClock,
+    tls?: TlsSettings,
+  ) {
     this.#clock = clock;
     const pool = new Uint8Array(new SharedArrayBuffer(16 << 20));
     const frameSizeMax = receivedSizeMax(messageSizeMax);
-    const opened = Net.open({ pool, limiter: connectionLimiter, framing: 'websocket', frameSizeMax, slowFrameMs });
+    const opened = Net.open({ pool, limiter: connectionLimiter, framing: 'websocket', frameSizeMax, slowFrameMs, ...tls });
     if (!opened.ok) throw new Error(opened.error.message);
     this.net = opened.value;
     this.#watch = this.net.watch(() => {
@@ -134,7 +139,9 @@ export class TestGateway {
   readonly reasons: string[] = [];
   /** Info-level log lines. */
   readonly logged: unknown[] = [];
+  /** The port of the first listener, and of all. */
   port = 0;
+  ports: readonly number[] = [];
   logLevel: LogLevel = 'info';
   /** If set, the node rejects writes with this failure. */
   rejection: Failure | undefined;
@@ -152,9 +159,11 @@ export class TestGateway {
     this.cluster = cluster;
     this.shard = shard;
     const { messageSizeMax } = settings.limits ?? defaultSettings.limits;
-    this.#sockets = transport !== 'library' ? new NativeSockets(messageSizeMax, connectionLimiter, this.clock) : undefined;
+    const tls = settings.webSockets?.tls;
+    this.#sockets =
+      transport !== 'library' || tls ? new NativeSockets(messageSizeMax, connectionLimiter, this.clock, tls) : undefined;
     this.gateway = new Gateway(
-      { ...defaultSettings, port: 0, ...settings },
+      { ...defaultSettings, listeners: [{ protocol: 'http', host: '127.0.0.1', port: 0, clientAuth: undefined }], ...settings },
       {
         gateway: 0,
         shardOf: () => 0,
@@ -233,7 +242,8 @@ export class TestGateway {
   async start(): Promise<this> {
     const port = await this.gateway.listen();
     if (!port.ok) throw new Error(port.error);
-    this.port = port.value;
+    this.ports = port.value;
+    this.port = port.value[0] ?? 0;
     return this;
   }
 

@@ -19,7 +19,7 @@ export class KafkaSocket implements Peer {
   readonly #pending: { readonly resolve: (frame: Uint8Array) => void; readonly reject: (reason: Error) => void }[] = [];
   isClosed = false;
 
-  private constructor(socket: Socket) {
+  constructor(socket: Socket) {
     this.socket = socket;
     const frames = new FrameStream();
     socket.on('data', (bytes: Uint8Array) => {

@@ -1,7 +1,9 @@
 import { defaultSettings, type GatewaySettings } from '../../gateway/settings.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
+import { type ListenerAddress, usesTls } from '../../model/listeners.js';
 import { formatAddress } from '../../model/quantities.js';
 import { parseSuperUsers } from '../../model/security/principal.js';
+import { clientAuthOf } from '../../model/tls-config.js';
 import { createFailureMemory } from '../../security/failure-limiter.js';
 import { loginSettingsOf } from '../../security/settings.js';
 import type { MemoryPlan } from './memory.js';
@@ -9,17 +11,35 @@ import type { MemoryPlan } from './memory.js';
 /** Maximum number of partitions in a fast path fetch. Must match `native/src/fast_path/fetch.rs`. */
 const fastPathPartitionsMax = 32;
 
-/** Derives one gateway's settings from the broker config, the memory plan and the largest batch that the journals can hold. */
+/**
+ * Derives one gateway's settings from the broker config, the memory plan, the largest batch that the journals can hold and the
+ * id of the TLS credentials.
+ */
 export function gatewaySettings(
   config: BrokerConfig,
   memory: MemoryPlan,
   gatewaysCount: number,
   batchSizeMax = config['message-size-max'],
+  credentialsId?: number,
 ): GatewaySettings {
-  const [gateway] = config.gateway;
-  const usesNativeSockets = config['websocket-implementation'] !== 'library';
+  const withClientAuth = <L extends ListenerAddress>(listener: L) => ({
+    ...listener,
+    clientAuth: clientAuthOf(config, listener.protocol),
+  });
+  const tlsFor = (listeners: readonly ListenerAddress[]) =>
+    credentialsId !== undefined && listeners.some(({ protocol }) => usesTls(protocol))
+      ? { credentialsId, handshakeMs: config['ssl-handshake-timeout-ms'] }
+      : undefined;
+  const relaysWebSockets = config['websocket-implementation'] === 'library';
+  const usesNativeSockets = !relaysWebSockets || config.gateway.some(({ protocol }) => usesTls(protocol));
   const socketBuffers = { receive: config['socket.receive.buffer.bytes'], send: config['socket.send.buffer.bytes'] };
-  const webSockets = { poolSize: memory.messagesPoolSize, sharesPort: gatewaysCount > 1, socketBuffers };
+  const webSockets = {
+    poolSize: memory.messagesPoolSize,
+    sharesPort: gatewaysCount > 1,
+    socketBuffers,
+    relaysWebSockets,
+    tls: tlsFor(config.gateway),
+  };
   const inFlightMax = Math.min(config['in-flight-size-max'], memory.receiveSizeMax);
   return {
     ...defaultSettings,
@@ -31,7 +51,11 @@ export function gatewaySettings(
     httpServer: config['http-server'],
     messagesSizeMax: memory.messagesPoolSize,
     kafka: {
-      listeners: config.kafka.map((bound, index) => ({ ...bound, advertised: config['kafka-advertised']?.[index] ?? bound })),
+      listeners: config.kafka.map((bound, index) => ({
+        ...withClientAuth(bound),
+        advertised: config['kafka-advertised']?.[index] ?? bound,
+      })),
+      tls: tlsFor(config.kafka),
       sharesPort: gatewaysCount > 1,
       poolSize: memory.kafkaPoolSize,
       oversizeMemoryMax: memory.kafkaPoolSize,
@@ -47,8 +71,7 @@ export function gatewaySettings(
       socketBuffers,
       hasFastPath: config['fast-path'],
     },
-    host: gateway.host,
-    port: gateway.port,
+    listeners: config.gateway.map(withClientAuth),
     advertised: (config['gateway-advertised'] ?? []).map(formatAddress),
     origins: config.origins ?? defaultSettings.origins,
     limits: {

@@ -1,7 +1,7 @@
 import type { Logger } from 'pino';
 import { isLevelEnabled, type LogLevel } from '../../model/log-level.js';
 import type { Failure } from '../../model/ports.js';
-import type { NodeHealth, ThreadUsage } from '../threads/messages.js';
+import type { NodeHealth, ThreadUsage, TlsStatus } from '../threads/messages.js';
 import type { DiskHeadroom } from './disk-watch.js';
 import type { GroupLagReport, GroupLags } from './group-lags.js';
 
@@ -26,6 +26,7 @@ export class HealthMonitor {
   #space: DiskHeadroom = { freeSize: 0, totalSize: 0, headroomSize: 0 };
   /** The latest usage report of each thread. */
   readonly #usage = new Map<object, ThreadUsage>();
+  #tls: TlsStatus | undefined;
   #reportCount = 0;
   #groups: GroupLagReport = { lags: [], committed: [] };
 
@@ -60,6 +61,11 @@ export class HealthMonitor {
     this.#isIsolated = isIsolated;
     if (isIsolated) this.#ports.log.warn(`${isolatedReason}; leaders and topics cannot change until it can`);
     else this.#ports.log.info('this node can reach the controller again');
+    this.broadcast();
+  }
+
+  setTls(status: TlsStatus): void {
+    this.#tls = status;
     this.broadcast();
   }
 
@@ -114,6 +120,7 @@ export class HealthMonitor {
       diskSize: this.#space.totalSize,
       diskHeadroom: this.#space.headroomSize,
       logLevel: this.#logLevel,
+      ...(this.#tls && { tls: this.#tls }),
       ...(rejection === undefined ? {} : { produceRejection: rejection }),
     });
   }

@@ -42,6 +42,16 @@ export const collectedMetrics = {
     '1 while produce requests are rejected for this reason. See /readyz for details.',
     valuesOf('reason', ['disk-full', 'storage-failed']),
   ),
+  certificateExpiry: gauge(
+    'tls_certificate_expiry_timestamp',
+    'seconds',
+    "Unix time at which this node's TLS certificate expires. Absent if the node has none.",
+  ),
+  reloadFailed: gauge(
+    'tls_reload_failed',
+    'none',
+    '1 while the TLS files on disk are unusable, so that earlier ones are still in use. The node log gives the reason.',
+  ),
   residentSize: gauge('process_resident_memory', 'bytes', 'Resident memory of the node, including rings.'),
   heapSize: gauge('process_heap', 'bytes', 'JavaScript heap used by the thread that served this scrape.'),
   cpuTime: counter('process_cpu', 'seconds', 'User and system CPU time of the node.'),
@@ -85,7 +95,7 @@ export function offlinePartitionCount(view: ClusterView): number {
   return count;
 }
 
-export function healthMetrics({ diskFree, diskHeadroom, produceRejection, groups }: NodeHealth): readonly Collected[] {
+export function healthMetrics({ diskFree, diskHeadroom, produceRejection, groups, tls }: NodeHealth): readonly Collected[] {
   const rejectionSamples = collectedMetrics.produceRejected.series.map((labels) => {
     return { labels, value: labels['reason'] === produceRejection?.error ? 1 : 0 };
   });
@@ -97,6 +107,12 @@ export function healthMetrics({ diskFree, diskHeadroom, produceRejection, groups
     },
     { metric: collectedMetrics.diskHeadroom, samples: [{ labels: {}, value: diskHeadroom }] },
     { metric: collectedMetrics.produceRejected, samples: rejectionSamples },
+    ...(tls === undefined
+      ? []
+      : [
+          { metric: collectedMetrics.certificateExpiry, samples: [{ labels: {}, value: tls.expiresAtMs / 1000 }] },
+          { metric: collectedMetrics.reloadFailed, samples: [{ labels: {}, value: Number(tls.hasReloadFailed) }] },
+        ]),
   ];
 }
 

@@ -27,6 +27,15 @@ export interface NodeHealth {
   readonly diskHeadroom: number;
   readonly logLevel: LogLevel;
   readonly groups: GroupLagReport;
+  /** Absent if the node has no certificate. */
+  readonly tls?: TlsStatus;
+}
+
+export interface TlsStatus {
+  /** When the certificate in use expires, in milliseconds since 1970. */
+  readonly expiresAtMs: number;
+  /** Whether the files on disk are unusable, so that earlier ones are still in use. */
+  readonly hasReloadFailed: boolean;
 }
 
 /** The usage report that a data thread sends every few seconds. */
@@ -43,7 +52,8 @@ export interface CommandCall {
 
 /** The addresses that a gateway listens on. */
 export interface GatewayAddresses {
-  readonly gateway: string;
+  /** The URL of each gateway listener. */
+  readonly gateways: readonly string[];
   readonly kafka: readonly string[];
 }
 

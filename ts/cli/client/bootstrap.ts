@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs';
+import { createSecureContext } from 'node:tls';
 import { type Address, parseAddress } from '../../model/quantities.js';
 import type { OptionTable } from '../options.js';
 import { UsageError } from '../usage-error.js';
@@ -11,9 +13,26 @@ export const clientOptions = {
     kind: 'text',
     short: 'b',
     value: 'HOST:PORT,…',
-    help: `gateway addresses of one or more nodes, not their Kafka ports; if a node fails, the next is used (default: $${variable}, or ${defaultGateway})`,
+    help: `gateway addresses of one or more nodes, not their Kafka ports, with https:// in front for TLS; if a node fails, the next is used (default: $${variable}, or ${defaultGateway})`,
   },
+  'ssl-ca': {
+    kind: 'text',
+    value: 'FILE',
+    help: 'use TLS, and trust the authorities in this PEM file (default: $MILLRACE_SSL_CA)',
+  },
+  'ssl-cert': { kind: 'text', value: 'FILE', help: 'PEM file with a client certificate (default: $MILLRACE_SSL_CERT)' },
+  'ssl-key': { kind: 'text', value: 'FILE', help: 'PEM file with its key (default: $MILLRACE_SSL_KEY, or the certificate file)' },
 } as const satisfies OptionTable;
+
+export type ClientOptions = { readonly [Name in keyof typeof clientOptions]: string | undefined };
+
+/** The contents of the PEM files, under the names of Node's TLS options. */
+type SslFiles = Partial<Record<'ca' | 'cert' | 'key', string>>;
+
+export interface GatewayAddress extends Address {
+  /** Present if the gateway is reached with TLS. */
+  readonly ssl?: SslFiles | undefined;
+}
 
 export const jsonOption = { json: { kind: 'flag', short: 'j', help: 'print JSON' } } as const satisfies OptionTable;
 
@@ -28,19 +47,45 @@ export function checkTableOptions({ json, tsv }: { readonly json: boolean; reado
   if (json && tsv) throw new UsageError('--json and --tsv cannot be used together');
 }
 
-/** Returns the gateways to try, from `--bootstrap`, the environment or the default. */
-export function bootstrapAddresses(option: string | undefined): readonly Address[] {
-  const list = option ?? (process.env[variable] || defaultGateway);
-  return list.split(',').map((text) => {
-    const address = parseAddress(
-      text
-        .trim()
-        .replace(/^(https?|wss?):\/\//, '')
-        .replace(/\/$/, ''),
-    );
-    if (address !== undefined && address.port !== 0) return address;
-    throw new UsageError(
-      `${option === undefined ? variable : '--bootstrap'} must be HOST:PORT, such as ${defaultGateway}, not "${text}"`,
-    );
+/** Returns the gateways to try, from `--bootstrap`, the environment or the default. Either all of them use TLS, or none. */
+export function bootstrapAddresses(options: ClientOptions): readonly GatewayAddress[] {
+  const source = options.bootstrap === undefined ? variable : '--bootstrap';
+  const texts = (options.bootstrap ?? (process.env[variable] || defaultGateway)).split(',').map((text) => text.trim());
+  const ssl = sslOf(options, texts);
+  return texts.map((text) => {
+    const address = parseAddress(text.replace(/^(https?|wss?):\/\//, '').replace(/\/$/, ''));
+    if (address !== undefined && address.port !== 0) return { ...address, ...(ssl && { ssl }) };
+    throw new UsageError(`${source} must be HOST:PORT, such as ${defaultGateway}, not "${text}"`);
   });
+}
+
+/** TLS is used if an address or an option asks for it. Files from the environment do not override an http:// address. */
+function sslOf(options: ClientOptions, addresses: readonly string[]): SslFiles | undefined {
+  const names = ['ca', 'cert', 'key'] as const;
+  const isRequested = addresses.some((text) => /^(https|wss):/.test(text)) || names.some((name) => options[`ssl-${name}`]);
+  const plain = addresses.find((text) => /^(http|ws):/.test(text));
+  if (plain !== undefined && isRequested)
+    throw new UsageError(`${plain} does not use TLS, but another address or option asks for it`);
+  if (plain !== undefined) return undefined;
+  const files: SslFiles = {};
+  for (const name of names) {
+    const path = options[`ssl-${name}`] ?? process.env[`MILLRACE_SSL_${name.toUpperCase()}`];
+    if (path) files[name] = readPem(`--ssl-${name}`, path);
+  }
+  if (files.cert !== undefined) files.key ??= files.cert;
+  try {
+    createSecureContext(files);
+  } catch (error) {
+    throw new UsageError(`cannot use the files of --ssl-cert and --ssl-key: ${(error as Error).message}`);
+  }
+  return isRequested || Object.keys(files).length > 0 ? files : undefined;
+}
+
+function readPem(option: string, path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (error) {
+    // The message would quote the value, which may be a key that was given in place of its path.
+    throw new UsageError(`cannot read the file of ${option} (${(error as NodeJS.ErrnoException).code})`);
+  }
 }

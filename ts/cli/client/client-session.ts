@@ -1,8 +1,8 @@
 import type { ExitReason } from '../../model/exit-codes.js';
-import { type Address, formatAddress } from '../../model/quantities.js';
+import { formatAddress } from '../../model/quantities.js';
 import { type Client, connect, MillraceError } from '../../sdk/node/index.js';
 import type { Terminal } from '../command.js';
-import { bootstrapAddresses } from './bootstrap.js';
+import { bootstrapAddresses, type ClientOptions, type GatewayAddress } from './bootstrap.js';
 import { reportConnectionChanges } from './connection-status.js';
 import { findGateway } from './find-gateway.js';
 import { withNextStep } from './next-step.js';
@@ -26,11 +26,11 @@ const usageCodes: ReadonlySet<string> = new Set([
  * step.
  */
 export async function withGateway(
-  bootstrap: string | undefined,
+  options: ClientOptions,
   terminal: Terminal,
-  use: (address: Address, others: readonly Address[]) => Promise<ExitReason>,
+  use: (address: GatewayAddress, others: readonly GatewayAddress[]) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  const addresses = bootstrapAddresses(bootstrap);
+  const addresses = bootstrapAddresses(options);
   const found = await findGateway(addresses, (address) => terminal.error(isolationWarning(address)));
   if (!('host' in found)) {
     for (const [address, result] of found) terminal.error(`millrace: ${await explainMissingGateway(address, result)}\n`);
@@ -47,11 +47,11 @@ export async function withGateway(
 
 /** Like `withGateway`, for a command about a single node. Says which node it uses if there is a choice. */
 export function withNode(
-  bootstrap: string | undefined,
+  options: ClientOptions,
   terminal: Terminal,
-  use: (address: Address) => Promise<ExitReason>,
+  use: (address: GatewayAddress) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  return withGateway(bootstrap, terminal, (address, others) => {
+  return withGateway(options, terminal, (address, others) => {
     if (others.length > 0) terminal.error(`millrace: using the node at ${formatAddress(address)}\n`);
     return use(address);
   });
@@ -59,19 +59,20 @@ export function withNode(
 
 /** Connects a client that fails over between all bootstrap addresses, runs `use`, and closes the client. */
 export function withClient(
-  bootstrap: string | undefined,
+  options: ClientOptions,
   terminal: Terminal,
   use: (client: Client) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  return withGateway(bootstrap, terminal, (address, others) => withClientOf([address, ...others], terminal, use));
+  return withGateway(options, terminal, (address, others) => withClientOf([address, ...others], terminal, use));
 }
 
 export async function withClientOf(
-  addresses: readonly Address[],
+  addresses: readonly GatewayAddress[],
   terminal: Terminal,
   use: (client: Client) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  const client = await connect(addresses.map(formatAddress), { clientId: 'millrace-cli', connectTimeoutMs, closeTimeoutMs });
+  const ssl = addresses[0]?.ssl ?? false;
+  const client = await connect(addresses.map(formatAddress), { clientId: 'millrace-cli', connectTimeoutMs, closeTimeoutMs, ssl });
   const stopReporting = reportConnectionChanges(terminal);
   try {
     return await use(client);
@@ -81,7 +82,7 @@ export async function withClientOf(
   }
 }
 
-function isolationWarning(address: Address): string {
+function isolationWarning(address: GatewayAddress): string {
   return (
     `millrace: warning: the node at ${formatAddress(address)} is cut off from the cluster's controller; ` +
     'what it reports may be out of date, and writes may wait until a majority of the voters is back\n'

@@ -1,7 +1,7 @@
-import type { Address } from '../../model/quantities.js';
+import type { GatewayAddress } from './bootstrap.js';
 import { type ProbeResult, probe } from './probe.js';
 
-export type ProbeFailure = readonly [Address, Exclude<ProbeResult, { kind: 'gateway' }>];
+export type ProbeFailure = readonly [GatewayAddress, Exclude<ProbeResult, { kind: 'gateway' }>];
 
 /** How long an address may take to respond before the next one is probed as well. */
 const headStartMs = 500;
@@ -12,11 +12,11 @@ const headStartMs = 500;
  * Probing comes before the WebSocket handshake, which would fail without revealing why.
  */
 export async function findGateway(
-  addresses: readonly Address[],
-  onIsolated?: (address: Address) => void,
-): Promise<Address | readonly ProbeFailure[]> {
+  addresses: readonly GatewayAddress[],
+  onIsolated?: (address: GatewayAddress) => void,
+): Promise<GatewayAddress | readonly ProbeFailure[]> {
   const search = new AbortController();
-  const results = new Map<Address, ProbeResult>();
+  const results = new Map<GatewayAddress, ProbeResult>();
   const gateway = (isIsolated: boolean) =>
     [...results].find(([, result]) => result.kind === 'gateway' && result.isIsolated === isIsolated)?.[0];
   let onResult: () => void = () => undefined;

@@ -1,23 +1,39 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Address, formatAddress, parseAddress } from '../../model/quantities.js';
+import { formatAddress, parseAddress } from '../../model/quantities.js';
 import { dataDirectory } from '../settings.js';
-import { defaultGateway } from './bootstrap.js';
+import { defaultGateway, type GatewayAddress } from './bootstrap.js';
 import { findGatewayViaKafka } from './kafka-port.js';
 import { type ProbeResult, probe } from './probe.js';
 
 /** Builds the message that explains why an address is not a usable gateway, and what to try instead. */
-export async function explainMissingGateway(address: Address, found: Exclude<ProbeResult, { kind: 'gateway' }>): Promise<string> {
+export async function explainMissingGateway(
+  address: GatewayAddress,
+  found: Exclude<ProbeResult, { kind: 'gateway' }>,
+): Promise<string> {
   const at = formatAddress(address);
   if (found.kind === 'rejected') return `${at} rejected the request: ${found.text}`;
   if (found.kind === 'starting') return `the node at ${at} is not ready; ${found.text}`;
+  if (found.kind === 'tls') return `${at} uses TLS; use --bootstrap https://${at}`;
+  if (found.kind === 'tls-failed') return `TLS with ${at} failed (${found.code}); ${tlsHint(found.code)}`;
   const alternative = await findOtherGateway(address, found.kind === 'kafka' ? await findGatewayViaKafka(address) : undefined);
   const hint =
     alternative === undefined ? defaultHint(found.kind) : `found a gateway at ${alternative}, use --bootstrap ${alternative}`;
   return `${describeProbeResult(at, found)}; ${hint}`;
 }
 
-function describeProbeResult(at: string, found: Exclude<ProbeResult, { kind: 'gateway' | 'rejected' | 'starting' }>): string {
+function tlsHint(code: string): string {
+  if (code.includes('ALERT')) return 'the node may need a valid client certificate: pass --ssl-cert and --ssl-key';
+  if (code.includes('ALTNAME')) return "use a host name or address that the node's certificate lists";
+  if (code === 'CERT_HAS_EXPIRED') return "renew the node's certificate";
+  if (/CERT|SIGNATURE/.test(code)) return "to trust the node's certificate, pass the PEM file of its authority with --ssl-ca";
+  return 'if this gateway does not use TLS, give its address with http://';
+}
+
+function describeProbeResult(
+  at: string,
+  found: Extract<ProbeResult, { kind: 'unreachable' | 'kafka' | 'http' | 'unknown' }>,
+): string {
   switch (found.kind) {
     case 'unreachable':
       return found.code === 'ECONNREFUSED' ? `nothing is listening at ${at}` : `cannot reach ${at} (${found.code})`;
@@ -39,7 +55,7 @@ function defaultHint(kind: ProbeResult['kind']): string {
  * Looks for a working gateway at another address. It tries the address that the node advertises, the one recorded in the
  * local data directory, and the default port on the same host.
  */
-async function findOtherGateway(address: Address, advertised: string | undefined): Promise<string | undefined> {
+async function findOtherGateway(address: GatewayAddress, advertised: string | undefined): Promise<string | undefined> {
   const defaultAddress = { host: address.host, port: parseAddress(defaultGateway)?.port ?? 0 };
   const candidates = [
     advertised === undefined ? undefined : parseAddress(advertised),
@@ -53,7 +69,7 @@ async function findOtherGateway(address: Address, advertised: string | undefined
   return undefined;
 }
 
-function gatewayFromDataDirectory(): Address | undefined {
+function gatewayFromDataDirectory(): GatewayAddress | undefined {
   try {
     const file = join(dataDirectory(undefined), 'node.json');
     const { gateway } = JSON.parse(readFileSync(file, 'utf8')) as { readonly gateway?: unknown };

@@ -1,7 +1,9 @@
-import { type IncomingHttpHeaders, request } from 'node:http';
-import { type Address, formatAddress } from '../../model/quantities.js';
+import type { IncomingHttpHeaders } from 'node:http';
+import { connect } from 'node:tls';
 import { rejectedHeader } from '../../model/rejected-header.js';
 import { startingHeader } from '../../model/starting-response.js';
+import type { GatewayAddress } from './bootstrap.js';
+import { requestGateway } from './http-request.js';
 import { speaksKafka } from './kafka-port.js';
 
 /** The kind of service found at an address. */
@@ -15,6 +17,10 @@ export type ProbeResult =
   /** No connection could be made. `code` is the system error code. */
   | { readonly kind: 'unreachable'; readonly code: string }
   | { readonly kind: 'kafka' }
+  /** A TLS server, at an address that was given without TLS. */
+  | { readonly kind: 'tls' }
+  /** The TLS handshake failed. `code` is Node's error code. */
+  | { readonly kind: 'tls-failed'; readonly code: string }
   /** Some other HTTP server, or a service with an unknown protocol. */
   | { readonly kind: 'http' | 'unknown' };
 
@@ -32,6 +38,8 @@ const connectErrorCodes: ReadonlySet<string> = new Set([
   'ETIMEDOUT',
 ]);
 
+const tlsErrorPattern = /CERT|SSL|TLS|SIGNATURE|EPROTO/;
+
 interface HttpResponse {
   readonly status: number;
   readonly body: string;
@@ -39,17 +47,32 @@ interface HttpResponse {
 }
 
 /** Identifies the service at an address, so that error messages can suggest a fix. */
-export async function probe(address: Address, signal?: AbortSignal): Promise<ProbeResult> {
+export async function probe(address: GatewayAddress, signal?: AbortSignal): Promise<ProbeResult> {
   const response = await fetchNodeInfo(address, signal);
   if (typeof response === 'string') {
     if (connectErrorCodes.has(response) || signal?.aborted) return { kind: 'unreachable', code: response };
-    return { kind: (await speaksKafka(address, signal)) ? 'kafka' : 'unknown' };
+    if (address.ssl !== undefined)
+      return tlsErrorPattern.test(response) ? { kind: 'tls-failed', code: response } : { kind: 'unknown' };
+    if (await speaksKafka(address, signal)) return { kind: 'kafka' };
+    return { kind: response !== 'silent' && (await speaksTls(address)) ? 'tls' : 'unknown' };
   }
   const info = response.status === 200 ? parseNodeInfo(response.body) : undefined;
   if (info !== undefined) return { kind: 'gateway', isIsolated: 'isIsolated' in info && info.isIsolated === true };
   if (rejectedHeader in response.headers) return { kind: 'rejected', text: response.body.trim() };
   if (startingHeader in response.headers) return { kind: 'starting', text: response.body.trim() };
   return { kind: 'http' };
+}
+
+/** Whether the server completes a TLS handshake or sends an alert. Nothing is sent to it, so its certificate is not verified. */
+function speaksTls({ host, port }: GatewayAddress): Promise<boolean> {
+  return new Promise((resolve) => {
+    const finish = (result: boolean) => {
+      socket.destroy();
+      resolve(result);
+    };
+    const socket = connect({ host, port, rejectUnauthorized: false, timeout: timeoutMs }, () => finish(true));
+    socket.on('error', ({ message }) => finish(/alert/i.test(message))).on('timeout', () => finish(false));
+  });
 }
 
 function parseNodeInfo(body: string): object | undefined {
@@ -64,11 +87,9 @@ function parseNodeInfo(body: string): object | undefined {
 }
 
 /** Requests `/api/v1/node`. Returns the response, or an error code string if there was none. */
-function fetchNodeInfo({ host, port }: Address, signal: AbortSignal | undefined): Promise<HttpResponse | string> {
+function fetchNodeInfo(address: GatewayAddress, signal: AbortSignal | undefined): Promise<HttpResponse | string> {
   return new Promise((resolve) => {
-    const headers = { host: formatAddress({ host, port }) };
-    const options = { host, port, path: '/api/v1/node', headers, agent: false, timeout: timeoutMs, signal };
-    const httpRequest = request(options, (reply) => {
+    const httpRequest = requestGateway(address, { path: '/api/v1/node', timeout: timeoutMs, signal }, (reply) => {
       let body = '';
       reply.setEncoding('utf8').on('data', (text: string) => {
         body += text;

@@ -1,6 +1,7 @@
-import { request } from 'node:http';
-import { type Address, formatAddress } from '../../model/quantities.js';
+import { formatAddress } from '../../model/quantities.js';
 import { MillraceError, ServerError } from '../../sdk/node/index.js';
+import type { GatewayAddress } from './bootstrap.js';
+import { requestGateway } from './http-request.js';
 
 const timeoutMs = 10_000;
 const bodySizeMax = 1 << 20;
@@ -12,7 +13,7 @@ interface RestRequest {
 }
 
 /** Sends a REST request for a node-local operation. Throws a `ServerError` if the node returns an error. */
-export async function requestNode(address: Address, restRequest: RestRequest): Promise<Readonly<Record<string, unknown>>> {
+export async function requestNode(address: GatewayAddress, restRequest: RestRequest): Promise<Readonly<Record<string, unknown>>> {
   const { status, text } = await sendRequest(address, restRequest);
   const json = parseJsonObject(text);
   if (status === 200 && json !== undefined) return json;
@@ -27,14 +28,13 @@ export async function requestNode(address: Address, restRequest: RestRequest): P
 }
 
 function sendRequest(
-  address: Address,
+  address: GatewayAddress,
   { method, path, body }: RestRequest,
 ): Promise<{ readonly status: number; readonly text: string }> {
-  const { host, port } = address;
   return new Promise((resolve, reject) => {
     const fail = (why: string) => reject(new MillraceError('connection-failed', `${formatAddress(address)}: ${why}`));
-    const headers = { host: formatAddress(address), 'content-type': 'application/json' };
-    const sent = request({ host, port, path, method, headers, agent: false, timeout: timeoutMs }, (reply) => {
+    const headers = { 'content-type': 'application/json' };
+    const sent = requestGateway(address, { path, method, headers, timeout: timeoutMs }, (reply) => {
       let text = '';
       reply.setEncoding('utf8').on('data', (part: string) => {
         text += part;

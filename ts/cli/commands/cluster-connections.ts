@@ -11,7 +11,7 @@ export const command = defineCommand({
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {
     checkTableOptions(options);
-    return withNode(options.bootstrap, terminal, async (address) => {
+    return withNode(options, terminal, async (address) => {
       const response = await requestNode(address, { method: 'GET', path: '/api/v1/connections' });
       const connections = response['connections'] as readonly ConnectionUsage[];
       if (options.json) terminal.out(`${JSON.stringify({ connections })}\n`);

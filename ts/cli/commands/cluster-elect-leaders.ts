@@ -26,7 +26,7 @@ export const command = defineCommand({
     const { topic, partition } = options;
     if (topic === undefined && partition !== undefined) throw new UsageError('--partition requires --topic');
     const type = options.unclean ? 'unclean' : 'preferred';
-    return withClient(options.bootstrap, terminal, async (client) => {
+    return withClient(options, terminal, async (client) => {
       const selection = topic === undefined ? {} : { partitions: await partitionsOf(client, topic, partition) };
       if (options.unclean) terminal.error(uncleanWarning);
       const all = await client.admin.electLeaders({ type, ...selection });

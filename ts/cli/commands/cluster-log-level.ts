@@ -19,7 +19,7 @@ export const command = defineCommand({
     ...clientOptions,
   },
   run({ options }, terminal) {
-    return withNode(options.bootstrap, terminal, async (address) => {
+    return withNode(options, terminal, async (address) => {
       const { set } = options;
       const { level } = await requestNode(
         address,

@@ -1,7 +1,7 @@
 import { noNode } from '../../model/cluster.js';
 import type { NodeStatus } from '../../model/cluster-status.js';
 import { parseAddress } from '../../model/quantities.js';
-import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
+import { checkTableOptions, clientOptions, type GatewayAddress, tableOptions } from '../client/bootstrap.js';
 import { withClientOf, withGateway } from '../client/client-session.js';
 import { plainRows } from '../client/columns.js';
 import { probe } from '../client/probe.js';
@@ -17,11 +17,15 @@ export const command = defineCommand({
   run({ options }, terminal) {
     checkTableOptions(options);
     // The client gets only the address that responded. Without a controller, it would first look for a better node.
-    return withGateway(options.bootstrap, terminal, (address) =>
+    return withGateway(options, terminal, (address) =>
       withClientOf([address], terminal, async ({ admin }) => {
         const [cluster, node] = await Promise.all([admin.describeCluster(), admin.describeNode()]);
         const others = cluster.nodes.filter(({ nodeId }) => nodeId !== node.nodeId);
-        const report = { cluster, node, unreachable: cluster.controllerId === noNode ? await unreachableOf(others) : [] };
+        const report = {
+          cluster,
+          node,
+          unreachable: cluster.controllerId === noNode ? await unreachableOf(others, address) : [],
+        };
         if (options.json) terminal.out(`${JSON.stringify(jsonOf(report))}\n`);
         else terminal.out(options.tsv ? plainRows(rowsOf(report)) : statusPage(report));
         return 'done';
@@ -31,12 +35,12 @@ export const command = defineCommand({
 });
 
 /** Only a controller can fence a node, so without one the metadata still shows dead nodes as active. */
-async function unreachableOf(nodes: readonly NodeStatus[]): Promise<readonly number[]> {
+async function unreachableOf(nodes: readonly NodeStatus[], { ssl }: GatewayAddress): Promise<readonly number[]> {
   const signal = AbortSignal.timeout(reachTimeoutMs);
   const found = nodes.map(async ({ nodeId, gateway }) => {
     const address = parseAddress(gateway);
-    const kind = address && (await probe(address, signal)).kind;
-    return kind === 'gateway' || kind === 'rejected' ? [] : [nodeId];
+    const kind = address && (await probe({ ...address, ssl }, signal)).kind;
+    return kind === 'gateway' || kind === 'rejected' || kind === 'tls-failed' || gateway === '' ? [] : [nodeId];
   });
   return (await Promise.all(found)).flat();
 }

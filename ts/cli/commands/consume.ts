@@ -62,7 +62,7 @@ export const command = defineCommand({
   options,
   run({ options: flags, positionals: [topic = ''] }, terminal) {
     const settings = parseSettings(flags);
-    return withClient(flags.bootstrap, terminal, (client) => consume(client, topic, settings, terminal));
+    return withClient(flags, terminal, (client) => consume(client, topic, settings, terminal));
   },
 });
 

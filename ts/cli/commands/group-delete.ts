@@ -9,7 +9,7 @@ export const command = defineCommand({
   positionals: [{ name: 'GROUP', help: 'group id' }],
   options: { ...jsonOption, ...clientOptions },
   run({ options, positionals: [groupId = ''] }, terminal) {
-    return withClient(options.bootstrap, terminal, async (client) => {
+    return withClient(options, terminal, async (client) => {
       await withGroupSuggestion(client, groupId, () => client.admin.deleteGroup(groupId));
       terminal.out(options.json ? `${JSON.stringify({ deleted: groupId })}\n` : `deleted ${groupId}\n`);
       return 'done';

@@ -13,7 +13,7 @@ export const command = defineCommand({
   options: { ...tableOptions, ...clientOptions },
   run({ options, positionals: [groupId = ''] }, terminal) {
     checkTableOptions(options);
-    return withClient(options.bootstrap, terminal, async (client) => {
+    return withClient(options, terminal, async (client) => {
       const status = await withGroupSuggestion(client, groupId, () => client.admin.describeGroup(groupId));
       if (options.json) terminal.out(`${JSON.stringify(status)}\n`);
       else terminal.out(options.tsv ? plainRows(partitionRows(status)) : format(status));

@@ -17,7 +17,7 @@ export const command = defineCommand({
   },
   run({ options }, terminal) {
     checkTableOptions(options);
-    return withClient(options.bootstrap, terminal, async (client) => {
+    return withClient(options, terminal, async (client) => {
       const listed = (await client.admin.listGroups()).filter(({ type }) => type === (options.type ?? type));
       const groups: Awaited<ReturnType<typeof withDetails>>[] = [];
       for (let at = 0; at < listed.length; at += concurrency)

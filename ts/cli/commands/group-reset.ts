@@ -33,7 +33,7 @@ export const command = defineCommand({
   run({ options: given, positionals: [groupId = ''] }, terminal) {
     const { execute, json, topic } = given;
     const reset = { to: targetOf(given), topics: topic.length === 0 ? undefined : topic.map(selectionOf), dryRun: !execute };
-    return withClient(given.bootstrap, terminal, async (client) => {
+    return withClient(given, terminal, async (client) => {
       const changes = await withGroupSuggestion(client, groupId, () => client.admin.resetGroupOffsets(groupId, reset));
       terminal.out(json ? `${JSON.stringify({ dryRun: !execute, changes })}\n` : format(changes, execute));
       return 'done';

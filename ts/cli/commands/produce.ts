@@ -58,7 +58,7 @@ export const command = defineCommand({
   options,
   run({ options: flags, positionals: [topic = ''] }, terminal) {
     const format = parseLineFormat(flags);
-    return withClient(flags.bootstrap, terminal, (client) => produce(client, topic, format, flags, terminal));
+    return withClient(flags, terminal, (client) => produce(client, topic, format, flags, terminal));
   },
 });
 

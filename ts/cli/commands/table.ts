@@ -19,7 +19,7 @@ export const command = defineCommand({
     ...clientOptions,
   },
   run({ options, positionals: [topic = ''] }, terminal) {
-    return withClient(options.bootstrap, terminal, async (client) => {
+    return withClient(options, terminal, async (client) => {
       await existingTopic(client, topic);
       const table = client.table<string>(topic, { keyDeserializer });
       await table.ready();

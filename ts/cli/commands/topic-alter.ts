@@ -38,7 +38,7 @@ export const command = defineCommand({
     if (changed.length === 0 && partitions === undefined) {
       throw new UsageError('nothing to change: pass --config k=v, --delete-config k or --partitions N');
     }
-    return withClient(options.bootstrap, terminal, (client) =>
+    return withClient(options, terminal, (client) =>
       withTopicSuggestion(client, name, async () => {
         // Validate the partition count first, so that an invalid request changes nothing.
         if (partitions !== undefined) await client.admin.createPartitions(name, partitions, { validateOnly: true });

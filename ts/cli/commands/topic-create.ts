@@ -43,7 +43,7 @@ export const command = defineCommand({
       ...(replicationFactor !== undefined && { replicationFactor }),
       configs,
     };
-    return withClient(options.bootstrap, terminal, async (client) => {
+    return withClient(options, terminal, async (client) => {
       const topic = await client.admin.createTopic(name, newTopic);
       terminal.out(options.json ? `${JSON.stringify(topic)}\n` : `created ${summarize(topic)}\n`);
       return 'done';

@@ -9,7 +9,7 @@ export const command = defineCommand({
   positionals: [{ name: 'NAME', help: 'topic name' }],
   options: { ...jsonOption, ...clientOptions },
   run({ options, positionals: [name = ''] }, terminal) {
-    return withClient(options.bootstrap, terminal, (client) =>
+    return withClient(options, terminal, (client) =>
       withTopicSuggestion(client, name, async () => {
         await client.admin.deleteTopic(name);
         terminal.out(options.json ? `${JSON.stringify({ deleted: name })}\n` : `deleted ${name}\n`);

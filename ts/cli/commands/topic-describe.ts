@@ -16,7 +16,7 @@ export const command = defineCommand({
   },
   run({ options, positionals: [name = ''] }, terminal) {
     checkTableOptions(options);
-    return withClient(options.bootstrap, terminal, async (client) => {
+    return withClient(options, terminal, async (client) => {
       await existingTopic(client, name);
       const topic = await client.admin.describeTopic(name);
       const shown = () => (options.tsv ? plainRows(partitionRows(topic, (size) => size)) : formatTopic(topic, options.all));

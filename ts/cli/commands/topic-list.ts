@@ -9,7 +9,7 @@ export const command = defineCommand({
   options: { ...tableOptions, ...clientOptions },
   run({ options }, terminal) {
     checkTableOptions(options);
-    return withClient(options.bootstrap, terminal, async (client) => {
+    return withClient(options, terminal, async (client) => {
       const topics = [...(await client.admin.listTopics())].sort((a, b) => (a.name < b.name ? -1 : 1));
       const rows = topics.map(({ name, partitions, replicationFactor, durability, health }) => {
         return [name, partitions.length, replicationFactor, durability, health];

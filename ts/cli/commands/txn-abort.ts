@@ -19,8 +19,8 @@ export const command = defineCommand({
   options,
   run(invocation, terminal) {
     const target = targetOf(invocation);
-    const { bootstrap, json } = invocation.options;
-    return withClient(bootstrap, terminal, async (client) => {
+    const { json } = invocation.options;
+    return withClient(invocation.options, terminal, async (client) => {
       const isAborted = await client.admin.abortTransaction(target);
       terminal.out(`${json ? JSON.stringify({ isAborted }) : describe(target, isAborted)}\n`);
       return 'done';

@@ -10,7 +10,7 @@ export const command = defineCommand({
   positionals: [{ name: 'ID', help: 'transactional id' }],
   options: { ...jsonOption, ...clientOptions },
   run({ options, positionals: [id = ''] }, terminal) {
-    return withClient(options.bootstrap, terminal, async (client) => {
+    return withClient(options, terminal, async (client) => {
       const status = await client.admin.describeTransaction(id);
       terminal.out(options.json ? `${JSON.stringify(status)}\n` : format(status));
       return 'done';

@@ -17,7 +17,7 @@ export const command = defineCommand({
   },
   run({ options }, terminal) {
     checkTableOptions(options);
-    return withClient(options.bootstrap, terminal, async (client) => {
+    return withClient(options, terminal, async (client) => {
       const all = await client.admin.listTransactions({ includeIdle: options.all });
       const shown = all.filter(({ state }) => !options.hanging || state === 'Hanging' || state === 'Unknown');
       if (options.json) terminal.out(`${JSON.stringify(shown)}\n`);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { Admission } from './admission.js';
 
 const local = new Admission({
-  host: '127.0.0.1',
+  listeners: [{ host: '127.0.0.1' }],
   advertised: ['node-1.example:9080', '[fd00::7]:9080'],
   origins: ['https://ui.example/'],
 });
@@ -39,8 +39,13 @@ test.each([
 });
 
 test('accepts any IP address but no unknown host name when bound to all addresses', () => {
-  const open = new Admission({ host: '0.0.0.0', advertised: [], origins: [] });
+  const open = new Admission({ listeners: [{ host: '0.0.0.0' }], advertised: [], origins: [] });
   expect(open.check('10.0.0.1:9080', '')).toEqual({ isAdmitted: true });
   expect(open.check('[fe80::1]', '')).toEqual({ isAdmitted: true });
   expect(open.check('evil.example', '')).toMatchObject({ isAdmitted: false });
+});
+
+test('on a TLS connection, only the https page of the same host is its own', () => {
+  expect(local.check('node-1.example', 'https://node-1.example', true)).toEqual({ isAdmitted: true });
+  expect(local.check('node-1.example', 'http://node-1.example', true)).toMatchObject({ isAdmitted: false, by: 'origin' });
 });

@@ -6,8 +6,8 @@
 import { isWildcard } from '../../model/quantities.js';
 
 export interface AdmissionSettings {
-  /** The address that the gateway is bound to. */
-  readonly host: string;
+  /** The addresses that the gateway is bound to. */
+  readonly listeners: readonly { readonly host: string }[];
   /** Host names or addresses by which clients know this node, with or without a port. */
   readonly advertised: readonly string[];
   /** Additional origins whose pages may use this node, such as "https://console.example". */
@@ -33,15 +33,15 @@ export class Admission {
    */
   readonly #acceptsAnyAddress: boolean;
 
-  constructor({ host, advertised, origins }: AdmissionSettings) {
-    const known = [host, ...advertised].flatMap((name) => hostnameOf(name) ?? []);
+  constructor({ listeners, advertised, origins }: AdmissionSettings) {
+    const known = [...listeners.map(({ host }) => host), ...advertised].flatMap((name) => hostnameOf(name) ?? []);
     this.#names = new Set([...loopback, ...known]);
     this.#origins = new Set(origins.map((origin) => origin.toLowerCase().replace(/\/$/, '')));
-    this.#acceptsAnyAddress = isWildcard({ host });
+    this.#acceptsAnyAddress = listeners.some(isWildcard);
   }
 
   /** Pass an empty string for an absent header. */
-  check(host: string, origin: string): AdmissionResult {
+  check(host: string, origin: string, isTls = false): AdmissionResult {
     const name = hostnameOf(host);
     if (name === undefined || !this.#isOwnHost(name)) {
       return rejected(
@@ -49,7 +49,7 @@ export class Admission {
         `Host ${JSON.stringify(host)} is not a known name of this node; if it should be, add it to --gateway-advertised`,
       );
     }
-    if (origin === '' || this.#isOriginAllowed(origin, host)) return admitted;
+    if (origin === '' || this.#isOriginAllowed(origin, host, isTls)) return admitted;
     return rejected(
       'origin',
       `Origin ${JSON.stringify(origin)} is not allowed to use this node; to allow it, start the node with --origins ${JSON.stringify(origin).slice(1, -1)}`,
@@ -61,9 +61,17 @@ export class Admission {
     return this.#origins.has(origin.toLowerCase());
   }
 
-  #isOriginAllowed(origin: string, host: string): boolean {
+  /**
+   * An https page may arrive on a plain connection, through a proxy that terminates TLS. An http page is foreign on a TLS
+   * connection, because anyone on the network path could have served it.
+   */
+  #isOriginAllowed(origin: string, host: string, isTls: boolean): boolean {
     const lower = origin.toLowerCase();
-    return this.#origins.has(lower) || lower === `http://${host.toLowerCase()}` || lower === `https://${host.toLowerCase()}`;
+    return (
+      this.#origins.has(lower) ||
+      (!isTls && lower === `http://${host.toLowerCase()}`) ||
+      lower === `https://${host.toLowerCase()}`
+    );
   }
 
   #isOwnHost(name: string): boolean {

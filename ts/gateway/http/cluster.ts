@@ -1,4 +1,5 @@
 import type { LeaderElectionRequest } from '../../model/cluster.js';
+import { withGatewaysFor } from '../../model/listeners.js';
 import { describeCluster } from '../operations/describe-cluster.js';
 import { electLeaders as electLeadersOperation } from '../operations/elect-leaders.js';
 import { isFields, isNonNegativeInteger, jsonBody, unknownField } from './body.js';
@@ -40,7 +41,10 @@ export const getCluster: Route = {
       }),
     },
   },
-  handle: async ({ operations }) => json(200, await describeCluster(operations)),
+  handle: async ({ operations }, { transport }) => {
+    const cluster = await describeCluster(operations);
+    return json(200, { ...cluster, nodes: withGatewaysFor(transport, cluster.nodes) });
+  },
 };
 
 const partitionFields = { topic: string, partition: integer };

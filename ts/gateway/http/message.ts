@@ -1,3 +1,4 @@
+import type { ClientTransport } from '../../model/listeners.js';
 import type { Result } from '../../model/result.js';
 
 /** An HTTP request whose body has been fully received. */
@@ -8,6 +9,7 @@ export interface HttpRequest {
   /** Returns a header by its lower-case name, or an empty string if it is absent. */
   header(name: string): string;
   readonly body: Uint8Array;
+  readonly transport: ClientTransport;
 }
 
 export interface HttpResponse {
@@ -18,8 +20,8 @@ export interface HttpResponse {
 
 /** Implemented with uWebSockets.js and with node:http. */
 export interface HttpServer {
-  /** Starts listening. Returns the bound port (0 for a Unix socket) or an error message. */
-  listen(): Promise<Result<number, string>>;
+  /** Starts listening. Returns the bound port of each listener (none for a Unix socket) or an error message. */
+  listen(): Promise<Result<readonly number[], string>>;
   /** Whether any request is in flight. */
   readonly hasRequests: boolean;
   /** Stops accepting connections and requests. In-flight requests continue. */

@@ -1,6 +1,9 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import type { ClientTransport } from '../../model/listeners.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { HttpServer } from './message.js';
+import { type RelayedClients, relayHeaderSize, tokenIn } from './relayed-clients.js';
 import { HttpDispatcher, type HttpExchange, type HttpServerPorts, socketErrorMessage } from './server.js';
 
 /** How long a client may pause between requests, or while it sends or reads one. uWebSockets.js has the same fixed timeout. */
@@ -18,24 +21,43 @@ export class NodeHttpServer implements HttpServer {
   readonly #socketPath: string;
   readonly #dispatcher: HttpDispatcher;
   readonly #server: Server;
+  readonly #transports = new WeakMap<Socket, ClientTransport>();
 
-  constructor(ports: HttpServerPorts, socketPath: string) {
+  constructor(ports: HttpServerPorts, socketPath: string, clients: RelayedClients) {
     this.#socketPath = socketPath;
     this.#dispatcher = new HttpDispatcher(ports, true);
     this.#server = createServer({ maxHeaderSize: headSizeMax, keepAliveTimeout: idleMsMax }, (request, response) => {
+      const transport = this.#transports.get(request.socket);
       // A response has no socket while an earlier one on its connection is in flight. Node would queue such pipelined
       // requests without limit, so the connection is closed instead.
-      if (response.socket === null) request.socket.destroy();
-      else this.#dispatcher.dispatch(exchangeOf(request, response));
+      if (response.socket === null || transport === undefined) request.socket.destroy();
+      else this.#dispatcher.dispatch(exchangeOf(request, response, transport));
     });
     this.#server.timeout = idleMsMax;
+    this.#readRelayHeaders(clients);
   }
 
-  listen(): Promise<Result<number, string>> {
+  /** Takes the relay's header off each connection before node:http starts to parse it. */
+  #readRelayHeaders(clients: RelayedClients): void {
+    const httpListeners = this.#server.listeners('connection');
+    this.#server.removeAllListeners('connection').on('connection', (socket) => {
+      socket.on('error', () => socket.destroy());
+      // The relay writes the header at once, so it arrives whole.
+      socket.once('readable', () => {
+        const header = socket.read(relayHeaderSize) as Buffer | null;
+        const transport = header === null ? undefined : clients.find(tokenIn(header));
+        if (transport === undefined) return void socket.destroy();
+        this.#transports.set(socket, transport);
+        for (const listener of httpListeners) listener.call(this.#server, socket);
+      });
+    });
+  }
+
+  listen(): Promise<Result<readonly number[], string>> {
     return new Promise((resolve) => {
       // The listener stays registered, so that a later failure to accept a connection does not stop the node.
       this.#server.on('error', () => resolve(failed(socketErrorMessage)));
-      this.#server.listen({ path: this.#socketPath, backlog }, () => resolve(ok(0)));
+      this.#server.listen({ path: this.#socketPath, backlog }, () => resolve(ok([])));
     });
   }
 
@@ -53,13 +75,12 @@ export class NodeHttpServer implements HttpServer {
   }
 }
 
-function exchangeOf(request: IncomingMessage, response: ServerResponse): HttpExchange {
+function exchangeOf(request: IncomingMessage, response: ServerResponse, transport: ClientTransport): HttpExchange {
   const { method = '', url = '', socket } = request;
   const [path = ''] = url.split('?', 1);
   const header = (name: string) => String(request.headers[name] ?? '');
   return {
-    head: { method, path, query: new URLSearchParams(url.slice(path.length + 1)), header },
-    address: () => undefined,
+    head: { method, path, query: new URLSearchParams(url.slice(path.length + 1)), header, transport },
     onFinished: (callback) => void response.once('close', callback),
     onBody: (callback) => {
       request.on('data', (chunk: Buffer) => callback(chunk, false));

@@ -1,5 +1,6 @@
 import { expositionType } from '../../metrics/exposition.js';
 import { isIsolated } from '../../model/cluster-status.js';
+import { withGatewaysFor } from '../../model/listeners.js';
 import { json, text } from './responses.js';
 import type { Route } from './route.js';
 
@@ -38,13 +39,13 @@ export const node: Route = {
   path: '/api/v1/node',
   summary: 'Get the version, health and load of this node',
   replies: { 200: { description: 'The node status', schema: { type: 'object' } } },
-  handle: ({ operations }) => {
+  handle: ({ operations }, { transport }) => {
     const { clusterId, nodeId, nodes } = operations.routing.view;
     const reasons = operations.node.notReadyReasons();
     return json(200, {
       nodeId,
       clusterId,
-      nodes,
+      nodes: withGatewaysFor(transport, nodes),
       version: operations.node.version,
       uptimeMs: Math.floor(operations.node.uptimeMs()),
       isReady: reasons.length === 0,

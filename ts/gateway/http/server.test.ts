@@ -23,8 +23,13 @@ function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
     });
     let receive: (chunk: Uint8Array, isLast: boolean) => void;
     dispatcher.dispatch({
-      head: { method: 'POST', path: '/', query: new URLSearchParams(), header: () => '' },
-      address: () => undefined,
+      head: {
+        method: 'POST',
+        path: '/',
+        query: new URLSearchParams(),
+        header: () => '',
+        transport: { host: '192.0.2.7', isTls: false, certificate: undefined },
+      },
       onFinished: () => undefined,
       onBody: (callback) => {
         receive = callback;

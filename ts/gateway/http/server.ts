@@ -9,8 +9,6 @@ import { forbidden, text } from './responses.js';
 /** One request and its response. */
 export interface HttpExchange {
   readonly head: Omit<HttpRequest, 'body'>;
-  /** The client's address. `undefined` for a connection over the Unix socket. */
-  address(): string | undefined;
   /** Registers the callback that runs once, when the response has been fully sent or the connection has closed. */
   onFinished(callback: () => void): void;
   /** Receives the body. A chunk is valid only during the call. */
@@ -69,7 +67,7 @@ export class HttpDispatcher {
   /** The response to all new requests while the server is draining. */
   #shutdownResponse: HttpResponse | undefined;
 
-  /** `isRelayed` means that connections come through the native listener, which handles WebSocket upgrades. */
+  /** `isRelayed` means that the native listener handles WebSocket upgrades, and relays only other connections here. */
   constructor(ports: HttpServerPorts, isRelayed: boolean) {
     this.#ports = ports;
     this.#isRelayed = isRelayed;
@@ -92,10 +90,10 @@ export class HttpDispatcher {
 
   dispatch(exchange: HttpExchange): void {
     const request = this.#track(exchange);
-    const { method, path, header } = exchange.head;
-    const admission = this.#ports.admit(header('host'), header('origin'));
+    const { method, path, header, transport } = exchange.head;
+    const admission = this.#ports.admit(header('host'), header('origin'), transport.isTls);
     if (!admission.isAdmitted) {
-      this.#ports.rejected({ by: admission.by, reason: admission.reason, address: exchange.address() });
+      this.#ports.rejected({ by: admission.by, reason: admission.reason, address: transport.host });
       this.#respond(request, forbidden(admission));
     } else if (this.#shutdownResponse !== undefined) {
       this.#respond(request, this.#shutdownResponse);

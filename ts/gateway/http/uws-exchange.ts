@@ -1,11 +1,7 @@
 import type uws from 'uWebSockets.js';
 import { STATUS_CODES } from 'node:http';
+import type { ClientTransport } from '../../model/listeners.js';
 import type { EncodedResponse, HttpExchange } from './server.js';
-
-/** Returns `undefined` for a connection over the Unix socket. */
-export function addressOf(from: Pick<uws.HttpResponse, 'getRemoteAddressAsText'>): string | undefined {
-  return Buffer.from(from.getRemoteAddressAsText()).toString() || undefined;
-}
 
 /** One HTTP request on uWebSockets.js. The library forbids any use of its response object after it has ended or been aborted. */
 export class UwsExchange implements HttpExchange {
@@ -13,7 +9,7 @@ export class UwsExchange implements HttpExchange {
   readonly #response: uws.HttpResponse;
   #onFinished: (() => void) | undefined;
 
-  constructor(response: uws.HttpResponse, request: uws.HttpRequest) {
+  constructor(response: uws.HttpResponse, request: uws.HttpRequest, transport: ClientTransport) {
     // The request object is valid only during the library's callback.
     const headers = new Map<string, string>();
     request.forEach((name, value) => void headers.set(name, value));
@@ -22,13 +18,10 @@ export class UwsExchange implements HttpExchange {
       path: request.getUrl(),
       query: new URLSearchParams(request.getQuery()),
       header: (name) => headers.get(name) ?? '',
+      transport,
     };
     this.#response = response;
     response.onAborted(() => this.#finish());
-  }
-
-  address(): string | undefined {
-    return addressOf(this.#response);
   }
 
   onFinished(callback: () => void): void {

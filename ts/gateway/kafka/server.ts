@@ -10,7 +10,7 @@ import type { LoginSettings } from '../../security/settings.js';
 import { VisibleAssignment } from '../authorization/visible-assignment.js';
 import type { Operations } from '../operations/operations.js';
 import { ProducerSequenceGuard } from '../operations/sequence-guard.js';
-import { transportOf } from '../sockets/client-transport.js';
+import { logHandshakeFailure, transportOf } from '../sockets/client-transport.js';
 import { noGrants } from '../sockets/fast-path-grants.js';
 import type { FastPathSockets } from '../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../sockets/oversize-buffers.js';
@@ -415,6 +415,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const { net, count, log } = this.#ports;
     count.rejected(code);
     if (code === 'io') log.info({ errno }, 'Kafka connection rejected: the system is out of resources');
+    else if (code === 'tls-handshake' || code === 'tls-timeout') logHandshakeFailure(net, log, 'Kafka');
     else log.info({ address: net.lastRejected }, `Kafka connection rejected: ${rejectionReasons[code]}`);
   }
 

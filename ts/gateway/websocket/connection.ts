@@ -1,4 +1,5 @@
 import { isIsolated } from '../../model/cluster-status.js';
+import type { ClientTransport } from '../../model/listeners.js';
 import type { Batches, DebugLog, Failure } from '../../model/ports.js';
 import type { ClientMessage, FetchResponse, ServerMessage } from '../../wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, encodeReply, encodeServerMessage, fetchReplyFrame } from '../../wire/proto/messages.js';
@@ -30,6 +31,7 @@ export interface Socket extends SocketWriter {
   close(code: number, reason: string): void;
   /** The client's address, or `undefined` if it has disconnected. */
   readonly address: string | undefined;
+  readonly transport: ClientTransport;
   /** Monotonic time at which the last byte was received. Transports without this method call `onActivity` instead. */
   lastReceivedMs?(): number;
   /** Absent if there is no fast path, in which case every message reaches `onMessage`. */
@@ -107,8 +109,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     return this.#queues;
   }
 
-  get address(): string | undefined {
-    return this.#socket.address;
+  get transport(): ClientTransport {
+    return this.#socket.transport;
   }
 
   /** `bytes` is valid only during the call. */

@@ -1,8 +1,9 @@
-import { formatAddress } from '../../model/quantities.js';
+import { type Address, formatAddress } from '../../model/quantities.js';
 import type { Frame } from '../frame.js';
 import type { AdmissionResult } from '../http/admission.js';
 import type { HttpRequest, HttpResponse, HttpServer } from '../http/message.js';
 import type { NetCounters } from '../kafka/server.js';
+import type { GatewayListenerSettings } from '../settings.js';
 import type { Socket } from './connection.js';
 import type { AppendResult } from './messages/produce.js';
 
@@ -25,8 +26,7 @@ export interface WebSocketListener extends HttpServer {
 
 /** The settings and callbacks that a listener needs from the gateway. */
 export interface WebSocketListenerPorts {
-  readonly host: string;
-  readonly port: number;
+  readonly listeners: readonly GatewayListenerSettings[];
   /** A larger message closes its connection without an error message, and no memory is allocated for it. */
   readonly messageSizeMax: number;
   /**
@@ -37,12 +37,14 @@ export interface WebSocketListenerPorts {
   readonly bodySizeMax: number;
   /** Memory budget for all HTTP request bodies being received. Responses being sent have a separate budget of the same size. */
   readonly bodiesSizeMax: number;
-  admit(host: string, origin: string): AdmissionResult;
+  admit(host: string, origin: string, isTls: boolean): AdmissionResult;
   /** Registers a new connection. Returns `undefined` if no more connections are accepted. */
   open(socket: Socket): SocketEvents | undefined;
   hasCapacity(): boolean;
   serve(request: HttpRequest): HttpResponse | Promise<HttpResponse>;
   rejected(rejection: Rejection): void;
+  /** Counts a rejection that the caller logs itself. */
+  countRejection(by: Rejection['by']): void;
   /** Called when native code, which is publishing for the channel, asks for the feed to be recalled. */
   onRecallRequested?(channel: number): void;
   /** Called on an internal error in a callback. The process must not continue. */
@@ -69,7 +71,15 @@ export interface SocketEvents {
 }
 
 /** Reasons for rejecting a connection or HTTP request. `protocol` means that the client uses an unsupported protocol. */
-export const rejectionKinds = ['host', 'origin', 'protocol', 'too-many-connections', 'io'] as const;
+export const rejectionKinds = [
+  'host',
+  'origin',
+  'protocol',
+  'too-many-connections',
+  'io',
+  'tls-handshake',
+  'tls-timeout',
+] as const;
 
 export interface Rejection {
   readonly by: (typeof rejectionKinds)[number];
@@ -79,7 +89,7 @@ export interface Rejection {
 }
 
 /** The error message for a failure to listen. */
-export function listenErrorMessage(wanted: Pick<WebSocketListenerPorts, 'host' | 'port'>): string {
+export function listenErrorMessage(wanted: Address): string {
   return `${formatAddress(wanted)} is in use or is not an address of this machine; choose another with --gateway`;
 }
 
@@ -98,8 +108,12 @@ export interface UpgradeRejection extends Omit<Rejection, 'address'> {
 }
 
 /** Returns the reason to reject a WebSocket upgrade, if any. `header` returns an empty string for an absent header. */
-export function checkUpgrade(header: (name: string) => string, ports: WebSocketListenerPorts): UpgradeRejection | undefined {
-  const verdict = ports.admit(header('host'), header('origin'));
+export function checkUpgrade(
+  header: (name: string) => string,
+  isTls: boolean,
+  ports: WebSocketListenerPorts,
+): UpgradeRejection | undefined {
+  const verdict = ports.admit(header('host'), header('origin'), isTls);
   if (!verdict.isAdmitted) return { status: '403 Forbidden', by: verdict.by, reason: verdict.reason };
   const offered = header('sec-websocket-protocol').split(',');
   if (!offered.some((name) => name.trim() === subprotocol)) {

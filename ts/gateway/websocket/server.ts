@@ -1,9 +1,12 @@
 import type uws from 'uWebSockets.js';
+import { assert } from '../../model/assert.js';
+import type { ClientTransport } from '../../model/listeners.js';
 import type { CopyInto } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type Frame, frameOf } from '../frame.js';
+import type { RelayedClients } from '../http/relayed-clients.js';
 import { HttpDispatcher, socketErrorMessage } from '../http/server.js';
-import { addressOf, UwsExchange } from '../http/uws-exchange.js';
+import { UwsExchange } from '../http/uws-exchange.js';
 import type { Socket } from './connection.js';
 import { Joiner } from './joiner.js';
 import {
@@ -17,8 +20,8 @@ import {
   type WebSocketListenerPorts,
 } from './listener.js';
 
-// The server on uWebSockets.js. It serves either WebSockets and HTTP on one port, or only HTTP behind the native
-// sockets of native/server.ts.
+// The server on uWebSockets.js. It serves either WebSockets and HTTP on one plain port, or the connections that the
+// native sockets of native/server.ts relay to it.
 //
 // It relies on these library behaviors, each covered by a test:
 // - `send` first flushes anything published earlier.
@@ -26,6 +29,7 @@ import {
 // - Closing the app while a socket is inside a callback is safe only after the callbacks of all sockets have run.
 
 interface UserData {
+  readonly transport: ClientTransport;
   socket: UwsSocket | undefined;
 }
 
@@ -38,10 +42,12 @@ interface SendState {
 class UwsSocket implements Socket {
   #ws: uws.WebSocket<UserData> | undefined;
   readonly #sendState: SendState;
+  readonly transport: ClientTransport;
   events: SocketEvents | undefined;
 
   constructor(ws: uws.WebSocket<UserData>, sendState: SendState) {
     this.#ws = ws;
+    this.transport = ws.getUserData().transport;
     this.#sendState = sendState;
   }
 
@@ -61,7 +67,7 @@ class UwsSocket implements Socket {
   }
 
   get address(): string | undefined {
-    return this.#ws && addressOf(this.#ws);
+    return this.#ws && this.transport.host;
   }
 
   sendAll(messages: readonly Uint8Array[]): void {
@@ -94,6 +100,16 @@ class UwsSocket implements Socket {
   }
 }
 
+/** The client's IP address in the form that the native sockets use. The library writes IPv6 addresses in full. */
+function hostOf(response: uws.HttpResponse): string {
+  const bytes = Buffer.from(response.getRemoteAddress());
+  const isIpv4 = bytes.length === 4 || bytes.toString('hex').startsWith(mappedIpv4Prefix);
+  if (isIpv4 || bytes.length === 0) return bytes.subarray(-4).join('.');
+  return new URL(`http://[${Buffer.from(response.getRemoteAddressAsText())}]`).hostname.slice(1, -1);
+}
+
+const mappedIpv4Prefix = '00000000000000000000ffff';
+
 /**
  * Every socket subscribes to this channel. When a socket has no channels left, the library frees its publish state,
  * including messages published to it in the current event loop iteration.
@@ -103,8 +119,10 @@ const keepAliveChannel = 'all';
 export interface ServerOptions {
   /** The loaded library. It is injected because it does not load on every system. */
   readonly library: typeof uws;
-  /** If set, the server listens on this Unix socket instead of a port, and serves only HTTP. */
-  readonly socketPath?: string;
+  /** If set, the server listens on the relay's Unix socket instead of a port. */
+  readonly relay?: { readonly socketPath: string; readonly clients: RelayedClients };
+  /** False if the native sockets serve them. */
+  readonly servesWebSockets: boolean;
   readonly copy: CopyInto;
   /** Size of the reusable frame buffer. Most frames fit in it. */
   readonly frameSizeMax: number;
@@ -112,7 +130,7 @@ export interface ServerOptions {
 
 export class UwsServer implements WebSocketListener {
   readonly #ports: WebSocketListenerPorts;
-  readonly #socketPath: string | undefined;
+  readonly #relay: ServerOptions['relay'];
   readonly #library: typeof uws;
   readonly #app: uws.TemplatedApp;
   readonly #http: HttpDispatcher;
@@ -120,15 +138,28 @@ export class UwsServer implements WebSocketListener {
   readonly #sendState: SendState;
   #isClosed = false;
 
-  constructor(ports: WebSocketListenerPorts, { library, socketPath, copy, frameSizeMax }: ServerOptions) {
+  constructor(ports: WebSocketListenerPorts, { library, relay, servesWebSockets, copy, frameSizeMax }: ServerOptions) {
     this.#ports = ports;
-    this.#socketPath = socketPath;
+    this.#relay = relay;
     this.#library = library;
-    this.#http = new HttpDispatcher(ports, socketPath !== undefined);
+    this.#http = new HttpDispatcher(ports, !servesWebSockets);
     this.#sendState = { joiner: new Joiner(frameSizeMax, copy), size: 0 };
     this.#app = library.App();
-    if (socketPath === undefined) this.#acceptWebSockets();
-    this.#app.any('/*', (response, request) => this.#guard(() => this.#http.dispatch(new UwsExchange(response, request))));
+    if (servesWebSockets) this.#acceptWebSockets();
+    this.#app.any('/*', (response, request) =>
+      this.#withClient(response, (transport) => this.#http.dispatch(new UwsExchange(response, request, transport))),
+    );
+  }
+
+  /** Finds out which client has sent a request, or closes its connection. */
+  #withClient(response: uws.HttpResponse, serve: (transport: ClientTransport) => void): void {
+    this.#guard(() => {
+      const transport = this.#relay
+        ? this.#relay.clients.find(new Uint8Array(response.getProxiedRemoteAddress()))
+        : { host: hostOf(response), isTls: false, certificate: undefined };
+      if (transport === undefined) response.close();
+      else serve(transport);
+    });
   }
 
   #acceptWebSockets(): void {
@@ -139,7 +170,8 @@ export class UwsServer implements WebSocketListener {
       idleTimeout: Math.min(960, Math.max(16, Math.ceil(ports.idleMsMax / 1000))),
       sendPingsAutomatically: false,
       compression: this.#library.DISABLED,
-      upgrade: (response, request, context) => this.#guard(() => this.#upgrade(response, request, context)),
+      upgrade: (response, request, context) =>
+        this.#withClient(response, (transport) => this.#upgrade(response, request, context, transport)),
       open: (ws) => this.#guard(() => this.#open(ws)),
       message: (ws, bytes, isBinary) =>
         this.#guard(() => ws.getUserData().socket?.events?.onMessage(new Uint8Array(bytes), isBinary)),
@@ -149,20 +181,22 @@ export class UwsServer implements WebSocketListener {
     });
   }
 
-  listen(): Promise<Result<number, string>> {
+  listen(): Promise<Result<readonly number[], string>> {
     return new Promise((resolve) => {
-      if (this.#socketPath !== undefined) {
+      if (this.#relay !== undefined) {
         this.#app.listen_unix((listening) => {
           // On failure, the library passes a falsy value, despite its type declarations.
           this.#listening = listening || undefined;
-          resolve(listening ? ok(0) : failed(socketErrorMessage));
-        }, this.#socketPath);
+          resolve(listening ? ok([]) : failed(socketErrorMessage));
+        }, this.#relay.socketPath);
         return;
       }
-      this.#app.listen(this.#ports.host, this.#ports.port, (listening) => {
-        if (listening === false) return resolve(failed(listenErrorMessage(this.#ports)));
+      const [listener, other] = this.#ports.listeners;
+      assert(listener?.protocol === 'http' && other === undefined, 'the library listens on exactly one plain port');
+      this.#app.listen(listener.host, listener.port, (listening) => {
+        if (listening === false) return resolve(failed(listenErrorMessage(listener)));
         this.#listening = listening;
-        resolve(ok(this.#library.us_socket_local_port(listening as uws.us_socket)));
+        resolve(ok([this.#library.us_socket_local_port(listening as uws.us_socket)]));
       });
     });
   }
@@ -187,7 +221,7 @@ export class UwsServer implements WebSocketListener {
     this.#http.drain(reconnectAfterMs);
     // Behind the native listener, keep listening. That listener stops new connections, and those it already accepted get the
     // shutdown response here.
-    if (this.#socketPath === undefined) this.#stopListening();
+    if (this.#relay === undefined) this.#stopListening();
   }
 
   #stopListening(): void {
@@ -211,23 +245,28 @@ export class UwsServer implements WebSocketListener {
     }
   }
 
-  #upgrade(response: uws.HttpResponse, request: uws.HttpRequest, context: uws.us_socket_context_t): void {
+  #upgrade(
+    response: uws.HttpResponse,
+    request: uws.HttpRequest,
+    context: uws.us_socket_context_t,
+    transport: ClientTransport,
+  ): void {
     if (this.#http.isDraining) {
-      this.#http.dispatch(new UwsExchange(response, request));
+      this.#http.dispatch(new UwsExchange(response, request, transport));
       return;
     }
-    const rejection = checkUpgrade((name) => request.getHeader(name), this.#ports);
+    const rejection = checkUpgrade((name) => request.getHeader(name), transport.isTls, this.#ports);
     if (rejection !== undefined) {
-      this.#reject(response, rejection);
+      this.#reject(response, rejection, transport.host);
       return;
     }
     const key = request.getHeader('sec-websocket-key');
     const extensions = request.getHeader('sec-websocket-extensions');
-    response.upgrade<UserData>({ socket: undefined }, key, subprotocol, extensions, context);
+    response.upgrade<UserData>({ transport, socket: undefined }, key, subprotocol, extensions, context);
   }
 
-  #reject(response: uws.HttpResponse, { status, by, reason }: UpgradeRejection): void {
-    this.#ports.rejected({ by, reason, address: addressOf(response) });
+  #reject(response: uws.HttpResponse, { status, by, reason }: UpgradeRejection, address: string): void {
+    this.#ports.rejected({ by, reason, address });
     response.writeStatus(status).writeHeader('content-type', 'text/plain; charset=utf-8');
     if (by === 'too-many-connections') response.writeHeader('retry-after', '1');
     response.end(`${reason}\n`);

@@ -25,6 +25,8 @@ export interface Addon {
   createConnectionLimiter(countMax: number, perAddressMax: number): BindingConnectionLimiter
   /** Creates a doorbell, or returns an error message. */
   createDoorbell(): BindingDoorbell | string
+  /** Returns an error message if the files are unusable. */
+  createTlsCredentials(files: PemFiles, allowsTls12: boolean): BindingTlsCredentials | string
   createTrace(path: string): BindingTrace | Failure
   /** Called by the supervisor when the worker that produced into the ring has exited. */
   declareRingProducerDead(memory: SharedMemory): string | null
@@ -341,8 +343,11 @@ export interface BindingNet {
   get sockets(): 'uring' | 'epoll'
   /** Why the preferred socket backend is not in use. */
   get fallbackReason(): string | null
-  /** Listens on an IP address. Host names are not resolved, and port 0 picks a free port. */
-  listen(host: string, port: number, sharesPort: boolean): Listener | Failure
+  /**
+   * Listens on an IP address. Host names are not resolved, and port 0 picks a free port. With `client_auth`, the
+   * listener uses TLS.
+   */
+  listen(host: string, port: number, sharesPort: boolean, clientAuth?: 'none' | 'requested' | 'required' | undefined): Listener | Failure
   /**
    * Sets the kernel buffer sizes of a listener's future connections. An absent size leaves the choice to the kernel.
    * Returns a failure if the kernel rejects them.
@@ -366,6 +371,10 @@ export interface BindingNet {
   /** The address of the connection most recently rejected by a connection limit. */
   lastRejected(): string | null
   peer(connection: number): string | null
+  /** The verified certificate of the connection's client, in DER format. */
+  peerCertificate(connection: number): Uint8Array | null
+  /** Takes the details of the oldest failed TLS handshake. Only the first few of a burst are kept. */
+  takeHandshakeFailure(): HandshakeFailure | null
   requireLogin(listener: number, frameSizeMax: number): void
   onLogin(connection: number): void
   markTraffic(): void
@@ -389,6 +398,8 @@ export interface BindingNet {
   sendBuffered(posts: BorrowedArray, postsCount: number, scratch: SharedMemory, views: ReadonlyArray<SharedMemory>, commands: BorrowedArray, commandsCount: number, words: BorrowedArray): void
   /** Supplies the remaining bytes of a file region whose sendfile was interrupted. */
   resumeInterruptedSend(connection: number, bytes: Uint8Array): void
+  /** Stops looking for frames in the connection's input. Its frame events then hold whatever bytes have arrived. */
+  passThrough(connection: number): void
   /** Transfers the connection to the caller. No further events are reported for it. Returns `None` if it has already closed. */
   detach(connection: number): DetachedSocket | null
 }
@@ -405,6 +416,9 @@ export interface BindingNetOptions {
   readonly lingerMs: number
   readonly unsentMax: number
   readonly unsentTotalMax: number
+  /** The id of the TLS credentials. Without them, all listeners are plain. */
+  readonly credentialsId?: number
+  readonly handshakeMs: number
 }
 
 export interface BindingOpenOptions {
@@ -696,6 +710,16 @@ export interface BindingStore {
   openTransactions(countMax: number): ReadonlyArray<number>
 }
 
+export interface BindingTlsCredentials {
+  /** Identifies the credentials on every thread, for as long as this object exists. */
+  get id(): number
+  /**
+   * Replaces the credentials for new connections on all threads. Returns an error message if the files are unusable, in
+   * which case nothing changes.
+   */
+  reload(files: PemFiles): string | null
+}
+
 /** The topic settings that the data plane uses. An absent field keeps its current value, or takes its default for a new topic. */
 export interface BindingTopicConfig {
   readonly durability?: 'fsync' | 'buffered'
@@ -893,6 +917,12 @@ export interface Finding {
   readonly partition: number
 }
 
+/** A TLS handshake that failed or timed out. */
+export interface HandshakeFailure {
+  readonly address: string
+  readonly reason: string
+}
+
 /** A listening socket. */
 export interface Listener {
   /** Identifies the listener in events. */
@@ -1054,6 +1084,13 @@ export interface PassReport {
 export interface PeerShard {
   readonly nodeId: number
   readonly shard: number
+}
+
+/** The contents of the PEM files. */
+export interface PemFiles {
+  readonly certificates: string
+  readonly key: string
+  readonly authorities?: string
 }
 
 export interface ProducePolicy {

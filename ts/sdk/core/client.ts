@@ -19,6 +19,7 @@ import {
 import type { Random } from './clock.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
 import { Connection, type KnownCluster } from './connection/connection.js';
+import { anSslOption, checkSslOptions, type SslOptions } from './connection/ssl.js';
 import type { Dial } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
 import { ConnectionPool } from './consumer/connection-pool.js';
@@ -66,6 +67,11 @@ export interface ConnectOptions {
    * used through the client's own node. Default: true. Browsers ignore this and keep one connection.
    */
   readonly directConnections?: boolean;
+  /**
+   * Connects with TLS, as a `wss://` or `https://` address also does. In Node, an object sets the authorities to trust and a client
+   * certificate. Browsers use their own.
+   */
+  readonly ssl?: boolean | SslOptions;
 }
 
 const connectShape: Shape<ConnectOptions> = {
@@ -76,12 +82,15 @@ const connectShape: Shape<ConnectOptions> = {
   maxDecompressedBytes: aNumber,
   reconnect: anObject,
   directConnections: aBoolean,
+  ssl: anSslOption,
 };
 
 /** Platform services that the SDK depends on. The Node and browser entry points each supply an implementation. */
 export interface Runtime {
   readonly name: string;
   readonly dial: Dial;
+  /** Creates a `dial` with its own TLS settings, if the platform allows that. */
+  readonly dialWithSsl?: (ssl: SslOptions) => Dial;
   readonly clock: Clock;
   readonly random: Random;
   readonly codecs: CodecLoaders;
@@ -100,8 +109,8 @@ const pingTimeoutMs = 30_000;
 const retryBackoff = { initialMs: 20, maxMs: 2_000 };
 
 /** Converts a gateway address (`host:port`, `http(s)://…` or `ws(s)://…`) to its WebSocket URL. */
-export function gatewayUrl(address: string): string {
-  const text = /^[a-z]+:\/\//i.test(address) ? address : `ws://${address}`;
+export function gatewayUrl(address: string, requiresTls = false): string {
+  const text = /^[a-z]+:\/\//i.test(address) ? address : `${requiresTls ? 'wss' : 'ws'}://${address}`;
   let url: URL;
   try {
     url = new URL(text.replace(/^http/i, 'ws'));
@@ -110,14 +119,15 @@ export function gatewayUrl(address: string): string {
   }
   if (url.protocol !== 'ws:' && url.protocol !== 'wss:')
     throw invalidArgument(`invalid gateway address '${address}': the scheme must be ws, wss, http or https`);
+  if (requiresTls && url.protocol !== 'wss:') throw invalidArgument(`ssl is set, but '${address}' does not use TLS`);
   if (url.pathname === '/' || url.pathname === '') url.pathname = '/v1';
   return url.href;
 }
 
-function gatewayUrls(addresses: GatewayAddresses): readonly string[] {
+function gatewayUrls(addresses: GatewayAddresses, requiresTls: boolean): readonly string[] {
   const list = typeof addresses === 'string' ? addresses.split(',') : addresses;
   if (list.length === 0) throw invalidArgument('connect: the list of addresses is empty');
-  return [...new Set(list.map((address) => gatewayUrl(address.trim())))];
+  return [...new Set(list.map((address) => gatewayUrl(address.trim(), requiresTls)))];
 }
 
 /**
@@ -142,7 +152,7 @@ export class Client {
     const codecs = new Codecs(runtime.codecs, checkRange('maxDecompressedBytes', decompressedSizeMax, 1, 2 ** 31 - 1));
     this.#requestTimeoutMs = requestTimeoutMs;
     const settings = {
-      urls: gatewayUrls(addresses),
+      urls: gatewayUrls(addresses, Boolean(options.ssl)),
       client: options.clientId ?? runtime.name,
       requestTimeoutMs,
       backoff: {
@@ -308,7 +318,7 @@ export async function connectWith(addresses: GatewayAddresses, options: ConnectO
   checkArgument('connect', 'the address', addresses, anAddressList);
   checkOptions('connect', options, connectShape);
   checkOptions('connect', options.reconnect ?? {}, { initialMs: aNumber, maxMs: aNumber });
-  const client = new Client(addresses, options, runtime);
+  const client = new Client(addresses, options, withSsl(runtime, options));
   try {
     await client.waitUntilConnected(checkRange('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1, timerMsMax));
     return client;
@@ -316,4 +326,11 @@ export async function connectWith(addresses: GatewayAddresses, options: ConnectO
     await client.close();
     throw error;
   }
+}
+
+function withSsl(runtime: Runtime, { ssl }: ConnectOptions): Runtime {
+  if (typeof ssl !== 'object') return runtime;
+  if (runtime.dialWithSsl === undefined) throw invalidArgument('connect: a browser uses its own certificates; set ssl to true');
+  checkSslOptions(ssl);
+  return { ...runtime, dial: runtime.dialWithSsl(ssl) };
 }

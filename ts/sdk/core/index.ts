@@ -21,6 +21,7 @@ export { partitionOfKey as partitionForKey } from '../../wire/records/murmur2.js
 export { absent as nullLength, type RecordScan } from '../../wire/records/scan.js';
 export type { Admin, ElectionOptions, ElectionResult, ListedOffset, NewTopic } from './admin.js';
 export type { Client, ConnectOptions, GatewayAddresses } from './client.js';
+export type { SslOptions } from './connection/ssl.js';
 export type { ConsumerBatch, ConsumerHeader, ConsumerRecord, RawBatch, TopicPartition } from './consumer/batch.js';
 export type { Consumer } from './consumer/consumer.js';
 export type { ConsumerEvent, Skip } from './consumer/events.js';

@@ -7,13 +7,14 @@ import { DirectConnection } from '../core/direct/direct-connection.js';
 import { version } from '../core/version.js';
 import { observe } from './diagnostics.js';
 import { gzip } from './gzip.js';
-import { dial } from './websocket.js';
+import { dial, dialWithSsl } from './websocket.js';
 
 export * from '../core/index.js';
 
 const runtime: Runtime = {
   name: `millrace-js/${version} node/${process.versions.node}`,
   dial,
+  dialWithSsl,
   clock: systemClock,
   random: Math.random,
   codecs: { ...codecLoaders, gzip: async () => gzip },
@@ -23,7 +24,7 @@ const runtime: Runtime = {
 };
 
 /**
- * Connects to the gateway of any node in the cluster, given as `host:port` or `ws://host:port`. With several addresses, the client
+ * Connects to the gateway of any node in the cluster, given as `host:port`, `ws://host:port` or `wss://host:port`. With several addresses, the client
  * uses the first that responds and moves to another when its node fails.
  */
 export function connect(addresses: GatewayAddresses = '127.0.0.1:9080', options: ConnectOptions = {}): Promise<Client> {

@@ -1,16 +1,35 @@
+import { createSecureContext, type SecureContextOptions } from 'node:tls';
 import { WebSocket } from 'ws';
+import type { SslOptions } from '../core/connection/ssl.js';
 import { type Dial, subprotocol } from '../core/connection/transport.js';
+import { invalidArgument } from '../core/errors.js';
 
 /** Larger than any push from a server that respects its own limits. */
 const messageSizeMax = 256 * 1024 * 1024;
 const handshakeTimeoutMs = 10_000;
 
+export const dial: Dial = (url, events) => open(url, events, {});
+
+/** Parses the certificates once, so that an unusable one fails `connect` instead of every attempt. */
+export function dialWithSsl({ servername, ...certificates }: SslOptions): Dial {
+  try {
+    const tlsOptions = {
+      ...(servername && { servername }),
+      secureContext: createSecureContext(certificates as SecureContextOptions),
+    };
+    return (url, events) => open(url, events, tlsOptions);
+  } catch (error) {
+    throw invalidArgument(`connect: cannot use the certificates in ssl: ${(error as Error).message}`);
+  }
+}
+
 /**
  * Uses the `ws` package because Node 20 has no built-in WebSocket. Per-message compression is off, since producers already
  * compress batches if they want to.
  */
-export const dial: Dial = (url, events) => {
+function open(url: string, events: Parameters<Dial>[1], tlsOptions: object): ReturnType<Dial> {
   const socket = new WebSocket(url, subprotocol, {
+    ...tlsOptions,
     perMessageDeflate: false,
     maxPayload: messageSizeMax,
     handshakeTimeout: handshakeTimeoutMs,
@@ -35,6 +54,6 @@ export const dial: Dial = (url, events) => {
       socket.on('close', () => clearTimeout(terminateTimer));
     },
   };
-};
+}
 
 const closeTimeoutMs = 2_000;

@@ -44,6 +44,12 @@ export const optionalTools = {
     probe: ['sh', '-c', 'mvn --version && javac -version && "$0" --version', chromiumPath()],
     install: 'apt-get install maven default-jdk-headless chromium',
   },
+  jvmAndKcat: {
+    probe: ['sh', '-c', 'mvn --version && javac -version && kcat -V'],
+    install: 'apt-get install maven default-jdk-headless kcat',
+  },
+  // The TLS scanner testssl.sh, under the name that Debian gives it.
+  testssl: { probe: ['sh', '-c', 'command -v testssl'], install: 'apt-get install testssl.sh' },
   // Go modules are downloaded, and they declare the Go version that they need.
   go: {
     probe: ['sh', '-c', 'cd test/conformance/go && go list -m'],

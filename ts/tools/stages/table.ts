@@ -93,6 +93,8 @@ const otherClients: readonly Stage[] = [
   conformanceStage('login-java', ['login-java', 'login-kafkajs'], 'jvm'),
   conformanceStage('login-librdkafka', ['login-librdkafka'], 'python311'),
   conformanceStage('login-go', ['login-franz-go'], 'go'),
+  conformanceStage('tls', ['tls'], 'jvmAndKcat'),
+  conformanceStage('testssl', ['testssl'], 'testssl'),
   conformanceStage('kafka-python', ['confluent-kafka', 'aiokafka', 'kafka-python'], 'python311'),
   conformanceStage('kafka-go', ['franz-go', 'sarama', 'kafka-go', 'kafka-exporter'], 'go'),
   conformanceStage('kafka-tools', ['kafka-tools-acls', 'kafka-tools-admin', 'kafka-tools-checks', 'kafka-tools-records'], 'jvm'),

@@ -99,7 +99,7 @@ impl FileSpan {
         open_files().get(&self.file).map(Arc::clone)
     }
 
-    /// Reads the range into memory, for sockets that cannot use sendfile. Blocks. `None` if the owner has closed the file or
+    /// Reads the range into memory, for simulated sockets. Blocks. `None` if the owner has closed the file or
     /// the file is too short.
     #[cfg(any(test, feature = "testing"))]
     pub(in crate::io) fn read(self) -> Option<crate::io::AlignedBuffer> {
@@ -107,6 +107,35 @@ impl FileSpan {
         let mut memory = crate::io::AlignedBuffer::new(self.size);
         self.file()?.read_exact_at(&mut memory.bytes_mut()[..self.size], self.position).ok()?;
         Some(memory)
+    }
+}
+
+/// A range that was in the page cache when it was opened, for a sender that must copy it instead of using sendfile.
+pub(in crate::io) struct CachedSpan {
+    file: Arc<File>,
+    position: u64,
+}
+
+impl CachedSpan {
+    /// `None` if the owner has closed the file, or part of the range is not in the page cache.
+    pub fn open(span: FileSpan) -> Option<Self> {
+        let file = span.file().filter(|file| is_resident(file.as_raw_fd(), span.position, span.size))?;
+        Some(Self { file, position: span.position })
+    }
+
+    /// Reads at least one byte, starting `at` bytes into the range, without waiting for the disk. `None` if the page has
+    /// been evicted or the file is too short.
+    pub fn read(&self, at: usize, target: &mut [u8]) -> Option<usize> {
+        let slice = libc::iovec { iov_base: target.as_mut_ptr().cast(), iov_len: target.len() };
+        let position = (self.position + at as u64) as i64;
+        // SAFETY: the descriptor is open, and the iovec describes `target`.
+        let read = |flags| unsafe { libc::preadv2(self.file.as_raw_fd(), &raw const slice, 1, position, flags) };
+        let count = match read(libc::RWF_NOWAIT) {
+            // Some filesystems lack the flag. The check in `open` then gives the same guarantee as for sendfile.
+            -1 if IoError::last() == IoError(libc::EOPNOTSUPP) => read(0),
+            count => count,
+        };
+        usize::try_from(count).ok().filter(|count| *count > 0)
     }
 }
 

@@ -1,6 +1,5 @@
 //! The socket interface used by the broker's listeners. The [`Sockets`] trait has three implementations: `epoll`, `uring`
-//! and `sim` (seeded, without a kernel). A test-only fourth, `tls`, wraps any of them and proves that the trait can support
-//! a layer that changes all bytes and their sizes.
+//! and `sim` (seeded, without a kernel). A fourth, `tls`, wraps any of them and encrypts the connections that ask for it.
 //!
 //! Readiness is edge-triggered. Bytes are then transferred without blocking, for many sockets in one call. Nothing is in
 //! flight between calls: the caller gets its memory back when a receive or send returns. That is why ring memory and
@@ -22,10 +21,7 @@ mod epoll;
 pub mod sim;
 #[cfg(test)]
 mod suite;
-#[cfg(test)]
 pub mod tls;
-#[cfg(test)]
-pub mod tls_client;
 mod uring;
 
 pub use epoll::EpollSockets;
@@ -115,7 +111,7 @@ pub trait Sockets {
     fn has_pending_events(&self) -> bool;
     fn receive(&mut self, receives: &mut [Receive]);
     fn send(&mut self, slices: &[RawSlice], sends: &mut [Send]);
-    /// Sends from files. All real implementations use sendfile, because an io_uring splice goes to a worker thread and costs
+    /// Sends from files. Plain connections use sendfile, because an io_uring splice goes to a worker thread and costs
     /// more (decision 0018).
     fn send_spans(&mut self, sends: &mut [SendSpan]);
     /// Shuts down the sending side, so that the peer sees EOF.
@@ -132,6 +128,10 @@ pub trait Sockets {
     /// "uring", "epoll" or "sim".
     fn name(&self) -> &'static str;
     fn system_calls(&self) -> u64;
+    /// The TLS layer, if these sockets have one.
+    fn tls(&mut self) -> Option<&mut tls::TlsSockets> {
+        None
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -248,6 +248,10 @@ impl<T: Sockets + ?Sized> Sockets for Box<T> {
 
     fn system_calls(&self) -> u64 {
         (**self).system_calls()
+    }
+
+    fn tls(&mut self) -> Option<&mut tls::TlsSockets> {
+        (**self).tls()
     }
 }
 

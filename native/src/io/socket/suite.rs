@@ -1,8 +1,8 @@
 //! Contract tests for `Sockets`, run against every implementation. The real implementations use loopback.
 
 use super::sim::{SimPeer, SimSockets};
+use super::tls::test_client::{server_session, TlsClient};
 use super::tls::TlsSockets;
-use super::tls_client::{server_config, TlsClient};
 use super::{is_address_in_use, is_reset, EpollSockets, Readiness, Receive, Send, SendSpan, SocketId, Sockets, UringSockets};
 use crate::io::{AlignedBuffer, FileSpan, IoError, IoResult, SharedFile};
 use std::collections::HashMap;
@@ -18,6 +18,7 @@ macro_rules! over_all {
         mod sim { $(#[test] fn $test() { (0..20).for_each(|seed| super::$test(&mut super::Fixture::sim(seed))); })* }
         mod tls_over_epoll { $(#[test] fn $test() { super::$test(&mut super::Fixture::epoll().with_tls()); })* }
         mod tls_over_uring { $(#[test] fn $test() { super::$test(&mut super::Fixture::uring().with_tls()); })* }
+        mod plain_under_tls { $(#[test] fn $test() { super::$test(&mut super::Fixture::uring().with_tls_layer()); })* }
         mod tls_over_sim { $(#[test] fn $test() { (0..3).for_each(|seed| super::$test(&mut super::Fixture::sim(seed).with_tls())); })* }
     };
 }
@@ -78,9 +79,12 @@ impl Fixture {
         Self { sockets, sim, has_tls: false, listener, address, next: 10, ready: HashMap::new() }
     }
 
+    fn with_tls_layer(self) -> Self {
+        Self { sockets: Box::new(TlsSockets::over(self.sockets)), ..self }
+    }
+
     fn with_tls(self) -> Self {
-        let sockets = Box::new(TlsSockets::over(self.sockets, server_config()));
-        Self { sockets, has_tls: true, ..self }
+        Self { has_tls: true, ..self.with_tls_layer() }
     }
 
     fn connect(&mut self) -> (SocketId, u64, Peer) {
@@ -99,18 +103,22 @@ impl Fixture {
         (socket, self.next, peer)
     }
 
-    /// Drives the TLS handshake the way `Net` would: by trying to receive.
+    /// Drives the TLS handshake by trying to receive.
     fn handshake(&mut self, socket: SocketId, transport: Peer) -> Peer {
+        self.sockets.tls().expect("a TLS layer").start(socket, self.next, server_session());
         let mut peer = Peer::Tls(Box::new(transport), Box::default());
         assert_eq!(self.send(socket, &[b"too early"]), Ok(0));
         for _ in 0..RETRIES_MAX {
             assert!(peer.read().is_empty());
-            if matches!(&peer, Peer::Tls(_, client) if client.is_established()) {
+            self.poll_events();
+            assert_eq!(self.receive(socket, 64), Err(IoError::WOULD_BLOCK));
+            // The early send is reported as writable when the handshake completes.
+            if self.sockets.has_pending_events() {
+                assert!(matches!(&peer, Peer::Tls(_, client) if client.is_established()));
+                self.ready.remove(&self.next);
                 self.wait_for(self.next, |ready| ready.is_writable);
                 return peer;
             }
-            self.poll_events();
-            assert_eq!(self.receive(socket, 64), Err(IoError::WOULD_BLOCK));
         }
         panic!("the handshake did not complete");
     }
@@ -487,6 +495,40 @@ fn a_closed_socket_gets_no_events(fixture: &mut Fixture) {
         assert_eq!(fixture.receive_all(other, other_number, 7, 64), b"in time");
         assert!(fixture.sim.is_some() || !fixture.ready.contains_key(&number), "a closed socket was reported as ready");
         fixture.sockets.close(other);
+    }
+}
+
+#[test]
+fn plain_and_tls_sockets_move_bytes_in_the_same_call() {
+    let mut fixture = Fixture::uring().with_tls_layer();
+    let mut connections = [false, true, false, false, true].map(|has_tls| {
+        fixture.has_tls = has_tls;
+        fixture.connect()
+    });
+    for (size, (_, number, peer)) in (1..).zip(&mut connections) {
+        peer.write(&vec![size as u8; size]);
+        fixture.ready.clear();
+        fixture.wait_for(*number, |ready| ready.is_readable);
+    }
+    let memory = AlignedBuffer::new(64);
+    let mut receives: [Receive; 5] = std::array::from_fn(|index| Receive {
+        socket: connections[index].0,
+        target: memory.io_slice(index * 8, 8),
+        result: Ok(0),
+    });
+    fixture.sockets.receive(&mut receives);
+    assert_eq!(receives.map(|receive| receive.result), [1, 2, 3, 4, 5].map(Ok));
+    let slices: Vec<_> = (0..5).map(|index| memory.io_slice(index * 8, index + 1)).collect();
+    let mut sends: [Send; 5] = std::array::from_fn(|index| Send {
+        socket: connections[index].0,
+        slices: index..index + 1,
+        has_more: false,
+        result: Ok(0),
+    });
+    fixture.sockets.send(&slices, &mut sends);
+    assert_eq!(sends.map(|send| send.result), [1, 2, 3, 4, 5].map(Ok));
+    for (size, (_, _, peer)) in (1..).zip(&mut connections) {
+        assert_eq!((0..RETRIES_MAX).map(|_| peer.read()).find(|read| !read.is_empty()), Some(vec![size as u8; size]));
     }
 }
 

@@ -1,11 +1,11 @@
 //! Tests over real loopback sockets, with epoll and io_uring.
 
 use super::harness::{body, buffer_of, frame};
-use crate::io::socket::tls::TlsSockets;
-use crate::io::socket::tls_client::{server_config, tunnel, TlsClient};
+use crate::io::socket::tls::test_client::{credentials, tunnel, TlsClient};
+use crate::io::socket::tls::{ClientAuth, TlsSockets};
 use crate::io::socket::{EpollSockets, Sockets, UringSockets};
 use crate::io::AlignedBuffer;
-use crate::net::{CloseReason, Net, NetEvent, NetSettings, SendChunk, Unfinished};
+use crate::net::{CloseReason, Net, NetEvent, NetSettings, SendChunk, TlsListener, Unfinished};
 use std::collections::HashMap;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -18,8 +18,16 @@ const CHUNK: usize = 4096;
 fn real() -> [Box<dyn Sockets>; 4] {
     let epoll = || Box::new(EpollSockets::new().expect("an epoll"));
     let uring = || Box::new(UringSockets::new().expect("this machine allows io_uring"));
-    let with_tls = |inner| Box::new(TlsSockets::over(inner, server_config()));
+    let with_tls = |inner| Box::new(TlsSockets::over(inner));
     [epoll(), uring(), with_tls(epoll()), with_tls(uring())]
+}
+
+/// Listens on a free port, with TLS if the sockets have that layer.
+fn listen(net: &mut Net<Box<dyn Sockets>>) -> SocketAddr {
+    let local = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+    let tls = TlsListener { credentials: credentials(), client_auth: ClientAuth::None };
+    let listening = if net.sockets().tls().is_some() { net.listen_tls(local, false, tls) } else { net.listen(local, false) };
+    listening.expect("a free port").1
 }
 
 /// Echoes every frame until `closes` connections have closed.
@@ -100,8 +108,8 @@ fn run_echo_server(sockets: Box<dyn Sockets>, clients: usize, client: impl Fn(us
     let pool = AlignedBuffer::new(64 * CHUNK);
     let settings = NetSettings { chunk_size: CHUNK, unsent_max: 64 << 10, ..NetSettings::default() };
     let mut net = Net::new(sockets, settings, pool.io_slice(0, 64 * CHUNK), Arc::default()).expect("settings");
-    let (_, address) = net.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), false).expect("a free port");
-    let address = if net.sockets().name() == "tls" { tunnel(address) } else { address };
+    let address = listen(&mut net);
+    let address = if net.sockets().tls().is_some() { tunnel(address) } else { address };
     let threads: Vec<_> = (0..clients)
         .map(|index| thread::spawn(move || client(index, TcpStream::connect(address).expect("the server is listening"))))
         .collect();
@@ -180,15 +188,10 @@ fn a_tls_close_notify_is_processed_without_a_socket_event() {
     let pool = AlignedBuffer::new(64 * CHUNK);
     let settings = NetSettings { chunk_size: CHUNK, ..NetSettings::default() };
     let mut net = Net::new(sockets, settings, pool.io_slice(0, 64 * CHUNK), Arc::default()).expect("settings");
-    let (_, address) = net.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), false).expect("a free port");
+    let address = listen(&mut net);
     let thread = thread::spawn(move || {
-        let (mut stream, mut client) = (TcpStream::connect(address).expect("the server is listening"), TlsClient::new());
-        let mut chunk = vec![0; CHUNK];
-        while !client.is_established() {
-            stream.write_all(&client.records()).expect("the server reads");
-            let count = stream.read(&mut chunk).expect("a handshake");
-            client.open(&chunk[..count]);
-        }
+        let mut stream = TcpStream::connect(address).expect("the server is listening");
+        let mut client = TlsClient::connect(&mut stream);
         stream.write_all(&[client.seal(&frame(b"last")), client.seal_end()].concat()).expect("the server reads");
         stream
     });

@@ -1,6 +1,7 @@
 mod caller;
 mod closing;
 mod frames;
+mod handshakes;
 mod harness;
 mod login;
 mod loopback;

@@ -34,8 +34,7 @@ if (isMainThread) {
   const { frameOf } = await import(new URL('frame.js', dist).href);
   /** @type {import('../../../../ts/gateway/websocket/listener.js').WebSocketListenerPorts} */
   const ports = {
-    host: '127.0.0.1',
-    port: 0,
+    listeners: [{ protocol: 'http', host: '127.0.0.1', port: 0, clientAuth: undefined }],
     messageSizeMax: 1 << 20,
     bodySizeMax: 1000,
     bodiesSizeMax: 1000,
@@ -49,12 +48,18 @@ if (isMainThread) {
     hasCapacity: () => true,
     serve: () => ({ status: 200, headers: {}, body: '' }),
     rejected: () => undefined,
+    countRejection: () => undefined,
     onFault: (error) => {
       throw error;
     },
   };
   const { default: library } = await import('uWebSockets.js');
-  const server = new UwsServer(ports, { library, copy: (target, at, source) => target.set(source, at), frameSizeMax: 1 << 20 });
+  const server = new UwsServer(ports, {
+    library,
+    servesWebSockets: true,
+    copy: (target, at, source) => target.set(source, at),
+    frameSizeMax: 1 << 20,
+  });
   const port = await server.listen();
   parentPort?.once('message', () => {
     for (let index = 0; index < 200; index++) server.publish(1, frameOf(new Uint8Array(100_000)));
@@ -63,5 +68,5 @@ if (isMainThread) {
     server.close();
     parentPort?.unref();
   });
-  parentPort?.postMessage(port.ok && port.value);
+  parentPort?.postMessage(port.ok && port.value[0]);
 }

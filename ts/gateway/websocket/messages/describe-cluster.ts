@@ -1,3 +1,4 @@
+import { withGatewaysFor } from '../../../model/listeners.js';
 import { nodeStates } from '../../../wire/proto/enums.js';
 import { describeCluster as describeClusterOperation } from '../../operations/describe-cluster.js';
 import type { MessageHandler } from './handler.js';
@@ -9,7 +10,7 @@ export const describeCluster: MessageHandler<'describeCluster'> = async (context
     describeCluster: {
       clusterId,
       controllerId,
-      nodes: nodes.map((node) => ({ ...node, state: nodeStates[node.state] })),
+      nodes: withGatewaysFor(context.transport, nodes).map((node) => ({ ...node, state: nodeStates[node.state] })),
       quorum,
       ...counts,
       unhealthy: unhealthy.map((partition) => ({ topic: partition.topic, description: wirePartition(partition) })),

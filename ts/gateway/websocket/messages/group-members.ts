@@ -9,8 +9,8 @@ import type { MessageContext, MessageHandler } from './handler.js';
 const defaultRebalanceTimeoutMs = 30_000;
 
 /** Kafka's format, with the leading slash of Java's `InetAddress` and without the port. */
-export function clientHostOf({ address }: MessageContext): string {
-  return `/${address?.replace(/^(\[.*\]|[^:]*):\d+$/, '$1') ?? ''}`;
+export function clientHostOf({ transport }: MessageContext): string {
+  return `/${transport.host}`;
 }
 
 export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body) => {

@@ -1,3 +1,4 @@
+import type { ClientTransport } from '../../../model/listeners.js';
 import type { Batches, Failure } from '../../../model/ports.js';
 import type { ClientMessage, FetchResponse, ServerMessage } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
@@ -15,8 +16,7 @@ export interface MessageContext {
   readonly queues: ConnectionQueues;
   /** The client's name from Hello. */
   readonly client: string | undefined;
-  /** The client's address, or `undefined` if it has disconnected. */
-  readonly address: string | undefined;
+  readonly transport: ClientTransport;
   /** Whether there is memory for a response of this size. */
   canSend(size: number): boolean;
   /** Queues a response. It is sent in a microtask, together with the connection's other responses. */

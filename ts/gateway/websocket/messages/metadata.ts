@@ -1,3 +1,4 @@
+import { withGatewaysFor } from '../../../model/listeners.js';
 import { findTopics } from '../../operations/metadata.js';
 import type { MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
@@ -13,7 +14,7 @@ export const metadata: MessageHandler<'metadata'> = (context, requestId, { topic
   findTopics(routing, missing, { topics, createsMissing: createMissing }, (result) => {
     if (!result.ok) return context.fail(requestId, result.error);
     const { clusterId, controllerId } = routing.view;
-    const nodes = routing.view.nodes.filter(({ state }) => state !== 'fenced');
+    const nodes = withGatewaysFor(context.transport, routing.view.nodes).filter(({ state }) => state !== 'fenced');
     context.respond(requestId, { metadata: { clusterId, controllerId, nodes, topics: result.value.map(wireTopic) } });
   });
 };

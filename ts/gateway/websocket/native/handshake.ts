@@ -26,7 +26,11 @@ const acceptGuid = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
 const keyPattern = /^[A-Za-z0-9+/]{21}[AQgw]==$/;
 const version = '13';
 
-export function evaluateHandshake(head: RequestHead | undefined, ports: WebSocketListenerPorts): HandshakeOutcome {
+export function evaluateHandshake(
+  head: RequestHead | undefined,
+  isTls: boolean,
+  ports: WebSocketListenerPorts,
+): HandshakeOutcome {
   if (head === undefined) return reject('400 Bad Request', 'not a valid HTTP/1.1 request');
   const header = (name: string) => headerOf(head, name);
   const [target = ''] = head.target.split('?');
@@ -41,7 +45,7 @@ export function evaluateHandshake(head: RequestHead | undefined, ports: WebSocke
   }
   const key = header('sec-websocket-key');
   if (!keyPattern.test(key)) return reject('400 Bad Request', 'Sec-WebSocket-Key is missing or invalid');
-  const rejection = checkUpgrade(header, ports);
+  const rejection = checkUpgrade(header, isTls, ports);
   if (rejection !== undefined) return reject(rejection.status, rejection.reason, '', rejection.by);
   return { do: 'accept', response: upgradeResponse(key) };
 }

@@ -1,7 +1,9 @@
 import { closeSync, openSync, rmSync } from 'node:fs';
-import { connect, Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import type { ClientTransport } from '../../../model/listeners.js';
 import type { Clock, ConnectionLimiter } from '../../../model/ports.js';
-import type { DetachedSocket } from '../../../native/generated/addon.js';
+import type { RelayedClients } from '../../http/relayed-clients.js';
 import type { Rejection } from '../listener.js';
 import { tooManyHttpConnections } from './handshake.js';
 
@@ -10,11 +12,9 @@ const pathOnly = 0o10000000;
 
 /** Maximum number of relayed connections. Each can buffer about 100 KiB that one side has sent and the other has not read. */
 const pairsMax = 1024;
-/** Sockets per relayed connection: the client's, and both ends of the connection to the HTTP server. */
-const pairSockets = 3;
 
 interface Pair {
-  readonly client: Socket;
+  readonly client: Duplex;
   readonly server: Socket;
   /** Bytes transferred as of the last sweep. `sinceMs` is when that count last changed. */
   transferred: number;
@@ -22,6 +22,7 @@ interface Pair {
 }
 
 export interface RelayPorts {
+  readonly clients: RelayedClients;
   readonly clock: Clock;
   readonly connectionLimiter: ConnectionLimiter;
   rejected(rejection: Rejection): void;
@@ -57,16 +58,18 @@ export class Relay {
     rmSync(this.#socketPath);
   }
 
-  /** Starts relaying a connection. `head` is the request head already read from it. */
-  add(head: Uint8Array, { descriptor, rest }: DetachedSocket): void {
-    const client = new Socket({ fd: descriptor, allowHalfOpen: true });
+  /** Starts relaying a connection. `received` is what has already been read from it. */
+  add(client: Duplex, transport: ClientTransport, received: readonly Uint8Array[]): void {
+    // Both ends of the connection to the HTTP server, and the client's socket unless the native sockets still count it.
+    const pairSockets = transport.isTls ? 2 : 3;
     if (this.#pairs.size >= pairsMax || !this.#ports.connectionLimiter.takeSockets(pairSockets)) {
-      this.#reject(client);
+      this.#reject(client, transport);
       return;
     }
     const server = connect({ path: `/proc/self/fd/${this.#socketFd}`, allowHalfOpen: true });
     const pair: Pair = { client, server, transferred: 0, sinceMs: undefined };
     this.#pairs.add(pair);
+    const header = this.#ports.clients.add(transport);
     const destroyBoth = () => {
       client.destroy();
       server.destroy();
@@ -74,21 +77,21 @@ export class Relay {
     client.once('close', () => {
       server.destroy();
       this.#pairs.delete(pair);
+      this.#ports.clients.remove(header);
       this.#ports.connectionLimiter.returnSockets(pairSockets);
       if (this.#pairs.size === 0) this.#onEmpty?.();
     });
     // An error on either side closes both, so that the other side does not keep waiting.
     client.on('error', destroyBoth);
     server.on('error', destroyBoth);
-    server.once('close', () => client.destroySoon());
-    server.write(head);
-    if (rest.length > 0) server.write(rest);
+    server.once('close', () => client.end(() => client.destroy()));
+    server.write(Buffer.concat([header, ...received]));
     client.pipe(server);
     server.pipe(client);
   }
 
-  #reject(client: Socket): void {
-    this.#ports.rejected({ ...tooManyHttpConnections.rejection, address: client.remoteAddress });
+  #reject(client: Duplex, { host }: ClientTransport): void {
+    this.#ports.rejected({ ...tooManyHttpConnections.rejection, address: host });
     client.on('error', () => client.destroy());
     client.end(tooManyHttpConnections.response, () => client.destroy());
   }
@@ -98,7 +101,7 @@ export class Relay {
     const { idleMsMax, lingerMsMax } = this.#ports;
     for (const pair of this.#pairs) {
       const { client, server, transferred, sinceMs = nowMs } = pair;
-      const now = client.bytesRead + client.bytesWritten;
+      const now = server.bytesRead + server.bytesWritten;
       pair.transferred = now;
       pair.sinceMs = now === transferred ? sinceMs : nowMs;
       if (nowMs - pair.sinceMs > (server.readableEnded ? lingerMsMax : idleMsMax)) client.destroy();

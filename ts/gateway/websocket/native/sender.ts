@@ -84,6 +84,12 @@ export class Sender {
     this.#scheduleFlush();
   }
 
+  /** Releases a frame's receive buffer. `frameDone` must follow. */
+  release(bufferId: number): void {
+    this.#net.release(bufferId);
+    this.#scheduleFlush();
+  }
+
   stopListening(): void {
     this.#net.stopListening();
     this.#scheduleFlush();

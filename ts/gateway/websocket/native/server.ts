@@ -1,6 +1,7 @@
 import { lookup } from 'node:dns/promises';
-import { isIP } from 'node:net';
+import { isIP, Socket } from 'node:net';
 import type { ErrorName } from '../../../model/errors.js';
+import { type ClientTransport, usesTls } from '../../../model/listeners.js';
 import { type Offset, offset } from '../../../model/offset.js';
 import type { Clock, ConnectionLimiter, ConnectionUsage, DebugLog } from '../../../model/ports.js';
 import { failed, ok, type Result } from '../../../model/result.js';
@@ -9,8 +10,10 @@ import { type CloseCode, handshakeHead, type PartialFrame, type RejectCode } fro
 import { closeCodes } from '../../../wire/websocket/frames.js';
 import type { Frame } from '../../frame.js';
 import type { HttpServer } from '../../http/message.js';
+import type { RelayedClients } from '../../http/relayed-clients.js';
 import type { RoutedPartition } from '../../routing.js';
 import type { SocketBuffers } from '../../settings.js';
+import { logHandshakeFailure, transportOf } from '../../sockets/client-transport.js';
 import { type FastPathSockets, resultsOf } from '../../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../../sockets/oversize-buffers.js';
 import type { DelegationProgress } from '../../subscriptions/feed.js';
@@ -18,6 +21,7 @@ import { busiestMax, type TrafficSource } from '../../traffic.js';
 import { listenErrorMessage, type Rejection, type WebSocketListener, type WebSocketListenerPorts } from '../listener.js';
 import { Budget, FragmentMemory, MessageAssembler } from '../message-assembler.js';
 import { evaluateHandshake, type HandshakeRejection, rejectMalformed } from './handshake.js';
+import { PassthroughStream } from './passthrough.js';
 import { Relay } from './relay.js';
 import { Sender } from './sender.js';
 import { NativeSocket, type SocketFastPathPorts, type SocketPorts } from './socket.js';
@@ -39,6 +43,10 @@ export interface WebSocketSockets {
 export interface NativeWebSocketServerOptions extends WebSocketSockets {
   /** The backend HTTP server. */
   readonly http: HttpServer;
+  /** Shared with the backend HTTP server. */
+  readonly relayedClients: RelayedClients;
+  /** Set if the backend serves WebSockets too. This server then only terminates TLS, and relays every connection. */
+  readonly webSocketBackend: WebSocketListener | undefined;
   /** Memory budget for messages too large for the receive pool. Fragmented messages have a separate budget of the same size. */
   readonly oversizeMemoryMax: number;
   /** Allows batches to be sent zero-copy from files. */
@@ -61,7 +69,7 @@ const sweepsMax = 5;
 
 /**
  * The WebSocket server on native sockets. Messages are decoded in their receive buffers and sent from where they are
- * stored, including ring memory. Plain HTTP connections are relayed to the backend HTTP server.
+ * stored, including ring memory. Other HTTP connections are relayed to the backend HTTP server.
  *
  * Each tick of the thread starts with `receive`. Sends do not wait for the end of the tick.
  *
@@ -72,8 +80,10 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   readonly #options: NativeWebSocketServerOptions;
   readonly #net: Net;
   readonly #sockets = new Map<number, NativeSocket>();
-  /** Connections that have not sent their request head yet, with the time each was accepted. */
-  readonly #awaitingHandshake = new Map<number, number>();
+  /** Connections that have not sent their request head yet. `sinceMs` is when each was accepted. */
+  readonly #awaitingHandshake = new Map<number, { readonly sinceMs: number; readonly transport: ClientTransport }>();
+  /** Relayed TLS connections. */
+  readonly #passthroughs = new Map<number, PassthroughStream>();
   readonly #oversizeBuffers: OversizeBuffers;
   readonly #fragmentMemory: FragmentMemory;
   readonly #socketPorts: SocketPorts;
@@ -91,9 +101,9 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     this.#net = options.net;
     this.#oversizeBuffers = new OversizeBuffers(options.net, options.oversizeMemoryMax, () => this.#scheduleTick());
     this.#fragmentMemory = new FragmentMemory(options.oversizeMemoryMax);
-    const { clock, connectionLimiter } = options;
+    const { clock, connectionLimiter, relayedClients: clients } = options;
     const { idleMsMax, rejected } = ports;
-    this.#relay = new Relay(options.socketPath, { clock, connectionLimiter, idleMsMax, lingerMsMax, rejected });
+    this.#relay = new Relay(options.socketPath, { clients, clock, connectionLimiter, idleMsMax, lingerMsMax, rejected });
     this.#sender = new Sender({
       net: options.net,
       onBuffered: (number, bufferedSize) => this.#onBuffered(number, bufferedSize),
@@ -115,16 +125,20 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     return fastPath && { inFlight: (connection, requestId) => fastPath.fastPath.messagesInFlight(connection, requestId) };
   }
 
-  async listen(): Promise<Result<number, string>> {
-    const { host, port } = this.#ports;
-    const address = isIP(host) > 0 ? host : await lookup(host).then(({ address }) => address, noop);
-    if (address === undefined) return failed(listenErrorMessage(this.#ports));
+  async listen(): Promise<Result<readonly number[], string>> {
     const http = await this.#options.http.listen();
     if (!http.ok) return http;
     this.#relay.open();
     const { sharesPort, socketBuffers: buffers } = this.#options;
-    const listener = this.#net.listen(address, port, { sharesPort, buffers });
-    return listener.ok ? ok(listener.value.port) : failed(listenErrorMessage(this.#ports));
+    const ports: number[] = [];
+    for (const wanted of this.#ports.listeners) {
+      const { host, port, clientAuth } = wanted;
+      const address = isIP(host) > 0 ? host : await lookup(host).then(({ address }) => address, noop);
+      const listener = address === undefined ? undefined : this.#net.listen(address, port, { sharesPort, buffers, clientAuth });
+      if (!listener?.ok) return failed(listenErrorMessage(wanted));
+      ports.push(listener.value.port);
+    }
+    return ok(ports);
   }
 
   // Thread ticks.
@@ -175,7 +189,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   }
 
   publish(channel: number, frame: Frame): void {
-    this.#sender.publish(channel, frame);
+    (this.#options.webSocketBackend ?? this.#sender).publish(channel, frame);
   }
 
   // Delegation of feeds to native code.
@@ -206,6 +220,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   }
 
   #onBuffered(number: number, bufferedSize: number): void {
+    this.#passthroughs.get(number)?.onBuffered(bufferedSize);
     const socket = this.#sockets.get(number);
     if (socket === undefined) return;
     socket.bufferedTick = this.#tickCount;
@@ -214,7 +229,9 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   }
 
   get copied(): { readonly frame: number; readonly library: number } {
-    return { frame: this.#net.posts.copiedSize, library: this.counters?.bufferedSize ?? 0 };
+    return (
+      this.#options.webSocketBackend?.copied ?? { frame: this.#net.posts.copiedSize, library: this.counters?.bufferedSize ?? 0 }
+    );
   }
 
   markTraffic(): void {
@@ -233,12 +250,18 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
 
   // Socket events.
 
-  accepted(number: number): void {
-    this.#awaitingHandshake.set(number, this.#nowMs);
+  accepted(number: number, listener: number): void {
+    const isTls = usesTls(this.#ports.listeners[listener]?.protocol ?? 'http');
+    this.#awaitingHandshake.set(number, { sinceMs: this.#nowMs, transport: transportOf(this.#net, number, isTls) });
   }
 
   frame(number: number, bufferId: number, memory: Uint8Array, position: number, size: number, head: number): void {
     const bytes = memory.subarray(position, position + size);
+    const passthrough = this.#passthroughs.get(number);
+    if (passthrough !== undefined) {
+      this.#guard(() => passthrough.onInput(bytes, bufferId));
+      return;
+    }
     this.#guard(() => {
       if (head === handshakeHead) this.#handleHandshake(number, bytes);
       else this.#handleFrame(number, head, bytes);
@@ -248,16 +271,26 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   }
 
   #handleHandshake(number: number, bytes: Uint8Array): void {
+    const transport = this.#awaitingHandshake.get(number)?.transport;
+    if (transport === undefined) return;
     this.#awaitingHandshake.delete(number);
-    const outcome = evaluateHandshake(parseRequestHead(bytes), this.#ports);
-    if (outcome.do === 'forward') {
-      const head = bytes.slice();
-      const detached = this.#net.detach(number);
-      if (detached !== undefined) this.#relay.add(head, detached);
+    const outcome = evaluateHandshake(parseRequestHead(bytes), transport.isTls, this.#ports);
+    if (outcome.do === 'reject') this.#reject(number, outcome);
+    else if (outcome.do === 'forward' || this.#options.webSocketBackend !== undefined) this.#forward(number, transport, bytes);
+    else this.#open(number, transport, Buffer.from(outcome.response));
+  }
+
+  #forward(number: number, transport: ClientTransport, head: Uint8Array): void {
+    if (transport.isTls) {
+      const passthrough = new PassthroughStream(number, this.#sender);
+      this.#passthroughs.set(number, passthrough);
+      this.#net.passThrough(number);
+      this.#relay.add(passthrough, transport, [head]);
       return;
     }
-    if (outcome.do === 'accept') this.#open(number, Buffer.from(outcome.response));
-    else this.#reject(number, outcome);
+    const detached = this.#net.detach(number);
+    if (detached === undefined) return;
+    this.#relay.add(new Socket({ fd: detached.descriptor, allowHalfOpen: true }), transport, [head, detached.rest]);
   }
 
   #reject(number: number, { response, rejection }: HandshakeRejection): void {
@@ -266,10 +299,10 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     this.#sender.closeConnection(number);
   }
 
-  #open(number: number, response: Uint8Array): void {
+  #open(number: number, transport: ClientTransport, response: Uint8Array): void {
     const evict = () => socket.closeWithError(closeCodes.tryLater, 'overloaded');
     const assembler = new MessageAssembler(this.#ports.messageSizeMax, this.#fragmentMemory, evict);
-    const socket: NativeSocket = new NativeSocket(number, assembler, this.#socketPorts);
+    const socket: NativeSocket = new NativeSocket(number, transport, assembler, this.#socketPorts);
     const events = this.#ports.open(socket);
     if (events === undefined) {
       this.#sender.abort(number);
@@ -311,6 +344,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   }
 
   drained(number: number, bufferedSize: number): void {
+    this.#passthroughs.get(number)?.onBuffered(bufferedSize);
     const socket = this.#sockets.get(number);
     if (socket === undefined || socket.bufferedTick === this.#tickCount) return;
     const hasMore = bufferedSize > socket.bufferedSize();
@@ -337,13 +371,16 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     this.#scheduleTick();
   }
 
-  /** The client half-closed without a Close frame, so abort the connection. */
+  /** A WebSocket client that half-closes has sent no Close frame, so its connection is aborted. */
   ended(number: number): void {
+    this.#passthroughs.get(number)?.onEnded();
     if (this.#sockets.get(number)?.events !== undefined) this.#sender.abort(number);
   }
 
   closed(number: number, code: CloseCode, _errno: number, _first: string | undefined, _partial: PartialFrame | undefined): void {
     this.#awaitingHandshake.delete(number);
+    this.#passthroughs.get(number)?.onClosed();
+    this.#passthroughs.delete(number);
     const socket = this.#sockets.get(number);
     this.#sockets.delete(number);
     if (code === 'slow-frame') this.#guard(() => socket?.events?.onTransportClose?.(closeCodes.tryLater));
@@ -352,6 +389,11 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   }
 
   rejected(_listener: number, code: RejectCode, errno: number): void {
+    if (code === 'tls-handshake' || code === 'tls-timeout') {
+      this.#ports.countRejection(code);
+      logHandshakeFailure(this.#net, this.#options.log, 'gateway');
+      return;
+    }
     const rejection: Rejection =
       code === 'io'
         ? { by: 'io', reason: `the system is out of resources (errno ${errno})`, address: undefined }
@@ -388,7 +430,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   onTime(nowMs: number): void {
     this.#nowMs = nowMs;
     this.#relay.sweep(nowMs);
-    for (const [number, sinceMs] of this.#awaitingHandshake) if (nowMs - sinceMs > handshakeMsMax) this.#sender.abort(number);
+    for (const [number, { sinceMs }] of this.#awaitingHandshake) if (nowMs - sinceMs > handshakeMsMax) this.#sender.abort(number);
     for (const socket of this.#sockets.values()) {
       // The connection has been closing for a while, and the client has not read the final messages.
       if (socket.events === undefined && ++socket.sweeps > sweepsMax) this.#sender.abort(socket.number);

@@ -1,4 +1,5 @@
 import { assert } from '../../../model/assert.js';
+import type { ClientTransport } from '../../../model/listeners.js';
 import { smallInteger } from '../../../model/small-integer.js';
 import type { SlowPathState } from '../../../native/net-abi.js';
 import { closePayload, frameHeader, opcodes } from '../../../wire/websocket/frames.js';
@@ -30,6 +31,7 @@ export interface SocketFastPathPorts {
 /** One WebSocket connection on a native socket. */
 export class NativeSocket implements Socket, ConnectionFastPath {
   readonly number: number;
+  readonly transport: ClientTransport;
   readonly assembler: MessageAssembler;
   readonly #sender: Sender;
   /** `undefined` once either side has closed the connection. */
@@ -60,11 +62,12 @@ export class NativeSocket implements Socket, ConnectionFastPath {
 
   readonly #ports: SocketPorts;
 
-  constructor(number: number, assembler: MessageAssembler, ports: SocketPorts) {
+  constructor(number: number, transport: ClientTransport, assembler: MessageAssembler, ports: SocketPorts) {
     const { sender, closingBudget, allowsZeroCopy, fastPath } = ports;
     this.#ports = ports;
     this.#fastPath = fastPath;
     this.number = number;
+    this.transport = transport;
     this.#allowsZeroCopy = allowsZeroCopy;
     this.#closingBudget = closingBudget;
     this.assembler = assembler;

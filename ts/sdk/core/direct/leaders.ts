@@ -47,9 +47,9 @@ export class Leaders {
     return known.partitions[partition]?.leaderId ?? 0;
   }
 
-  /** The advertised address of a running node's gateway. */
+  /** The advertised address of a running node's gateway. A node has none for this client if only one of them uses TLS. */
   gatewayOf(nodeId: number): string | undefined {
-    return this.#gateways.get(nodeId);
+    return this.#gateways.get(nodeId) || undefined;
   }
 
   noteLeaderEpoch(topic: string, partition: number, leaderEpoch: number): void {

@@ -1,0 +1,183 @@
+//! TLS listeners, and connections whose input is passed through. The sockets are simulated.
+
+use super::harness::frame;
+use crate::io::socket::sim::{SimPeer, SimSockets};
+use crate::io::socket::tls::test_client::{credentials, TlsClient};
+use crate::io::socket::tls::{ClientAuth, TlsSockets};
+use crate::io::AlignedBuffer;
+use crate::net::handshakes::{EVICTABLE_AFTER_MS, PENDING_MAX, STEPS_MAX};
+use crate::net::{Framing, Net, NetEvent, NetSettings, RejectReason, TlsListener};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+const POOL_SIZE: usize = 1 << 20;
+const TIMEOUT_MS: u64 = 5000;
+
+struct Fixture {
+    sim: SimSockets,
+    net: Net<TlsSockets>,
+    pool: AlignedBuffer,
+    address: SocketAddr,
+    now_ms: u64,
+    events: Vec<NetEvent>,
+}
+
+impl Fixture {
+    fn new(framing: Framing, client_auth: ClientAuth) -> Self {
+        let (sim, pool) = (SimSockets::seeded(1), AlignedBuffer::new(POOL_SIZE));
+        let settings = NetSettings { framing, handshake_ms: TIMEOUT_MS, ..NetSettings::default() };
+        let sockets = TlsSockets::over(Box::new(sim.clone()));
+        let mut net = Net::new(sockets, settings, pool.io_slice(0, POOL_SIZE), Arc::default()).unwrap();
+        let tls = TlsListener { credentials: credentials(), client_auth };
+        let (_, address) = net.listen_tls(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), false, tls).unwrap();
+        Self { sim, net, pool, address, now_ms: 0, events: Vec::new() }
+    }
+
+    fn kafka() -> Self {
+        Self::new(Framing::Kafka, ClientAuth::None)
+    }
+
+    fn connect(&self) -> SimPeer {
+        self.sim.connect(self.address, Ipv4Addr::LOCALHOST)
+    }
+
+    /// Runs enough ticks for everything written to arrive, and takes the events.
+    fn settle(&mut self) -> Vec<NetEvent> {
+        (0..64).for_each(|_| self.tick());
+        std::mem::take(&mut self.events)
+    }
+
+    fn tick(&mut self) {
+        self.net.tick(self.now_ms, 1000, &mut self.events);
+    }
+
+    /// Runs a handshake up to the client's last records, which are not written yet.
+    fn greet(&mut self, peer: &SimPeer) -> TlsClient {
+        let mut client = TlsClient::new();
+        peer.write(&client.records());
+        assert_eq!(self.settle(), []);
+        client.open(&peer.read(usize::MAX));
+        client
+    }
+
+    fn failure(&mut self) -> Option<String> {
+        self.net.take_handshake_failure().map(|(_, reason)| reason)
+    }
+
+    fn bytes_of(&self, event: NetEvent) -> &[u8] {
+        let NetEvent::Frame { position, size, .. } = event else { panic!("{event:?} is not a frame") };
+        &self.pool.bytes()[position..position + size]
+    }
+}
+
+fn rejected(reason: RejectReason) -> NetEvent {
+    NetEvent::Rejected { listener: 0, reason }
+}
+
+#[test]
+fn a_connection_is_accepted_after_its_handshake_and_before_a_request_that_arrives_with_it() {
+    let mut fixture = Fixture::kafka();
+    let peer = fixture.connect();
+    let mut client = fixture.greet(&peer);
+    peer.write(&[client.records(), client.seal(&frame(b"request"))].concat());
+    let [NetEvent::Accepted { connection, .. }, request] = fixture.settle()[..] else { panic!("unexpected events") };
+    assert_eq!(fixture.bytes_of(request), b"request");
+    assert_eq!(fixture.net.peer_certificate(connection), None);
+    fixture.now_ms += TIMEOUT_MS;
+    assert_eq!(fixture.settle(), []);
+}
+
+#[test]
+fn a_client_without_a_required_certificate_gets_an_alert_and_its_request_is_never_delivered() {
+    let mut fixture = Fixture::new(Framing::Kafka, ClientAuth::Required);
+    let peer = fixture.connect();
+    let mut client = fixture.greet(&peer);
+    peer.write(&[client.records(), client.seal(&frame(b"request"))].concat());
+    assert_eq!(fixture.settle(), [rejected(RejectReason::TlsHandshake)]);
+    assert_eq!(fixture.failure().unwrap(), "the peer presented no certificate, and one is required");
+    assert!(!peer.read(usize::MAX).is_empty() && peer.has_ended());
+    assert_eq!(fixture.net.connections_count(), 1, "it lingers, so that no reset overtakes the alert");
+    peer.shutdown_write();
+    assert_eq!(fixture.settle(), []);
+    assert_eq!(fixture.net.connections_count(), 0);
+}
+
+#[test]
+fn a_plaintext_request_is_rejected_and_a_health_check_is_not_reported() {
+    let mut fixture = Fixture::kafka();
+    fixture.connect().write(&frame(b"request"));
+    fixture.connect().shutdown_write();
+    assert_eq!(fixture.settle(), [rejected(RejectReason::TlsHandshake)]);
+    assert_eq!((fixture.failure().as_deref(), fixture.failure()), (Some("the peer is not using TLS"), None));
+}
+
+#[test]
+fn a_handshake_times_out_even_if_bytes_keep_arriving() {
+    let mut fixture = Fixture::kafka();
+    let (peer, hello) = (fixture.connect(), TlsClient::new().records());
+    for byte in &hello[..10] {
+        peer.write(&[*byte]);
+        assert_eq!(fixture.settle(), []);
+        fixture.now_ms += TIMEOUT_MS / 10;
+    }
+    assert_eq!(fixture.net.deadline_ms(), Some(TIMEOUT_MS));
+    assert_eq!(fixture.settle(), [rejected(RejectReason::TlsTimeout)]);
+    assert_eq!((fixture.net.connections_count(), fixture.sim.open_count()), (0, 0));
+}
+
+#[test]
+fn silent_connections_are_bounded_and_give_way_to_a_waiting_client() {
+    let mut fixture = Fixture::kafka();
+    let silent: Vec<_> = (0..PENDING_MAX).map(|_| fixture.connect()).collect();
+    let _waiting = fixture.connect();
+    assert_eq!(fixture.settle(), []);
+    assert_eq!(fixture.net.connections_count(), PENDING_MAX);
+    fixture.now_ms = EVICTABLE_AFTER_MS;
+    assert_eq!(fixture.settle(), [rejected(RejectReason::TlsTimeout)]);
+    assert_eq!(fixture.net.connections_count(), PENDING_MAX);
+    assert!(silent[0].has_ended() && !silent[1].has_ended());
+}
+
+#[test]
+fn one_tick_signs_only_a_few_handshakes() {
+    let mut fixture = Fixture::kafka();
+    let mut peers: Vec<_> = (0..10 * STEPS_MAX).map(|_| fixture.connect()).collect();
+    peers.iter().for_each(|peer| peer.write(&TlsClient::new().records()));
+    for _ in 0..1000 {
+        let count = peers.len();
+        fixture.tick();
+        peers.retain(|peer| peer.read(usize::MAX).is_empty());
+        assert!(count - peers.len() <= STEPS_MAX);
+    }
+    assert!(peers.is_empty());
+}
+
+#[test]
+fn a_drain_closes_pending_handshakes_without_an_event() {
+    let mut fixture = Fixture::kafka();
+    let peer = fixture.connect();
+    fixture.greet(&peer);
+    fixture.net.drain();
+    assert_eq!((fixture.settle(), fixture.net.connections_count()), (Vec::new(), 0));
+}
+
+#[test]
+fn passed_through_bytes_arrive_one_part_at_a_time_and_eof_leaves_the_connection_open() {
+    let mut fixture = Fixture::new(Framing::WebSocket, ClientAuth::None);
+    let peer = fixture.connect();
+    let mut client = fixture.greet(&peer);
+    let body: Vec<u8> = (0..100_000_u32).map(|at| (at ^ at >> 8) as u8).collect();
+    let request = [b"POST / HTTP/1.1\r\n\r\n", &body[..]].concat();
+    peer.write(&[client.records(), client.seal(&request), client.seal_end()].concat());
+    let (mut events, mut received) = (fixture.settle().split_off(1), Vec::<u8>::new());
+    while let [event @ NetEvent::Frame { connection, buffer_id, .. }] = events[..] {
+        received.extend(fixture.bytes_of(event));
+        fixture.net.pass_through(connection);
+        fixture.net.release(buffer_id);
+        fixture.net.complete_frame(connection);
+        events = fixture.settle();
+    }
+    assert!(received == request);
+    assert!(matches!(events[..], [NetEvent::PeerShutdown { .. }]), "{events:?}");
+    assert_eq!(fixture.net.connections_count(), 1);
+}

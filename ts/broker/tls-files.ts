@@ -1,0 +1,156 @@
+import { X509Certificate } from 'node:crypto';
+import { readFile, stat } from 'node:fs/promises';
+import { isIP } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
+import type { Logger } from 'pino';
+import type { BrokerConfig } from '../model/broker-config.js';
+import { usesTls } from '../model/listeners.js';
+import type { Clock } from '../model/ports.js';
+import { failed, ok, type Result } from '../model/result.js';
+import { createTlsCredentials, type PemFiles, type TlsCredentials } from '../native/tls.js';
+import type { TlsStatus } from './threads/messages.js';
+
+const checkIntervalMs = 1000;
+/** Changed files are used only if they are still the same after this long, because a half-written bundle can be valid. */
+const settleMs = 100;
+const fileSizeMax = 4 << 20;
+
+export interface TlsFilesPorts {
+  readonly clock: Clock;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
+}
+
+/**
+ * Loads the node's PEM files, and reloads them when their contents change. New connections on all threads then use the new
+ * credentials, and established ones continue. The files are polled, because a watch misses the directory swaps of Kubernetes
+ * and of most renewal tools. Runs on the cluster thread.
+ */
+export class TlsFiles {
+  readonly #config: BrokerConfig;
+  readonly #ports: TlsFilesPorts;
+  readonly #credentials: TlsCredentials;
+  /** The contents that are in use. */
+  #files: PemFiles;
+  /** The result of the latest read, and whether it still has to be acted on. */
+  #seen: Result<PemFiles, string>;
+  #isSettling = false;
+  #hasReloadFailed = false;
+  #cancelTimer: (() => void) | undefined;
+
+  private constructor(config: BrokerConfig, ports: TlsFilesPorts, credentials: TlsCredentials, files: PemFiles) {
+    this.#config = config;
+    this.#ports = ports;
+    this.#credentials = credentials;
+    this.#files = files;
+    this.#seen = ok(files);
+  }
+
+  /** Returns `undefined` if no certificate is configured, and an error message if the files are unusable. */
+  static async load(config: BrokerConfig, ports: TlsFilesPorts): Promise<Result<TlsFiles | undefined, string>> {
+    if (config['ssl.certificate.location'] === undefined) return ok(undefined);
+    const files = await readFiles(config);
+    if (!files.ok) return files;
+    const credentials = createTlsCredentials(files.value, config['ssl.enabled.protocols'] !== 'TLSv1.3');
+    if (!credentials.ok)
+      return failed(`cannot use ${[...new Set(pathsOf(config))].filter(Boolean).join(', ')}: ${credentials.error}`);
+    return ok(new TlsFiles(config, ports, credentials.value, files.value));
+  }
+
+  /** Identifies the credentials in the native sockets of every thread. It stays the same across reloads. */
+  get credentialsId(): number {
+    return this.#credentials.id;
+  }
+
+  /** Starts checking the files. Calls `onStatus` now and after every attempt to reload. */
+  start(advertisedHosts: readonly string[], onStatus: (status: TlsStatus) => void): void {
+    const report = () => {
+      const certificate = parseCertificate(this.#files);
+      if (!this.#hasReloadFailed && certificate !== undefined) this.#logCertificate(certificate, advertisedHosts);
+      onStatus({ expiresAtMs: Date.parse(certificate?.validTo ?? '') || 0, hasReloadFailed: this.#hasReloadFailed });
+    };
+    const check = async () => {
+      const files = await readFiles(this.#config);
+      if (this.#cancelTimer === undefined) return;
+      if (this.#onRead(files)) report();
+      schedule();
+    };
+    const schedule = () => {
+      this.#cancelTimer = this.#ports.clock.after(this.#isSettling ? settleMs : checkIntervalMs, () => void check());
+    };
+    report();
+    schedule();
+  }
+
+  stop(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+  }
+
+  /** Returns whether it has attempted a reload. */
+  #onRead(files: Result<PemFiles, string>): boolean {
+    const wasSettling = this.#isSettling;
+    this.#isSettling = !isDeepStrictEqual(files, this.#seen);
+    this.#seen = files;
+    if (this.#isSettling || !wasSettling) return false;
+    const problem = files.ok ? (this.#credentials.reload(files.value) ?? undefined) : files.error;
+    this.#hasReloadFailed = problem !== undefined;
+    if (files.ok && problem === undefined) this.#files = files.value;
+    else this.#ports.log.warn({ problem }, 'could not reload the TLS files; the previous certificate stays in use');
+    return true;
+  }
+
+  #logCertificate(certificate: X509Certificate, advertisedHosts: readonly string[]): void {
+    const { log } = this.#ports;
+    const { subjectAltName: names, serialNumber, validFrom, validTo } = certificate;
+    log.info({ names, serialNumber, validTo }, 'TLS certificate loaded');
+    if (Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo))
+      log.warn({ validFrom, validTo }, 'the TLS certificate is not valid at this time, so clients will reject it');
+    const missing = advertisedHosts.filter((host) => !(isIP(host) > 0 ? certificate.checkIP(host) : certificate.checkHost(host)));
+    if (missing.length > 0)
+      log.warn({ missing, names }, 'the TLS certificate does not list every advertised address, so clients may reject it');
+  }
+}
+
+/** The hosts that clients of the TLS listeners are told to connect to. `config` has the bound addresses. */
+export function advertisedTlsHosts(config: BrokerConfig): readonly string[] {
+  const advertised = [...(config['kafka-advertised'] ?? []), ...(config['gateway-advertised'] ?? [])];
+  return [...new Set(advertised.filter(({ protocol }) => protocol && usesTls(protocol)).map(({ host }) => host))];
+}
+
+function pathsOf(config: BrokerConfig) {
+  const certificates = config['ssl.certificate.location'] ?? '';
+  return [certificates, config['ssl.key.location'] ?? certificates, config['ssl.ca.location']] as const;
+}
+
+async function readFiles(config: BrokerConfig): Promise<Result<PemFiles, string>> {
+  const [certificatesPath, keyPath, authoritiesPath] = pathsOf(config);
+  try {
+    const certificates = await readPem('ssl.certificate.location', certificatesPath);
+    const key = await readPem('ssl.key.location', keyPath);
+    if (authoritiesPath === undefined) return ok({ certificates, key });
+    return ok({ certificates, key, authorities: await readPem('ssl.ca.location', authoritiesPath) });
+  } catch (error) {
+    return failed((error as Error).message);
+  }
+}
+
+async function readPem(setting: string, path: string): Promise<string> {
+  // The value must not reach a message if it is the key itself.
+  if (path.includes('-----BEGIN')) throw new Error(`${setting} must be the path of a PEM file, not its contents`);
+  try {
+    const stats = await stat(path);
+    if (!stats.isFile() || stats.size > fileSizeMax) throw new Error(`${path} is not a regular file of at most 4 MiB`);
+    return await readFile(path, 'latin1');
+  } catch (error) {
+    throw new Error(`cannot read ${setting}: ${(error as Error).message}`);
+  }
+}
+
+/** Only for log lines and metrics. Native code has accepted the certificate, but OpenSSL may still reject it. */
+function parseCertificate({ certificates }: PemFiles): X509Certificate | undefined {
+  try {
+    return new X509Certificate(certificates);
+  } catch {
+    return undefined;
+  }
+}

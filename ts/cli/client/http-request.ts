@@ -1,0 +1,14 @@
+import { type ClientRequest, request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import { formatAddress } from '../../model/quantities.js';
+import type { GatewayAddress } from './bootstrap.js';
+
+/** Starts a request to a gateway on a connection of its own, with TLS if the address has it. */
+export function requestGateway(
+  { host, port, ssl }: GatewayAddress,
+  options: Omit<RequestOptions, 'headers'> & { readonly headers?: Readonly<Record<string, string>> },
+  onResponse: (response: IncomingMessage) => void,
+): ClientRequest {
+  const headers = { ...options.headers, host: formatAddress({ host, port }) };
+  return (ssl === undefined ? httpRequest : httpsRequest)({ ...options, ...ssl, host, port, headers, agent: false }, onResponse);
+}

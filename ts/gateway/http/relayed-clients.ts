@@ -1,0 +1,41 @@
+// Tells the HTTP server which client is behind a relayed connection (docs/decisions/0080-tls.md).
+//
+// The relay starts each connection with a PROXY protocol header, which is the only per-connection state that uWebSockets.js
+// reveals for a Unix socket. That library also accepts such a header from the client, in front of a later request, so the
+// header must not hold the client's address. It holds a random token in its place. A client never sees a token, so a header
+// of its own only makes its connection unknown, and the server closes it.
+
+import { randomBytes } from 'node:crypto';
+import type { ClientTransport } from '../../model/listeners.js';
+
+/** The signature, version 2 with the PROXY command, TCP over IPv6, and the 36 bytes of two addresses and two ports. */
+const headerStart = Buffer.from('0d0a0d0a000d0a515549540a21210024', 'hex');
+const tokenSize = 16;
+export const relayHeaderSize = headerStart.length + 36;
+
+/** The token is the header's source address. */
+export function tokenIn(header: Uint8Array): Uint8Array {
+  return header.subarray(headerStart.length, headerStart.length + tokenSize);
+}
+
+/** The clients of one thread's relayed connections. */
+export class RelayedClients {
+  readonly #byToken = new Map<string, ClientTransport>();
+
+  /** Returns the header that starts the client's relayed connection. Pass it to `remove` when that connection closes. */
+  add(transport: ClientTransport): Uint8Array {
+    const header = Buffer.concat([headerStart, randomBytes(tokenSize)], relayHeaderSize);
+    this.#byToken.set(keyOf(tokenIn(header)), transport);
+    return header;
+  }
+
+  remove(header: Uint8Array): void {
+    this.#byToken.delete(keyOf(tokenIn(header)));
+  }
+
+  find(token: Uint8Array): ClientTransport | undefined {
+    return this.#byToken.get(keyOf(token));
+  }
+}
+
+const keyOf = (token: Uint8Array) => Buffer.from(token).toString('latin1');
