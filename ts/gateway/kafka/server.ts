@@ -291,6 +291,11 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const { protocol, advertised } = config;
     const index = this.#ports.listeners.slice(0, listener).filter((earlier) => earlier.protocol === protocol).length;
     const transport = transportOf(net, number, usesTls(protocol));
+    count.opened();
+    if (transport === undefined) {
+      net.abort(number);
+      return;
+    }
     const identity = this.#identityOf(number, protocol, transport);
     const sequenceGuard = new ProducerSequenceGuard(clock, (isBroken) =>
       isBroken ? this.fastPath?.forceSlowPath(number) : this.fastPath?.admit(number),
@@ -308,7 +313,6 @@ export class KafkaServer implements NetEvents, TrafficSource {
       sequenceGuard,
     };
     this.#connections.set(number, new KafkaConnection(number, context, this.#requestMemory.open(), this.#connectionPorts));
-    count.opened();
     identity.open();
   }
 

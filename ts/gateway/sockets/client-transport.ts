@@ -3,11 +3,19 @@ import type { DebugLog } from '../../model/ports.js';
 import type { Net } from '../../native/net.js';
 import { describeCertificate } from '../../wire/certificate.js';
 
-/** Describes a connection on native sockets. The host is empty if the connection has already closed. */
-export function transportOf(net: Net, connection: number, isTls: boolean): ClientTransport {
-  const host = (net.peer(connection) ?? '').replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
+/**
+ * Describes a connection that has just been accepted. Returns `undefined` if it has already closed, or its certificate cannot be
+ * read. The caller must then abort it and drop its frames: a client can send a request and close within one tick, and would
+ * otherwise be served without the address and certificate that its ACLs depend on.
+ */
+export function transportOf(net: Net, connection: number, isTls: boolean): ClientTransport | undefined {
+  const host = net
+    .peer(connection)
+    ?.replace(/:\d+$/, '')
+    .replace(/^\[(.*)\]$/, '$1');
   const der = isTls ? net.peerCertificate(connection) : undefined;
-  return { host, isTls, certificate: der && describeCertificate(der) };
+  const certificate = der && describeCertificate(der);
+  return host === undefined || (der !== undefined && certificate === undefined) ? undefined : { host, isTls, certificate };
 }
 
 /**

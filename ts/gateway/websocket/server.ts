@@ -100,12 +100,17 @@ class UwsSocket implements Socket {
   }
 }
 
-/** The client's IP address in the form that the native sockets use. The library writes IPv6 addresses in full. */
-function hostOf(response: uws.HttpResponse): string {
+/** Returns `undefined` if the client has reset the connection, after which the kernel no longer reports its address. */
+function directTransportOf(response: uws.HttpResponse): ClientTransport | undefined {
   const bytes = Buffer.from(response.getRemoteAddress());
-  const isIpv4 = bytes.length === 4 || bytes.toString('hex').startsWith(mappedIpv4Prefix);
-  if (isIpv4 || bytes.length === 0) return bytes.subarray(-4).join('.');
-  return new URL(`http://[${Buffer.from(response.getRemoteAddressAsText())}]`).hostname.slice(1, -1);
+  return bytes.length === 0 ? undefined : { host: formatIp(bytes), isTls: false, certificate: undefined };
+}
+
+/** Writes an address as the native sockets do. The library's own text has every IPv6 digit, also for IPv4 clients. */
+function formatIp(bytes: Buffer): string {
+  const hex = bytes.toString('hex');
+  if (bytes.length === 4 || hex.startsWith(mappedIpv4Prefix)) return bytes.subarray(-4).join('.');
+  return new URL(`http://[${hex.replace(/.{4}(?!$)/g, '$&:')}]`).hostname.slice(1, -1);
 }
 
 const mappedIpv4Prefix = '00000000000000000000ffff';
@@ -156,7 +161,7 @@ export class UwsServer implements WebSocketListener {
     this.#guard(() => {
       const transport = this.#relay
         ? this.#relay.clients.find(new Uint8Array(response.getProxiedRemoteAddress()))
-        : { host: hostOf(response), isTls: false, certificate: undefined };
+        : directTransportOf(response);
       if (transport === undefined) response.close();
       else serve(transport);
     });

@@ -252,7 +252,9 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
 
   accepted(number: number, listener: number): void {
     const isTls = usesTls(this.#ports.listeners[listener]?.protocol ?? 'http');
-    this.#awaitingHandshake.set(number, { sinceMs: this.#nowMs, transport: transportOf(this.#net, number, isTls) });
+    const transport = transportOf(this.#net, number, isTls);
+    if (transport === undefined) this.#sender.abort(number);
+    else this.#awaitingHandshake.set(number, { sinceMs: this.#nowMs, transport });
   }
 
   frame(number: number, bufferId: number, memory: Uint8Array, position: number, size: number, head: number): void {
