@@ -2,6 +2,7 @@ import { generateKeyPairSync, type KeyObject, randomBytes, sign, X509Certificate
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 import { join } from 'node:path';
+import { der, derTrue, oid, sequence, time } from '../../ts/security/der.js';
 
 // Generates X.509 certificates for tests, including expired ones and ones with any subject.
 
@@ -35,22 +36,7 @@ const attributeTypes = {
 
 const dayMs = 86_400_000;
 
-function der(tag: number, ...parts: readonly (Uint8Array | string)[]): Buffer {
-  const content = Buffer.concat(parts.map((part) => Buffer.from(part)));
-  const { length } = content;
-  const size = length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
-  return Buffer.concat([Buffer.of(tag, ...size), content]);
-}
-
-const sequence = (...parts: readonly Uint8Array[]) => der(0x30, ...parts);
-const oid = (hex: string) => der(0x06, Buffer.from(hex, 'hex'));
-const derTrue = der(0x01, Buffer.of(0xff));
 const ecdsaWithSha256 = sequence(oid('2a8648ce3d040302'));
-
-function time(timeMs: number): Buffer {
-  const text = new Date(timeMs).toISOString().replace(/[-:T]|\.\d+/g, '');
-  return text < '2050' ? der(0x17, text.slice(2)) : der(0x18, text);
-}
 
 function nameOf(subject: NonNullable<IssueOptions['subject']>): Buffer {
   const names = typeof subject === 'string' ? [[['CN', subject] as const]] : subject;

@@ -40,7 +40,8 @@ const severalShards = { '--shards': '3' };
  * @param {ProcessOptions} [processOptions]
  */
 function spawnNode(data, options, { filesMax, choosesShards = false } = {}) {
-  const defaults = choosesShards ? anyPorts : { ...anyPorts, ...severalShards };
+  // A config file has its own addresses.
+  const defaults = { ...(!options.includes('--config') && anyPorts), ...(!choosesShards && severalShards) };
   const added = Object.entries(defaults).flatMap(([name, value]) => (options.includes(name) ? [] : [name, value]));
   const args = [main, 'start', '--data', data, ...added, ...options];
   const limit = filesMax === undefined ? '' : `ulimit -n ${filesMax}; `;

@@ -10,6 +10,8 @@ interface CommandEntry {
 /** All commands, in the order that `millrace --help` lists them. */
 export const registry: readonly CommandEntry[] = [
   { commandName: 'start', load: () => import('./commands/start.js') },
+  { commandName: 'init', load: () => import('./commands/init.js') },
+  { commandName: 'certificate renew', load: () => import('./commands/certificate-renew.js') },
   { commandName: 'topic create', load: () => import('./commands/topic-create.js') },
   { commandName: 'topic list', load: () => import('./commands/topic-list.js') },
   { commandName: 'topic describe', load: () => import('./commands/topic-describe.js') },

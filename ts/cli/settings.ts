@@ -1,9 +1,12 @@
 import { readFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import type { BrokerConfig } from '../model/broker-config.js';
 import { readBrokerConfig, type SettingSources } from '../model/broker-config-reader.js';
 import { UsageError } from './usage-error.js';
 
 export const configFile = 'millrace.config.json';
+/** At the start of a value in the config file, this stands for the file's directory, so that the directory can be moved. */
+export const configDirectoryVariable = '$CONFIG_DIR';
 
 /**
  * The sources of node settings other than flags: the environment and the config file. A file that is named explicitly must
@@ -18,6 +21,11 @@ export function readSettings(sources: SettingSources): BrokerConfig {
   const config = readBrokerConfig(sources);
   if (!config.ok) throw new UsageError(config.error);
   return config.value;
+}
+
+/** The settings of another node, which this process's environment must not override. */
+export function settingsInFile(path: string): BrokerConfig {
+  return readSettings({ ...settingSources(path), environment: {} });
 }
 
 /** Resolves the data directory for an offline command. Defaults to the one that `millrace start` would use here. */
@@ -37,8 +45,12 @@ function readConfigFile(explicitPath: string | undefined) {
     if (explicitPath === undefined && (error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw new UsageError(`cannot read ${name}: ${(error as Error).message}`);
   }
+  const expand = (_: string, value: unknown) =>
+    typeof value === 'string' && value.startsWith(`${configDirectoryVariable}/`)
+      ? resolve(dirname(name)) + value.slice(configDirectoryVariable.length)
+      : value;
   try {
-    return { name, content: JSON.parse(text) as unknown };
+    return { name, content: JSON.parse(text, expand) as unknown };
   } catch (error) {
     throw new UsageError(`${name} is not valid JSON: ${(error as Error).message}`);
   }

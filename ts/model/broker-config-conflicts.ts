@@ -3,7 +3,7 @@
 import type { BrokerConfig, BrokerSettingName } from './broker-config.js';
 import { groupConfigSettingsConflict } from './group-config.js';
 import { formatListener } from './listeners.js';
-import { type Address, formatAddress, isWildcard } from './quantities.js';
+import { type Address, formatAddress, isLoopback, isWildcard } from './quantities.js';
 import { loginConflict } from './security/login-config.js';
 import { parseSuperUsers } from './security/principal.js';
 import { tlsConflict } from './tls-config.js';
@@ -89,8 +89,4 @@ function wildcardConflict(setting: BrokerSettingName, addresses: readonly Addres
   const wildcard = addresses.find(isWildcard);
   if (wildcard === undefined) return undefined;
   return `${setting} contains the wildcard address ${formatAddress(wildcard)}, which clients cannot connect to: use an address of this host`;
-}
-
-function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host);
 }

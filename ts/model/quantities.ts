@@ -41,3 +41,13 @@ export function formatAddress({ host, port }: Address): string {
 export function isWildcard({ host }: Pick<Address, 'host'>): boolean {
   return host === '0.0.0.0' || host === '::';
 }
+
+export function isLoopback(host: string): boolean {
+  return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host);
+}
+
+/** Whether the text is a DNS name, without a wildcard or a final dot. */
+export function isHostName(text: string): boolean {
+  const labels = text.split('.');
+  return text.length <= 253 && labels.every((label) => /^\w([\w-]{0,61}\w)?$/.test(label)) && /\D/.test(labels.at(-1) ?? '');
+}

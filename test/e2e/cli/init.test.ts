@@ -1,0 +1,88 @@
+import { X509Certificate } from 'node:crypto';
+import { existsSync, readdirSync, readFileSync, renameSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
+import { reserveHost } from '../../support/cluster-process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll } from '../../support/node-process.mjs';
+import { adminOf, connectAsAdmin, initSecure, millrace, startInitialized } from '../../support/security/init.js';
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+let root: string;
+let printed: string;
+const at = (...names: readonly string[]) => join(root, ...names);
+const read = (...names: readonly string[]) => readFileSync(at(...names), 'utf8');
+const settingsOf = (name: string): unknown => JSON.parse(read(name, 'millrace.config.json'));
+const certificateOf = (...names: readonly string[]) => new X509Certificate(read(...names));
+const quorum = '1@127.0.0.1:7001,2@127.0.0.2:7002,3@127.0.0.3:7003';
+
+beforeAll(async () => {
+  root = await newDirectory();
+  printed = await initSecure(at('first'), '--quorum', quorum);
+});
+
+test('a node starts from the directory after it has been moved, and the admin can log in', async () => {
+  const host = await reserveHost();
+  await initSecure(at('before'), '--host', host, '--kafka-port', '19101', '--gateway-port', '19201');
+  renameSync(at('before'), at('moved'));
+  const node = await startInitialized(at('moved'), '--shards', '1');
+  expect(node.url).toBe(`https://${host}:19201`);
+  const admin = await connectAsAdmin(node, at('moved'));
+  expect((await admin.request(metadata, 9, { topics: [] })).brokers).toMatchObject([{ host, port: 19101 }]);
+  admin.close();
+  expect(node.log.filter((line) => /"level":(40|"warn")/.test(line) && /TLS|certificate/.test(line))).toEqual([]);
+});
+
+test('only ca.pem is readable by other users, and only the admin files hold the password', () => {
+  const names = readdirSync(at('first'));
+  expect(['.', ...names].filter((name) => (statSync(at('first', name)).mode & 0o077) !== 0)).toEqual(['ca.pem']);
+  const { secret } = adminOf(at('first'));
+  expect(secret).toMatch(/^[0-9a-f]{32}$/);
+  expect(printed).not.toContain(secret);
+  const holders = names.filter((name) => name !== 'data' && read('first', name).includes(secret));
+  expect(holders).toEqual(['admin.env', 'admin.kcat.conf', 'admin.properties']);
+  expect(read('first', 'ca.pem')).not.toContain('KEY');
+});
+
+test("a further node votes or joins, and gets neither the authority's key nor the admin's password", async () => {
+  await initSecure(at('voter'), '--from', at('first'), '--node-id', '2');
+  expect(settingsOf('voter')).toMatchObject({ quorum, peer: '127.0.0.2:7002', kafka: 'SASL_SSL://127.0.0.2:9092' });
+  await initSecure(at('learner'), '--from', at('first'), '--node-id', '4');
+  expect(settingsOf('learner')).toMatchObject({ join: '127.0.0.1:7001', peer: '127.0.0.1:9192', 'super.users': 'User:admin' });
+  expect(readdirSync(at('voter'))).toEqual(['ca.pem', 'data', 'millrace.config.json', 'node.pem', 'peer.pem']);
+  expect(certificateOf('voter', 'peer.pem').verify(certificateOf('first', 'ca.pem').publicKey)).toBe(true);
+});
+
+test('a renewal replaces the keys, keeps the hosts and adds new ones', async () => {
+  await initSecure(at('renewed'), '--host', '127.0.0.9');
+  const before = certificateOf('renewed', 'node.pem');
+  await millrace('certificate', 'renew', '--dir', at('renewed'), '--host', 'new.example,2001:db8::a:1.2.3.4');
+  const after = certificateOf('renewed', 'node.pem');
+  expect(after.publicKey.equals(before.publicKey)).toBe(false);
+  expect(after.subjectAltName).toBe(`${before.subjectAltName}, DNS:new.example, IP Address:2001:DB8:0:0:0:A:102:304`);
+  await expect(millrace('certificate', 'renew', '--dir', at('renewed'), '--from', at('first'))).rejects.toThrow(
+    'lacks this authority',
+  );
+});
+
+test('a second init leaves the first one’s files alone', async () => {
+  const key = read('first', 'ca.key');
+  await expect(initSecure(at('first'))).rejects.toThrow('already exists');
+  expect(read('first', 'ca.key')).toBe(key);
+});
+
+test.each([
+  [['--host', '0.0.0.0'], /not a host name or IP address/],
+  [['--host', '*.example'], /not a host name or IP address/],
+  [['--quorum', '2@127.0.0.1:1'], /quorum must include this node/],
+  [['--join', '127.0.0.1:1'], /--join requires --from/],
+  [['--from', 'first'], /choose another --node-id/],
+  [['--from', 'nowhere', '--node-id', '2'], /has no ca.key/],
+])('init rejects %s and writes nothing', async (options, message) => {
+  const args = options.map((text, index) => (options[index - 1] === '--from' ? at(text) : text));
+  await expect(initSecure(at('rejected'), ...args)).rejects.toThrow(message);
+  expect(existsSync(at('rejected'))).toBe(false);
+});

@@ -1,0 +1,40 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { runCommandLine } from '../../../ts/cli/run.js';
+import { authenticate } from '../kafka/sasl.js';
+import { KafkaSocket } from '../kafka/socket.js';
+import { type RunningNode, startNode } from '../node-process.mjs';
+import { connectWithTls } from '../tls-clients.js';
+
+/** Runs a command in this process. Resolves with its output, or rejects with its error message. */
+export async function millrace(...args: readonly string[]): Promise<string> {
+  let output = '';
+  const write = (text: string) => {
+    output += text;
+  };
+  const ignore = () => undefined;
+  const terminal = { out: write, error: write, bytes: ignore, onInterrupt: ignore, onOutputLost: ignore };
+  if ((await runCommandLine(args, { ...terminal, isStderrTty: false, isStdoutTty: false })) !== 'done') throw new Error(output);
+  return output;
+}
+
+export const initSecure = (directory: string, ...options: readonly string[]) =>
+  millrace('init', '--secure', '--dir', directory, ...options);
+
+export const startInitialized = (directory: string, ...options: readonly string[]) =>
+  startNode(join(directory, 'data'), ['--config', join(directory, 'millrace.config.json'), ...options]);
+
+/** What a client needs from the first node's directory. */
+export function adminOf(directory: string) {
+  const read = (name: string) => readFileSync(join(directory, name), 'utf8');
+  return { ca: read('ca.pem'), name: 'admin', secret: /password="(\w+)"/.exec(read('admin.properties'))?.[1] ?? '' };
+}
+
+/** A Kafka connection that has logged in as the admin of the first node's directory. */
+export async function connectAsAdmin(node: RunningNode, directory: string): Promise<KafkaSocket> {
+  const { ca, ...login } = adminOf(directory);
+  const client = new KafkaSocket(await connectWithTls(node.kafka.replace(/^\w+:\/\//, ''), { ca }));
+  const { errorCode, errorMessage } = await authenticate(client, { mechanism: 'SCRAM-SHA-256', ...login });
+  if (errorCode !== 0) throw new Error(errorMessage ?? `error ${errorCode}`);
+  return client;
+}
