@@ -24,6 +24,7 @@ export async function explainMissingGateway(
 
 function tlsHint(code: string): string {
   if (code.includes('ALERT')) return 'the node may need a valid client certificate: pass --ssl-cert and --ssl-key';
+  if (code === 'ECONNRESET') return 'a node resets https connections until it is ready, so check its log';
   if (code.includes('ALTNAME')) return "use a host name or address that the node's certificate lists";
   if (code === 'CERT_HAS_EXPIRED') return "renew the node's certificate";
   if (/CERT|SIGNATURE/.test(code)) return "to trust the node's certificate, pass the PEM file of its authority with --ssl-ca";

@@ -38,7 +38,7 @@ const connectErrorCodes: ReadonlySet<string> = new Set([
   'ETIMEDOUT',
 ]);
 
-const tlsErrorPattern = /CERT|SSL|TLS|SIGNATURE|EPROTO/;
+const tlsErrorPattern = /CERT|SSL|TLS|SIGNATURE|EPROTO|ECONNRESET/;
 
 interface HttpResponse {
   readonly status: number;

@@ -69,7 +69,7 @@ impl TlsSockets {
         assert!(previous.is_none(), "TLS is started only once on a socket");
         self.watched.insert(number, socket);
         // Sends a client's hello. A socket error surfaces in the next receive.
-        self.with(socket, |session, transport, _| drop(session.flush(transport)));
+        let _ = self.with(socket, |session, transport, _| session.flush(transport));
     }
 
     /// Continues the handshake. Call it when the socket is readable.

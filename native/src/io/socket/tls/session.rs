@@ -254,7 +254,11 @@ impl TlsSession {
         }
         let mut count = 0;
         if let Some(byte) = self.withheld.take() {
-            assert_eq!(slices[0][0], byte, "a send must start with the first byte that was not accepted");
+            // The caller may have read the byte from disk again, so a difference ends only this connection.
+            if slices[0][0] != byte {
+                self.fail("a send did not start with the first byte that was not accepted".to_owned());
+                return Err(PROTOCOL_ERROR);
+            }
             IoSlice::advance_slices(&mut slices, 1);
             count = 1;
         }

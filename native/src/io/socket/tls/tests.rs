@@ -179,6 +179,16 @@ fn a_send_is_complete_only_when_the_socket_has_taken_every_record() {
 }
 
 #[test]
+fn a_send_that_does_not_resume_with_the_withheld_byte_fails() {
+    let mut fixture = Fixture::new(1);
+    let (socket, ..) = fixture.established();
+    fixture.sim.set_send_buffer_size(0);
+    assert_eq!(fixture.send(socket, b"abc"), Ok(2));
+    fixture.sim.set_send_buffer_size(1000);
+    assert_eq!(fixture.send(socket, b"x"), Err(IoError(libc::EPROTO)));
+}
+
+#[test]
 fn many_full_sockets_hold_a_small_burst_each() {
     let mut fixture = Fixture::new(1);
     let sockets: Vec<_> = (0..=BLOCKED_MAX).map(|_| fixture.established().0).collect();
