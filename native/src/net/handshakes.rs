@@ -16,7 +16,7 @@ pub(super) const PENDING_MAX: usize = 512;
 /// While connections wait in the backlog, a handshake that has lasted this long is evicted. Otherwise `PENDING_MAX` silent
 /// connections would lock out all clients for a whole timeout.
 pub(super) const EVICTABLE_AFTER_MS: u64 = 1000;
-/// The most handshake steps in one tick. A step takes about 0.2 ms with an ECDSA key, and 1 ms with RSA 2048.
+/// The most handshake steps in one tick. A step can include a key exchange and a signature, about a millisecond of CPU.
 pub(super) const STEPS_MAX: usize = 4;
 
 /// How a listener secures its connections.
