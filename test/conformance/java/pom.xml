@@ -17,6 +17,12 @@
       <artifactId>jackson-databind</artifactId>
       <version>2.21.2</version>
     </dependency>
+    <!-- The client's OIDC login needs it, but does not declare it. -->
+    <dependency>
+      <groupId>org.bitbucket.b_c</groupId>
+      <artifactId>jose4j</artifactId>
+      <version>0.9.6</version>
+    </dependency>
   </dependencies>
   <build>
     <plugins>
