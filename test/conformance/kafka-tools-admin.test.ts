@@ -101,6 +101,14 @@ test('kafka-broker-api-versions, kafka-cluster and kafka-features describe the n
   expect(await tools.expectSuccess('kafka-features', ['describe'])).toMatch(/^Feature: millrace\.metadata\.version\s.*\n$/);
 });
 
+test('kafka-configs sets and deletes a SCRAM credential', async () => {
+  const alter = ['--alter', '--entity-type', 'users', '--entity-name', 'alice'];
+  await tools.expectSuccess('kafka-configs', [...alter, '--add-config', 'SCRAM-SHA-256=[password=secret]']);
+  const deletion = [...alter, '--delete-config', 'SCRAM-SHA-256'];
+  await tools.expectSuccess('kafka-configs', deletion);
+  expect(await tools.expectFailure('kafka-configs', deletion)).toContain('does not exist');
+});
+
 test('kafka-metadata-quorum shows a quorum of one, and there is nothing to elect or reassign', async () => {
   expect(await tools.expectSuccess('kafka-metadata-quorum', ['describe', '--status'])).toMatch(/^LeaderId: +1$/m);
   expect(await tools.expectSuccess('kafka-leader-election', ['--election-type', 'preferred', '--all-topic-partitions'])).toBe('');

@@ -44,7 +44,7 @@ export function loginSuite(open: (kafka: string) => Promise<Driver>): () => Driv
       '--sasl-oauthbearer-expected-audience': 'millrace',
     };
     node = await newNode(Object.entries(options).flat());
-    driver = await open(node.kafka.replace(/^\w+:\/\//, ''));
+    driver = await open(node.kafka);
   });
 
   async function tokenOf(clientId: string): Promise<string> {

@@ -15,7 +15,9 @@ const windowMs = 60_000;
 /** A network may fail this many times as often as one user name on it. */
 const networkFactor = 10;
 
-export function createFailureMemory(): SharedArrayBuffer {
+export type FailureMemory = SharedArrayBuffer;
+
+export function createFailureMemory(): FailureMemory {
   const memory = new SharedArrayBuffer(seedSize + slotsCount * Float64Array.BYTES_PER_ELEMENT);
   randomFillSync(new Uint8Array(memory, 0, seedSize));
   return memory;
@@ -40,7 +42,7 @@ export class FailureLimiter {
   readonly #costMs: number;
   readonly #clock: Pick<Clock, 'wallMs'>;
 
-  constructor(memory: SharedArrayBuffer, perMinuteMax: number, clock: Pick<Clock, 'wallMs'>) {
+  constructor(memory: FailureMemory, perMinuteMax: number, clock: Pick<Clock, 'wallMs'>) {
     this.#seed = new Uint8Array(memory, 0, seedSize);
     this.#slots = new Float64Array(memory, seedSize);
     this.#costMs = windowMs / perMinuteMax;

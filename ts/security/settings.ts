@@ -1,5 +1,6 @@
 import type { BrokerConfig } from '../model/broker-config.js';
 import { isSaslMechanism, loginSettings, namesIn, type SaslMechanism } from '../model/security/login-config.js';
+import type { FailureMemory } from './failure-limiter.js';
 
 /** An OpenID Connect provider, or any other issuer of JWTs that publishes its keys. */
 export interface ProviderSettings {
@@ -26,7 +27,7 @@ export interface LoginSettings {
   readonly principalMappingRules: string;
   readonly provider: ProviderSettings | undefined;
   /** The memory of the `FailureLimiter`s of all threads. If absent, this thread counts failures alone. */
-  readonly failureMemory?: SharedArrayBuffer;
+  readonly failureMemory?: FailureMemory;
 }
 
 export const defaultLoginSettings: LoginSettings = {

@@ -5,6 +5,7 @@ import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
 import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
 import { describeUserScramCredentials } from '../../../ts/wire/kafka/schema/50-describe-user-scram-credentials.js';
 import { alterUserScramCredentials } from '../../../ts/wire/kafka/schema/51-alter-user-scram-credentials.js';
+import { TestAuthority } from '../../support/certificates.js';
 import { ProcessCluster, reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';
@@ -13,12 +14,15 @@ import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf, valuesBy } from '../../support/metrics.js';
 import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
 import { upsertion } from '../../support/scram-client.js';
+import { connectWithTls } from '../../support/tls-clients.js';
 
 // Users and logins on two real nodes with two shards each. The tests share the cluster and run in order.
 
 let cluster: ProcessCluster;
 let host: string;
-const addressOf = (nodeId: number) => `${host}:${19400 + nodeId}`;
+const ports = { SASL_PLAINTEXT: 19400, SSL: 19500 };
+const addressOf = (nodeId: number, base = ports.SASL_PLAINTEXT) => `${host}:${base + nodeId}`;
+const authority = new TestAuthority();
 const connect = (nodeId: number, name: string, secret: string) =>
   connectWith(addressOf(nodeId), { mechanism: 'SCRAM-SHA-256', name, secret });
 const code = (name: keyof typeof kafkaErrors) => kafkaErrors[name].code;
@@ -35,8 +39,16 @@ beforeAll(async () => {
       ...['--initial-users', await writeInitialUsers(directory, { admin: 'hunter2', spare: 'hunter3' })],
       ...['--security-enable', '--super-users', 'User:admin;User:ANONYMOUS', '--login-failures-max', '3'],
       ...['--connection-failed-authentication-delay-ms', '0'],
+      ...authority.writeFiles(directory, authority.issue({ hosts: [host] })),
+      ...['--ssl-client-auth', 'requested'],
+      ...['--ssl-principal-mapping-rules', 'RULE:CN=(\\w+)/$1/L'],
     ],
-    optionsOf: (nodeId) => ['--kafka', `SASL_PLAINTEXT://${addressOf(nodeId)}`],
+    optionsOf: (nodeId) => [
+      '--kafka',
+      Object.entries(ports)
+        .map(([protocol, base]) => `${protocol}://${addressOf(nodeId, base)}`)
+        .join(),
+    ],
   });
 });
 
@@ -102,6 +114,21 @@ test('deleting a user closes its idle connections on every node and thread', asy
   expect(valuesBy('reason', 'millrace_gateway_sessions_ended_total', metrics)).toEqual({ 'user-deleted': 6 });
 });
 
+test('a certificate is named by the mapping rules, and its connection is closed if none matches', async () => {
+  const listUsers = async (subject: string) => {
+    const client = new KafkaSocket(
+      await connectWithTls(addressOf(2, ports.SSL), { ca: authority.ca, ...authority.issue({ subject }) }),
+    );
+    const response = client.request(describeUserScramCredentials, 0, { users: null }).finally(() => client.close());
+    return response.then(
+      ({ errorCode }) => errorCode,
+      () => 'closed',
+    );
+  };
+  const outcomes = await Promise.all(['Admin', 'Other', 'no rule matches'].map(listUsers));
+  expect(outcomes).toEqual([0, code('CLUSTER_AUTHORIZATION_FAILED'), 'closed']);
+});
+
 test('the threads of a node share the limit on failed logins', async () => {
   const messages: string[] = [];
   for (let count = 0; count < 10; count++) await connect(1, 'guessed', 'hunter5').catch(({ message }) => messages.push(message));
@@ -125,7 +152,7 @@ test('a restart keeps the users, does not bring back a deleted initial user, and
 test('closes a connection that does not log in in time', async () => {
   const options = ['--kafka', 'SASL_PLAINTEXT://127.0.0.1:0', '--login-timeout-ms', '100', '--shards', '1'];
   const node = await startNode(join(await newDirectory(), 'data'), options);
-  const client = await KafkaSocket.open(node.kafka.replace(/^\w+:\/\//, ''));
+  const client = await KafkaSocket.open(node.kafka);
   await eventually(async () =>
     expect([client.isClosed, node.log.join()]).toEqual([true, expect.stringContaining('did not log in within 100 ms')]),
   );
