@@ -35,7 +35,7 @@ interface Run extends ResourceUsage {
 interface Variant extends BrokerVariant<Run> {
   /** The listener that the measured clients use, and their settings for it. */
   readonly address: string;
-  readonly properties: Readonly<Record<string, string>>;
+  readonly configFile?: string;
   end(): Promise<unknown>;
 }
 
@@ -57,30 +57,32 @@ function writeCertificate(certificate: string, keyStore: string): string | undef
 }
 
 async function startVariants({ directory, cache }: ScenarioContext, certificate: string, keyStore: string) {
-  const properties = {
-    'security.protocol': 'SASL_SSL',
-    'sasl.mechanism': 'SCRAM-SHA-256',
-    'sasl.jaas.config': `org.apache.kafka.common.security.scram.ScramLoginModule required username="${user}" password="${password}";`,
-    'ssl.truststore.type': 'PEM',
-    'ssl.truststore.location': certificate,
-    // Otherwise the brokers would choose different ciphers.
-    'ssl.cipher.suites': 'TLS_AES_128_GCM_SHA256',
-  };
+  const configFile = join(directory, 'client.properties');
+  writeFileSync(configFile, clientProperties(certificate));
   const startNode = async (name: string, isSecured: boolean): Promise<Variant> => {
     const secured = `127.0.0.1:${await freePort()}`;
     const listeners = ['--kafka', `127.0.0.1:0,SASL_SSL://${secured}`, '--ssl-certificate-location', keyStore];
     const options = isSecured ? [...listeners, '--security-enable', '--super-users', 'User:ANONYMOUS'] : [];
     const { pid, kafka, end } = await startMillrace(join(directory, name), '--group-initial-rebalance-delay-ms', '0', ...options);
-    const clients = isSecured ? { address: secured, properties } : { address: kafka, properties: {} };
+    const clients = isSecured ? { address: secured, configFile } : { address: kafka };
     return { name, broker: { pid, address: kafka }, configs: synced, runs: [], ...clients, end };
   };
   const securedPort = await freePort();
   const kafka = await startKafka(cache, join(directory, 'kafka'), kafkaProperties(keyStore), securedPort);
   if (!isAvailable(kafka)) throw new Error(kafka.unavailable);
   const address = `127.0.0.1:${securedPort}`;
-  const peer: Variant = { name: 'kafka', broker: kafka.value, configs: {}, runs: [], address, properties, end: kafka.value.end };
+  const peer: Variant = { name: 'kafka', broker: kafka.value, configs: {}, runs: [], address, configFile, end: kafka.value.end };
   return [await startNode('ours', true), await startNode('acls', true), await startNode('plain', false), peer] as const;
 }
+
+/** The cipher is fixed, because the brokers would choose different ones. */
+const clientProperties = (certificate: string) => `security.protocol=SASL_SSL
+sasl.mechanism=SCRAM-SHA-256
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="${user}" password="${password}";
+ssl.truststore.type=PEM
+ssl.truststore.location=${certificate}
+ssl.cipher.suites=TLS_AES_128_GCM_SHA256
+`;
 
 const kafkaProperties = (keyStore: string) => `ssl.keystore.type=PEM
 ssl.keystore.location=${keyStore}
@@ -106,19 +108,19 @@ async function addUser(jars: string, variant: Variant): Promise<void> {
 
 const hundred = (option: string, prefix: string) => Array.from({ length: 100 }, (_, at) => [option, `${prefix}${at}`]).flat();
 
-async function fill({ producer, count, payloads }: Work, { address, properties }: Variant, topic: string) {
-  const produced = await perfProduce(producer, { address, topic, count, payloads, properties });
+async function fill({ producer, count, payloads }: Work, { address, configFile }: Variant, topic: string) {
+  const produced = await perfProduce(producer, { address, topic, count, payloads, configFile });
   return { ...produced, megabytesPerSecond: (produced.recordsPerSecond * recordSize) / 1e6 };
 }
 
 /** Every run has a fresh topic, so a consumer is its first reader. */
 async function runOnce(work: Work, variant: Variant, topic: string, isProduce: boolean): Promise<Run> {
   const { directory, jars, count } = work;
-  const { broker, configs, address, properties } = variant;
+  const { broker, configs, address, configFile } = variant;
   await createTopic(broker.address, { name: topic, partitions, configs });
   if (!isProduce) await fill(work, variant, topic);
   const { result, ...spent } = await meterUntilFlushed(broker.pid, directory, () =>
-    isProduce ? fill(work, variant, topic) : perfConsume(jars, address, topic, count, properties),
+    isProduce ? fill(work, variant, topic) : perfConsume(jars, address, topic, count, configFile),
   );
   await deleteTopic(broker.address, topic);
   await untilFreed(() => freeSizeOf(directory));

@@ -13,6 +13,8 @@ export interface PerfProduce {
   /** Path of a file from which the tool picks a random line for each record. */
   readonly payloads: string;
   readonly properties?: Readonly<Record<string, string>>;
+  /** A file with further client settings. The tool rejects a value with "=" on its command line. */
+  readonly configFile?: string | undefined;
 }
 
 export interface PerfProduced extends ToolRun {
@@ -29,10 +31,11 @@ const defaultProperties = { acks: 'all', 'batch.size': String(64 << 10), 'linger
 export const startProducer = (jars: string) => PersistentTool.start(jars, 'org.apache.kafka.tools.ProducerPerformance');
 
 export async function perfProduce(producer: PersistentTool, options: PerfProduce): Promise<PerfProduced> {
-  const { address, topic, count, warmUpCount = 0, payloads, properties } = options;
+  const { address, topic, count, warmUpCount = 0, payloads, properties, configFile } = options;
   const settings = Object.entries({ 'bootstrap.servers': address, ...defaultProperties, ...properties });
   const args = ['--topic', topic, '--num-records', String(count), '--throughput', '-1', '--payload-file', payloads];
   if (warmUpCount > 0) args.push('--warmup-records', String(warmUpCount));
+  if (configFile !== undefined) args.push('--command-config', configFile);
   const run = await producer.run(
     [...args, '--command-property', ...settings.map(([key, value]) => `${key}=${value}`)],
     secondsMax,
@@ -62,10 +65,10 @@ export async function perfConsume(
   address: string,
   topic: string,
   count: number,
-  properties: PerfProduce['properties'] = {},
+  configFile?: string,
 ): Promise<PerfConsumed> {
   const args = ['--bootstrap-server', address, '--topic', topic, '--num-records', String(count), '--hide-header'];
-  for (const [key, value] of Object.entries(properties)) args.push('--command-property', `${key}=${value}`);
+  if (configFile !== undefined) args.push('--command-config', configFile);
   const run = await runJava(jars, 'org.apache.kafka.tools.ConsumerPerformance', args, secondsMax);
   // The columns are: start, end, MB, MB/s, records, records/s, rebalance ms, fetch ms, fetch MB/s and fetch records/s.
   const cells = (run.lines.findLast((line) => line.split(', ').length === 10) ?? '').split(', ');
