@@ -42,13 +42,6 @@ export const tables: readonly Table[] = [
   produce,
   consume,
   {
-    title: 'With TLS, SCRAM and ACLs, against Apache Kafka',
-    description:
-      'The same tools move 1 GiB in 1 KiB records, with TLS 1.3 and AES-128-GCM. The last two columns compare Millrace with itself.',
-    columns: { ...ratios, 'CPU against no security': 'cpu_ratio_to_plain', 'CPU with 10,000 ACLs': 'acls_cpu_ratio' },
-    rows: { 'kafka-secured/produce 1 KiB': 'produce', 'kafka-secured/consume 1 KiB': 'consume, first reader' },
-  },
-  {
     title: 'Other kinds of batches, against Apache Kafka',
     description:
       'A native client replays one prepared batch, so that the broker is the bottleneck. Records have 100 B unless stated.',
