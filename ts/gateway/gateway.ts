@@ -210,8 +210,10 @@ export class Gateway implements Deadline {
       sharePartitions: this.sharePartitions,
       tails: this.#tails,
     });
+    this.kafkaServer = this.#createKafkaServer(operations);
     this.#connectionPorts = {
       operations,
+      grants: this.kafkaServer?.fastPath?.grants,
       subscriptions: this.#subscriptions,
       members: new Members(
         { groupRouting: operations.groupRouting, deadlines: this.#deadlines, clock },
@@ -226,7 +228,6 @@ export class Gateway implements Deadline {
         if (this.#connections.delete(connection)) ports.connectionLimiter.leave();
       },
     };
-    this.kafkaServer = this.#createKafkaServer(operations);
     this.#admission = new Admission(settings);
     this.#http = new HttpHandler({
       operations,
@@ -434,7 +435,7 @@ export class Gateway implements Deadline {
       }),
       node,
       clock,
-      limits,
+      limits: sessionLimitsOf(this.#settings),
       counts: () => this.#nodeCounts(),
     };
   }
@@ -521,6 +522,7 @@ export class Gateway implements Deadline {
     return {
       listeners,
       messageSizeMax: receivedSizeMax(limits.messageSizeMax),
+      helloSizeMax: this.operations.limits.helloSizeMax,
       bodySizeMax,
       bodiesSizeMax,
       idleMsMax: limits.idleMsMax * 2,
@@ -528,6 +530,7 @@ export class Gateway implements Deadline {
       open: (socket) => this.#open(socket),
       hasCapacity: () => !this.#isDraining && this.#ports.connectionLimiter.hasCapacity(),
       serve: (request) => this.#serve(request),
+      screen: (head) => this.#http.screen(head),
       rejected: ({ by, reason, address }) => {
         this.#metrics.rejected(by);
         // A page retries, and is also rejected for each file that it loads.
@@ -553,6 +556,10 @@ export class Gateway implements Deadline {
     this.#metrics.http(reply.status);
     return reply;
   }
+}
+
+function sessionLimitsOf({ limits, login, authorization }: GatewaySettings): Operations['limits'] {
+  return authorization === undefined ? limits : { ...limits, helloMsMax: login.timeoutMs, helloSizeMax: login.requestSizeMax };
 }
 
 function sendBudgetSettings({ unsentSizeMax, stallMsMin, unreadSizeMax }: GatewaySettings) {

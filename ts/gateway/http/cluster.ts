@@ -1,5 +1,7 @@
 import type { LeaderElectionRequest } from '../../model/cluster.js';
 import { withGatewaysFor } from '../../model/listeners.js';
+import { actions } from '../../model/security/actions.js';
+import { visibleCluster } from '../authorization/web-rules.js';
 import { describeCluster } from '../operations/describe-cluster.js';
 import { electLeaders as electLeadersOperation } from '../operations/elect-leaders.js';
 import { isFields, isNonNegativeInteger, jsonBody, unknownField } from './body.js';
@@ -28,6 +30,7 @@ export const getCluster: Route = {
   method: 'GET',
   path: '/api/v1/cluster',
   summary: 'Describe the cluster: its nodes, controller, metadata quorum and unhealthy partitions',
+  access: () => [actions.describeCluster],
   replies: {
     200: {
       description: 'The cluster as this node knows it',
@@ -41,8 +44,8 @@ export const getCluster: Route = {
       }),
     },
   },
-  handle: async ({ operations }, { transport }) => {
-    const cluster = await describeCluster(operations);
+  handle: async ({ operations, access }, { transport }) => {
+    const cluster = visibleCluster(access, await describeCluster(operations));
     return json(200, { ...cluster, nodes: withGatewaysFor(transport, cluster.nodes) });
   },
 };
@@ -53,6 +56,7 @@ export const electLeaders: Route = {
   method: 'POST',
   path: '/api/v1/cluster/elections',
   summary: 'Elect partition leaders',
+  access: () => [actions.alterCluster],
   body: {
     'application/json': objectOf({
       type: {
@@ -70,7 +74,7 @@ export const electLeaders: Route = {
       schema: objectOf({ results: arrayOf(objectOf({ ...partitionFields, error: { type: 'object' } })) }),
     },
   },
-  handle: async ({ operations }, request) => {
+  handle: async ({ operations, access }, request) => {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
     const unknown = unknownField(body.value, ['type', 'partitions']);
@@ -79,7 +83,7 @@ export const electLeaders: Route = {
     if (kind !== 'preferred' && kind !== 'unclean') return badRequest('type must be preferred or unclean');
     if (partitions !== undefined && !isPartitionList(partitions))
       return badRequest('partitions must be an array of objects with a topic and a partition number');
-    const result = await electLeadersOperation(operations, { kind, ...(partitions && { partitions }) });
+    const result = await electLeadersOperation(operations, access, { kind, ...(partitions && { partitions }) });
     if (!result.ok) return failure(result.error);
     const results = result.value.map(({ topic, partition, failure }) => ({
       topic,

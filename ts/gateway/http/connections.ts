@@ -1,3 +1,4 @@
+import { actions } from '../../model/security/actions.js';
 import { failure, json } from './responses.js';
 import type { Route } from './route.js';
 
@@ -18,6 +19,7 @@ export const listConnections: Route = {
   method: 'GET',
   path: '/api/v1/connections',
   summary: 'Sample traffic for one second and list the 20 busiest connections, with how long each has been blocked',
+  access: () => [actions.describeCluster],
   replies: {
     200: {
       description: 'The connections, busiest first',

@@ -1,5 +1,7 @@
 import type { GroupReset, PartitionSelection, ResetTarget } from '../../model/group-status.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { actions } from '../../model/security/actions.js';
+import { visibleGroup, visibleGroups, withoutTopicNames } from '../authorization/web-rules.js';
 import { deleteGroup, describeGroup, listGroups } from '../operations/group-admin.js';
 import { resetOffsets } from '../operations/group-reset.js';
 import { isFields, isFlag, isNonNegativeInteger, jsonBody, unknownField } from './body.js';
@@ -22,10 +24,11 @@ const list: Route = {
   method: 'GET',
   path: '/api/v1/groups',
   summary: "List the cluster's groups",
+  access: 'per-resource',
   replies: { 200: { description: 'The groups', schema: objectOf({ groups: arrayOf(objectOf(summaryFields)) }) } },
-  handle: async ({ operations }) => {
+  handle: async ({ operations, access }) => {
     const result = await listGroups(operations);
-    return result.ok ? json(200, { groups: result.value }) : failure(result.error);
+    return result.ok ? json(200, { groups: visibleGroups(access, result.value) }) : failure(result.error);
   },
 };
 
@@ -33,6 +36,7 @@ const describe: Route = {
   method: 'GET',
   path: '/api/v1/groups/{group}',
   summary: "Describe a group's members, assignments, offsets and lag",
+  access: ({ group = '' }) => [actions.describeGroup(group)],
   parameters: [groupParameter],
   replies: {
     200: {
@@ -57,9 +61,9 @@ const describe: Route = {
     },
     404: notFound,
   },
-  handle: async ({ operations }, _, { group = '' }) => {
+  handle: async ({ operations, access }, _, { group = '' }) => {
     const result = await describeGroup(operations, group);
-    return result.ok ? json(200, result.value) : failure(result.error);
+    return result.ok ? json(200, visibleGroup(access, result.value)) : failure(withoutTopicNames(access, result.error));
   },
 };
 
@@ -67,14 +71,15 @@ const remove: Route = {
   method: 'DELETE',
   path: '/api/v1/groups/{group}',
   summary: 'Delete a group and its offsets',
+  access: ({ group = '' }) => [actions.deleteGroup(group)],
   parameters: [groupParameter],
   replies: {
     200: { description: 'The group is deleted', schema: objectOf({ groupId: string }) },
     404: notFound,
     409: hasMembers,
   },
-  handle: async ({ operations }, _, { group = '' }) => {
-    const result = await deleteGroup(operations, group);
+  handle: async ({ operations, access }, _, { group = '' }) => {
+    const result = await deleteGroup(operations, access, group);
     return result.ok ? json(200, { groupId: group }) : failure(result.error);
   },
 };
@@ -83,6 +88,7 @@ const reset: Route = {
   method: 'POST',
   path: '/api/v1/groups/{group}/reset',
   summary: 'Reset the offsets of a group that has no members',
+  access: ({ group = '' }) => [actions.joinGroup(group)],
   parameters: [groupParameter],
   body: {
     'application/json': {
@@ -108,10 +114,10 @@ const reset: Route = {
     404: { description: 'A topic or partition does not exist, or the group does not and no topic is named' },
     409: hasMembers,
   },
-  handle: async ({ operations }, request, { group = '' }) => {
+  handle: async ({ operations, access }, request, { group = '' }) => {
     const parsed = parseReset(request);
     if (!parsed.ok) return badRequest(parsed.error);
-    const result = await resetOffsets(operations, group, parsed.value);
+    const result = await resetOffsets(operations, access, group, parsed.value);
     return result.ok ? json(200, { changes: result.value }) : failure(result.error);
   },
 };

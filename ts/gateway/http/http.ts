@@ -1,21 +1,26 @@
 import { exposition } from '../../metrics/exposition.js';
 import type { MetricsRegistry } from '../../metrics/registry.js';
 import type { NodeView } from '../../model/ports.js';
+import { anonymous } from '../../model/security/principal.js';
+import { Access } from '../authorization/access.js';
+import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
 import type { GatewaySettings } from '../settings.js';
 import type { Admission } from './admission.js';
+import { authenticate } from './authentication.js';
 import { electLeaders, getCluster } from './cluster.js';
 import { listConnections } from './connections.js';
 import { groupRoutes } from './groups.js';
 import { getLogLevel, setLogLevel } from './log-level.js';
+import { loginRoutes } from './login.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { healthz, metrics, node, readyz } from './node.js';
 import { openapiDocument, openapiRoute } from './openapi.js';
 import type { RecordViews, StaticFiles } from './ports.js';
 import { RestProducer } from './producer.js';
 import { produceRecords, readRecords } from './records.js';
-import { securityHeaders, text } from './responses.js';
-import type { Route, RouteContext } from './route.js';
+import { failure, securityHeaders, text } from './responses.js';
+import type { Route, RoutePorts } from './route.js';
 import { staticFile } from './static.js';
 import { alterTopic, createTopic, deleteTopic, getTopic, listTopics } from './topics.js';
 import { transactionRoutes } from './transactions.js';
@@ -40,7 +45,7 @@ export class HttpHandler {
   readonly routes: readonly Route[];
   readonly #files: StaticFiles;
   readonly #admission: Admission;
-  readonly #context: RouteContext;
+  readonly #ports: RoutePorts;
   #rotation = 0;
 
   constructor({ operations, settings, ports, admission, beforeMetrics }: HttpOptions) {
@@ -51,6 +56,7 @@ export class HttpHandler {
     const nodeRoutes = [healthz, readyz, metrics, openapi, node, listConnections, getLogLevel, setLogLevel];
     this.routes = [
       ...nodeRoutes,
+      ...loginRoutes,
       getCluster,
       electLeaders,
       ...topics,
@@ -60,7 +66,7 @@ export class HttpHandler {
       ...transactionRoutes,
       ...groupRoutes,
     ];
-    this.#context = {
+    this.#ports = {
       operations,
       producer: new RestProducer(operations),
       records: ports.records,
@@ -75,17 +81,25 @@ export class HttpHandler {
   }
 
   async serve(request: HttpRequest): Promise<HttpResponse> {
-    const shared = this.#corsHeaders(request);
-    const isPreflight = request.method === 'OPTIONS' && 'access-control-allow-origin' in shared;
-    const reply = isPreflight ? preflight : await this.#route(request);
-    return { ...reply, headers: { ...securityHeaders, ...shared, ...reply.headers } };
+    const isPreflight = request.method === 'OPTIONS' && this.#admission.isOnAllowList(request.header('origin'));
+    return this.#withHeaders(request, isPreflight ? preflight : await this.#route(request));
+  }
+
+  /** Returns the response for a client that is not identified. `serve` checks again, because a body can take long to arrive. */
+  async screen(head: Omit<HttpRequest, 'body'>): Promise<HttpResponse | undefined> {
+    const caller = await authenticate(this.#ports.operations, head);
+    return caller.ok ? undefined : this.#withHeaders(head, failure(caller.error));
+  }
+
+  #withHeaders(head: Omit<HttpRequest, 'body'>, reply: HttpResponse): HttpResponse {
+    return { ...reply, headers: { ...securityHeaders, ...this.#corsHeaders(head), ...reply.headers } };
   }
 
   /**
    * Returns CORS headers if the request's origin is on the allow list. Requests from other foreign origins have already
    * been rejected.
    */
-  #corsHeaders({ header }: HttpRequest): HttpResponse['headers'] {
+  #corsHeaders({ header }: Pick<HttpRequest, 'header'>): HttpResponse['headers'] {
     const origin = header('origin');
     if (!this.#admission.isOnAllowList(origin)) return {};
     return { 'access-control-allow-origin': origin, 'cross-origin-resource-policy': 'cross-origin', vary: 'origin' };
@@ -97,7 +111,7 @@ export class HttpHandler {
     for (const route of this.routes) {
       const path = match(route.path, request.path);
       if (path === undefined) continue;
-      if (route.method === method) return route.handle(this.#context, request, path);
+      if (route.method === method) return this.#call(route, request, path);
       allowed.push(route.method);
     }
     if (allowed.length > 0) return notAllowed(allowed);
@@ -105,11 +119,32 @@ export class HttpHandler {
     if (file === undefined) return text(404, 'not found\n');
     return method === 'GET' ? file : notAllowed(['GET']);
   }
+
+  async #call(route: Route, request: HttpRequest, path: Readonly<Record<string, string>>): Promise<HttpResponse> {
+    const { operations } = this.#ports;
+    const identified = await authenticate(operations, request);
+    const rejection = identified.ok ? undefined : identified.error;
+    if (rejection !== undefined && route.access !== 'public') return failure(rejection);
+    const caller: Caller = identified.ok ? identified.value : { principal: anonymous(request.transport.host) };
+    const access = new Access(operations, {
+      principal: caller.principal,
+      protocol: 'http',
+      request: `${route.method} ${route.path}`,
+    });
+    const denial = typeof route.access === 'function' ? access.checkAll(route.access(path)) : undefined;
+    if (denial !== undefined) return failure(denial);
+    const reply = await route.handle({ ...this.#ports, caller, access, rejection }, request, path);
+    // What one principal may see must not stay in a cache for the next.
+    return access.isEnforced ? { ...reply, headers: { ...reply.headers, 'cache-control': 'no-store' } } : reply;
+  }
 }
 
 const preflight: HttpResponse = {
   status: 204,
-  headers: { 'access-control-allow-methods': 'GET, POST, PUT, PATCH, DELETE', 'access-control-allow-headers': 'content-type' },
+  headers: {
+    'access-control-allow-methods': 'GET, POST, PUT, PATCH, DELETE',
+    'access-control-allow-headers': 'authorization, content-type',
+  },
   body: '',
 };
 

@@ -1,5 +1,6 @@
 import { isLogLevel, logLevels } from '../../model/log-level.js';
 import { suggestion } from '../../model/nearest.js';
+import { actions } from '../../model/security/actions.js';
 import { jsonBody, unknownField } from './body.js';
 import { badRequest, failure, json } from './responses.js';
 import type { Route } from './route.js';
@@ -11,6 +12,7 @@ export const getLogLevel: Route = {
   method: 'GET',
   path,
   summary: 'Get the log level of this node',
+  access: () => [actions.describeClusterConfigs],
   replies: { 200: { description: 'The current log level', schema } },
   handle: ({ operations }) => json(200, { level: operations.node.logLevel() }),
 };
@@ -19,9 +21,10 @@ export const setLogLevel: Route = {
   method: 'PUT',
   path,
   summary: 'Set the log level of this node. After a restart, the log-level setting applies again',
+  access: () => [actions.alterClusterConfigs],
   body: { 'application/json': schema },
   replies: { 200: { description: 'The level was changed on all threads of the node', schema } },
-  handle: async ({ operations }, request) => {
+  handle: async ({ operations, access }, request) => {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
     const unknown = unknownField(body.value, ['level']);
@@ -33,6 +36,7 @@ export const setLogLevel: Route = {
       );
     }
     const result = await operations.nodeCommands.setLogLevel(level);
+    access.recordChange('set-log-level', { level }, result.ok ? undefined : result.error.error);
     return result.ok ? json(200, { level }) : failure(result.error);
   },
 };

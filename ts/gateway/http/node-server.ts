@@ -4,12 +4,10 @@ import type { ClientTransport } from '../../model/listeners.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { HttpServer } from './message.js';
 import { type RelayedClients, relayHeaderSize, tokenIn } from './relayed-clients.js';
-import { HttpDispatcher, type HttpExchange, type HttpServerPorts, socketErrorMessage } from './server.js';
+import { HttpDispatcher, type HttpExchange, type HttpServerPorts, headSizeMax, socketErrorMessage } from './server.js';
 
 /** How long a client may pause between requests, or while it sends or reads one. uWebSockets.js has the same fixed timeout. */
 const idleMsMax = 10_000;
-/** The same limit that the native listener applies to a connection's first request. */
-const headSizeMax = 8192;
 /** Larger than the relay's connection limit, because connecting to a Unix socket with a full backlog fails at once. */
 const backlog = 2048;
 

@@ -1,6 +1,7 @@
 import { expositionType } from '../../metrics/exposition.js';
 import { isIsolated } from '../../model/cluster-status.js';
 import { withGatewaysFor } from '../../model/listeners.js';
+import { actions } from '../../model/security/actions.js';
 import { json, text } from './responses.js';
 import type { Route } from './route.js';
 
@@ -8,6 +9,7 @@ export const healthz: Route = {
   method: 'GET',
   path: '/healthz',
   summary: 'Liveness check',
+  access: 'public',
   replies: { 200: { description: 'The process is responding', type: 'text/plain' } },
   handle: () => text(200, 'ok\n'),
 };
@@ -16,13 +18,18 @@ export const readyz: Route = {
   method: 'GET',
   path: '/readyz',
   summary: 'Readiness check',
+  access: 'public',
   replies: {
     200: { description: 'The node is ready', type: 'text/plain' },
     503: { description: 'The node is not ready. The body lists one reason per line', type: 'text/plain' },
   },
-  handle: ({ operations }) => {
+  handle: ({ operations, access }) => {
     const reasons = operations.node.notReadyReasons();
-    return reasons.length === 0 ? text(200, 'ready\n') : text(503, reasons.map((reason) => `${reason}\n`).join(''));
+    if (reasons.length === 0) return text(200, 'ready\n');
+    const shown = access.allows(actions.describeCluster)
+      ? reasons
+      : ['not ready; the reasons need the describe permission on the cluster'];
+    return text(503, shown.map((reason) => `${reason}\n`).join(''));
   },
 };
 
@@ -30,6 +37,7 @@ export const metrics: Route = {
   method: 'GET',
   path: '/metrics',
   summary: 'Get all metrics in Prometheus format',
+  access: () => [actions.describeCluster],
   replies: { 200: { description: 'Prometheus text format', type: 'text/plain' } },
   handle: (context) => text(200, context.metrics(), expositionType),
 };
@@ -38,6 +46,7 @@ export const node: Route = {
   method: 'GET',
   path: '/api/v1/node',
   summary: 'Get the version, health and load of this node',
+  access: () => [actions.describeCluster],
   replies: { 200: { description: 'The node status', schema: { type: 'object' } } },
   handle: ({ operations }, { transport }) => {
     const { clusterId, nodeId, nodes } = operations.routing.view;

@@ -29,7 +29,15 @@ export function openapiDocument(routes: readonly Route[], version: string): obje
     openapi: '3.1.0',
     info: { title: 'Millrace', version, description: 'REST API of a Millrace node. For streaming, use the WebSocket at /v1.' },
     paths,
-    components: { schemas: { Failure: errorSchema } },
+    // The empty entry stands for a cluster with security off, a client certificate or an anonymous client.
+    security: [{}, { token: [] }, { password: [] }],
+    components: {
+      schemas: { Failure: errorSchema },
+      securitySchemes: {
+        token: { type: 'http', scheme: 'bearer', bearerFormat: 'JWT' },
+        password: { type: 'http', scheme: 'basic' },
+      },
+    },
   };
 }
 
@@ -69,6 +77,7 @@ export function openapiRoute(document: () => object): Route {
     method: 'GET',
     path: '/openapi.json',
     summary: 'Get this OpenAPI document',
+    access: 'public',
     replies: { 200: { description: 'OpenAPI 3.1', schema: { type: 'object' } } },
     handle: () => json(200, document()),
   };

@@ -59,7 +59,8 @@ export class RestProducer {
     entries: readonly ProduceEntry[],
     done: (results: readonly ProduceResult[]) => void,
   ): void {
-    const request = { acks, timeoutMs, minDurability: undefined, createsTopics: true, forwards: true, entries };
+    // The route has created the topic, if the client may do that.
+    const request = { acks, timeoutMs, minDurability: undefined, createsTopics: false, forwards: true, entries };
     const context = transaction && ({ transactionalId: transaction.transactionalId, transactionVersion: 2 } as const);
     this.#operations.produce.start(context === undefined ? request : { ...request, transaction: context }, done);
   }

@@ -1,7 +1,9 @@
 import type { Offset } from '../../model/offset.js';
 import type { Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { actions } from '../../model/security/actions.js';
 import { concatBytes } from '../../wire/concat.js';
+import { checkAutoCreation } from '../authorization/web-rules.js';
 import { offsetsOf } from '../isolation.js';
 import type { ListedOffsets } from '../operations/list-offsets.js';
 import { listOffsets } from '../operations/list-offsets.js';
@@ -34,6 +36,7 @@ export const produceRecords: Route = {
   method: 'POST',
   path: '/api/v1/topics/{topic}/records',
   summary: 'Produce records: a JSON array of records, or a binary body as the value of a single record',
+  access: ({ topic = '' }) => [actions.produce(topic)],
   parameters: [
     topicParameter,
     { name: 'partition', in: 'query', description: 'Partition for records that do not specify one', type: 'integer' },
@@ -102,7 +105,9 @@ function integerParameter({ query }: HttpRequest, name: string): Result<number |
 }
 
 /** Returns the topic's partition count. A missing topic is auto-created, as for any other producer. */
-export async function partitionCountOf({ operations }: RouteContext, topic: string): Promise<Result<number, Failure>> {
+export async function partitionCountOf({ operations, access }: RouteContext, topic: string): Promise<Result<number, Failure>> {
+  const denial = checkAutoCreation(access, operations.routing.view, topic);
+  if (denial !== undefined) return failed(denial);
   if (operations.missing.isMissing(topic)) {
     const created = await new Promise<Failure | undefined>((resolve) => {
       const rejection = operations.missing.ensure(topic, resolve);
@@ -178,6 +183,7 @@ export const readRecords: Route = {
   method: 'GET',
   path: '/api/v1/topics/{topic}/partitions/{partition}/records',
   summary: 'Read records from a partition, starting at an offset',
+  access: ({ topic = '' }) => [actions.consume(topic)],
   parameters: [
     topicParameter,
     { name: 'partition', in: 'path', description: 'Partition number', type: 'integer' },
@@ -294,6 +300,9 @@ async function read(context: RouteContext, { countMax, ...from }: ReadRequest): 
     });
   });
   if (!fetched.ok) return failure(fetched.error);
+  // The fetch may have waited for a leader while the ACLs changed.
+  const denial = context.access.check(actions.consume(from.topic));
+  if (denial !== undefined) return failure(denial);
   const { bytes, logStart, highWatermark, lastStable } = fetched.value;
   const decoded = await context.records.decode(bytes, from.offset, { countMax, sizeMax });
   if (!decoded.ok) return failure(decoded.error);

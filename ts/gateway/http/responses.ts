@@ -85,7 +85,9 @@ export function errorJson({ error, message, retry: retryOverride }: Failure): ob
 }
 
 export function failure(cause: Failure): HttpResponse {
-  return json(statuses[cause.error] ?? 400, { error: errorJson(cause) });
+  const response = json(statuses[cause.error] ?? 400, { error: errorJson(cause) });
+  // Basic is accepted but not offered. A browser would prompt for it, and then attach the password to requests from any site.
+  return response.status === 401 ? { ...response, headers: { ...response.headers, 'www-authenticate': 'Bearer' } } : response;
 }
 
 export function badRequest(message: string): HttpResponse {

@@ -1,3 +1,7 @@
+import type { Failure } from '../../model/errors.js';
+import type { Action } from '../../model/security/actions.js';
+import type { Access } from '../authorization/access.js';
+import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import type { RecordViews } from './ports.js';
@@ -5,8 +9,8 @@ import type { RestProducer } from './producer.js';
 
 export type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 
-/** The dependencies passed to every route handler. */
-export interface RouteContext {
+/** The dependencies that all requests share. */
+export interface RoutePorts {
   readonly operations: Operations;
   readonly producer: RestProducer;
   readonly records: RecordViews;
@@ -17,6 +21,22 @@ export interface RouteContext {
   /** Returns the next round-robin counter, which picks the partition for records with neither a partition nor a key. */
   rotation(): number;
 }
+
+/** What a route handler gets for one request. */
+export interface RouteContext extends RoutePorts {
+  readonly caller: Caller;
+  readonly access: Access;
+  /** Why the client was not identified. Only a public route is called then, with an anonymous `caller`. */
+  readonly rejection: Failure | undefined;
+}
+
+/**
+ * test/e2e/security/web-matrix.test.ts checks every route's rule against a running node.
+ * - A function returns the actions that the request needs. If one is denied, the handler never sees the request.
+ * - `per-resource`: the handler checks each resource through `context.access`.
+ * - `public`: served even to a client that would otherwise be told to log in.
+ */
+type AccessRule = 'public' | 'per-resource' | ((path: Readonly<Record<string, string>>) => readonly Action[]);
 
 export interface Parameter {
   readonly name: string;
@@ -31,6 +51,7 @@ export interface Route {
   /** `{name}` matches one path segment. */
   readonly path: string;
   readonly summary: string;
+  readonly access: AccessRule;
   readonly parameters?: readonly Parameter[];
   /** Request body schemas, by content type. */
   readonly body?: Readonly<Record<string, object>>;

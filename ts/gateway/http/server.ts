@@ -29,8 +29,11 @@ export interface EncodedResponse extends Omit<HttpResponse, 'body'> {
 
 export type HttpServerPorts = Pick<
   WebSocketListenerPorts,
-  'bodySizeMax' | 'bodiesSizeMax' | 'admit' | 'serve' | 'rejected' | 'onFault'
+  'bodySizeMax' | 'bodiesSizeMax' | 'admit' | 'serve' | 'screen' | 'rejected' | 'onFault'
 >;
+
+/** The limit that the native listener applies to the head of a connection's first request. */
+export const headSizeMax = 8192;
 
 export const socketErrorMessage = 'cannot create the Unix socket for the HTTP server in /dev/shm or in the data directory';
 
@@ -44,6 +47,9 @@ const empty = new Uint8Array(0);
  * even when other clients are not reading.
  */
 const smallSize = 128 * 1024;
+
+/** Beyond this size, a client must have valid credentials to keep its share of the memory for bodies. */
+const unscreenedSizeMax = 32 * 1024;
 
 interface InFlightRequest {
   readonly exchange: HttpExchange;
@@ -130,11 +136,21 @@ export class HttpDispatcher {
       return;
     }
     request.buffer.set(chunk, request.receivedSize);
+    if (!isLast && size > unscreenedSizeMax && request.receivedSize <= unscreenedSizeMax) this.#screen(request);
     request.receivedSize = size;
     if (!isLast) return;
     const body = request.buffer.subarray(0, size);
     this.#releaseBody(request);
     void this.#serve(request, body);
+  }
+
+  #screen(request: InFlightRequest): void {
+    this.#ports.screen?.(request.exchange.head).then((rejection) => {
+      // A request that is already being served gets its response from there.
+      if (rejection === undefined || request.receivedSize === 0) return;
+      this.#releaseBody(request);
+      this.#respond(request, rejection);
+    }, this.#ports.onFault);
   }
 
   /**

@@ -1,5 +1,8 @@
 import { partitionStatus, worstHealth } from '../../model/cluster-status.js';
 import type { TopicRoute } from '../../model/ports.js';
+import { actions } from '../../model/security/actions.js';
+import { auditedCommands } from '../authorization/audited-commands.js';
+import { visibleConfigs, visibleTopics } from '../authorization/web-rules.js';
 import { describeTopic } from '../operations/describe-topic.js';
 import { isFlag, isNonNegativeInteger, jsonBody, stringMap, unknownField } from './body.js';
 import type { HttpResponse } from './message.js';
@@ -44,20 +47,23 @@ const summaryOf = (topic: TopicRoute) => ({
 export const listTopics: Route = {
   method: 'GET',
   path: '/api/v1/topics',
-  summary: 'List all topics',
+  summary: 'List the topics',
+  access: 'per-resource',
   replies: {
     200: {
       description: 'The topics',
       schema: { type: 'object', properties: { topics: { type: 'array', items: summarySchema } } },
     },
   },
-  handle: ({ operations }) => json(200, { topics: [...operations.routing.view.topics()].map(summaryOf) }),
+  handle: ({ operations, access }) =>
+    json(200, { topics: visibleTopics(access, [...operations.routing.view.topics()]).map(summaryOf) }),
 };
 
 export const createTopic: Route = {
   method: 'POST',
   path: '/api/v1/topics',
   summary: 'Create a topic',
+  access: 'per-resource',
   body: {
     'application/json': {
       type: 'object',
@@ -75,7 +81,7 @@ export const createTopic: Route = {
     201: { description: 'Created', schema: summarySchema },
     200: { description: 'Validation succeeded; nothing was created', schema: summarySchema },
   },
-  handle: async ({ operations }, request) => {
+  handle: async ({ operations, access }, request) => {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
     const { name, partitions, replicationFactor, validateOnly } = body.value;
@@ -91,13 +97,15 @@ export const createTopic: Route = {
       return badRequest('partitions and replicationFactor must be non-negative integers');
     }
     if (!isFlag(validateOnly)) return badRequest(invalidValidateOnly);
+    const denial = access.check(actions.createTopic(name));
+    if (denial !== undefined) return failure(denial);
     const topic = {
       name,
       configs: settings,
       ...(partitions === undefined ? {} : { partitions }),
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
     };
-    const result = await operations.commands.createTopic(topic, validateOnly === true);
+    const result = await auditedCommands(operations.commands, access).createTopic(topic, validateOnly === true);
     return result.ok ? json(validateOnly === true ? 200 : 201, summaryOf(result.value)) : failure(result.error);
   },
 };
@@ -106,6 +114,7 @@ export const getTopic: Route = {
   method: 'GET',
   path: '/api/v1/topics/{topic}',
   summary: 'Describe a topic: its configs, and the leaders, replicas, offsets and sizes of its partitions',
+  access: ({ topic = '' }) => [actions.describeTopic(topic)],
   parameters: [topicParameter],
   replies: {
     200: {
@@ -114,7 +123,7 @@ export const getTopic: Route = {
     },
     404: { description: 'The topic does not exist' },
   },
-  handle: ({ operations }, _request, { topic = '' }) =>
+  handle: ({ operations, access }, _request, { topic = '' }) =>
     new Promise<HttpResponse>((resolve) => {
       describeTopic(operations, topic, (result) => {
         if (!result.ok) return resolve(failure(result.error));
@@ -122,7 +131,9 @@ export const getTopic: Route = {
           const { segmentsCount, ...usage } = result.value.usage.get(route.partition) ?? { segmentsCount: undefined };
           return { ...partitionStatus(result.value.topic, route), ...usage, segments: segmentsCount };
         });
-        resolve(json(200, { ...summaryOf(result.value.topic), partitions, configs: operations.node.configsOf(topic) }));
+        resolve(
+          json(200, { ...summaryOf(result.value.topic), partitions, configs: visibleConfigs(access, operations.node, topic) }),
+        );
       });
     }),
 };
@@ -131,6 +142,7 @@ export const alterTopic: Route = {
   method: 'PATCH',
   path: '/api/v1/topics/{topic}',
   summary: 'Change the configs of a topic or add partitions',
+  access: 'per-resource',
   parameters: [topicParameter],
   body: {
     'application/json': {
@@ -144,7 +156,7 @@ export const alterTopic: Route = {
     },
   },
   replies: { 200: { description: 'Changed', schema: summarySchema }, 404: { description: 'The topic does not exist' } },
-  handle: async ({ operations }, request, { topic = '' }) => {
+  handle: async ({ operations, access }, request, { topic = '' }) => {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
     const { partitions, reset = [], validateOnly } = body.value;
@@ -159,17 +171,25 @@ export const alterTopic: Route = {
       return badRequest('partitions must be a non-negative integer');
     if (!isFlag(validateOnly)) return badRequest(invalidValidateOnly);
     const isDryRun = validateOnly === true;
+    const changesConfigs = Object.keys(set).length > 0 || reset.length > 0;
+    const denial = access.checkAll([
+      // The response describes the topic, even if nothing is changed.
+      partitions === undefined ? actions.describeTopic(topic) : actions.addPartitions(topic),
+      ...(changesConfigs ? [actions.alterTopicConfigs(topic)] : []),
+    ]);
+    if (denial !== undefined) return failure(denial);
+    const commands = auditedCommands(operations.commands, access);
     if (partitions !== undefined) {
       // Validate the partition count first, so that a rejected request changes nothing.
-      const validated = await operations.commands.addPartitions(topic, partitions, true);
+      const validated = await commands.addPartitions(topic, partitions, true);
       if (!validated.ok) return failure(validated.error);
     }
-    if (Object.keys(set).length > 0 || reset.length > 0) {
-      const altered = await operations.commands.alterTopic(topic, { set, reset }, isDryRun);
+    if (changesConfigs) {
+      const altered = await commands.alterTopic(topic, { set, reset }, isDryRun);
       if (!altered.ok) return failure(altered.error);
     }
     if (partitions !== undefined && !isDryRun) {
-      const grown = await operations.commands.addPartitions(topic, partitions, false);
+      const grown = await commands.addPartitions(topic, partitions, false);
       if (!grown.ok) return failure(grown.error);
     }
     const now = operations.routing.topic(topic);
@@ -181,13 +201,14 @@ export const deleteTopic: Route = {
   method: 'DELETE',
   path: '/api/v1/topics/{topic}',
   summary: 'Delete a topic and all of its records',
+  access: ({ topic = '' }) => [actions.deleteTopic(topic)],
   parameters: [topicParameter],
   replies: {
     200: { description: 'Deleted', schema: { type: 'object', properties: { topicId: { type: 'string' } } } },
     404: { description: 'The topic does not exist' },
   },
-  handle: async ({ operations }, _request, { topic = '' }) => {
-    const result = await operations.commands.deleteTopic(topic);
+  handle: async ({ operations, access }, _request, { topic = '' }) => {
+    const result = await auditedCommands(operations.commands, access).deleteTopic(topic);
     return result.ok ? json(200, { topicId: result.value }) : failure(result.error);
   },
 };

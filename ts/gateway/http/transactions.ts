@@ -1,3 +1,5 @@
+import { actions } from '../../model/security/actions.js';
+import { toAbort, visibleTransaction, visibleTransactions } from '../authorization/web-rules.js';
 import { abortTransaction, describeTransaction, listTransactions } from '../operations/transaction-admin.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import { badRequest, failure, json } from './responses.js';
@@ -25,15 +27,16 @@ const list: Route = {
   method: 'GET',
   path: '/api/v1/transactions',
   summary: "List the cluster's open transactions, oldest first",
+  access: 'per-resource',
   parameters: [
     { name: 'idle', in: 'query', description: 'true also lists the transactional ids that have none', type: 'string' },
   ],
   replies: { 200: { description: 'The transactions', schema: objectOf({ transactions: arrayOf(statusSchema) }) } },
-  handle: async ({ operations }, { query }) => {
+  handle: async ({ operations, access }, { query }) => {
     const idle = query.get('idle') ?? 'false';
     if (idle !== 'true' && idle !== 'false') return badRequest('idle must be true or false');
     const result = await listTransactions(operations, idle === 'true');
-    return result.ok ? json(200, { transactions: result.value }) : failure(result.error);
+    return result.ok ? json(200, { transactions: visibleTransactions(access, result.value) }) : failure(result.error);
   },
 };
 
@@ -41,11 +44,12 @@ const describe: Route = {
   method: 'GET',
   path: '/api/v1/transactions/{id}',
   summary: 'Describe the current transaction of a transactional id',
+  access: ({ id = '' }) => [actions.describeTransaction(id)],
   parameters: [{ name: 'id', in: 'path', description: 'Transactional id', type: 'string' }],
   replies: { 200: { description: 'The transaction', schema: statusSchema }, 404: { description: 'The id is not known' } },
-  handle: async ({ operations }, _, { id = '' }) => {
+  handle: async ({ operations, access }, _, { id = '' }) => {
     const result = await describeTransaction(operations, id);
-    return result.ok ? json(200, result.value) : failure(result.error);
+    return result.ok ? json(200, visibleTransaction(access, result.value)) : failure(result.error);
   },
 };
 
@@ -53,6 +57,7 @@ const abort: Route = {
   method: 'POST',
   path: '/api/v1/transactions/abort',
   summary: 'Abort the open transaction of a transactional id, or a hanging transaction in one partition',
+  access: 'per-resource',
   body: {
     'application/json': {
       oneOf: [
@@ -71,7 +76,7 @@ const abort: Route = {
     },
     404: { description: 'The id is not known' },
   },
-  handle: async ({ operations }, request) => {
+  handle: async ({ operations, access }, request) => {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
     const { transactionalId, topic, partition, firstOffset } = body.value;
@@ -79,7 +84,9 @@ const abort: Route = {
     const target = isHanging ? { topic, partition, firstOffset } : typeof transactionalId === 'string' && transactionalId;
     if (target === false || unknownField(body.value, isHanging ? Object.keys(target) : ['transactionalId']) !== undefined)
       return badRequest('the body must have either a transactionalId, or a topic, a partition and a firstOffset');
-    const result = await abortTransaction(operations, target);
+    const denial = access.check(toAbort(target));
+    if (denial !== undefined) return failure(denial);
+    const result = await abortTransaction(operations, access, target);
     return result.ok ? json(200, { isAborted: result.value }) : failure(result.error);
   },
 };

@@ -1,5 +1,6 @@
 import type { Failure } from '../../model/errors.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { actions } from '../../model/security/actions.js';
 import type { TransactionalProducer } from '../../model/transactions.js';
 import { askCoordinator } from '../operations/transaction-admin.js';
 import { isFields, jsonBody, unknownField } from './body.js';
@@ -30,6 +31,7 @@ export const writeTransaction: Route = {
   method: 'POST',
   path: '/api/v1/transactions',
   summary: 'Produce records to any topics in one transaction: committed readers see all of them or none',
+  access: 'per-resource',
   body: {
     'application/json': {
       ...objectOf({
@@ -50,6 +52,9 @@ export const writeTransaction: Route = {
   handle: async (context, request) => {
     const write = parseWrite(context, request);
     if (!write.ok) return badRequest(write.error);
+    const { transactionalId, topics } = write.value;
+    const denial = context.access.checkAll([actions.transact(transactionalId), ...[...topics.keys()].map(actions.produce)]);
+    if (denial !== undefined) return failure(denial);
     const results = await transact(context, write.value);
     return results.ok ? json(200, { results: results.value }) : failure(results.error);
   },

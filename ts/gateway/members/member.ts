@@ -7,7 +7,7 @@
 // client has stopped: it acknowledges, leaves or closes its connection, or its lease runs out.
 
 import type { Failure } from '../../model/errors.js';
-import { type ConsumerHeartbeat, type HeartbeatResult, memberEpochs } from '../../model/group-members.js';
+import { type ConsumerHeartbeat, type HeartbeatResult, memberEpochs, type NamedPartitions } from '../../model/group-members.js';
 import type { GroupResponse } from '../../model/group-requests.js';
 import type { Clock } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
@@ -34,6 +34,8 @@ export interface MemberPorts {
   readonly groupRouting: Pick<GroupRouting, 'forward'>;
   readonly deadlines: Deadlines;
   readonly clock: Clock;
+  /** Leaves out the topics that the client may not describe, which the coordinator can match with a regular expression. */
+  visiblePartOf(assignment: readonly NamedPartitions[]): readonly NamedPartitions[];
   onEvent(event: MemberEvent): void;
   /** Called once, when the member has left or has given up trying. */
   onGone(): void;
@@ -121,6 +123,13 @@ export class Member {
     else if (this.#phase === 'active') this.#enter('ended', notMember);
   }
 
+  /** Ends the member if `denialOf` returns an error for it. */
+  revoke(denialOf: (join: Join) => Failure | undefined): void {
+    if (this.#phase === 'joining') this.#defer(() => this.revoke(denialOf));
+    const denial = this.#phase === 'active' ? denialOf(this.#join) : undefined;
+    if (denial !== undefined) this.#endWith(denial);
+  }
+
   #onTimer(): void {
     const nowMs = this.#ports.clock.monotonicMs();
     if (nowMs >= this.#expiresAtMs) {
@@ -198,7 +207,7 @@ export class Member {
   #onConfirmed(result: HeartbeatResult, confirmedCount: number, isPrompted: boolean): void {
     const { memberEpoch, sessionTimeoutMs, heartbeatIntervalMs, assignment = this.#ownership.latest.topics } = result;
     this.#timing = { sessionTimeoutMs, heartbeatIntervalMs };
-    const isChanged = this.#ownership.update(memberEpoch, assignment, this.#ports.clock.monotonicMs());
+    const isChanged = this.#ownership.update(memberEpoch, this.#ports.visiblePartOf(assignment), this.#ports.clock.monotonicMs());
     for (const done of this.#unconfirmed.splice(0, confirmedCount)) done(ok(Math.floor(sessionTimeoutMs * leaseFraction)));
     if (isChanged) this.#ports.onEvent({ kind: 'assigned', assignment: this.#ownership.latest });
     // Sending to the client may have closed its connection.

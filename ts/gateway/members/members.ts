@@ -43,7 +43,7 @@ export class ConnectionMembers {
     this.#onEvent = onEvent;
   }
 
-  join(join: Join, done: OnConfirmed): void {
+  join(join: Join, done: OnConfirmed, visiblePartOf: MemberPorts['visiblePartOf'] = (all) => all): void {
     const { memberId } = join;
     const rejection = this.#all.rejectionOf(memberId, this.#members);
     if (rejection !== undefined) {
@@ -52,6 +52,7 @@ export class ConnectionMembers {
     }
     const member = new Member(join, {
       ...this.#all.ports,
+      visiblePartOf,
       onEvent: (event) => this.#onEvent(memberId, event),
       onGone: () => {
         this.#members.delete(memberId);
@@ -67,6 +68,15 @@ export class ConnectionMembers {
     const member = this.#members.get(memberId);
     if (member === undefined) done(failed(notMember));
     else member.heartbeat(acknowledgedSequence, done);
+  }
+
+  groupOf(memberId: string): string | undefined {
+    return this.#members.get(memberId)?.groupId;
+  }
+
+  /** Ends each member for which `denialOf` returns an error. */
+  revoke(denialOf: (join: Join) => Failure | undefined): void {
+    for (const member of [...this.#members.values()]) member.revoke(denialOf);
   }
 
   /** The member may have joined on another connection or node. */

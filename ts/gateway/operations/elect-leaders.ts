@@ -1,6 +1,8 @@
 import type { LeaderElectionRequest } from '../../model/cluster.js';
 import type { ClusterCommands } from '../../model/ports.js';
 import { failed } from '../../model/result.js';
+import type { Access } from '../authorization/access.js';
+import { auditedCommands } from '../authorization/audited-commands.js';
 import type { Operations } from './operations.js';
 
 /** The request may be forwarded to the controller, so its size is bounded here. */
@@ -8,9 +10,10 @@ const partitionsMax = 10_000;
 
 export async function electLeaders(
   { commands }: Operations,
+  access: Access,
   request: LeaderElectionRequest,
 ): ReturnType<ClusterCommands['electLeaders']> {
-  if ((request.partitions?.length ?? 0) <= partitionsMax) return commands.electLeaders(request);
+  if ((request.partitions?.length ?? 0) <= partitionsMax) return auditedCommands(commands, access).electLeaders(request);
   const message = `an election request may name at most ${partitionsMax} partitions; name none to include all`;
   return failed({ error: 'limit-exceeded', message });
 }

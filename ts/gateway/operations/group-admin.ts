@@ -4,6 +4,7 @@ import type { GroupOverview } from '../../model/group-members.js';
 import type { GroupOperations } from '../../model/group-requests.js';
 import type { GroupMemberStatus, GroupPartitionStatus, GroupStatus, GroupSummary } from '../../model/group-status.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import type { Access } from '../authorization/access.js';
 import { describeTopic, type TopicUsage } from './describe-topic.js';
 import { groupFailure } from './group-failures.js';
 import { mapBoundedAsync } from './map-bounded.js';
@@ -57,8 +58,10 @@ export async function listGroups({ groupRouting }: GroupAdminPorts): Outcome<rea
   );
 }
 
-export function deleteGroup(ports: GroupAdminPorts, groupId: string): Outcome<undefined> {
-  return askCoordinator(ports, 'deleteGroup', { groupId });
+export async function deleteGroup(ports: GroupAdminPorts, access: Access, groupId: string): Outcome<undefined> {
+  const result = await askCoordinator(ports, 'deleteGroup', { groupId });
+  access.recordChange('delete-group', { group: groupId }, result.ok ? undefined : result.error.error);
+  return result;
 }
 
 export async function describeGroup(ports: GroupAdminPorts, groupId: string): Outcome<GroupStatus> {

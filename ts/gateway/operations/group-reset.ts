@@ -2,6 +2,9 @@ import { errors, type Failure } from '../../model/errors.js';
 import type { GroupReset, GroupSummary, OffsetChange, PartitionSelection, ResetTarget } from '../../model/group-status.js';
 import type { Offset } from '../../model/offset.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { actions } from '../../model/security/actions.js';
+import type { Access } from '../authorization/access.js';
+import { ofVisibleTopics, withoutTopicNames } from '../authorization/web-rules.js';
 import { askCoordinator, byPartition, type GroupAdminPorts, keyOf, type Outcome, progressOf } from './group-admin.js';
 import { mergeSelections } from './group-offsets.js';
 import { type ListedOffsets, listOffsets } from './list-offsets.js';
@@ -10,9 +13,14 @@ import type { Start } from './start.js';
 
 /**
  * Sets the offsets of a group that has no members. Every new offset is worked out first, and all are stored in one request,
- * which the coordinator rejects if a member has joined meanwhile.
+ * which the coordinator rejects if a member has joined meanwhile. This authorizes the topics, and the caller the group.
  */
-export async function resetOffsets(ports: GroupAdminPorts, groupId: string, reset: GroupReset): Outcome<readonly OffsetChange[]> {
+export async function resetOffsets(
+  ports: GroupAdminPorts,
+  access: Access,
+  groupId: string,
+  reset: GroupReset,
+): Outcome<readonly OffsetChange[]> {
   const overview = await askCoordinator(ports, 'overview', { groupId });
   const isNew = !overview.ok && overview.error.error === 'group-id-not-found' && reset.topics !== undefined;
   if (!overview.ok && !isNew) return overview;
@@ -22,11 +30,13 @@ export async function resetOffsets(ports: GroupAdminPorts, groupId: string, rese
   }
   const group = { groupId, type: overview.ok ? overview.value.type : 'consumer' } as const;
   const progress = await progressOf(ports, group, false);
-  if (!progress.ok) return progress;
+  if (!progress.ok) return failed(withoutTopicNames(access, progress.error));
   const selection: readonly PartitionSelection[] =
-    reset.topics ?? progress.value.map(({ topic, partition }) => ({ topic, partitions: [partition] }));
+    reset.topics ?? ofVisibleTopics(access, progress.value).map(({ topic, partition }) => ({ topic, partitions: [partition] }));
   if (selection.length === 0)
     return failed({ error: 'invalid-request', message: `the group '${groupId}' has no offsets; name the topics to reset` });
+  const denial = access.checkAll(selection.map(({ topic }) => actions.consume(topic)));
+  if (denial !== undefined) return failed(denial);
   const current = new Map(progress.value.map((each) => [keyOf(each), each.offset]));
   const planned = await mapBoundedAsync([...mergeSelections(selection)], ([topic, partitions]) =>
     planTopic(ports, topic, [...(partitions ?? [])], reset.to, current),
@@ -35,6 +45,7 @@ export async function resetOffsets(ports: GroupAdminPorts, groupId: string, rese
   if (failure !== undefined) return failure;
   const changes = planned.flatMap((each) => (each.ok ? each.value : [])).sort(byPartition);
   const stored = reset.dryRun === true ? ok(undefined) : await store(ports, group, changes);
+  if (reset.dryRun !== true) access.recordChange('reset-offsets', { group: groupId }, stored.ok ? undefined : stored.error.error);
   return stored.ok ? ok(changes) : stored;
 }
 

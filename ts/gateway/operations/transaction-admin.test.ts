@@ -71,15 +71,16 @@ test('a transaction that ends while the list is being made is not reported as ha
 
 test('only a hanging transaction can be aborted by its offset', async () => {
   const open = [part(1, 0, 10), part(2, 0, 20)];
+  const access = { recordChange: () => undefined };
   const at = (firstOffset: number) => ({ topic: 't', partition: 0, firstOffset });
   const { ports, aborted } = cluster([open], [known(1, 'PrepareCommit', [0])]);
-  expect(await abortTransaction(ports, at(10))).toMatchObject(failed({ error: 'invalid-request' }));
-  expect(await abortTransaction(ports, at(11))).toMatchObject(failed({ error: 'no-transaction' }));
-  expect(await abortTransaction(ports, at(20))).toEqual(ok(true));
+  expect(await abortTransaction(ports, access, at(10))).toMatchObject(failed({ error: 'invalid-request' }));
+  expect(await abortTransaction(ports, access, at(11))).toMatchObject(failed({ error: 'no-transaction' }));
+  expect(await abortTransaction(ports, access, at(20))).toEqual(ok(true));
   expect(aborted).toEqual([at(20)]);
 
   const down = cluster([open]);
   expect(await listTransactions(down.ports, false)).toMatchObject(ok([{ state: 'Unknown' }, { state: 'Unknown' }]));
-  expect(await abortTransaction(down.ports, at(20))).toMatchObject(failed({ error: 'coordinator-not-available' }));
+  expect(await abortTransaction(down.ports, access, at(20))).toMatchObject(failed({ error: 'coordinator-not-available' }));
   expect(down.aborted).toEqual([]);
 });

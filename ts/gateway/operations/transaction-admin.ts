@@ -11,6 +11,7 @@ import type {
   TransactionRequest,
   TransactionResponse,
 } from '../../model/transactions.js';
+import type { Access } from '../authorization/access.js';
 import { mapBoundedAsync } from './map-bounded.js';
 import type { Operations } from './operations.js';
 import { byAge, joinTransactions, openStates, stillOpen, untrackedStatuses } from './transaction-statuses.js';
@@ -84,8 +85,16 @@ export async function describeTransaction(ports: Ports, transactionalId: string)
 }
 
 /** Resolves with false if the transactional id has no open transaction. */
-export function abortTransaction(ports: Ports, target: string | HangingTransaction): Outcome<boolean> {
-  return typeof target === 'string' ? askCoordinator(ports, 'abort', { transactionalId: target }) : abortHanging(ports, target);
+export async function abortTransaction(
+  ports: Ports,
+  access: Pick<Access, 'recordChange'>,
+  target: string | HangingTransaction,
+): Outcome<boolean> {
+  const isById = typeof target === 'string';
+  const result = await (isById ? askCoordinator(ports, 'abort', { transactionalId: target }) : abortHanging(ports, target));
+  const details = isById ? { transactionalId: target } : { topic: target.topic, partition: target.partition };
+  access.recordChange('abort-transaction', details, result.ok ? undefined : result.error.error);
+  return result;
 }
 
 /** Only a hanging transaction is aborted. Its coordinator could still commit any other in its remaining partitions. */

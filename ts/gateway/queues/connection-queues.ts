@@ -49,6 +49,12 @@ export class ConnectionQueues {
       : leaveShareGroup(this.#ports, { groupId, memberId });
   }
 
+  /** Removes each member for which `denialOf` returns an error, and releases its records. Its client gets that error when it rejoins. */
+  revoke(denialOf: (join: QueueMember['subscription']) => Failure | undefined): void {
+    for (const [memberId, member] of this.#members)
+      if (denialOf(member.subscription) !== undefined) void this.#remove(memberId, member, false);
+  }
+
   /** A node that shuts down releases nothing, so that a rolling restart does not repeat the work in progress. */
   close(): void {
     for (const [memberId, member] of this.#members) void this.#remove(memberId, member, this.#ports.leaders.isDraining);

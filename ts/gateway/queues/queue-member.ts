@@ -53,6 +53,10 @@ export class QueueMember {
     return this.#member.groupId;
   }
 
+  get subscription(): Pick<MemberHeartbeat, 'groupId' | 'topics'> {
+    return this.#heartbeat;
+  }
+
   /** After a failure the caller must still call `leave`, because the coordinator may have added the member. */
   async join(): Promise<Failure | undefined> {
     const joining = this.#call('shareHeartbeat', { ...this.#heartbeat, memberEpoch: memberEpochs.join });
@@ -132,7 +136,9 @@ export class QueueMember {
   /** Starts fetching from an assignment. After a failure, the affected partitions wait for the next call. */
   async #adopt(assignment: readonly NamedPartitions[]): Promise<Failure | undefined> {
     const isKnown = (partition: SharedPartition) => this.#partitions.has(partitionKeyOf(partition));
-    const existing = assignment.filter(({ topic }) => topic !== '');
+    // Only these topics were authorized. A join with the ID of another member can be given that member's partitions at first.
+    const subscribed = new Set(this.#heartbeat.topics);
+    const existing = assignment.filter(({ topic }) => subscribed.has(topic));
     const added = existing
       .map((each) => ({ ...each, partitions: each.partitions.filter((partition) => !isKnown({ ...each, partition })) }))
       .filter(({ partitions }) => partitions.length > 0);

@@ -1,18 +1,23 @@
 import { isIsolated } from '../../model/cluster-status.js';
 import type { ClientTransport } from '../../model/listeners.js';
 import type { Batches, DebugLog, Failure } from '../../model/ports.js';
-import type { ClientMessage, FetchResponse, ServerMessage } from '../../wire/proto/generated/messages.js';
+import { actions } from '../../model/security/actions.js';
+import type { ClientMessage, FetchResponse, Hello, ServerMessage } from '../../wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, encodeReply, encodeServerMessage, fetchReplyFrame } from '../../wire/proto/messages.js';
 import { closeCodes } from '../../wire/websocket/frames.js';
+import { Access } from '../authorization/access.js';
 import { clientName } from '../client-name.js';
 import { type Frame, frameOf } from '../frame.js';
 import { ConnectionMembers, type Members } from '../members/members.js';
 import type { Operations } from '../operations/operations.js';
 import { ConnectionQueues } from '../queues/connection-queues.js';
+import { type ConnectionGrants, type FastPathGrants, noGrants } from '../sockets/fast-path-grants.js';
 import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpressure.js';
 import { withBatches } from '../subscriptions/framer.js';
 import type { SubscriberEvent } from '../subscriptions/ports.js';
 import { ConnectionSubscriptions, type Subscriber, type Subscriptions } from '../subscriptions/subscriptions.js';
+import { ConnectionIdentity, type IdentityEvents } from './identity.js';
+import { toJoinGroup, toJoinQueue } from './messages/access-rules.js';
 import { wireEvent } from './messages/event.js';
 import { wireError } from './messages/failure.js';
 import { wireMemberEvent } from './messages/group-members.js';
@@ -34,12 +39,16 @@ export interface Socket extends SocketWriter {
   readonly transport: ClientTransport;
   /** Monotonic time at which the last byte was received. Transports without this method call `onActivity` instead. */
   lastReceivedMs?(): number;
+  /** Lifts the transport's limits on connections that have not logged in. */
+  onLogin?(): void;
   /** Absent if there is no fast path, in which case every message reaches `onMessage`. */
   readonly fastPath?: ConnectionFastPath | undefined;
 }
 
 /** The connection's view of the fast path, which handles some of its messages without JavaScript. */
 export interface ConnectionFastPath {
+  /** The connection's number in native code. */
+  readonly number: number;
   /** Reports what is in flight on the slow path, which decides which path takes the next message. */
   setSlowPathState(state: Session['slowPathState']): void;
   inFlight(requestId: number): Incoming['fastPath'];
@@ -51,6 +60,8 @@ export interface ConnectionPorts {
   readonly subscriptions: Subscriptions;
   readonly members: Members;
   readonly responses: ResponseBatcher;
+  /** Absent if there is no fast path. */
+  readonly grants?: FastPathGrants | undefined;
   /** Server name and version, such as "millrace/0.1.0". */
   readonly server: string;
   /** Maximum bytes of unread responses before the connection is closed. */
@@ -71,8 +82,10 @@ export interface ConnectionCounts {
  * One WebSocket connection. Decodes its messages, passes them to the `Session` state machine and carries out the resulting
  * verdicts.
  */
-export class Connection implements MessageContext, FlowOwner, Subscriber, Flushable {
+export class Connection implements MessageContext, FlowOwner, Subscriber, Flushable, IdentityEvents {
   readonly flow: Flow;
+  readonly identity: ConnectionIdentity;
+  readonly grants: ConnectionGrants;
   readonly subscriptions: ConnectionSubscriptions;
   readonly #socket: Socket;
   readonly #ports: ConnectionPorts;
@@ -87,6 +100,10 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.#socket = socket;
     this.#ports = ports;
     this.#session = new Session(ports.operations.limits, ports.operations.clock.monotonicMs());
+    this.identity = new ConnectionIdentity(ports.operations, socket.transport, this);
+    const native = socket.fastPath && ({ protocol: 'websocket', number: socket.fastPath.number } as const);
+    const principalOf = () => (this.#session.isOpen ? this.identity.caller.principal : undefined);
+    this.grants = (native && ports.grants?.of(native, principalOf)) ?? noGrants;
     this.flow = new Flow(socket, this);
     this.subscriptions = new ConnectionSubscriptions(ports.subscriptions, this.flow, this);
     ports.subscriptions.sendBudget.open(this.flow);
@@ -130,7 +147,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
       this.#applyVerdict(this.#session.onText());
       return;
     }
-    if (bytes.length > this.operations.limits.messageSizeMax) {
+    if (bytes.length > this.#session.messageSizeMax) {
       this.#applyVerdict(this.#session.onTooLarge(bytes.length));
       return;
     }
@@ -149,25 +166,51 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     const incoming = { requestId, body, size, version, fastPath };
     const verdict = this.#session.onMessage(incoming, this.operations.clock.monotonicMs());
     if (verdict.do === 'begin') this.#dispatch(message as ClientMessage & { body: RequestName });
-    else if (verdict.do === 'welcome') this.#welcome(message);
+    else if (verdict.do === 'welcome' && body === 'hello') this.#logIn(requestId, message.hello);
     else if (verdict.do === 'reject') this.#send({ requestId, error: wireError(verdict.failure) });
     else this.#applyVerdict(verdict);
   }
 
   #dispatch(message: ClientMessage & { readonly body: RequestName }): void {
     this.#ports.count.started(message.body);
-    dispatchRequest(this, message);
+    dispatchRequest(this, message, this.#accessFor(message.body));
   }
 
-  #welcome(message: ClientMessage): void {
+  #accessFor(request: RequestName): Access {
+    const { principal } = this.identity.caller;
+    return new Access(this.operations, { principal, protocol: 'websocket', request, clientId: this.client });
+  }
+
+  #logIn(requestId: number, { client, credentials }: Hello): void {
+    this.client = clientName(client);
+    this.identity.logIn(credentials, (failure) => {
+      this.#applyVerdict(this.#session.onLogin(failure));
+      if (!this.#session.isOpen || this.flow.isClosed) return;
+      this.#socket.onLogin?.();
+      this.#welcome(requestId);
+      this.#reportSlowPathState();
+    });
+  }
+
+  onAclsChanged(): void {
+    this.subscriptions.revoke((topic) => this.#accessFor('subscribe').check(actions.consume(topic)));
+    this.#members?.revoke((join) => this.#accessFor('joinGroup').checkAll(toJoinGroup(join)));
+    this.#queues?.revoke((join) => this.#accessFor('joinQueue').checkAll(toJoinQueue(join)));
+  }
+
+  onSessionEnded(failure: Failure): void {
+    this.grants.revoke();
+    this.#applyVerdict(this.#session.onLoginEnded(failure));
+  }
+
+  #welcome(requestId: number): void {
     const { operations, server, log } = this.#ports;
-    const { requestId } = message;
-    if (message.body === 'hello') this.client = clientName(message.hello.client);
     log.debug({ client: this.client }, 'WebSocket client sent hello');
     const { view } = operations.routing;
-    const { helloMsMax: _, ...limits } = operations.limits;
+    const { limits } = operations;
     const node = { clusterId: view.clusterId, nodeId: view.nodeId, isIsolated: isIsolated(view) };
-    this.#send({ requestId, welcome: { version: protocolVersion, server, ...node, limits, nowMs: operations.clock.wallMs() } });
+    const welcome = { version: protocolVersion, server, ...node, limits, identity: this.identity.description };
+    this.#send({ requestId, welcome: { ...welcome, nowMs: operations.clock.wallMs() } });
   }
 
   onDrain(): void {
@@ -204,6 +247,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   onClosed(): void {
     if (this.flow.isClosed) return;
     this.flow.isClosed = true;
+    this.identity.close();
     this.subscriptions.close();
     this.#members?.close(!this.#isClosedByNode);
     this.#queues?.close();
@@ -345,7 +389,11 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 }
 
 /** Close codes for which a blocked connection is terminated without a closing handshake. */
-const terminateCodes: ReadonlySet<number> = new Set([closeCodeOf('limit-exceeded'), closeCodeOf('idle')]);
+const terminateCodes: ReadonlySet<number> = new Set([
+  closeCodeOf('limit-exceeded'),
+  closeCodeOf('idle'),
+  closeCodeOf('session-ended'),
+]);
 
 const decodeErrorMessages = {
   malformed: 'not a valid protocol message',

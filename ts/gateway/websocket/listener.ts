@@ -29,6 +29,8 @@ export interface WebSocketListenerPorts {
   readonly listeners: readonly GatewayListenerSettings[];
   /** A larger message closes its connection without an error message, and no memory is allocated for it. */
   readonly messageSizeMax: number;
+  /** The same limit for a client that has not logged in. `undefined` if security is off. Only native sockets can enforce it. */
+  readonly helloSizeMax?: number | undefined;
   /**
    * Transport idle timeout for a connection that neither sends nor reads. It also applies to one that does not read its
    * Close frame.
@@ -42,6 +44,8 @@ export interface WebSocketListenerPorts {
   open(socket: Socket): SocketEvents | undefined;
   hasCapacity(): boolean;
   serve(request: HttpRequest): HttpResponse | Promise<HttpResponse>;
+  /** Called when a body has become large. Resolves with the response if the request will be rejected whatever its body is. */
+  screen?(head: Omit<HttpRequest, 'body'>): Promise<HttpResponse | undefined>;
   rejected(rejection: Rejection): void;
   /** Counts a rejection that the caller logs itself. */
   countRejection(by: Rejection['by']): void;

@@ -111,7 +111,7 @@ export class FragmentMemory {
 }
 
 export class MessageAssembler {
-  readonly #messageSizeMax: number;
+  messageSizeMax: number;
   readonly #memory: FragmentMemory;
   readonly #evict: () => void;
   /** The fragmented message being assembled. Usually `undefined`, because most connections never fragment. */
@@ -119,7 +119,7 @@ export class MessageAssembler {
 
   /** `evict` closes the connection when others need the memory of its incomplete message. */
   constructor(messageSizeMax: number, memory: FragmentMemory, evict: () => void) {
-    this.#messageSizeMax = messageSizeMax;
+    this.messageSizeMax = messageSizeMax;
     this.#memory = memory;
     this.#evict = evict;
   }
@@ -172,7 +172,7 @@ export class MessageAssembler {
   }
 
   #storeFragment(partial: PartialMessage, bytes: Uint8Array, nowMs: number): FrameAction {
-    if (partial.size + bytes.length > this.#messageSizeMax) {
+    if (partial.size + bytes.length > this.messageSizeMax) {
       return { do: 'fail', code: closeCodes.tooBig, reason: 'limit-exceeded' };
     }
     if (!this.#memory.tryReserve(partial, bytes.length, nowMs))

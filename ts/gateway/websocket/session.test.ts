@@ -20,6 +20,7 @@ const message = (requestId: number, body: BodyName | undefined, size = 10): Inco
 function opened(): Session {
   const session = new Session(limits, 0);
   expect(session.onMessage(hello, 0)).toEqual({ do: 'welcome' });
+  session.onLogin(undefined);
   return session;
 }
 
@@ -105,6 +106,21 @@ test('closes a connection that sends hello after shutdown has started', () => {
   expect(session.onMessage(hello, 0)).toMatchObject({ do: 'close', code: 4006, failure: { error: 'shutting-down' } });
 });
 
+test('while credentials are being checked, no request starts, the fast path waits and the hello timeout still runs', () => {
+  const checking = () => {
+    const session = new Session(limits, 0);
+    session.onMessage(hello, 0);
+    return session;
+  };
+  expect(checking().slowPathState).toBe('busy');
+  expect(checking().onMessage(message(2, 'produce'), 0)).toMatchObject({ do: 'close', code: 4003 });
+  expect(checking().onLogin({ error: 'authentication-failed' })).toMatchObject({ do: 'close', code: 4115 });
+  const late = checking();
+  expect(late.onTime(5_001)).toMatchObject({ do: 'close', code: 4005 });
+  late.onLogin(undefined);
+  expect(late.isOpen).toBe(false);
+});
+
 const bodies: readonly (BodyName | undefined)[] = ['hello', 'ping', 'produce', 'credit', 'fetch', 'subscribe', undefined];
 const event = fc.oneof(
   fc.record({ requestId: fc.nat(6), body: fc.constantFrom(...bodies), size: fc.nat(1000), version: fc.nat(2) }),
@@ -138,7 +154,10 @@ test('for any event sequence, closes at most once, does nothing afterwards and b
 });
 
 function feed(session: Session, each: Incoming | number | string, nowMs: number) {
-  if (typeof each === 'object') return session.onMessage(each, nowMs);
+  if (typeof each === 'object') {
+    const verdict = session.onMessage(each, nowMs);
+    return verdict.do === 'welcome' ? session.onLogin(undefined) : verdict;
+  }
   if (typeof each === 'number') return void session.onResponded(each);
   if (each === 'goodbye') return void session.onGoodbye();
   if (each === 'text') return session.onText();

@@ -6,7 +6,7 @@ import type { ClientMessage } from '../../wire/proto/generated/messages.js';
 // in flight. It does no I/O: each event returns a verdict, which the connection carries out.
 //
 // ```text
-// greeting ──hello──► open ──protocol error, idle timeout or shutdown──► closing
+// handshake ──hello──► login ──accepted──► open ──protocol error, idle timeout, end of the login or shutdown──► closing
 // ```
 //
 // After the node sends Goodbye, in-flight requests still get responses. Only group members can start new ones, to finish.
@@ -25,8 +25,10 @@ export interface SessionLimits {
   readonly creditMax: number;
   readonly fetchSizeMax: number;
   readonly idleMsMax: number;
-  /** How long a connection may take to send Hello. Not announced. */
+  /** How long a connection may take to send Hello and log in. Not announced. */
   readonly helloMsMax: number;
+  /** Maximum size of a message before Welcome, if that is below `messageSizeMax`. Not announced. */
+  readonly helloSizeMax?: number | undefined;
 }
 
 /** The WebSocket close code for an error. docs/reference/websocket-protocol.md explains how clients should react. */
@@ -39,7 +41,7 @@ export const closeCodeOf = (error: ErrorName) => 4000 + errors[error].code;
 export const tooBig = 1009;
 
 export type Verdict =
-  /** Send Welcome. */
+  /** Log the client in, and report the outcome to `onLogin`. */
   | { readonly do: 'welcome' }
   /** Start the request. */
   | { readonly do: 'begin' }
@@ -56,6 +58,7 @@ const finishesMembership: ReadonlySet<BodyName | undefined> = new Set<BodyName>(
   'commitOffsets',
   'groupHeartbeat',
   'leaveGroup',
+  'refreshLogin',
 ]);
 const noFastPathRequests = { count: 0, size: 0, hasId: false };
 
@@ -80,7 +83,7 @@ export interface Incoming {
 export class Session {
   readonly #limits: SessionLimits;
   readonly #openedMs: number;
-  #phase: 'handshake' | 'open' | 'closing' = 'handshake';
+  #phase: 'handshake' | 'login' | 'open' | 'closing' = 'handshake';
   #isDraining = false;
   #lastActivityMs: number;
   // In-flight requests. Most connections have at most one, which is stored inline to avoid allocating a map.
@@ -102,6 +105,11 @@ export class Session {
 
   get isOpen(): boolean {
     return this.#phase === 'open';
+  }
+
+  get messageSizeMax(): number {
+    const { messageSizeMax, helloSizeMax = messageSizeMax } = this.#limits;
+    return this.isOpen ? messageSizeMax : Math.min(helloSizeMax, messageSizeMax);
   }
 
   get requestsCount(): number {
@@ -127,7 +135,7 @@ export class Session {
   }
 
   onTooLarge(size: number): Verdict {
-    const message = `a message of ${size} bytes exceeds the limit of ${this.#limits.messageSizeMax}`;
+    const message = `a message of ${size} bytes exceeds the limit of ${this.messageSizeMax}`;
     return this.#close({ error: 'limit-exceeded', message }, tooBig);
   }
 
@@ -138,6 +146,19 @@ export class Session {
   /** Called when the client has left too much data unread. */
   onUnread(): Verdict {
     return this.#close({ error: 'limit-exceeded', message: 'the client is not reading its responses' });
+  }
+
+  /** Takes the outcome of the login that Hello started. If the session is open afterwards, Welcome must be sent. */
+  onLogin(failure: Failure | undefined): Verdict {
+    if (this.#phase !== 'login') return nothing;
+    if (failure !== undefined) return this.#close(failure);
+    if (this.#isDraining) return this.onShutdown();
+    this.#phase = 'open';
+    return nothing;
+  }
+
+  onLoginEnded(failure: Failure): Verdict {
+    return this.#close(failure);
   }
 
   /** Called at shutdown. In-flight requests complete, but no new ones start. */
@@ -159,8 +180,9 @@ export class Session {
    * see.
    */
   onTime(nowMs: number, lastReceivedMs: () => number = () => 0): Verdict {
-    if (this.#phase === 'handshake' && nowMs - this.#openedMs > this.#limits.helloMsMax) {
-      return this.#close({ error: 'idle', message: 'timed out waiting for hello' });
+    if (!this.isOpen && nowMs - this.#openedMs > this.#limits.helloMsMax) {
+      const message = this.#phase === 'login' ? 'timed out checking the credentials' : 'timed out waiting for hello';
+      return this.#close({ error: 'idle', message });
     }
     if (nowMs - this.#lastActivityMs > this.#limits.idleMsMax)
       this.#lastActivityMs = Math.max(this.#lastActivityMs, lastReceivedMs());
@@ -170,6 +192,7 @@ export class Session {
   onMessage(incoming: Incoming, nowMs: number): Verdict {
     if (this.#phase === 'closing') return nothing;
     this.#lastActivityMs = nowMs;
+    if (this.#phase === 'login') return this.#outOfOrder('after a hello with credentials, wait for the welcome');
     return this.#phase === 'handshake' ? this.#onFirstMessage(incoming) : this.#onOpen(incoming);
   }
 
@@ -188,7 +211,7 @@ export class Session {
       return this.#close({ error: 'unsupported-version', message });
     }
     if (this.#isDraining) return this.#close({ error: 'shutting-down' });
-    this.#phase = 'open';
+    this.#phase = 'login';
     return welcome;
   }
 

@@ -24,7 +24,7 @@ export const loginSettings = {
     default: '32KiB',
     min: 2 ** 12,
     max: 2 ** 16,
-    help: 'Maximum size of a Kafka request before the client has logged in.',
+    help: 'Maximum size of a Kafka request or WebSocket message before the client has logged in.',
   },
   'login-timeout-ms': {
     kind: 'count',

@@ -1,4 +1,5 @@
 import type { GroupReset, GroupStatus, GroupSummary, OffsetChange } from '../../model/group-status.js';
+import type { IssuedToken } from '../../model/security/login.js';
 import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
 import type { ClientMessage } from '../../wire/proto/generated/messages.js';
 import type { Draft } from '../../wire/proto/messages.js';
@@ -35,6 +36,7 @@ import {
 } from './descriptions.js';
 import { connectionLost, fromWireError, MillraceError } from './errors.js';
 import { groupStatusOf, groupSummaryOf, resetRequest } from './group-admin.js';
+import { type TokenOptions, tokenRequest } from './tokens.js';
 import { fetchStableOffsets } from './transaction/offsets.js';
 import { aName } from './transaction/options.js';
 
@@ -306,6 +308,13 @@ export class Admin {
   /** Describes the node that this client is connected to. */
   async describeNode(): Promise<NodeDescription> {
     return nodeOf(await this.#query((ms) => this.#context.connection.call({ describeNode: {} }, 'describeNode', ms)));
+  }
+
+  /** Issues a short-lived token for this client's principal, such as one that lets a browser read some topics. */
+  async issueToken(options: TokenOptions = {}): Promise<IssuedToken> {
+    const body = { issueToken: tokenRequest(options) };
+    const { token, expiresAtMs } = await this.#query((ms) => this.#context.connection.call(body, 'issueToken', ms));
+    return { token, expiresAtMs };
   }
 
   /** Returns the round-trip time of an empty request, in milliseconds. */

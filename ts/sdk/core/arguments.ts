@@ -94,6 +94,7 @@ const unsupported: ReadonlyMap<string, string> = new Map([
 /** Names from Kafka clients, or likely guesses, that are too far from ours to be found as typos. */
 const counterparts: ReadonlyMap<string, readonly string[]> = new Map([
   ['tls', ['ssl']],
+  ['sasl', ['auth']],
   ['numPartitions', ['partitions']],
   ['configEntries', ['configs']],
   ['dryRun', ['validateOnly']],

@@ -19,6 +19,7 @@ import {
 import type { Random } from './clock.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
 import { Connection, type KnownCluster } from './connection/connection.js';
+import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from './connection/credentials.js';
 import { anSslOption, checkSslOptions, type SslOptions } from './connection/ssl.js';
 import type { Dial } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
@@ -72,6 +73,11 @@ export interface ConnectOptions {
    * certificate. Browsers use their own.
    */
   readonly ssl?: boolean | SslOptions;
+  /**
+   * Logs in with a username and password, or with a JWT. Given a function for the token, the client replaces each token before it
+   * expires, without reconnecting. Use TLS, because the network can otherwise read these.
+   */
+  readonly auth?: AuthOptions | undefined;
 }
 
 const connectShape: Shape<ConnectOptions> = {
@@ -83,6 +89,7 @@ const connectShape: Shape<ConnectOptions> = {
   reconnect: anObject,
   directConnections: aBoolean,
   ssl: anSslOption,
+  auth: anAuthOption,
 };
 
 /** Platform services that the SDK depends on. The Node and browser entry points each supply an implementation. */
@@ -155,6 +162,7 @@ export class Client {
       urls: gatewayUrls(addresses, Boolean(options.ssl)),
       client: options.clientId ?? runtime.name,
       requestTimeoutMs,
+      credentials: options.auth && new CredentialSource(options.auth, runtime.clock, requestTimeoutMs),
       backoff: {
         initialMs: checkRange('reconnect.initialMs', options.reconnect?.initialMs ?? 100, 0, timerMsMax),
         maxMs: checkRange('reconnect.maxMs', options.reconnect?.maxMs ?? 5_000, 0, timerMsMax),
@@ -182,6 +190,11 @@ export class Client {
   /** The id of the node that the client is connected to, or undefined while disconnected. */
   get nodeId(): number | undefined {
     return this.#context.connection.welcome?.nodeId;
+  }
+
+  /** The name that ACLs know this client by, such as `User:alice`. Undefined while disconnected, and if security is off. */
+  get principal(): string | undefined {
+    return this.#context.connection.welcome?.identity?.principal;
   }
 
   get isConnected(): boolean {
@@ -318,6 +331,7 @@ export async function connectWith(addresses: GatewayAddresses, options: ConnectO
   checkArgument('connect', 'the address', addresses, anAddressList);
   checkOptions('connect', options, connectShape);
   checkOptions('connect', options.reconnect ?? {}, { initialMs: aNumber, maxMs: aNumber });
+  if (options.auth !== undefined) checkAuthOptions(options.auth);
   const client = new Client(addresses, options, withSsl(runtime, options));
   try {
     await client.waitUntilConnected(checkRange('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1, timerMsMax));

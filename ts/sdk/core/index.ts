@@ -12,6 +12,8 @@ export type {
   ResetTarget,
 } from '../../model/group-status.js';
 export type { Isolation } from '../../model/ports.js';
+export type { IssuedToken } from '../../model/security/login.js';
+export type { ScopeEntry } from '../../model/security/principal.js';
 export type { HangingTransaction, TransactionPartition, TransactionStatus } from '../../model/transaction-status.js';
 export type { AckedDurability, Acks } from '../../wire/proto/enums.js';
 export { BatchWriter, recordSizeMax as maxRecordSize } from '../../wire/records/batch-writer.js';
@@ -21,6 +23,7 @@ export { partitionOfKey as partitionForKey } from '../../wire/records/murmur2.js
 export { absent as nullLength, type RecordScan } from '../../wire/records/scan.js';
 export type { Admin, ElectionOptions, ElectionResult, ListedOffset, NewTopic } from './admin.js';
 export type { Client, ConnectOptions, GatewayAddresses } from './client.js';
+export type { AuthOptions, TokenProvider } from './connection/credentials.js';
 export type { SslOptions } from './connection/ssl.js';
 export type { ConsumerBatch, ConsumerHeader, ConsumerRecord, RawBatch, TopicPartition } from './consumer/batch.js';
 export type { Consumer } from './consumer/consumer.js';
@@ -80,6 +83,7 @@ export { type Bytes, type Deserializer, json, type Serializer, text } from './se
 export type { TableChange } from './table/entries.js';
 export type { TableKey, TableOptions } from './table/options.js';
 export type { Table, TableEvents, TableStatus } from './table/table.js';
+export type { TokenOptions } from './tokens.js';
 export type { ConsumedOffsets, GroupOffset } from './transaction/offsets.js';
 export type { TransactionalProducerOptions } from './transaction/options.js';
 export type { Transaction } from './transaction/transaction.js';

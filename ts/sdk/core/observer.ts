@@ -12,6 +12,8 @@ export interface InstrumentationEvents {
   readonly 'direct.open': { readonly url: string; readonly nodeId: number };
   /** A connection to a partition leader has ended or could not be opened. Its partitions now use the client's own node. */
   readonly 'direct.lost': { readonly url: string; readonly nodeId: number; readonly reason: string };
+  /** A token could not be replaced. The client tries again until the old one expires. */
+  readonly 'token.refresh-failed': { readonly url: string; readonly reason: string };
   readonly 'request.end': { readonly body: string; readonly durationMs: number; readonly error?: string };
   readonly 'producer.batch': {
     readonly topic: string;

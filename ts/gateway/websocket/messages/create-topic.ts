@@ -1,8 +1,9 @@
+import { auditedCommands } from '../../authorization/audited-commands.js';
 import type { MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
 
-export const createTopic: MessageHandler<'createTopic'> = async (context, requestId, body) => {
-  const { commands } = context.operations;
+export const createTopic: MessageHandler<'createTopic'> = async (context, requestId, body, access) => {
+  const commands = auditedCommands(context.operations.commands, access);
   const topic = {
     name: body.name,
     configs: body.configs,

@@ -1,11 +1,15 @@
 import { withGatewaysFor } from '../../../model/listeners.js';
 import { nodeStates } from '../../../wire/proto/enums.js';
+import { visibleCluster } from '../../authorization/web-rules.js';
 import { describeCluster as describeClusterOperation } from '../../operations/describe-cluster.js';
 import type { MessageHandler } from './handler.js';
 import { wirePartition } from './topics.js';
 
-export const describeCluster: MessageHandler<'describeCluster'> = async (context, requestId) => {
-  const { clusterId, controllerId, nodes, quorum, counts, unhealthy } = await describeClusterOperation(context.operations);
+export const describeCluster: MessageHandler<'describeCluster'> = async (context, requestId, _body, access) => {
+  const { clusterId, controllerId, nodes, quorum, counts, unhealthy } = visibleCluster(
+    access,
+    await describeClusterOperation(context.operations),
+  );
   context.respond(requestId, {
     describeCluster: {
       clusterId,

@@ -1,9 +1,10 @@
 import { configSources } from '../../../wire/proto/enums.js';
+import { visibleConfigs } from '../../authorization/web-rules.js';
 import { describeTopic as describeTopicOperation } from '../../operations/describe-topic.js';
 import type { MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
 
-export const describeTopic: MessageHandler<'describeTopic'> = (context, requestId, { name }) => {
+export const describeTopic: MessageHandler<'describeTopic'> = (context, requestId, { name }, access) => {
   describeTopicOperation(context.operations, name, (result) => {
     if (!result.ok) return context.fail(requestId, result.error);
     const { topic } = result.value;
@@ -19,9 +20,10 @@ export const describeTopic: MessageHandler<'describeTopic'> = (context, requestI
             segments: found.segmentsCount,
           };
     });
-    const configs = context.operations.node
-      .configsOf(name)
-      .map((config) => ({ ...config, source: configSources[config.source] }));
+    const configs = visibleConfigs(access, context.operations.node, name).map((config) => ({
+      ...config,
+      source: configSources[config.source],
+    }));
     context.respond(requestId, { describeTopic: { topic: wireTopic(topic), configs, usage } });
   });
 };

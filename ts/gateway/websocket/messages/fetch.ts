@@ -1,5 +1,7 @@
+import type { Failure } from '../../../model/errors.js';
 import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
 import type { Offset } from '../../../model/offset.js';
+import { actions } from '../../../model/security/actions.js';
 import type { FetchRequest, FetchResponse } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import { type Fetched, fetchPartition } from '../../operations/partition-fetch.js';
@@ -8,7 +10,7 @@ import { isolationOf } from './starts.js';
 
 const waitMsMax = 60_000;
 
-export const fetch: MessageHandler<'fetch'> = (context, requestId, body) => {
+export const fetch: MessageHandler<'fetch'> = (context, requestId, body, access) => {
   const { operations } = context;
   const topicId = topicIdOf(body.topicId);
   if (body.topicId.length > 0 && topicId === undefined) {
@@ -25,7 +27,19 @@ export const fetch: MessageHandler<'fetch'> = (context, requestId, body) => {
     leaderEpoch: body.leaderEpoch ?? undefined,
     isolation: isolationOf(body.isolation),
   };
+  const needed = actions.consume(body.topic);
+  let isRevoked = false;
+  const stopWatching = access.watch(
+    () => [needed],
+    () => {
+      isRevoked = true;
+      stopWatching();
+      context.fail(requestId, access.check(needed) as Failure);
+    },
+  );
   fetchPartition(operations, request, (result) => {
+    if (isRevoked) return;
+    stopWatching();
     if (result.ok) context.respondWithBatches(requestId, replyTo(body, result.value), result.value.batches);
     else context.fail(requestId, result.error);
   });

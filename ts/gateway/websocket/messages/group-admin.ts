@@ -1,29 +1,31 @@
 import type { ResetTarget } from '../../../model/group-status.js';
 import type { ResetGroupOffsetsRequest } from '../../../wire/proto/generated/messages.js';
+import { visibleGroup, visibleGroups, withoutTopicNames } from '../../authorization/web-rules.js';
 import * as admin from '../../operations/group-admin.js';
 import { resetOffsets } from '../../operations/group-reset.js';
 import { selectionOf } from './group-offsets.js';
 import type { MessageHandler } from './handler.js';
 
-export const listGroups: MessageHandler<'listGroups'> = async (context, requestId) => {
+export const listGroups: MessageHandler<'listGroups'> = async (context, requestId, _body, access) => {
   const result = await admin.listGroups(context.operations);
-  if (result.ok) context.respond(requestId, { listGroups: { groups: result.value } });
+  if (result.ok) context.respond(requestId, { listGroups: { groups: visibleGroups(access, result.value) } });
   else context.fail(requestId, result.error);
 };
 
-export const describeGroup: MessageHandler<'describeGroup'> = async (context, requestId, { groupId }) => {
+export const describeGroup: MessageHandler<'describeGroup'> = async (context, requestId, { groupId }, access) => {
   const result = await admin.describeGroup(context.operations, groupId);
-  if (result.ok) context.respond(requestId, { describeGroup: { ...result.value, group: result.value } });
-  else context.fail(requestId, result.error);
+  if (!result.ok) return context.fail(requestId, withoutTopicNames(access, result.error));
+  const group = visibleGroup(access, result.value);
+  context.respond(requestId, { describeGroup: { ...group, group } });
 };
 
-export const resetGroupOffsets: MessageHandler<'resetGroupOffsets'> = async (context, requestId, body) => {
+export const resetGroupOffsets: MessageHandler<'resetGroupOffsets'> = async (context, requestId, body, access) => {
   const to = targetOf(body);
   if (to === undefined) {
     const message = 'a reset needs a target: the beginning, the end, an offset, a time or a shift';
     return context.fail(requestId, { error: 'invalid-request', message });
   }
-  const result = await resetOffsets(context.operations, body.groupId, {
+  const result = await resetOffsets(context.operations, access, body.groupId, {
     to,
     topics: selectionOf(body.topics),
     dryRun: body.dryRun,
@@ -32,8 +34,8 @@ export const resetGroupOffsets: MessageHandler<'resetGroupOffsets'> = async (con
   else context.fail(requestId, result.error);
 };
 
-export const deleteGroup: MessageHandler<'deleteGroup'> = async (context, requestId, { groupId }) => {
-  const result = await admin.deleteGroup(context.operations, groupId);
+export const deleteGroup: MessageHandler<'deleteGroup'> = async (context, requestId, { groupId }, access) => {
+  const result = await admin.deleteGroup(context.operations, access, groupId);
   if (result.ok) context.respond(requestId, { deleteGroup: {} });
   else context.fail(requestId, result.error);
 };

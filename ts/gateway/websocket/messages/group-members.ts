@@ -1,8 +1,9 @@
 import { topicIdBytes } from '../../../model/ids.js';
 import type { ServerMessage } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
+import { ofVisibleTopics } from '../../authorization/web-rules.js';
 import { clientName } from '../../client-name.js';
-import type { MemberEvent } from '../../members/member.js';
+import type { MemberEvent, OnConfirmed } from '../../members/member.js';
 import { wireError } from './failure.js';
 import type { MessageContext, MessageHandler } from './handler.js';
 
@@ -13,7 +14,7 @@ export function clientHostOf({ transport }: MessageContext): string {
   return `/${transport.host}`;
 }
 
-export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body) => {
+export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body, access) => {
   const { groupId, memberId, topics, pattern } = body;
   if (topics.length === 0 && pattern === '')
     return context.fail(requestId, { error: 'invalid-request', message: 'a member needs topics or a pattern' });
@@ -28,10 +29,11 @@ export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body)
     clientId: clientName(body.clientId) || (context.client ?? ''),
     clientHost: clientHostOf(context),
   };
-  context.members.join(join, (lease) => {
+  const onJoined: OnConfirmed = (lease) => {
     if (lease.ok) context.respondImmediately(requestId, { joinGroup: { leaseMs: lease.value } });
     else context.fail(requestId, lease.error);
-  });
+  };
+  context.members.join(join, onJoined, (assignment) => ofVisibleTopics(access, assignment));
 };
 
 export const groupHeartbeat: MessageHandler<'groupHeartbeat'> = (context, requestId, { memberId, acknowledgedSequence }) => {

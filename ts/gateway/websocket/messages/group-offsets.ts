@@ -5,6 +5,7 @@ import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
 import type { Offset } from '../../../model/offset.js';
 import { failed, ok, type Result } from '../../../model/result.js';
 import type { CommitOffsetsRequest, TopicPartitions } from '../../../wire/proto/generated/messages.js';
+import { ofVisibleTopics, withoutTopicNames } from '../../authorization/web-rules.js';
 import type { Routing } from '../../routing.js';
 import type { MessageHandler } from './handler.js';
 import { identityOf, missingProducer } from './transactions.js';
@@ -29,12 +30,12 @@ export const sendOffsets: MessageHandler<'sendOffsets'> = (context, requestId, b
   });
 };
 
-export const fetchOffsets: MessageHandler<'fetchOffsets'> = (context, requestId, { groupId, topics }) => {
+export const fetchOffsets: MessageHandler<'fetchOffsets'> = (context, requestId, { groupId, topics }, access) => {
   const { routing, groupOffsets } = context.operations;
   groupOffsets.fetch({ groupId, topics: selectionOf(topics) }, (result) => {
-    if (!result.ok) return context.fail(requestId, result.error);
+    if (!result.ok) return context.fail(requestId, withoutTopicNames(access, result.error));
     const offsets = [];
-    for (const { topic, partition, offset, leaderEpoch } of result.value) {
+    for (const { topic, partition, offset, leaderEpoch } of ofVisibleTopics(access, result.value)) {
       const topicId = routing.topic(topic)?.topicId;
       // This node's metadata may be behind the coordinator's. Without the offset, the consumer would start over.
       if (topicId === undefined) return context.fail(requestId, { error: 'unknown-topic' });

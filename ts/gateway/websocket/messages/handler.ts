@@ -2,10 +2,13 @@ import type { ClientTransport } from '../../../model/listeners.js';
 import type { Batches, Failure } from '../../../model/ports.js';
 import type { ClientMessage, FetchResponse, ServerMessage } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
+import type { Access } from '../../authorization/access.js';
 import type { ConnectionMembers } from '../../members/members.js';
 import type { Operations } from '../../operations/operations.js';
 import type { ConnectionQueues } from '../../queues/connection-queues.js';
+import type { ConnectionGrants } from '../../sockets/fast-path-grants.js';
 import type { ConnectionSubscriptions } from '../../subscriptions/subscriptions.js';
+import type { ConnectionIdentity } from '../identity.js';
 import type { BodyName } from '../session.js';
 
 /** The connection as seen by a request handler. Each request must get exactly one response. */
@@ -17,6 +20,8 @@ export interface MessageContext {
   /** The client's name from Hello. */
   readonly client: string | undefined;
   readonly transport: ClientTransport;
+  readonly identity: ConnectionIdentity;
+  readonly grants: ConnectionGrants;
   /** Whether there is memory for a response of this size. */
   canSend(size: number): boolean;
   /** Queues a response. It is sent in a microtask, together with the connection's other responses. */
@@ -36,5 +41,13 @@ export type BodyOf<Name extends BodyName> =
       : never
     : never;
 
-/** Handles one type of message: calls the operation with the decoded body and responds, possibly before returning. */
-export type MessageHandler<Name extends BodyName> = (context: MessageContext, requestId: number, body: BodyOf<Name>) => void;
+/**
+ * Handles one type of message: calls the operation with the decoded body and responds, possibly before returning. The message's
+ * rule in access-rules.ts has already been applied.
+ */
+export type MessageHandler<Name extends BodyName> = (
+  context: MessageContext,
+  requestId: number,
+  body: BodyOf<Name>,
+  access: Access,
+) => void;

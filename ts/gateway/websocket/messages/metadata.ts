@@ -1,4 +1,9 @@
 import { withGatewaysFor } from '../../../model/listeners.js';
+import type { ClusterView, Failure } from '../../../model/ports.js';
+import { failed, ok, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
+import type { Access } from '../../authorization/access.js';
+import { checkAutoCreation, visibleTopics } from '../../authorization/web-rules.js';
 import { findTopics } from '../../operations/metadata.js';
 import type { MessageHandler } from './handler.js';
 import { wireTopic } from './topics.js';
@@ -6,15 +11,34 @@ import { wireTopic } from './topics.js';
 /** Maximum number of topics that one request may create. */
 const createdMax = 100;
 
-export const metadata: MessageHandler<'metadata'> = (context, requestId, { topics, createMissing }) => {
+export const metadata: MessageHandler<'metadata'> = (context, requestId, { topics, createMissing }, access) => {
   const { routing, missing } = context.operations;
   if (createMissing && topics.length > createdMax) {
     return context.fail(requestId, { error: 'limit-exceeded', message: `at most ${createdMax} topics can be created at once` });
   }
-  findTopics(routing, missing, { topics, createsMissing: createMissing }, (result) => {
+  const allowed = access.isEnforced ? allowedTopics(access, routing.view, topics, createMissing) : ok(topics);
+  if (!allowed.ok) return context.fail(requestId, allowed.error);
+  findTopics(routing, missing, { topics: allowed.value, createsMissing: createMissing }, (result) => {
     if (!result.ok) return context.fail(requestId, result.error);
     const { clusterId, controllerId } = routing.view;
     const nodes = withGatewaysFor(context.transport, routing.view.nodes).filter(({ state }) => state !== 'fenced');
-    context.respond(requestId, { metadata: { clusterId, controllerId, nodes, topics: result.value.map(wireTopic) } });
+    context.respond(requestId, {
+      metadata: { clusterId, controllerId, nodes, topics: visibleTopics(access, result.value).map(wireTopic) },
+    });
   });
 };
+
+/** A topic that is denied is left out, like one that does not exist. If that leaves none, the request fails. */
+function allowedTopics(
+  access: Access,
+  view: ClusterView,
+  topics: readonly string[],
+  createsMissing: boolean,
+): Result<readonly string[], Failure> {
+  const names = [...new Set(topics)];
+  const denials = names.map(
+    (name) => access.check(actions.describeTopic(name)) ?? (createsMissing ? checkAutoCreation(access, view, name) : undefined),
+  );
+  const allowed = names.filter((_, index) => denials[index] === undefined);
+  return allowed.length === 0 && denials[0] !== undefined ? failed(denials[0]) : ok(allowed);
+}

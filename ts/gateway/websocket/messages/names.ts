@@ -5,6 +5,8 @@ export type RequestName = Exclude<BodyName, 'hello'>;
 
 const names: { readonly [Name in RequestName]: Name } = {
   ping: 'ping',
+  refreshLogin: 'refreshLogin',
+  issueToken: 'issueToken',
   produce: 'produce',
   allocateProducer: 'allocateProducer',
   subscribe: 'subscribe',

@@ -1,12 +1,15 @@
 import type { Failure } from '../../../model/ports.js';
-import type { Result } from '../../../model/result.js';
+import { failed, type Result } from '../../../model/result.js';
+import { actions } from '../../../model/security/actions.js';
 import { transactionalIdProblem } from '../../../model/transactions.js';
 import { acksNameOf, durabilities, durabilityNameOf } from '../../../wire/proto/enums.js';
-import type { ProduceResult as WireResult } from '../../../wire/proto/generated/messages.js';
+import type { ProduceRequest, ProduceResult as WireResult } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
+import type { Access } from '../../authorization/access.js';
+import { checkProduce } from '../../authorization/web-rules.js';
 import type { StoredBatch } from '../../operations/produce.js';
 import { wireError } from './failure.js';
-import type { MessageHandler } from './handler.js';
+import type { MessageContext, MessageHandler } from './handler.js';
 
 const timeoutMsDefault = 30_000;
 const timeoutMsMax = 300_000;
@@ -14,7 +17,7 @@ const timeoutMsMax = 300_000;
 /** Maximum entries per request. Each is routed and sent separately, all within one event loop tick. */
 const entriesMax = 10_000;
 
-export const produce: MessageHandler<'produce'> = (context, requestId, body) => {
+export const produce: MessageHandler<'produce'> = (context, requestId, body, access) => {
   const acks = acksNameOf(body.acks);
   const durability = durabilityNameOf(body.minDurability);
   if (acks === undefined || durability === undefined) {
@@ -34,12 +37,36 @@ export const produce: MessageHandler<'produce'> = (context, requestId, body) => 
   }
   const timeoutMs = Math.min(body.timeoutMs || timeoutMsDefault, timeoutMsMax);
   const minDurability = durability === 'none' ? undefined : durability;
-  const request = { acks, timeoutMs, minDurability, createsTopics: true, forwards: true, entries: body.entries };
+  const denials = access.isEnforced ? authorize(context, access, body) : undefined;
+  const entries = denials === undefined ? body.entries : body.entries.filter((_, index) => denials[index] === undefined);
+  const request = { acks, timeoutMs, minDurability, createsTopics: true, forwards: true, entries };
   const transaction = { transactionalId, transactionVersion: 2 } as const;
   context.operations.produce.start(transactionalId === '' ? request : { ...request, transaction }, (results) => {
-    context.respond(requestId, { produce: { results: results.map(wireResult) } });
+    let next = 0;
+    const all = denials?.map((denial) => (denial === undefined ? (results[next++] as AppendResult) : failed(denial))) ?? results;
+    context.respond(requestId, { produce: { results: all.map(wireResult) } });
   });
 };
+
+/** Returns the denial of each entry, checking each topic once. Later writes to the allowed topics may take the fast path. */
+function authorize(
+  { operations, grants }: MessageContext,
+  access: Access,
+  { transactionalId, entries }: ProduceRequest,
+): readonly (Failure | undefined)[] {
+  const { view } = operations.routing;
+  const topics = [...new Set(entries.map(({ topic }) => topic))];
+  const ofTransaction = transactionalId === '' ? undefined : access.check(actions.transact(transactionalId));
+  const byTopic = new Map(topics.map((topic) => [topic, ofTransaction ?? checkProduce(access, view, topic)]));
+  if (transactionalId === '')
+    grants.offer(
+      'write',
+      topics.flatMap((topic) => view.topic(topic) ?? []),
+    );
+  const denials = entries.map(({ topic }) => byTopic.get(topic));
+  for (const denial of denials) if (denial !== undefined) operations.produce.count.rejected(denial.error);
+  return denials;
+}
 
 /** The result for one batch as reported to the client, which omits the next offset. */
 export type AppendResult = Result<Omit<StoredBatch, 'next'> | undefined, Failure>;

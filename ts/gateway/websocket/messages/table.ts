@@ -1,4 +1,6 @@
 import type { ClientMessage } from '../../../wire/proto/generated/messages.js';
+import type { Access } from '../../authorization/access.js';
+import { type AccessRule, accessRules } from './access-rules.js';
 import { addPartitions } from './add-partitions.js';
 import { allocateProducer } from './allocate-producer.js';
 import { alterTopic } from './alter-topic.js';
@@ -15,6 +17,7 @@ import { groupHeartbeat, joinGroup, leaveGroup } from './group-members.js';
 import { commitOffsets, fetchOffsets, sendOffsets } from './group-offsets.js';
 import type { MessageContext, MessageHandler } from './handler.js';
 import { listOffsets } from './list-offsets.js';
+import { issueToken, refreshLogin } from './login.js';
 import { metadata } from './metadata.js';
 import type { RequestName } from './names.js';
 import { ping } from './ping.js';
@@ -26,6 +29,8 @@ import { unsubscribe } from './unsubscribe.js';
 
 const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   ping,
+  refreshLogin,
+  issueToken,
   produce,
   allocateProducer,
   subscribe,
@@ -63,7 +68,15 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   leaveQueue,
 };
 
-export function dispatchRequest(context: MessageContext, message: ClientMessage & { readonly body: RequestName }): void {
-  const handler = handlers[message.body] as (context: MessageContext, requestId: number, body: unknown) => void;
-  handler(context, message.requestId, (message as unknown as Readonly<Record<RequestName, unknown>>)[message.body]);
+export function dispatchRequest(
+  context: MessageContext,
+  message: ClientMessage & { readonly body: RequestName },
+  access: Access,
+): void {
+  const body = (message as unknown as Readonly<Record<RequestName, unknown>>)[message.body];
+  const rule = accessRules[message.body] as AccessRule<unknown>;
+  const denial = access.isEnforced && typeof rule === 'function' ? access.checkAll(rule(body, context)) : undefined;
+  const handler = handlers[message.body] as (context: MessageContext, requestId: number, body: unknown, access: Access) => void;
+  if (denial === undefined) handler(context, message.requestId, body, access);
+  else context.fail(message.requestId, denial);
 }

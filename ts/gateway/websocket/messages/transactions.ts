@@ -1,5 +1,6 @@
 import type { Failure } from '../../../model/errors.js';
 import type { ProducerIdentity } from '../../../model/ports.js';
+import { visibleTransaction, visibleTransactions } from '../../authorization/web-rules.js';
 import * as admin from '../../operations/transaction-admin.js';
 import type { MessageHandler } from './handler.js';
 
@@ -25,23 +26,29 @@ export const endTransaction: MessageHandler<'endTransaction'> = async (context, 
   else context.fail(requestId, result.error);
 };
 
-export const listTransactions: MessageHandler<'listTransactions'> = async (context, requestId, { includeIdle }) => {
+export const listTransactions: MessageHandler<'listTransactions'> = async (context, requestId, { includeIdle }, access) => {
   const result = await admin.listTransactions(context.operations, includeIdle);
-  if (result.ok) context.respond(requestId, { listTransactions: { transactions: result.value } });
+  if (result.ok) context.respond(requestId, { listTransactions: { transactions: visibleTransactions(access, result.value) } });
   else context.fail(requestId, result.error);
 };
 
-export const describeTransaction: MessageHandler<'describeTransaction'> = async (context, requestId, { transactionalId }) => {
+export const describeTransaction: MessageHandler<'describeTransaction'> = async (
+  context,
+  requestId,
+  { transactionalId },
+  access,
+) => {
   const result = await admin.describeTransaction(context.operations, transactionalId);
-  if (result.ok) context.respond(requestId, { describeTransaction: { transaction: result.value } });
+  if (result.ok) context.respond(requestId, { describeTransaction: { transaction: visibleTransaction(access, result.value) } });
   else context.fail(requestId, result.error);
 };
 
-export const abortTransaction: MessageHandler<'abortTransaction'> = async (context, requestId, body) => {
+export const abortTransaction: MessageHandler<'abortTransaction'> = async (context, requestId, body, access) => {
   if (body.target === undefined)
     return context.fail(requestId, { error: 'invalid-request', message: 'the request has no target' });
   const result = await admin.abortTransaction(
     context.operations,
+    access,
     body.target === 'hanging' ? body.hanging : body.transactionalId,
   );
   if (result.ok) context.respond(requestId, { abortTransaction: { isAborted: result.value } });

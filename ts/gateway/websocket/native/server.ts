@@ -11,6 +11,7 @@ import { closeCodes } from '../../../wire/websocket/frames.js';
 import type { Frame } from '../../frame.js';
 import type { HttpServer } from '../../http/message.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
+import { headSizeMax } from '../../http/server.js';
 import type { RoutedPartition } from '../../routing.js';
 import type { SocketBuffers } from '../../settings.js';
 import { logHandshakeFailure, transportOf } from '../../sockets/client-transport.js';
@@ -115,9 +116,23 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
       closingBudget: new Budget(options.oversizeMemoryMax),
       allowsZeroCopy: options.allowsZeroCopy,
       fastPath: this.#fastPath(),
+      onLogin: ({ number, assembler }) => {
+        assembler.messageSizeMax = ports.messageSizeMax;
+        this.#liftLoginLimits(number);
+      },
       addressOf: (number) => options.net.peer(number),
       lastReceivedMs: (number) => options.net.lastReceivedMs(number),
     };
+    // The request head of a relayed HTTP connection must fit too.
+    const frameSizeMax = ports.helloSizeMax && Math.max(ports.helloSizeMax, headSizeMax);
+    if (frameSizeMax !== undefined)
+      for (const listener of ports.listeners.keys()) options.net.requireLogin(listener, frameSizeMax);
+  }
+
+  #liftLoginLimits(number: number): void {
+    if (this.#ports.helloSizeMax === undefined) return;
+    this.#net.onLogin(number);
+    this.#scheduleTick();
   }
 
   #fastPath(): SocketFastPathPorts | undefined {
@@ -287,6 +302,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
       const passthrough = new PassthroughStream(number, this.#sender);
       this.#passthroughs.set(number, passthrough);
       this.#net.passThrough(number);
+      this.#liftLoginLimits(number);
       this.#relay.add(passthrough, transport, [head]);
       return;
     }
@@ -303,7 +319,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
 
   #open(number: number, transport: ClientTransport, response: Uint8Array): void {
     const evict = () => socket.closeWithError(closeCodes.tryLater, 'overloaded');
-    const assembler = new MessageAssembler(this.#ports.messageSizeMax, this.#fragmentMemory, evict);
+    const assembler = new MessageAssembler(this.#ports.helloSizeMax ?? this.#ports.messageSizeMax, this.#fragmentMemory, evict);
     const socket: NativeSocket = new NativeSocket(number, transport, assembler, this.#socketPorts);
     const events = this.#ports.open(socket);
     if (events === undefined) {

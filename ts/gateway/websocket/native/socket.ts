@@ -20,6 +20,7 @@ export interface SocketPorts {
   readonly allowsZeroCopy: boolean;
   /** Set if the fast path handles some messages without JavaScript. */
   readonly fastPath: SocketFastPathPorts | undefined;
+  onLogin(socket: NativeSocket): void;
   addressOf(connection: number): string | undefined;
   lastReceivedMs(connection: number): number;
 }
@@ -85,6 +86,10 @@ export class NativeSocket implements Socket, ConnectionFastPath {
 
   get address(): string | undefined {
     return this.#ports.addressOf(this.number);
+  }
+
+  onLogin(): void {
+    this.#ports.onLogin(this);
   }
 
   inFlight(requestId: number): Incoming['fastPath'] {

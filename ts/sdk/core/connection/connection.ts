@@ -1,6 +1,7 @@
 import type { Clock } from '../../../model/ports.js';
 import type {
   ClientMessage,
+  Credentials,
   Hello,
   Limits,
   Pong,
@@ -23,6 +24,7 @@ import {
 } from '../errors.js';
 import type { Observer } from '../observer.js';
 import { Addresses } from './addresses.js';
+import type { CredentialSource } from './credentials.js';
 import {
   type Decision,
   decide,
@@ -35,12 +37,14 @@ import {
 } from './lifecycle.js';
 import { NodeCheck } from './node-check.js';
 import { PendingRequests } from './pending.js';
+import { TokenRefresh } from './token-refresh.js';
 import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type Transport } from './transport.js';
 
 export interface ConnectionSettings extends LifecycleSettings {
   /** Client name and version, shown in the server's log. */
   readonly client: string;
   readonly requestTimeoutMs: number;
+  readonly credentials?: CredentialSource | undefined;
 }
 
 export interface ConnectionRuntime {
@@ -112,6 +116,10 @@ export class Connection {
   readonly #addresses: Addresses;
   /** Set while the connection is open, if there are other addresses. */
   #nodeCheck: NodeCheck | undefined;
+  /** The credentials in the latest Hello. `isNew` is set if they were fetched for it. */
+  #login: { readonly credentials: Draft<Credentials>; readonly isNew: boolean } | undefined;
+  /** Set while the connection is open, if its token can be replaced. */
+  #tokenRefresh: TokenRefresh | undefined;
   #cancelTick: () => void = () => undefined;
 
   constructor(settings: ConnectionSettings, runtime: ConnectionRuntime, cluster: KnownCluster = { id: undefined }) {
@@ -337,7 +345,7 @@ export class Connection {
         this.#dial();
         return;
       case 'handshake':
-        this.#sendHello();
+        this.#logIn();
         return;
       case 'ping':
         this.#sendPing();
@@ -377,11 +385,43 @@ export class Connection {
   }
 
   get #hello(): Draft<Hello> {
-    return { version: protocolVersion, client: this.#settings.client };
+    return { version: protocolVersion, client: this.#settings.client, credentials: this.#settings.credentials?.current };
   }
 
-  #sendHello(): void {
-    this.#sendRequest({ hello: this.#hello }, 'welcome', this.#settings.connectTimeoutMs).then(
+  #logIn(): void {
+    const source = this.#settings.credentials;
+    if (source === undefined || source.current !== undefined) {
+      this.#sendHello(source?.current, false);
+      return;
+    }
+    const transport = this.#transport;
+    source.get().then(
+      (credentials) => this.#transport === transport && this.#sendHello(credentials, true),
+      (error: Error) => this.#transport === transport && this.reset(error.message),
+    );
+  }
+
+  /** Rejected credentials are final once every address has rejected them, because one node may not know a new user yet. */
+  #onLoginRejected(error: Error): void {
+    const source = this.#settings.credentials;
+    source?.discard(this.#login?.credentials);
+    // A token from an earlier connection may simply have expired.
+    const mayBeStale = source?.isRenewable === true && this.#login?.isNew === false;
+    if (!mayBeStale && this.#addresses.refuse()) this.close(error);
+  }
+
+  #startTokenRefresh({ identity }: Welcome): void {
+    const { credentials: source } = this.#settings;
+    if (source?.isRenewable !== true) return;
+    const { clock, observe } = this.#runtime;
+    const send = async (token: string) => (await this.requestUntilLost({ refreshLogin: { token } }, 'refreshLogin')).identity;
+    const onFailed = ({ message }: Error) => observe('token.refresh-failed', { url: this.#addresses.current, reason: message });
+    this.#tokenRefresh = new TokenRefresh({ clock, source, send, onFailed }, this.#login?.credentials, identity);
+  }
+
+  #sendHello(credentials: Draft<Credentials> | undefined, isNew: boolean): void {
+    this.#login = credentials && { credentials, isNew };
+    this.#sendRequest({ hello: { ...this.#hello, credentials } }, 'welcome', this.#settings.connectTimeoutMs).then(
       (welcome) => this.#open(welcome as Welcome),
       (error: Error & { readonly code?: string }) => {
         // The reason for a lost connection has been recorded already.
@@ -417,6 +457,7 @@ export class Connection {
     this.#session++;
     this.#handleEvent({ type: 'handshake-complete', idleMsMax: welcome.limits?.idleMsMax ?? 0 });
     if (all.length > 1) this.#startNodeCheck(welcome);
+    this.#startTokenRefresh(welcome);
     this.#runtime.observe('connection.open', { url, nodeId: welcome.nodeId, clusterId: welcome.clusterId });
     for (const waiter of [...this.#waiters]) waiter.resolve();
     for (const listener of [...this.#listeners]) listener.onOpen?.(welcome);
@@ -437,7 +478,7 @@ export class Connection {
       this.#addresses.prefer(toUrl);
       this.reset(reason);
     };
-    this.#nodeCheck = new NodeCheck({ dial, clock, hello: this.#hello, urls, currentUrl, clusterId, leave });
+    this.#nodeCheck = new NodeCheck({ dial, clock, hello: () => this.#hello, urls, currentUrl, clusterId, leave });
     this.#nodeCheck.onStatus(isIsolated);
   }
 
@@ -494,6 +535,8 @@ export class Connection {
         this.#addresses.recordFailure(error.message);
         // The server closes the connection next. The client reconnects after a backoff unless the error is fatal.
         if (fatalCodes.has(error.code)) this.close(error);
+        else if (error.code === 'authentication-failed') this.#onLoginRejected(error);
+        else if (error.code === 'session-ended') this.#settings.credentials?.discard(this.#login?.credentials);
         return;
       }
       default:
@@ -523,6 +566,7 @@ export class Connection {
     this.#welcome = undefined;
     this.#nodeCheck?.close();
     this.#nodeCheck = undefined;
+    this.#tokenRefresh?.close();
     this.#runtime.observe('connection.lost', { url: this.#addresses.current, code, reason: cause });
     this.#pending.failAll(this.#closeError ?? connectionLost(cause));
     for (const listener of [...this.#listeners]) listener.onLost?.();

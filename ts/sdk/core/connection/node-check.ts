@@ -15,7 +15,7 @@ import { closedNormally, type Dial } from './transport.js';
 export interface NodeCheckPorts {
   readonly dial: Dial;
   readonly clock: Clock;
-  readonly hello: Draft<Hello>;
+  readonly hello: () => Draft<Hello>;
   readonly urls: readonly string[];
   readonly currentUrl: string;
   readonly clusterId: string;
@@ -75,7 +75,7 @@ export class NodeCheck {
     };
     const cancel = clock.after(probeTimeoutMs, end);
     const transport = dial(url, {
-      onOpen: () => transport.send(encodeClientMessage({ requestId: 1, hello })),
+      onOpen: () => transport.send(encodeClientMessage({ requestId: 1, hello: hello() })),
       onMessage: (bytes) => {
         if (!isActive()) return;
         end();

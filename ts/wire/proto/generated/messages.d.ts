@@ -106,6 +106,15 @@ export declare const millrace: {
     readonly OffsetChange: Codec<OffsetChange>;
     readonly DeleteGroupRequest: Codec<DeleteGroupRequest>;
     readonly DeleteGroupResponse: Codec<DeleteGroupResponse>;
+    readonly Credentials: Codec<Credentials>;
+    readonly Password: Codec<Password>;
+    readonly Identity: Codec<Identity>;
+    readonly RefreshLoginRequest: Codec<RefreshLoginRequest>;
+    readonly RefreshLoginResponse: Codec<RefreshLoginResponse>;
+    readonly IssueTokenRequest: Codec<IssueTokenRequest>;
+    readonly TokenScope: Codec<TokenScope>;
+    readonly ScopeEntry: Codec<ScopeEntry>;
+    readonly IssueTokenResponse: Codec<IssueTokenResponse>;
     readonly JoinQueueRequest: Codec<JoinQueueRequest>;
     readonly JoinQueueResponse: Codec<JoinQueueResponse>;
     readonly AcquireRequest: Codec<AcquireRequest>;
@@ -151,6 +160,8 @@ export type ClientMessage = {
 } & (
   | { readonly body: 'hello'; readonly hello: Hello }
   | { readonly body: 'ping'; readonly ping: Ping }
+  | { readonly body: 'refreshLogin'; readonly refreshLogin: RefreshLoginRequest }
+  | { readonly body: 'issueToken'; readonly issueToken: IssueTokenRequest }
   | { readonly body: 'produce'; readonly produce: ProduceRequest }
   | { readonly body: 'allocateProducer'; readonly allocateProducer: AllocateProducerRequest }
   | { readonly body: 'subscribe'; readonly subscribe: SubscribeRequest }
@@ -197,6 +208,8 @@ export type ServerMessage = {
   | { readonly body: 'welcome'; readonly welcome: Welcome }
   | { readonly body: 'pong'; readonly pong: Pong }
   | { readonly body: 'goodbye'; readonly goodbye: Goodbye }
+  | { readonly body: 'refreshLogin'; readonly refreshLogin: RefreshLoginResponse }
+  | { readonly body: 'issueToken'; readonly issueToken: IssueTokenResponse }
   | { readonly body: 'produce'; readonly produce: ProduceResponse }
   | { readonly body: 'allocateProducer'; readonly allocateProducer: AllocateProducerResponse }
   | { readonly body: 'subscribe'; readonly subscribe: SubscribeResponse }
@@ -246,6 +259,8 @@ export interface Hello {
   readonly client: string;
   /** Optional features that the client supports. Version 1 defines none, so leave this empty. */
   readonly features: readonly string[];
+  /** A client that sends credentials must wait for Welcome before it sends anything else. Without them, the client is identified by its TLS certificate, or is anonymous. */
+  readonly credentials: Credentials | null;
 }
 
 export interface Welcome {
@@ -262,6 +277,8 @@ export interface Welcome {
   readonly nowMs: number;
   /** As in Pong. */
   readonly isIsolated: boolean;
+  /** Absent if security is off. */
+  readonly identity: Identity | null;
 }
 
 /** Per-connection limits. Exceeding one fails the request with LIMIT_EXCEEDED, unless the field says otherwise. */
@@ -965,6 +982,63 @@ export interface DeleteGroupRequest {
 }
 
 export interface DeleteGroupResponse {}
+
+export type Credentials = {} & (
+  | { readonly kind: 'password'; readonly password: Password }
+  | { readonly kind: 'token'; readonly token: string }
+  | { readonly kind?: undefined }
+);
+
+export interface Password {
+  readonly username: string;
+  readonly password: string;
+}
+
+/** The identity behind a connection. */
+export interface Identity {
+  /** Such as "User:alice". A client without credentials or a certificate is "User:ANONYMOUS". */
+  readonly principal: string;
+  /** The time until the server closes the connection with SESSION_ENDED. Absent if the login does not expire. */
+  readonly expiresInMs: number | null;
+}
+
+/** Extends the connection's login with a newer token for the same principal. Subscriptions and requests continue. If the token is rejected, the earlier login stays. A valid token with another scope closes the connection with SESSION_ENDED. */
+export interface RefreshLoginRequest {
+  readonly token: string;
+}
+
+export interface RefreshLoginResponse {
+  readonly identity: Identity | null;
+}
+
+/** Issues a token for the connection's principal. It never outlives the connection's login, and can do only what the ACLs allow that principal at the time of each request. Anonymous clients and tokens with a scope cannot issue tokens. */
+export interface IssueTokenRequest {
+  /** 0 means 15 minutes. The server cuts it to token.max.lifetime.ms. */
+  readonly lifetimeMs: number;
+  /** If absent, the token can do everything that its issuer can. */
+  readonly scope: TokenScope | null;
+}
+
+export interface TokenScope {
+  /** At most 100. A request must be covered by one of them, so an empty list permits nothing. */
+  readonly entries: readonly ScopeEntry[];
+}
+
+export interface ScopeEntry {
+  /** "topic", "group", "cluster" or "transactional-id". */
+  readonly resourceType: string;
+  /** "literal" or "prefixed". */
+  readonly patternType: string;
+  readonly resourceName: string;
+  /** An ACL operation, such as "read" or "describe-configs". */
+  readonly operation: string;
+}
+
+export interface IssueTokenResponse {
+  readonly token: string;
+  /** In milliseconds since the Unix epoch. */
+  readonly expiresAtMs: number;
+}
 
 /** The membership lasts as long as this connection. When that closes, the member's records are released, unless the node has sent Goodbye: the client can then still acknowledge them through another node. */
 export interface JoinQueueRequest {

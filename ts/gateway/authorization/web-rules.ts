@@ -1,0 +1,69 @@
+// The rules that WebSocket messages and HTTP routes share, where a request needs more than a fixed list of actions. Listings
+// leave out what the principal may not describe, as Kafka's do.
+
+import type { ClusterStatus } from '../../model/cluster-status.js';
+import type { Failure } from '../../model/errors.js';
+import type { GroupStatus, GroupSummary } from '../../model/group-status.js';
+import type { ClusterView, NodeView, TopicRoute } from '../../model/ports.js';
+import { type Action, actions } from '../../model/security/actions.js';
+import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
+import type { Access } from './access.js';
+
+/** Checks the automatic creation that a request for this topic would cause, if it would cause one. */
+export function checkAutoCreation(access: Access, view: ClusterView, topic: string): Failure | undefined {
+  return view.autoCreateTopics && view.topic(topic) === undefined ? access.check(actions.createTopic(topic)) : undefined;
+}
+
+/** Checks a write that creates its topic if that is missing. */
+export function checkProduce(access: Access, view: ClusterView, topic: string): Failure | undefined {
+  return access.check(actions.produce(topic)) ?? checkAutoCreation(access, view, topic);
+}
+
+/** Aborting by ID fences the producer, which in Kafka is done by initializing another with the same ID. */
+export function toAbort(target: string | HangingTransaction): Action {
+  return typeof target === 'string' ? actions.transact(target) : actions.abortTransaction;
+}
+
+export function visibleTopics(access: Access, topics: readonly TopicRoute[]): readonly TopicRoute[] {
+  return access.isEnforced ? topics.filter(({ name }) => access.allows(actions.describeTopic(name))) : topics;
+}
+
+export function ofVisibleTopics<T extends { readonly topic: string }>(access: Access, items: readonly T[]): readonly T[] {
+  return access.isEnforced ? items.filter(({ topic }) => access.allows(actions.describeTopic(topic))) : items;
+}
+
+export function visibleConfigs(access: Access, node: NodeView, topic: string): ReturnType<NodeView['configsOf']> {
+  return access.allows(actions.describeTopicConfigs(topic)) ? node.configsOf(topic) : [];
+}
+
+export function visibleCluster(access: Access, cluster: ClusterStatus): ClusterStatus {
+  return { ...cluster, unhealthy: ofVisibleTopics(access, cluster.unhealthy) };
+}
+
+export function visibleGroups(access: Access, groups: readonly GroupSummary[]): readonly GroupSummary[] {
+  return groups.filter(({ groupId }) => access.allows(actions.listGroup(groupId)));
+}
+
+export function visibleGroup(access: Access, group: GroupStatus): GroupStatus {
+  const members = group.members.map((member) => ({ ...member, assignment: ofVisibleTopics(access, member.assignment) }));
+  return { ...group, members, partitions: ofVisibleTopics(access, group.partitions) };
+}
+
+/** A transaction whose ID no coordinator knows is shown to those that may describe the cluster. */
+export function visibleTransactions(access: Access, transactions: readonly TransactionStatus[]): readonly TransactionStatus[] {
+  return transactions
+    .filter(({ transactionalId: id }) =>
+      access.allows(id === undefined ? actions.describeCluster : actions.describeTransaction(id)),
+    )
+    .map((each) => visibleTransaction(access, each));
+}
+
+export function visibleTransaction(access: Access, transaction: TransactionStatus): TransactionStatus {
+  return { ...transaction, partitions: ofVisibleTopics(access, transaction.partitions) };
+}
+
+/** For a failure to read all of a group's offsets, whose message may name a topic that the principal may not describe. */
+export function withoutTopicNames(access: Access, failure: Failure): Failure {
+  const { message: _, ...rest } = failure;
+  return access.isEnforced && failure.error !== 'group-id-not-found' ? rest : failure;
+}

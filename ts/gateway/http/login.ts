@@ -1,0 +1,72 @@
+import { aclOperations, patternTypes, resourceTypes } from '../../model/security/acl.js';
+import type { ScopeEntry } from '../../model/security/principal.js';
+import { issueToken } from '../authorization/caller.js';
+import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
+import { badRequest, failure, json } from './responses.js';
+import type { Route } from './route.js';
+import { arrayOf, integer, objectOf, string } from './schemas.js';
+
+const scopeEntryFields = {
+  resourceType: { enum: resourceTypes },
+  patternType: { enum: patternTypes },
+  resourceName: string,
+  operation: { enum: aclOperations },
+};
+const scopeSchema = arrayOf({ ...objectOf(scopeEntryFields), required: Object.keys(scopeEntryFields) });
+
+const getIdentity: Route = {
+  method: 'GET',
+  path: '/api/v1/identity',
+  summary: 'Get the principal that the credentials of this request belong to',
+  access: 'public',
+  replies: {
+    200: {
+      description: 'The principal is User:ANONYMOUS if the credentials are missing or invalid',
+      schema: objectOf({
+        isSecurityEnabled: { type: 'boolean' },
+        principal: string,
+        mustLogIn: { type: 'boolean', description: 'True if other routes would respond with 401 to these credentials' },
+        expiresAtMs: integer,
+        scope: scopeSchema,
+      }),
+    },
+  },
+  handle: ({ access, rejection }) => {
+    if (rejection !== undefined && rejection.error !== 'authentication-failed') return failure(rejection);
+    const { name: principal, expiresAtMs, scope } = access.requester.principal;
+    return json(200, { isSecurityEnabled: access.isEnforced, principal, mustLogIn: rejection !== undefined, expiresAtMs, scope });
+  },
+};
+
+const createToken: Route = {
+  method: 'POST',
+  path: '/api/v1/tokens',
+  summary: "Issue a token for the caller's own principal. It can never do more than that principal",
+  access: () => [],
+  body: {
+    'application/json': objectOf({
+      lifetimeMs: {
+        ...integer,
+        description: "15 minutes by default. Cut to token.max.lifetime.ms and to the caller's own login",
+      },
+      scope: { ...scopeSchema, description: 'Limits the token to these operations. An empty list permits nothing' },
+    }),
+  },
+  replies: { 201: { description: 'The token, a JWT', schema: objectOf({ token: string, expiresAtMs: integer }) } },
+  handle: async ({ operations, caller, access }, request) => {
+    const body = jsonBody(request);
+    if (!body.ok) return badRequest(body.error);
+    const unknown = unknownField(body.value, ['lifetimeMs', 'scope']);
+    if (unknown !== undefined) return badRequest(`unknown field ${unknown}`);
+    const { lifetimeMs, scope } = body.value;
+    if (lifetimeMs !== undefined && !isNonNegativeInteger(lifetimeMs)) return badRequest('lifetimeMs must be a positive integer');
+    // The issuer validates the scope.
+    const issued = await issueToken(operations, caller, access, {
+      lifetimeMs,
+      scope: scope as readonly ScopeEntry[] | undefined,
+    });
+    return issued.ok ? json(201, issued.value) : failure(issued.error);
+  },
+};
+
+export const loginRoutes: readonly Route[] = [getIdentity, createToken];

@@ -1,0 +1,103 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { Failure } from '../../model/errors.js';
+import type { ClientTransport } from '../../model/listeners.js';
+import { anonymous } from '../../model/security/principal.js';
+import type { Identity, Credentials as WireCredentials } from '../../wire/proto/generated/messages.js';
+import type { Draft } from '../../wire/proto/messages.js';
+import {
+  type Caller,
+  type CallerResult,
+  type Credentials,
+  callerWith,
+  callerWithoutCredentials,
+} from '../authorization/caller.js';
+import type { Operations } from '../operations/operations.js';
+
+type IdentityPorts = Pick<Operations, 'authorizer' | 'authenticator' | 'clock'>;
+
+export interface IdentityEvents {
+  /** The ACLs have changed, so everything that the connection has running must be checked again. */
+  onAclsChanged(): void;
+  /** The login has ended, and the connection must close. */
+  onSessionEnded(failure: Failure): void;
+}
+
+const otherScope: Failure = { error: 'session-ended', message: 'the new token has another scope; reconnect to use it' };
+
+/**
+ * The principal of one WebSocket connection. After Hello its name and scope never change, so whatever was authorized stays so
+ * until the ACLs change or the login ends.
+ */
+export class ConnectionIdentity {
+  readonly #ports: IdentityPorts;
+  readonly #transport: ClientTransport;
+  readonly #events: IdentityEvents;
+  #caller: Caller | undefined;
+  #stopWatchingLogin: (() => void) | undefined;
+  #stopWatchingAcls: (() => void) | undefined;
+  #isClosed = false;
+
+  constructor(ports: IdentityPorts, transport: ClientTransport, events: IdentityEvents) {
+    this.#ports = ports;
+    this.#transport = transport;
+    this.#events = events;
+  }
+
+  get caller(): Caller {
+    return this.#caller ?? { principal: anonymous(this.#transport.host) };
+  }
+
+  /** What the client is told about its login. `undefined` if security is off. */
+  get description(): Draft<Identity> | undefined {
+    if (!this.#ports.authorizer.isEnabled) return undefined;
+    const { name, expiresAtMs } = this.caller.principal;
+    const expiresInMs = expiresAtMs && Math.max(0, Math.floor(expiresAtMs - this.#ports.clock.wallMs()));
+    return { principal: name, expiresInMs: expiresInMs && Math.min(expiresInMs, Number.MAX_SAFE_INTEGER) };
+  }
+
+  /** Handles Hello. `done` is called before this returns, unless there are credentials to check. */
+  logIn(wire: WireCredentials | null, done: (failure: Failure | undefined) => void): void {
+    if (!this.#ports.authorizer.isEnabled) {
+      done(undefined);
+      return;
+    }
+    const { host, certificate } = this.#transport;
+    const client = { protocol: 'websocket', host } as const;
+    const finish = (result: CallerResult) => done(result.ok ? this.#adopt(result.value) : result.error);
+    if (wire === null) finish(callerWithoutCredentials(this.#ports, client, certificate));
+    else void callerWith(this.#ports, client, credentialsOf(wire)).then(finish);
+  }
+
+  /** Replaces the login with that of a newer token. */
+  async refresh(token: string): Promise<Failure | undefined> {
+    if (!this.#ports.authorizer.isEnabled) return { error: 'security-disabled' };
+    const { name, host, scope } = this.caller.principal;
+    const result = await callerWith(this.#ports, { protocol: 'websocket', host, expectedNames: [name] }, { token });
+    if (!result.ok) return result.error;
+    if (isDeepStrictEqual(scope, result.value.principal.scope)) return this.#adopt(result.value);
+    this.#events.onSessionEnded(otherScope);
+    return otherScope;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#stopWatchingLogin?.();
+    this.#stopWatchingAcls?.();
+  }
+
+  #adopt(caller: Caller): undefined {
+    if (this.#isClosed) return;
+    const { authenticator, authorizer } = this.#ports;
+    this.#caller = caller;
+    this.#stopWatchingLogin?.();
+    this.#stopWatchingLogin =
+      caller.login && authenticator.watch(caller.login, (failure) => this.#events.onSessionEnded(failure));
+    this.#stopWatchingAcls ??= authorizer.onChange(() => this.#events.onAclsChanged());
+  }
+}
+
+/** A kind that this version does not know becomes an empty token, which is rejected. */
+function credentialsOf(wire: WireCredentials): Credentials {
+  if (wire.kind === 'password') return { username: wire.password.username, password: wire.password.password };
+  return { token: wire.kind === 'token' ? wire.token : '' };
+}

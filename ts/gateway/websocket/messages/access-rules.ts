@@ -1,0 +1,89 @@
+// The access rule of every WebSocket request. The table's type has a required field for each, and table.ts applies the rule before
+// it starts a handler. test/e2e/security/web-matrix.test.ts checks every row against a running node.
+
+import { topicIdOf } from '../../../model/ids.js';
+import { type Action, actions } from '../../../model/security/actions.js';
+import { toAbort } from '../../authorization/web-rules.js';
+import type { BodyOf, MessageContext } from './handler.js';
+import type { RequestName } from './names.js';
+
+/**
+ * - A function returns the actions that the request needs. If one is denied, the request fails and the handler never sees it.
+ * - `per-resource`: the handler checks each resource through its `access`, and serves the allowed ones.
+ * - `own-state`: the request concerns only this connection. Its subscriptions and members were authorized when they started, and
+ *   are checked again whenever the ACLs change.
+ */
+export type AccessRule<Body> = 'own-state' | 'per-resource' | ((body: Body, context: MessageContext) => readonly Action[]);
+
+interface Subscriber {
+  readonly groupId: string;
+  readonly topics?: readonly string[] | undefined;
+}
+
+/** As in Kafka, the records are authorized separately, when the member subscribes to its partitions. */
+export const toJoinGroup = ({ groupId, topics = [] }: Subscriber) => [
+  actions.joinGroup(groupId),
+  ...topics.map(actions.describeTopic),
+];
+
+export const toJoinQueue = ({ groupId, topics = [] }: Subscriber) => [actions.joinGroup(groupId), ...topics.map(actions.consume)];
+
+const distinctTopics = (items: readonly { readonly topic: string }[]) => [...new Set(items.map(({ topic }) => topic))];
+
+const toCommit = ({ groupId, offsets }: BodyOf<'commitOffsets'>) => [
+  actions.joinGroup(groupId),
+  ...distinctTopics(offsets).map(actions.consume),
+];
+
+export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Name>> } = {
+  ping: 'own-state',
+  refreshLogin: 'own-state',
+  // A token can never do more than its issuer.
+  issueToken: 'own-state',
+
+  produce: 'per-resource',
+  allocateProducer: () => [actions.allocateProducer],
+
+  subscribe: ({ topic }) => [actions.consume(topic)],
+  unsubscribe: 'own-state',
+  credit: 'own-state',
+  fetch: ({ topic }) => [actions.consume(topic)],
+  listOffsets: ({ topic }) => [actions.describeTopic(topic)],
+
+  metadata: 'per-resource',
+  createTopic: ({ name }) => [actions.createTopic(name)],
+  deleteTopic: ({ name }) => [actions.deleteTopic(name)],
+  addPartitions: ({ name }) => [actions.addPartitions(name)],
+  alterTopic: ({ name }) => [actions.alterTopicConfigs(name)],
+  describeTopic: ({ name }) => [actions.describeTopic(name)],
+  describeNode: () => [actions.describeCluster],
+  describeCluster: () => [actions.describeCluster],
+  electLeaders: () => [actions.alterCluster],
+
+  initTransactions: ({ transactionalId }) => [actions.transact(transactionalId)],
+  sendOffsets: (body) => [actions.transact(body.transactionalId), ...toCommit(body)],
+  endTransaction: ({ transactionalId }) => [actions.transact(transactionalId)],
+  fetchOffsets: ({ groupId, topics }) => [actions.describeGroup(groupId), ...distinctTopics(topics).map(actions.describeTopic)],
+  listTransactions: 'per-resource',
+  describeTransaction: ({ transactionalId }) => [actions.describeTransaction(transactionalId)],
+  abortTransaction: (body) => [body.target === 'transactionalId' ? toAbort(body.transactionalId) : actions.abortTransaction],
+
+  joinGroup: toJoinGroup,
+  groupHeartbeat: 'own-state',
+  // A member that has lost its permission can still leave, so that its partitions move at once.
+  leaveGroup: ({ groupId, memberId }, { members }) => (members.groupOf(memberId) === groupId ? [] : [actions.joinGroup(groupId)]),
+  commitOffsets: toCommit,
+  listGroups: 'per-resource',
+  describeGroup: ({ groupId }) => [actions.describeGroup(groupId)],
+  // The operation checks the topics, because the request need not name them.
+  resetGroupOffsets: ({ groupId }) => [actions.joinGroup(groupId)],
+  deleteGroup: ({ groupId }) => [actions.deleteGroup(groupId)],
+
+  joinQueue: toJoinQueue,
+  acquire: 'own-state',
+  acknowledge: ({ groupId, ranges }, { operations }) => {
+    const ids = new Set(ranges.flatMap(({ topicId }) => topicIdOf(topicId) ?? []));
+    return toJoinQueue({ groupId, topics: [...ids].flatMap((id) => operations.routing.view.topicById(id)?.name ?? []) });
+  },
+  leaveQueue: ({ groupId }) => [actions.joinGroup(groupId)],
+};

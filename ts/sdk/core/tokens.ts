@@ -1,0 +1,40 @@
+import { aclOperations, patternTypes, resourceTypes } from '../../model/security/acl.js';
+import type { ScopeEntry } from '../../model/security/principal.js';
+import type { IssueTokenRequest } from '../../wire/proto/generated/messages.js';
+import type { Draft } from '../../wire/proto/messages.js';
+import { aCount, anArray, arrayOf, aString, checkOptions, checkRange, oneOf, required, type Shape } from './arguments.js';
+
+/** With neither `readTopics` nor `scope`, the token can do everything that its issuer can. */
+export interface TokenOptions {
+  /** Default: 15 minutes. The node cuts it to `token.max.lifetime.ms`, and to the time that this client's own login has left. */
+  readonly lifetimeMs?: number;
+  /** Limits the token to reading these topics, and to whatever `scope` adds. */
+  readonly readTopics?: readonly string[];
+  /** Limits the token to these operations. */
+  readonly scope?: readonly ScopeEntry[];
+}
+
+const tokenShape: Shape<TokenOptions> = { lifetimeMs: aCount, readTopics: arrayOf('topic names', aString), scope: anArray };
+
+const entryShape: Shape<ScopeEntry> = {
+  resourceType: required(oneOf(...resourceTypes)),
+  patternType: required(oneOf(...patternTypes)),
+  resourceName: required(aString),
+  operation: required(oneOf(...aclOperations)),
+};
+
+export function tokenRequest(options: TokenOptions): Draft<IssueTokenRequest> {
+  checkOptions('issueToken', options, tokenShape);
+  const { lifetimeMs, readTopics = [], scope = [] } = options;
+  if (lifetimeMs !== undefined) checkRange('lifetimeMs', lifetimeMs, 1, Number.MAX_SAFE_INTEGER);
+  for (const entry of scope) checkOptions('issueToken: scope', entry, entryShape);
+  const reads = readTopics.map((resourceName) => ({
+    resourceType: 'topic',
+    patternType: 'literal',
+    resourceName,
+    operation: 'read',
+  }));
+  // A limit that is present but undefined, as after a failed lookup, must not give a token without limits.
+  const isLimited = 'readTopics' in options || 'scope' in options;
+  return { lifetimeMs, scope: isLimited ? { entries: [...reads, ...scope] } : undefined };
+}
