@@ -228,7 +228,10 @@ describe.each(httpTransports)('%s', (transport) => {
       'access-control-allow-origin': 'https://ui.example',
       vary: 'origin',
     });
-    expect(await headers('OPTIONS')).toMatchObject({ status: 204, 'access-control-allow-headers': 'content-type' });
+    expect(await headers('OPTIONS')).toMatchObject({
+      status: 204,
+      'access-control-allow-headers': 'authorization, content-type',
+    });
   });
 
   test('the OpenAPI document lists exactly the existing routes', async () => {
