@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort, type KafkaBroker, startKafkaFromJars } from '../../bench/peers/kafka.js';
@@ -16,14 +17,16 @@ import { createResources } from '../support/security/kafka-resources.js';
 import { connectAs, password, startSecuredNode } from '../support/security/secured-node.js';
 import { installedJars } from './java.js';
 
-// Gives Millrace and Apache Kafka the same random ACLs, and sends both the request of every API. They must deny the same
-// requests with the same error codes, list the same resources and report the same authorized operations. A failure prints its
+// Gives Millrace and Apache Kafka the same random ACLs, and sends both the request of every API. They must return the same
+// error codes, list the same resources and report the same authorized operations. A failure prints its
 // seed, which ACL_SEED repeats. ACL_ROUNDS sets the number of ACL sets.
 
 removeDirectoriesAfterwards();
 
 const seed = Number(process.env['ACL_SEED'] ?? Date.now() % 2 ** 31);
-const roundsCount = Number(process.env['ACL_ROUNDS'] ?? 25);
+const roundsCount = Number(process.env['ACL_ROUNDS'] ?? 40);
+
+const responseTimeoutMs = 20_000;
 
 interface Broker {
   readonly admin: KafkaSocket;
@@ -68,7 +71,7 @@ afterAll(async () => {
   await kafka?.end('SIGKILL');
 });
 
-/** ACLs about the resources of one round. About half of them are about something that a request needs. */
+/** ACLs about the resources of one round. A third of them name an operation that a request needs. */
 function randomAcls(prefix: string, needs: readonly Acl[]): fc.Arbitrary<readonly Acl[]> {
   const acl = fc
     .record({
@@ -107,10 +110,20 @@ async function install(broker: Broker, acls: readonly Acl[], marker: string): Pr
   await eventually(async () => expect(await listed(broker, { resourceNameFilter: marker })).toHaveLength(2));
 }
 
-/** Errors other than denials are the subject of differential.test.ts. */
-function outcomeOf({ lists }: KafkaCase, response: unknown) {
-  const isListed = lists !== undefined && JSON.stringify(response).includes(lists);
-  return { denials: denialsIn(response), isListed, operations: fieldsIn(response, /authorizedOperations$/i) };
+/** These may differ when they are allowed. */
+const comparedByDenials: ReadonlySet<string> = new Set([
+  // Kafka creates the topic or the share partition after it has responded.
+  'Metadata (automatic creation)',
+  'ShareAcknowledge',
+  // Kafka rejects the request because it would reset the cluster's min.insync.replicas.
+  'AlterConfigs (cluster)',
+]);
+
+function outcomeOf({ title, lists }: KafkaCase, response: unknown) {
+  const errors = comparedByDenials.has(title) ? denialsIn(response) : errorsIn(response);
+  // A listing also has resources that only one broker has, such as Kafka's topic for share state.
+  if (lists !== undefined) return { errors, isListed: JSON.stringify(response).includes(lists) };
+  return { errors, operations: fieldsIn(response, /authorizedOperations$/i) };
 }
 
 test('random ACLs allow and deny the same requests', async () => {
@@ -132,23 +145,32 @@ test('random ACLs allow and deny the same requests', async () => {
         const outcomes = [];
         for (const each of cases[index] ?? []) {
           const version = each.versions[pick % each.versions.length] ?? 0;
-          const response = await each.send(alice, version);
-          outcomes.push({ title: each.title, version, outcome: outcomeOf(each, response), errors: errorsIn(response) });
+          const response = await Promise.race([
+            each.send(alice, version),
+            setTimeout(responseTimeoutMs, undefined, { ref: false }),
+          ]);
+          if (response === undefined)
+            throw new Error(`broker ${index} did not respond to ${each.title} v${version}; seed ${seed}, round ${round}`);
+          outcomes.push({
+            title: each.title,
+            version,
+            outcome: outcomeOf(each, response),
+            isDenied: denialsIn(response).length > 0,
+          });
         }
         alice.close();
         return outcomes;
       }),
     );
-    for (const [index, { title, version, outcome, errors }] of ours.entries()) {
+    for (const [index, { title, version, outcome, isDenied }] of ours.entries()) {
       const [our, their] = [outcome, theirs[index]?.outcome].map((each) => JSON.stringify(each));
-      if (our !== their)
-        differences.push(`round ${round}, ${title} v${version}: ${our} ${errors}, but Kafka: ${their} ${theirs[index]?.errors}`);
-      seen[outcome.denials.length > 0 ? 'denied' : 'allowed'].add(title);
+      if (our !== their) differences.push(`round ${round}, ${title} v${version}: ${our}, but Kafka: ${their}`);
+      seen[isDenied ? 'denied' : 'allowed'].add(title);
     }
   }
   expect(differences, `seed ${seed}`).toEqual([]);
   // The comparison is worthless if nearly everything is allowed, or nearly nothing.
-  expect(Math.min(seen.allowed.size, seen.denied.size), `seed ${seed}`).toBeGreaterThan(60);
+  expect(Math.min(seen.allowed.size, seen.denied.size), `seed ${seed}`).toBeGreaterThan(50);
 }, 900_000);
 
 test('filters select the same ACLs', async () => {

@@ -26,6 +26,6 @@ sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule require
   const reading = ['--topic', 'public-news', '--group', 'public-readers', '--from-beginning', '--max-messages', '1'];
   expect(await anonymous.expectSuccess('kafka-console-consumer', reading)).toContain('hello');
   await acls('--remove', '--force', ...roles);
-  const { out, errors } = await anonymous.run('kafka-console-consumer', reading);
-  expect(out + errors).toMatch(/(Topic|Group)AuthorizationException/);
+  const { out, errors } = await anonymous.run('kafka-verifiable-producer', ['--topic', 'public-news', '--max-messages', '1']);
+  expect(out + errors).toMatch(/(Topic|Cluster)AuthorizationException/);
 });

@@ -50,7 +50,7 @@ test('an ACL takes effect on every thread of every node, and on a node that was 
   await cluster.node(3).kill('SIGTERM');
   const acl = aclOf('topic', 'on-', 'all', { patternType: 'prefixed', principal: 'User:*', permission: 'deny' });
   await eventually(() => addAcls(admin, [acl]));
-  for (const response of await Promise.all(waiting)) expect(fieldsIn(response, /^records$/)).toEqual([new Uint8Array(0)]);
+  for (const response of await Promise.all(waiting)) expect(fieldsIn(response, /^records$/)).toMatchObject([{ length: 0 }]);
   for (const { socket, topic } of clients) {
     expect(errorsIn(await socket.request(produce, 12, produceTo(topic)))).toEqual(denied);
     expect(errorsIn(await socket.request(fetch, 12, fetchFrom(topic)))).toEqual(denied);

@@ -23,7 +23,7 @@ import { failed, ok } from '../../../ts/model/result.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
-import { withoutAuthorization } from '../../support/gateway/authorization.js';
+import { quietAuthorization } from '../../support/gateway/authorization.js';
 import { localLeaders } from '../../support/gateway/local-leaders.js';
 import { quietLoginOperations } from '../../support/gateway/login.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
@@ -126,7 +126,7 @@ class Harness implements Socket {
     this.connection = new Connection(this, {
       operations: {
         ...quietLoginOperations(cluster, cluster, clock),
-        ...withoutAuthorization(cluster.security, cluster),
+        ...quietAuthorization(cluster.security, cluster),
         routing,
         leaders,
         commands: cluster,

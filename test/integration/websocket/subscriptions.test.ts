@@ -610,21 +610,22 @@ test('excluded partitions are left out, and a subscription that excludes all of 
 });
 
 test('a revoked subscription gets no later batch, even from a delegated feed, and the others continue', async () => {
-  const harness = new Harness({ partitions: 2, budget: 1e6, directMax: 0, round: 4000, isDelegated: true });
+  const harness = new Harness({ partitions: 1, budget: 1e6, directMax: 0, round: 4000, isDelegated: true });
   const [revoked, kept, starting] = [harness.client(), harness.client(), harness.client()];
+  const failure = { error: 'topic-authorization-failed' } as const;
+  starting.subscribe({ at: 'beginning' }, 1e6, [], true);
+  starting.subscriptions.revoke(() => failure);
   for (const client of [revoked, kept]) client.subscribe({ at: 'beginning' }, 1e6, [], true);
   await harness.settle();
   harness.store(0, 1, 30);
   await harness.settle();
   expect(harness.delegations).toBeGreaterThan(0);
-  starting.subscribe({ at: 'beginning' }, 1e6, [], true);
-  const failure = { error: 'topic-authorization-failed' } as const;
-  for (const client of [revoked, starting]) client.subscriptions.revoke(() => failure);
+  revoked.subscriptions.revoke(() => failure);
   kept.subscriptions.revoke(() => undefined);
   // `Client.send` fails on a push for a failed partition.
   harness.store(0, 1, 30);
   harness.cluster.grow('t', 3);
   await harness.settle();
-  expect(revoked.events).toMatchObject([0, 1].map((partition) => ({ partition, detail: { kind: 'failed', failure } })));
+  expect(revoked.events).toMatchObject([{ partition: 0, detail: { kind: 'failed', failure } }]);
   expect([revoked.channels.size, starting.state, kept.expected.get(0), harness.subscriptions.count]).toEqual([0, 'failed', 2, 1]);
 });

@@ -1,5 +1,6 @@
 import { systemClock, systemRandom } from '../../../ts/broker/clock.js';
 import { ViewWatch } from '../../../ts/broker/cluster-watch.js';
+import { gatewaySettings } from '../../../ts/broker/config/gateway-settings.js';
 import { type MemoryPlan, planMemory } from '../../../ts/broker/config/memory.js';
 import { type ShardSubsystem, startShard } from '../../../ts/broker/shard-subsystem.js';
 import { openGatewayLinks } from '../../../ts/broker/threads/gateway-links.js';
@@ -44,7 +45,7 @@ import type { Api } from '../../../ts/wire/kafka/api.js';
 import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
 import { Reader } from '../../../ts/wire/kafka/reader.js';
 import { FakeGroupCluster } from '../fake-group-cluster.js';
-import { withoutAuthorization } from '../gateway/authorization.js';
+import { quietAuthorization } from '../gateway/authorization.js';
 import { localLeaders } from '../gateway/local-leaders.js';
 import { quietLoginOperations } from '../gateway/login.js';
 import { newProduce } from '../gateway/produce-operation.js';
@@ -165,7 +166,7 @@ export class KafkaHarness implements Peer {
       routing,
       leaders,
       commands,
-      ...withoutAuthorization(watch.view.security, commands),
+      ...quietAuthorization(watch.view.security, commands, gatewaySettings(config.value, memory, 1).authorization),
       nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) },
       ...quietLoginOperations(watch, commands, clock),
       missing,

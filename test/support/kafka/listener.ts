@@ -69,8 +69,13 @@ export class SecuredListener {
   }
 
   /** `passwords` is keyed by user name. `advertised` overrides the address that clients are told to connect to. */
-  static async open(data: string, passwords: Readonly<Record<string, string>>, advertised?: string): Promise<SecuredListener> {
-    const harness = await KafkaHarness.open(data, { shards: '1', kafka: '127.0.0.1:0' });
+  static async open(
+    data: string,
+    passwords: Readonly<Record<string, string>>,
+    advertised?: string,
+    options: Readonly<Record<string, string>> = {},
+  ): Promise<SecuredListener> {
+    const harness = await KafkaHarness.open(data, { shards: '1', kafka: '127.0.0.1:0', ...options });
     const requester = { principal: anonymous('127.0.0.1'), protocol: 'kafka', request: 'test' } as const;
     for (const [name, password] of Object.entries(passwords)) {
       const created = await harness.operations.users.create(requester, name, password);

@@ -241,7 +241,7 @@ function configCases({ topic, group }: Resources): readonly KafkaCase[] {
       variant: 'cluster',
       resourceType: 4,
       resourceName: '',
-      name: 'producer.id.expiration.ms',
+      name: 'log.retention.ms',
       on: (_: string, operation: Operation) => onCluster(operation),
     },
   ];
@@ -275,7 +275,7 @@ function groupCases({ topic, group: groupId, consumerGroup, doomedGroup }: Resou
   return [
     caseOf(findCoordinator, describe, findOf(0, groupId), { variant: 'group' }),
     caseOf(joinGroup, read, { ...member, sessionTimeoutMs: 10_000, protocolType: 'consumer', protocols }),
-    caseOf(syncGroup, read, { ...member, assignments: [] }),
+    caseOf(syncGroup, read, { ...member, protocolType: 'consumer', protocolName: 'range', assignments: [] }),
     caseOf(heartbeat, read, member),
     caseOf(leaveGroup, read, (version) => (version < 3 ? member : { groupId, members: [member] })),
     caseOf(describeGroups, describe, (version) => ({ groups: [groupId], includeAuthorizedOperations: version >= 3 })),
@@ -415,7 +415,7 @@ function clusterCases({ topic }: Resources): readonly KafkaCase[] {
     caseOf(listPartitionReassignments, describe, {}),
     caseOf(describeQuorum, describe, { topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }] }),
     caseOf(listConfigResources, [onCluster('describe-configs')], {}, { secret: topic.name }),
-    caseOf(describeUserScramCredentials, describe, { users: null }, { secret: 'admin' }),
+    caseOf(describeUserScramCredentials, describe, { users: [] }, { secret: 'admin' }),
     caseOf(alterUserScramCredentials, alter, { deletions: [{ name: 'bystander', mechanism: 1 }], upsertions: [] }),
   ];
 }
