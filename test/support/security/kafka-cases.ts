@@ -194,7 +194,7 @@ function topicCases({ topic, doomedTopics, newTopics }: Resources): readonly Kaf
     includeTopicAuthorizedOperations: version >= 8,
     includeClusterAuthorizedOperations: version >= 8 && version <= 10,
   });
-  const deletion = (doomed: NamedTopic) => [onTopic(doomed.name, 'delete'), onTopic(doomed.name, 'describe')];
+  const deletion = [onTopic(byName.name, 'delete'), onTopic(byName.name, 'describe')];
   return [
     caseOf(metadata, describe, (version) => ({ topics: [{ name }], ...withOperations(version) }), { secret: topicId }),
     caseOf(
@@ -225,11 +225,11 @@ function topicCases({ topic, doomedTopics, newTopics }: Resources): readonly Kaf
       topics: [{ name: byName.name, partitions: [{ partitionIndex: 0, offset: -1 }] }],
       timeoutMs,
     }),
-    caseOf(deleteTopics, deletion(byName), (version) => ({
+    caseOf(deleteTopics, deletion, (version) => ({
       timeoutMs,
       ...(version < 6 ? { topicNames: [byName.name] } : { topics: [{ name: byName.name, topicId: noTopicId }] }),
     })),
-    caseOf(deleteTopics, deletion(byId), { timeoutMs, topics: [{ topicId: byId.topicId }] }, { variant: 'by ID', from: 6 }),
+    caseOf(deleteTopics, [onTopic(byId.name, 'delete')], { timeoutMs, topics: [{ topicId: byId.topicId }] }, { variant: 'by ID', from: 6 }),
   ];
 }
 

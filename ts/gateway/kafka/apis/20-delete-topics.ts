@@ -54,7 +54,8 @@ async function deleteOne(
     return rejected('INVALID_REQUEST', 'You may not specify both topic name and topic id.');
   if (name === null && topicId === noTopicId) return rejected('INVALID_REQUEST', 'Neither topic name nor id were specified.');
   if (resolvedName === null) return outcomeOf({ error: 'stale-topic-id' });
-  const hidden = access.check(seeTopic(resolvedName));
+  // A request by ID says nothing about whether a name exists.
+  const hidden = name === null ? undefined : access.check(seeTopic(name));
   if (hidden !== undefined) return outcomeOf(hidden);
   // As in Kafka, a client that may describe a missing topic learns that it is missing.
   const isMissing = operations.routing.topic(resolvedName) === undefined;
