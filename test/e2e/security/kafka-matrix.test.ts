@@ -1,38 +1,13 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { Acl, ResourceType } from '../../../ts/model/security/acl.js';
+import { afterAll, expect, test } from 'vitest';
 import { apis } from '../../../ts/wire/kafka/apis.js';
 import { noTopicId } from '../../../ts/wire/kafka/field.js';
-import { listOffsets } from '../../../ts/wire/kafka/schema/02-list-offsets.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
-import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll } from '../../support/node-process.mjs';
-import { aclOf, denialsIn, setAcls } from '../../support/security/kafka-acls.js';
-import { type KafkaCase, kafkaCases, type Resources } from '../../support/security/kafka-cases.js';
-import { createResources } from '../../support/security/kafka-resources.js';
-import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
-
-// Sends every version of every Kafka API as an anonymous, an unauthorized and an authorized client.
+import { kafkaCases } from '../../support/security/kafka-cases.js';
+import { testKafkaMatrix } from './kafka-matrix.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
-
-const errorByType: Partial<Record<ResourceType, string>> = {
-  topic: 'TOPIC_AUTHORIZATION_FAILED',
-  group: 'GROUP_AUTHORIZATION_FAILED',
-  cluster: 'CLUSTER_AUTHORIZATION_FAILED',
-  'transactional-id': 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
-};
-
-const textOf = (response: unknown) => JSON.stringify(response);
-
-/** Checks that a request was denied for lack of `need`, and revealed nothing. */
-function expectDenied({ title, needs, lists, secret }: KafkaCase, need: Acl, version: number, response: unknown): void {
-  const label = `${title} v${version} without ${need.operation} on ${need.resourceType}`;
-  // Without write access to any topic, the error is about the cluster's permission that would also do.
-  const error = errorByType[need.resourceName === '*' ? 'cluster' : need.resourceType];
-  expect(denialsIn(response), label).toEqual(lists !== undefined && need === needs.at(-1) ? [] : [error]);
-  for (const hidden of [lists, secret]) if (hidden !== undefined) expect(textOf(response), label).not.toContain(hidden);
-}
 
 test('every API has a case for each of its versions', () => {
   const topic = { name: '', topicId: noTopicId };
@@ -48,81 +23,5 @@ test('every API has a case for each of its versions', () => {
   expect(all.filter((each) => !covered.has(each))).toEqual([]);
 });
 
-describe.each(['true', 'false'])('with --fast-path %s', (fastPath) => {
-  let admin: KafkaSocket;
-  let alice: KafkaSocket;
-  let anonymous: KafkaSocket;
-  let resources: Resources;
-  let cases: readonly KafkaCase[];
-
-  beforeAll(async () => {
-    // With one shard, every fetch is eligible for the fast path.
-    const shards = fastPath === 'true' ? '1' : '3';
-    const small = ['--offsets-topic-num-partitions', '2', '--transaction-state-log-num-partitions', '2'];
-    const { kafka, listeners } = await startSecuredNode(['--fast-path', fastPath, '--shards', shards, ...small]);
-    [admin, alice, anonymous] = await Promise.all([
-      connectAs(kafka, 'admin'),
-      connectAs(kafka, 'alice'),
-      KafkaSocket.open(listeners[1] ?? ''),
-    ]);
-    resources = await createResources(admin, '');
-    cases = kafkaCases(resources);
-  });
-
-  /** Everything that a request of the cases could change, as the super user sees it. */
-  async function state(): Promise<readonly unknown[]> {
-    const reads = cases.filter(({ title }) =>
-      /^(Describe(Configs|Share|Trans|TopicP)|List(Groups|Offsets)|OffsetFetch)/.test(title),
-    );
-    const responses: unknown[] = [];
-    for (const { send, versions } of reads) responses.push(await send(admin, versions.at(-1) ?? 0));
-    const topics = [{ name: resources.doomedTopics[0].name, partitions: [{ partitionIndex: 0, timestamp: -2 }] }];
-    return [...responses, await admin.request(listOffsets, 1, { replicaId: -1, topics })];
-  }
-
-  test('a client without ACLs is denied everything and changes nothing, whether or not it has logged in', async () => {
-    const before = await state();
-    // These apply to another user, and to Alice from another host.
-    const others = [{ principal: 'User:bob' }, { host: '192.0.2.1' }];
-    const types = ['topic', 'group', 'transactional-id', 'cluster'] as const;
-    await setAcls(
-      admin,
-      types.flatMap((type) => others.map((other) => aclOf(type, type === 'cluster' ? 'kafka-cluster' : '*', 'all', other))),
-    );
-    for (const each of cases) {
-      const [need] = each.needs;
-      if (need === undefined) continue;
-      for (const version of each.versions)
-        for (const socket of [anonymous, alice]) expectDenied(each, need, version, await each.send(socket, version));
-    }
-    expect(await state()).toEqual(before);
-  });
-
-  test('a client that lacks one of the permissions of a request is denied and changes nothing', async () => {
-    const before = await state();
-    for (const each of cases) {
-      for (const need of each.needs) {
-        // Every other operation on the resource is allowed, so a check of the wrong one fails the test.
-        const allowed = each.needs.map((acl): Acl => ({ ...acl, operation: 'all' }));
-        const denied: Acl[] = [{ ...need, permission: 'deny' }];
-        if (each.api.name === 'WriteTxnMarkers') denied.push({ ...need, operation: 'cluster-action', permission: 'deny' });
-        await setAcls(admin, [...allowed, ...denied]);
-        for (const version of each.versions) expectDenied(each, need, version, await each.send(alice, version));
-      }
-    }
-    expect(await state()).toEqual(before);
-  });
-
-  test('a client with exactly the permissions of a request is served', async () => {
-    const before = await state();
-    for (const { title, needs, versions, lists, send } of cases) {
-      await setAcls(admin, needs);
-      for (const version of versions) {
-        const response = await send(alice, version);
-        expect(denialsIn(response), `${title} v${version}`).toEqual([]);
-        if (lists !== undefined) expect(textOf(response), `${title} v${version}`).toContain(lists);
-      }
-    }
-    expect(await state()).not.toEqual(before);
-  });
-});
+// With one shard, every fetch is eligible for the fast path.
+testKafkaMatrix(['--shards', '1']);

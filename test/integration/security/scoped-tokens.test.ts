@@ -5,14 +5,14 @@ import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
 import { fetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { SecuredListener } from '../../support/kafka/listener.js';
-import { authenticate, connectWith } from '../../support/kafka/sasl.js';
+import { connectWith } from '../../support/kafka/sasl.js';
 import { errorsIn } from '../../support/security/kafka-acls.js';
 import { fetchFrom, produceTo } from '../../support/security/kafka-cases.js';
 import { createFilledTopic } from '../../support/security/kafka-resources.js';
 
 removeDirectoriesAfterwards();
 
-test('re-authenticating with a narrower token revokes the grants of the connection, even for a super user', async () => {
+test("a token's scope limits even a super user, on the slow path and the fast path", async () => {
   const options = { 'security.enable': 'true', 'super.users': 'User:alice' };
   const listener = await SecuredListener.open(join(await newDirectory(), 'data'), { alice: 'secret' }, undefined, options);
   onTestFinished(() => listener.close());
@@ -23,14 +23,13 @@ test('re-authenticating with a narrower token revokes the grants of the connecti
     const issued = login.ok ? await authenticator.issueToken(login.value, origin, { lifetimeMs: 600_000, scope }) : login;
     return { mechanism: 'OAUTHBEARER', secret: issued.ok ? issued.value.token : expect.fail(issued.error.error) } as const;
   };
-  const client = await connectWith(listener.address, await withToken());
-  const topic = await createFilledTopic(client, 'orders');
-  expect([errorsIn(await client.request(produce, 12, produceTo(topic))), listener.fastPathCount]).toEqual([[], 1]);
-  await authenticate(
-    client,
-    await withToken([{ resourceType: 'topic', patternType: 'literal', resourceName: 'orders', operation: 'read' }]),
-  );
-  expect(errorsIn(await client.request(produce, 12, produceTo(topic)))).toEqual(['TOPIC_AUTHORIZATION_FAILED']);
-  expect(errorsIn(await client.request(fetch, 12, fetchFrom(topic)))).toEqual([]);
-  client.close();
+  const unlimited = await connectWith(listener.address, await withToken());
+  const topic = await createFilledTopic(unlimited, 'orders');
+  const scope = [{ resourceType: 'topic', patternType: 'literal', resourceName: 'orders', operation: 'read' }] as const;
+  const reader = await connectWith(listener.address, await withToken(scope));
+  for (const fastPathCount of [0, 1]) {
+    expect(errorsIn(await reader.request(fetch, 12, fetchFrom(topic)))).toEqual([]);
+    expect(errorsIn(await reader.request(produce, 12, produceTo(topic)))).toEqual(['TOPIC_AUTHORIZATION_FAILED']);
+    expect(listener.fastPathCount).toBe(fastPathCount);
+  }
 });

@@ -229,7 +229,12 @@ function topicCases({ topic, doomedTopics, newTopics }: Resources): readonly Kaf
       timeoutMs,
       ...(version < 6 ? { topicNames: [byName.name] } : { topics: [{ name: byName.name, topicId: noTopicId }] }),
     })),
-    caseOf(deleteTopics, [onTopic(byId.name, 'delete')], { timeoutMs, topics: [{ topicId: byId.topicId }] }, { variant: 'by ID', from: 6 }),
+    caseOf(
+      deleteTopics,
+      [onTopic(byId.name, 'delete')],
+      { timeoutMs, topics: [{ topicId: byId.topicId }] },
+      { variant: 'by ID', from: 6 },
+    ),
   ];
 }
 
