@@ -5,8 +5,8 @@ import { text } from 'node:stream/consumers';
 /** Metric values, keyed by the series name as printed by /metrics. */
 export type Metrics = ReadonlyMap<string, number>;
 
-export async function metricsOf(url: string): Promise<Metrics> {
-  return parse(await (await fetch(`${url}/metrics`)).text());
+export async function metricsOf(url: string, headers: Readonly<Record<string, string>> = {}): Promise<Metrics> {
+  return parse(await (await fetch(`${url}/metrics`, { headers })).text());
 }
 
 /**

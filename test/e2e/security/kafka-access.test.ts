@@ -23,7 +23,7 @@ import { killAll, type RunningNode } from '../../support/node-process.mjs';
 import { aclOf, addAcls, errorsIn, fieldsIn, setAcls, throwOnError } from '../../support/security/kafka-acls.js';
 import { commitOf, fetchFrom, type NamedTopic, produceTo, type Resources } from '../../support/security/kafka-cases.js';
 import { createFilledTopic, createResources } from '../../support/security/kafka-resources.js';
-import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
+import { connectAs, password, startSecuredNode } from '../../support/security/secured-node.js';
 
 // What the matrix cannot show: grants and their revocation, requests that are partly allowed, and indirect ways to learn of a topic.
 
@@ -58,8 +58,10 @@ beforeEach(async () => {
   alice = await connectAs(node.kafka, 'alice');
 });
 
+const asAdmin = { authorization: `Basic ${btoa(`admin:${password}`)}` };
 // The admin's connection never produces or fetches between two readings.
-const metric = async (name: string, label?: string) => totalOf(`millrace_gateway_${name}`, await metricsOf(node.url), label);
+const metric = async (name: string, label?: string) =>
+  totalOf(`millrace_gateway_${name}`, await metricsOf(node.url, asAdmin), label);
 const fastPathCount = () => metric('kafka_fast_path_requests_total');
 const untilWaiting = () => eventually(async () => expect(await metric('delayed_fetches')).toBe(1));
 const recordsSizeOf = (response: unknown) =>
