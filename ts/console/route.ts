@@ -9,15 +9,19 @@ export type Route =
   | { readonly view: 'transactions' }
   | { readonly view: 'cluster' }
   | { readonly view: 'node' }
+  | { readonly view: 'users' }
+  | { readonly view: 'acls' }
   | { readonly view: 'not-found' };
+
+const plainViews = ['groups', 'transactions', 'cluster', 'node', 'users', 'acls'] as const;
 
 /** Parses the URL hash into a route. */
 export function routeOf(hash: string): Route {
   const [first = '', name = '', tab = 'records', ...more] = hash.replace(/^#?\/?/, '').split('/');
   if (more.length > 0) return { view: 'not-found' };
   if (first === '' || (first === 'topics' && name === '')) return { view: 'topics' };
-  if ((first === 'node' || first === 'cluster' || first === 'transactions' || first === 'groups') && name === '')
-    return { view: first };
+  const plain = plainViews.find((view) => view === first);
+  if (plain !== undefined && name === '') return { view: plain };
   const groupId = first === 'groups' && hash.endsWith(`/${name}`) ? decoded(name) : undefined;
   if (groupId !== undefined) return { view: 'group', groupId };
   const topic = decoded(name);

@@ -1,10 +1,10 @@
 import { computed, type ReadonlySignal, signal } from '@preact/signals';
 import type { ClusterStatus } from '../../model/cluster-status.js';
+import { jsonOf, poll } from './http.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';
 
 const pollIntervalMs = 1_000;
-const timeoutMs = 5_000;
 
 /** Polls the cluster's status, as the node that served this page knows it. */
 export class ClusterMonitor {
@@ -22,9 +22,7 @@ export class ClusterMonitor {
 
   async #poll(): Promise<void> {
     try {
-      const response = await fetch('/api/v1/cluster', { signal: AbortSignal.timeout(timeoutMs), cache: 'no-store' });
-      if (!response.ok) throw new Error(`the node returned HTTP ${response.status}`);
-      this.#status.value = ready((await response.json()) as ClusterStatus);
+      this.#status.value = ready(await jsonOf<ClusterStatus>(await poll('/api/v1/cluster')));
     } catch (error) {
       // The last known status lists the other nodes, which the user needs most when this one is down.
       if (this.#status.value.is !== 'ready') this.#status.value = loadFailure(error);

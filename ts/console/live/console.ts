@@ -4,12 +4,14 @@ import type { Action } from '../shortcuts.js';
 import { ClusterMonitor } from './cluster-monitor.js';
 import { GatewayConnection } from './gateway-connection.js';
 import { NodeMonitor } from './node-monitor.js';
+import { Session } from './session.js';
 import { ThemePreference } from './theme.js';
 
-export type DialogName = 'abort' | 'create' | 'delete' | 'produce' | 'reset' | 'shortcuts';
+export type DialogName = 'abort' | 'add' | 'create' | 'delete' | 'produce' | 'reset' | 'shortcuts';
 
 /** Application state shared by all views. One instance exists for the lifetime of the page. */
 export class Console {
+  readonly session = new Session();
   readonly link = new GatewayConnection();
   readonly node = new NodeMonitor();
   readonly cluster = new ClusterMonitor();
@@ -34,9 +36,15 @@ export class Console {
       this.#hash.value = location.hash;
       this.#dialog.value = undefined;
     });
-    this.node.start();
-    this.cluster.start();
-    this.link.open().catch((error: unknown) => this.notify(String(error)));
+    this.#run().catch((error: unknown) => this.notify(String(error)));
+  }
+
+  async #run(): Promise<void> {
+    if (!(await this.session.check())) return;
+    const stops = [this.node.start(), this.cluster.start()];
+    await this.link.runUntilRejected();
+    for (const stop of stops) stop();
+    this.session.onRejected();
   }
 
   navigate(route: Route): void {

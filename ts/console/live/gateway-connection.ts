@@ -1,6 +1,7 @@
 import { type ReadonlySignal, signal } from '@preact/signals';
 import { type Client, connect } from '../../sdk/browser/index.js';
-import { messageOf } from './loaded.js';
+import { storedToken } from './http.js';
+import { codeOf, messageOf } from './loaded.js';
 
 export type ConnectionState = 'connecting' | 'connected' | 'reconnecting';
 
@@ -37,11 +38,14 @@ export class GatewayConnection {
     return this.#lastError;
   }
 
-  async open(): Promise<never> {
+  /** Stays connected. Resolves only when the node rejects the tab's credentials. */
+  async runUntilRejected(): Promise<void> {
+    const token = storedToken();
     for (;;) {
       try {
         const client = await connect(undefined, {
           clientId: 'console',
+          auth: token === undefined ? undefined : { token },
           // Decompression blocks the page, so a larger batch is shown as a notice instead.
           maxDecompressedBytes: 16 << 20,
           connectTimeoutMs: attemptTimeoutMs,
@@ -50,6 +54,7 @@ export class GatewayConnection {
         this.#client.value = client;
         await this.#watch(client);
       } catch (error) {
+        if (codeOf(error) === 'authentication-failed') return;
         this.#lastError.value = messageOf(error);
         this.#state.value = this.#client.value === undefined ? 'connecting' : 'reconnecting';
         await sleep(pollIntervalMs * 5);

@@ -25,3 +25,7 @@ export function messageOf(error: unknown): string {
 export function codeOf(error: unknown): string {
   return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : '';
 }
+
+export function isDenied(loaded: Loaded<unknown>): boolean {
+  return loaded.is === 'failed' && loaded.code.endsWith('-authorization-failed');
+}

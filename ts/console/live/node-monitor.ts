@@ -2,6 +2,7 @@ import { type ReadonlySignal, signal } from '@preact/signals';
 import { buckets, parseExposition, total } from '../metrics/exposition.js';
 import { History } from '../metrics/history.js';
 import { bucketsBetween, type CounterSample, quantile, rateBetween } from '../metrics/rates.js';
+import { jsonOf, poll, request } from './http.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';
 
@@ -35,7 +36,6 @@ const outbound = ['millrace_gateway_kafka_sent_bytes_total', 'millrace_gateway_w
 const produced = 'millrace_gateway_produce_duration_seconds';
 
 const pollIntervalMs = 1_000;
-const timeoutMs = 5_000;
 const pointsMax = 300;
 /**
  * Rates are averaged over this many polls. Gateway threads publish their counters once per second, so two consecutive polls
@@ -84,7 +84,7 @@ export class NodeMonitor {
 
   async #pollReadiness(): Promise<void> {
     try {
-      const response = await get('/readyz');
+      const response = await request('/readyz');
       const lines = (await response.text()).split('\n').filter((line) => line !== '');
       this.#readiness.value = ready({ isReady: response.ok, reasons: response.ok ? [] : lines });
     } catch (error) {
@@ -94,9 +94,7 @@ export class NodeMonitor {
 
   async #pollInfo(): Promise<void> {
     try {
-      const response = await get('/api/v1/node');
-      if (!response.ok) throw new Error(`the node returned HTTP ${response.status}`);
-      this.#facts.value = ready((await response.json()) as NodeInfo);
+      this.#facts.value = ready(await jsonOf<NodeInfo>(await poll('/api/v1/node')));
     } catch (error) {
       this.#facts.value = loadFailure(error);
     }
@@ -104,7 +102,7 @@ export class NodeMonitor {
 
   async #pollMetrics(): Promise<void> {
     try {
-      const response = await get('/metrics');
+      const response = await poll('/metrics');
       if (response.ok) this.#recordMetrics(await response.text());
       else this.#recordGap();
     } catch {
@@ -141,8 +139,4 @@ export class NodeMonitor {
     this.#throughput.value = this.#throughput.value.with(now, []);
     this.#latency.value = this.#latency.value.with(now, []);
   }
-}
-
-function get(path: string): Promise<Response> {
-  return fetch(path, { signal: AbortSignal.timeout(timeoutMs), cache: 'no-store' });
 }

@@ -1,16 +1,21 @@
 import { useEffect } from 'preact/hooks';
+import { isDenied } from '../live/loaded.js';
+import { Empty } from '../parts/empty.js';
 import { actionOf } from '../shortcuts.js';
+import { AclsView } from './acls-view.js';
 import { ClusterView, ConsoleLink } from './cluster-view.js';
 import { useConsole } from './context.js';
 import { CreateTopic } from './create-topic.js';
 import { GroupView } from './group-view.js';
 import { GroupsView } from './groups-view.js';
 import { Header } from './header.js';
+import { LoginView } from './login-view.js';
 import { NodeView } from './node-view.js';
 import { Shortcuts } from './shortcuts-list.js';
 import { TopicView } from './topic-view.js';
 import { TopicsView } from './topics-view.js';
 import { TransactionsView } from './transactions-view.js';
+import { UsersView } from './users-view.js';
 
 /** Elements in which key presses enter text or select options. */
 const textInputSelector = 'input, textarea, select, [contenteditable], dialog';
@@ -18,6 +23,12 @@ const textInputSelector = 'input, textarea, select, [contenteditable], dialog';
 const spaceHandlerSelector = 'button, a, summary';
 
 export function Frame() {
+  const session = useConsole().session.state.value;
+  if (session.is === 'checking') return null;
+  return session.is === 'logged-out' ? <LoginView reason={session.reason} /> : <Pages />;
+}
+
+function Pages() {
   const app = useConsole();
   useEffect(() => {
     const onKey = (event: KeyboardEvent) => {
@@ -48,7 +59,8 @@ export function Frame() {
 }
 
 function View() {
-  const route = useConsole().route.value;
+  const app = useConsole();
+  const route = app.route.value;
   switch (route.view) {
     case 'topics':
       return <TopicsView />;
@@ -61,9 +73,13 @@ function View() {
     case 'transactions':
       return <TransactionsView />;
     case 'cluster':
-      return <ClusterView />;
+      return isDenied(app.cluster.status.value) ? <ClusterDenied /> : <ClusterView />;
     case 'node':
-      return <NodeView />;
+      return isDenied(app.node.facts.value) ? <ClusterDenied /> : <NodeView />;
+    case 'users':
+      return <UsersView />;
+    case 'acls':
+      return <AclsView />;
     case 'not-found':
       return (
         <section class="empty">
@@ -74,6 +90,16 @@ function View() {
         </section>
       );
   }
+}
+
+function ClusterDenied() {
+  return (
+    <section>
+      <Empty title="Not authorized" isAlert>
+        <p>This page needs the describe permission on the cluster.</p>
+      </Empty>
+    </section>
+  );
 }
 
 /** A banner shown above the current view while the node is unreachable. The last known data stays on screen. */

@@ -1,5 +1,6 @@
 import { clusterProblem } from '../format/cluster-problem.js';
 import type { ConnectionState } from '../live/gateway-connection.js';
+import { storedToken } from '../live/http.js';
 import { type Theme, themes } from '../live/theme.js';
 import { useConsole } from './context.js';
 
@@ -38,6 +39,16 @@ export function Header() {
         <a href="#/node" aria-current={ariaCurrent(view === 'node')}>
           Node
         </a>
+        {app.session.principal !== undefined && (
+          <>
+            <a href="#/users" aria-current={ariaCurrent(view === 'users')}>
+              Users
+            </a>
+            <a href="#/acls" aria-current={ariaCurrent(view === 'acls')}>
+              ACLs
+            </a>
+          </>
+        )}
       </nav>
       <span class="grow" />
       <ClusterHealth />
@@ -45,6 +56,7 @@ export function Header() {
       <span class={`state ${app.link.state.value}`} role="status" aria-label="Connection">
         {linkTexts[app.link.state.value]}
       </span>
+      <Account />
       <label class="theme">
         <span class="hidden">Theme</span>
         <select value={app.theme.theme.value} onChange={(event) => choose(event.currentTarget.value)}>
@@ -71,6 +83,21 @@ export function Header() {
     const theme = themes.find((one) => one === value);
     if (theme !== undefined) app.theme.choose(theme);
   }
+}
+
+/** A client that its certificate identifies has no token, so it cannot log out. */
+function Account() {
+  const { session } = useConsole();
+  if (session.principal === undefined) return null;
+  const hasToken = storedToken() !== undefined;
+  return (
+    <span class="account">
+      {!session.isAnonymous && <span title="Logged in as">{session.principal.replace(/^User:/, '')}</span>}
+      <button type="button" onClick={() => (hasToken ? session.logOut() : session.showLogin())}>
+        {hasToken ? 'Log out' : 'Log in'}
+      </button>
+    </span>
+  );
 }
 
 /** Used by a button instead of a skip link, because the URL hash holds the route. */

@@ -1,0 +1,86 @@
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll, type RunningNode } from '../../support/node-process.mjs';
+import { password, startSecuredNode } from '../../support/security/secured-node.js';
+import { rest, tokenFor, userAuth } from '../../support/security/web-clients.js';
+import { launch } from './chromium.js';
+import { connected, createTopic } from './console-page.js';
+
+removeDirectoriesAfterwards();
+
+let browser: Browser;
+let node: RunningNode;
+
+beforeAll(async () => {
+  [browser, node] = await Promise.all([launch(), startSecuredNode()]);
+}, 60_000);
+
+afterAll(async () => {
+  await browser?.close();
+  killAll();
+});
+
+async function openLogin(): Promise<Page> {
+  const page = await (await browser.newContext({ viewport: { width: 1280, height: 800 } })).newPage();
+  await page.goto(node.url);
+  await page.getByRole('heading', { name: 'Log in to Millrace' }).waitFor();
+  return page;
+}
+
+async function submitLogin(page: Page, username: string, secret = password): Promise<void> {
+  await page.getByLabel('Username').fill(username);
+  await page.getByLabel('Password').fill(secret);
+  await page.getByRole('button', { name: 'Log in' }).click();
+}
+
+test('the console asks for a login, keeps it across a reload, puts no secret in a URL or cookie, and logs out', async () => {
+  const page = await openLogin();
+  const urls: string[] = [];
+  page.on('request', (request) => urls.push(request.url()));
+  page.on('websocket', (socket) => urls.push(socket.url()));
+  await submitLogin(page, 'admin', 'wrong');
+  await page.getByRole('alert').waitFor();
+  await submitLogin(page, 'admin');
+  await connected(page).waitFor();
+  await createTopic(page, 'prices');
+  await page.reload();
+  await connected(page).waitFor();
+  expect(urls.filter((url) => url.includes('?'))).toEqual([]);
+  expect(await page.context().cookies()).toEqual([]);
+  expect(await page.evaluate('JSON.stringify([sessionStorage, localStorage])')).not.toContain(password);
+  await page.getByRole('button', { name: 'Log out' }).click();
+  await page.getByLabel('Username').waitFor();
+  expect(await page.evaluate('sessionStorage.length')).toBe(0);
+});
+
+test('a page on another site cannot use the login of the same browser', async () => {
+  const page = await openLogin();
+  await submitLogin(page, 'admin');
+  await connected(page).waitFor();
+  // Another port of the same host would get the console's cookies, if it had any.
+  const site = createServer((_, response) => response.end('another site'));
+  await new Promise<void>((resolve) => site.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => void site.close());
+  await page.goto(`http://127.0.0.1:${(site.address() as AddressInfo).port}`);
+  const forged = page.waitForResponse(`${node.url}/api/v1/topics`);
+  await page.evaluate(
+    `fetch('${node.url}/api/v1/topics', { method: 'POST', mode: 'no-cors', credentials: 'include', body: '{"name":"forged"}' }).catch(() => {})`,
+  );
+  expect((await forged).status()).toBe(403);
+  // A navigation has no Origin header, so only the lack of credentials stops it.
+  expect((await page.goto(`${node.url}/api/v1/topics`))?.status()).toBe(401);
+  expect(await rest(node.url, userAuth('admin'), 'GET /api/v1/topics/forged')).toMatchObject({ status: 404 });
+});
+
+test('a token can be used to log in, and the login page returns when it expires', async () => {
+  const page = await openLogin();
+  await page.getByRole('button', { name: 'Use a token instead' }).click();
+  await page.getByLabel('Token').fill((await tokenFor(node.url, userAuth('alice'), { lifetimeMs: 8_000 })).token);
+  await page.getByRole('button', { name: 'Log in' }).click();
+  await page.getByRole('link', { name: 'Node', exact: true }).click();
+  await page.getByRole('heading', { name: 'Not authorized' }).waitFor();
+  await page.getByText('Your session has ended').waitFor();
+});

@@ -1,0 +1,135 @@
+// What each WebSocket request and HTTP route needs, written independently of the gateway's own rules.
+
+import { topicIdBytes } from '../../../ts/model/ids.js';
+import type { Acl, AclOperation } from '../../../ts/model/security/acl.js';
+import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
+import type { Draft } from '../../../ts/wire/proto/messages.js';
+import { aclOf } from './kafka-acls.js';
+import type { Resources } from './kafka-cases.js';
+import { batchWith } from './web-clients.js';
+
+export interface WebCase {
+  /** A WebSocket message, or an HTTP method and path. */
+  readonly request: Draft<ClientMessage> | string;
+  readonly json?: object;
+  readonly needs: readonly Acl[];
+  /** Text that the response contains only with the last of `needs`. Without that one, the request succeeds all the same. */
+  readonly lists?: string;
+}
+
+const onTopic = (name: string, operation: AclOperation) => aclOf('topic', name, operation);
+const onGroup = (name: string, operation: AclOperation) => aclOf('group', name, operation);
+const onCluster = (operation: AclOperation) => aclOf('cluster', 'kafka-cluster', operation);
+
+const needing = (request: WebCase['request'], ...needs: readonly Acl[]): WebCase => ({ request, needs });
+const posting = (request: string, json: object, ...needs: readonly Acl[]): WebCase => ({ request, json, needs });
+const listing = (request: WebCase['request'], lists: string, ...needs: readonly Acl[]): WebCase => ({ request, lists, needs });
+
+export const publicRoutes = ['GET /healthz', 'GET /readyz', 'GET /openapi.json', 'GET /api/v1/identity'];
+
+export function webSocketCases(resources: Resources): readonly WebCase[] {
+  const { group: groupId, consumerGroup, shareGroup, transactionalId, doomedGroup, doomedTopics, newTopics } = resources;
+  const { name: topic, topicId } = resources.topic;
+  const [read, write, describe] = [onTopic(topic, 'read'), onTopic(topic, 'write'), onTopic(topic, 'describe')];
+  const transact = aclOf('transactional-id', transactionalId, 'write');
+  const describeTransaction = aclOf('transactional-id', transactionalId, 'describe');
+  const entriesFor = (name: string) => [{ topic: name, partition: 0, batch: batchWith('a') }];
+  const offsets = [{ topic, partition: 0, position: { offset: 1 } }];
+  const producer = { producerId: 1 << 30 };
+  const member = { groupId: consumerGroup, memberId: 'member' };
+  const worker = { groupId: shareGroup, memberId: 'worker' };
+  const [written, looked] = [`${newTopics[1]}-written`, `${newTopics[1]}-looked-up`];
+  return [
+    needing({ ping: {} }),
+    needing({ refreshLogin: { token: 'invalid' } }),
+    needing({ issueToken: {} }),
+    needing({ produce: { entries: entriesFor(topic) } }, write),
+    needing({ produce: { entries: entriesFor(topic), transactionalId } }, transact, write),
+    needing({ produce: { entries: entriesFor(written) } }, onTopic(written, 'write'), onTopic(written, 'create')),
+    needing({ allocateProducer: {} }, onCluster('idempotent-write')),
+    needing({ subscribe: { subscriptionId: 1, topic } }, read),
+    needing({ unsubscribe: { subscriptionId: 1 } }),
+    needing({ fetch: { topic } }, read),
+    needing({ listOffsets: { topic } }, describe),
+    needing({ metadata: { topics: [topic] } }, describe),
+    needing({ metadata: { topics: [looked], createMissing: true } }, onTopic(looked, 'describe'), onTopic(looked, 'create')),
+    listing({ metadata: {} }, topic, describe),
+    needing({ createTopic: { name: newTopics[0] } }, onTopic(newTopics[0], 'create')),
+    needing({ deleteTopic: { name: doomedTopics[0].name } }, onTopic(doomedTopics[0].name, 'delete')),
+    needing({ addPartitions: { name: topic, partitions: 2 } }, onTopic(topic, 'alter')),
+    needing({ alterTopic: { name: topic, set: { 'retention.ms': '1000000' } } }, onTopic(topic, 'alter-configs')),
+    listing({ describeTopic: { name: topic } }, 'retention.ms', describe, onTopic(topic, 'describe-configs')),
+    needing({ describeNode: {} }, onCluster('describe')),
+    needing({ describeCluster: {} }, onCluster('describe')),
+    needing({ electLeaders: {} }, onCluster('alter')),
+    needing({ initTransactions: { transactionalId, timeoutMs: 10_000 } }, transact),
+    needing({ sendOffsets: { transactionalId, producer, groupId, offsets } }, transact, onGroup(groupId, 'read'), read),
+    needing({ endTransaction: { transactionalId, producer } }, transact),
+    needing({ fetchOffsets: { groupId, topics: [{ topic }] } }, onGroup(groupId, 'describe'), describe),
+    listing({ fetchOffsets: { groupId } }, topic, onGroup(groupId, 'describe'), describe),
+    listing({ listTransactions: { includeIdle: true } }, transactionalId, describeTransaction),
+    needing({ describeTransaction: { transactionalId } }, describeTransaction),
+    needing({ abortTransaction: { transactionalId } }, transact),
+    needing({ abortTransaction: { hanging: { topic } } }, onCluster('alter')),
+    needing({ joinGroup: { ...member, topics: [topic] } }, onGroup(consumerGroup, 'read'), describe),
+    needing({ groupHeartbeat: { memberId: 'stranger' } }),
+    needing({ leaveGroup: { ...member, memberId: 'stranger' } }, onGroup(consumerGroup, 'read')),
+    needing({ commitOffsets: { groupId, offsets } }, onGroup(groupId, 'read'), read),
+    listing({ listGroups: {} }, groupId, onGroup(groupId, 'describe')),
+    listing({ describeGroup: { groupId } }, topic, onGroup(groupId, 'describe'), describe),
+    needing({ resetGroupOffsets: { groupId, topics: [{ topic }], to: { end: {} } } }, onGroup(groupId, 'read'), read),
+    needing({ deleteGroup: { groupId: doomedGroup } }, onGroup(doomedGroup, 'delete')),
+    needing({ joinQueue: { ...worker, topics: [topic] } }, onGroup(shareGroup, 'read'), read),
+    needing({ acquire: { memberId: 'stranger' } }),
+    needing(
+      { acknowledge: { ...worker, ranges: [{ topicId: topicIdBytes(topicId), type: 1 }] } },
+      onGroup(shareGroup, 'read'),
+      read,
+    ),
+    needing({ leaveQueue: worker }, onGroup(shareGroup, 'read')),
+  ];
+}
+
+export function httpCases(resources: Resources): readonly WebCase[] {
+  const { group, transactionalId, doomedGroup, doomedTopics, newTopics } = resources;
+  const topic = resources.topic.name;
+  const [read, write, describe] = [onTopic(topic, 'read'), onTopic(topic, 'write'), onTopic(topic, 'describe')];
+  const transact = aclOf('transactional-id', transactionalId, 'write');
+  const describeTransaction = aclOf('transactional-id', transactionalId, 'describe');
+  const path = `/api/v1/topics/${topic}`;
+  const records = [{ value: 'a' }];
+  const created = newTopics[1];
+  return [
+    ...publicRoutes.map((request) => needing(request)),
+    posting('POST /api/v1/tokens', {}),
+    ...['/metrics', '/api/v1/node', '/api/v1/cluster', '/api/v1/connections'].map((each) =>
+      needing(`GET ${each}`, onCluster('describe')),
+    ),
+    needing('GET /api/v1/node/log-level', onCluster('describe-configs')),
+    posting('PUT /api/v1/node/log-level', { level: 'warn' }, onCluster('alter-configs')),
+    posting('POST /api/v1/cluster/elections', {}, onCluster('alter')),
+    listing('GET /api/v1/topics', topic, describe),
+    posting('POST /api/v1/topics', { name: newTopics[0] }, onTopic(newTopics[0], 'create')),
+    listing(`GET ${path}`, 'retention.ms', describe, onTopic(topic, 'describe-configs')),
+    posting(`PATCH ${path}`, {}, describe),
+    posting(
+      `PATCH ${path}`,
+      { partitions: 2, set: { 'retention.ms': 1_000_000 } },
+      onTopic(topic, 'alter'),
+      onTopic(topic, 'alter-configs'),
+    ),
+    needing(`DELETE /api/v1/topics/${doomedTopics[0].name}`, onTopic(doomedTopics[0].name, 'delete')),
+    posting(`POST ${path}/records`, { records }, write),
+    posting(`POST /api/v1/topics/${created}/records`, { records }, onTopic(created, 'write'), onTopic(created, 'create')),
+    needing(`GET ${path}/partitions/0/records`, read),
+    posting('POST /api/v1/transactions', { transactionalId, records: [{ topic }] }, transact, write),
+    listing('GET /api/v1/transactions?idle=true', transactionalId, describeTransaction),
+    needing(`GET /api/v1/transactions/${transactionalId}`, describeTransaction),
+    posting('POST /api/v1/transactions/abort', { transactionalId }, transact),
+    posting('POST /api/v1/transactions/abort', { topic, partition: 0, firstOffset: 0 }, onCluster('alter')),
+    listing('GET /api/v1/groups', group, onGroup(group, 'describe')),
+    listing(`GET /api/v1/groups/${group}`, topic, onGroup(group, 'describe'), describe),
+    posting(`POST /api/v1/groups/${group}/reset`, { to: 'latest', topics: [{ topic }] }, onGroup(group, 'read'), read),
+    needing(`DELETE /api/v1/groups/${doomedGroup}`, onGroup(doomedGroup, 'delete')),
+  ];
+}

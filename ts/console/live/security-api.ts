@@ -1,0 +1,19 @@
+import type { Acl } from '../../model/security/acl.js';
+import type { UserDescription } from '../../model/security/users.js';
+import { jsonOf, poll, request } from './http.js';
+
+const users = '/api/v1/users';
+const acls = '/api/v1/acls';
+
+export const listUsers = async () => (await jsonOf<{ users: readonly UserDescription[] }>(await poll(users))).users;
+
+export const createUser = (name: string, password: string) =>
+  request(users, { method: 'POST', json: { name, password } }).then(jsonOf);
+
+export const deleteUser = (name: string) => request(`${users}/${encodeURIComponent(name)}`, { method: 'DELETE' }).then(jsonOf);
+
+export const listAcls = async () => (await jsonOf<{ acls: readonly Acl[] }>(await poll(acls))).acls;
+
+export const createAcl = (acl: Acl) => request(acls, { method: 'POST', json: { acls: [acl] } }).then(jsonOf);
+
+export const deleteAcl = (acl: Acl) => request(`${acls}?${new URLSearchParams({ ...acl })}`, { method: 'DELETE' }).then(jsonOf);

@@ -1,0 +1,156 @@
+import { useSignal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
+import { useEffect, useRef } from 'preact/hooks';
+import { count } from '../format/numbers.js';
+import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
+import { startPolling } from '../live/polling.js';
+import { Dialog } from '../parts/dialog.js';
+import { Empty, Loading } from '../parts/empty.js';
+import { Headings } from '../parts/headings.js';
+import { SubmitForm } from '../parts/submit-form.js';
+import { useActions, useConsole } from './context.js';
+
+/** What differs between the pages for users and for ACLs. */
+interface SecurityListProps<T> {
+  readonly title: string;
+  /** Such as "user". */
+  readonly noun: string;
+  readonly headings: readonly string[];
+  readonly cellsOf: (item: T) => readonly string[];
+  readonly nameOf: (item: T) => string;
+  readonly whenEmpty: string;
+  readonly whenDeleted: string;
+  readonly load: () => Promise<readonly T[]>;
+  readonly create: (field: (name: string) => string) => Promise<unknown>;
+  readonly remove: (item: T) => Promise<unknown>;
+  /** The controls of the form that creates an item. */
+  readonly children: ComponentChildren;
+}
+
+const pollIntervalMs = 5_000;
+const shownMax = 200;
+
+/** A table that can be filtered, with dialogs to create and delete its items. */
+export function SecurityList<T>(props: SecurityListProps<T>) {
+  const { title, noun, load } = props;
+  const app = useConsole();
+  const items = useSignal<Loaded<readonly T[]>>(loading);
+  const filter = useSignal('');
+  const doomed = useSignal<T | undefined>(undefined);
+  const field = useRef<HTMLInputElement>(null);
+  const refresh = async () => {
+    items.value = await load().then(ready, loadFailure);
+  };
+  useEffect(() => startPolling(pollIntervalMs, refresh), []);
+  useActions({ find: () => field.current?.focus() });
+  const finish = async (change: Promise<unknown>, notice: string) => {
+    await change;
+    await refresh();
+    app.close();
+    app.notify(notice);
+  };
+  const confirmDelete = (item: T) => {
+    doomed.value = item;
+    app.open('delete');
+  };
+  const [loaded, item, close] = [items.value, doomed.value, () => app.close()];
+  return (
+    <section aria-labelledby="security-title">
+      <div class="bar">
+        <h1 id="security-title">{title}</h1>
+        <input
+          ref={field}
+          type="search"
+          aria-label={`Filter ${noun}s`}
+          placeholder="Filter"
+          value={filter.value}
+          onInput={(event) => (filter.value = event.currentTarget.value)}
+        />
+        <span class="grow" />
+        <button type="button" class="main" disabled={loaded.is !== 'ready'} onClick={() => app.open('add')}>
+          Create {noun}
+        </button>
+      </div>
+      {loaded.is === 'loading' && <Loading what={`${noun}s`} />}
+      {loaded.is === 'failed' && (
+        <Empty title={`Failed to load the ${noun}s`} isAlert>
+          <p>{loaded.why}</p>
+        </Empty>
+      )}
+      {loaded.is === 'ready' && <Rows {...props} items={loaded.value} filter={filter.value} onDelete={confirmDelete} />}
+      {app.dialog.value === 'add' && (
+        <Dialog title={`Create ${noun}`} onClose={close}>
+          <SubmitForm
+            action="Create"
+            onCancel={close}
+            onSubmit={(value) => finish(props.create(value), `The ${noun} was created.`)}
+          >
+            {props.children}
+          </SubmitForm>
+        </Dialog>
+      )}
+      {app.dialog.value === 'delete' && item !== undefined && (
+        <Dialog title={`Delete ${noun}`} onClose={close}>
+          <SubmitForm
+            action="Delete"
+            isDangerous
+            onCancel={close}
+            onSubmit={() => finish(props.remove(item), `The ${noun} was deleted.`)}
+          >
+            <strong>{props.nameOf(item)}</strong>
+            <p>{props.whenDeleted}</p>
+          </SubmitForm>
+        </Dialog>
+      )}
+    </section>
+  );
+}
+
+interface RowsProps<T> extends SecurityListProps<T> {
+  readonly items: readonly T[];
+  readonly filter: string;
+  readonly onDelete: (item: T) => void;
+}
+
+function Rows<T>({ title, noun, headings, cellsOf, nameOf, whenEmpty, items, filter, onDelete }: RowsProps<T>) {
+  if (items.length === 0)
+    return (
+      <Empty title={`No ${noun}s yet`}>
+        <p>{whenEmpty}</p>
+      </Empty>
+    );
+  const wanted = filter.trim().toLowerCase();
+  const matching = items.filter((item) => cellsOf(item).some((cell) => cell.toLowerCase().includes(wanted)));
+  if (matching.length === 0) return <Empty title={`No ${noun} contains “${filter}”`} />;
+  return (
+    <>
+      <div class="scroll">
+        <table aria-label={title}>
+          <thead>
+            <tr>
+              <Headings names={headings} />
+              <Headings names={['Action']} isNumber />
+            </tr>
+          </thead>
+          <tbody>
+            {matching.slice(0, shownMax).map((item) => (
+              <tr key={nameOf(item)}>
+                {cellsOf(item).map((cell, index) => (
+                  <td key={headings[index]}>{cell}</td>
+                ))}
+                <td class="number">
+                  <button type="button" aria-label={`Delete ${nameOf(item)}`} onClick={() => onDelete(item)}>
+                    Delete
+                  </button>
+                </td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {matching.length > shownMax && (
+        <p class="muted">{`Showing the first ${shownMax} of ${count(matching.length)}. Use the filter to find the others.`}</p>
+      )}
+    </>
+  );
+}
