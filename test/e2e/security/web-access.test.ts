@@ -1,6 +1,6 @@
 import { request as httpRequest } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { connect, type Client as SdkClient, text } from '../../../ts/sdk/node/index.js';
+import { connect, type Client as SdkClient } from '../../../ts/sdk/node/index.js';
 import { alterUserScramCredentials } from '../../../ts/wire/kafka/schema/51-alter-user-scram-credentials.js';
 import { TestAuthority } from '../../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -166,30 +166,5 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
         .next(),
     ).rejects.toMatchObject(denied);
     await client.destroy();
-  });
-
-  test('a token for one topic reads only that, ends its subscription when it expires, and lasts if the SDK can replace it', async () => {
-    const issue = async () => (await admin.admin.issueToken({ lifetimeMs: 1_500, readTopics: ['prices'] })).token;
-    let issuedCount = 0;
-    const token = () => (++issuedCount === 2 ? Promise.reject(new Error('the backend is down')) : issue());
-    const page = await connect(node.gateway, { auth: { token } });
-    const records = page
-      .consumer({ topics: ['prices'], from: 'beginning', valueDeserializer: text.deserialize })
-      [Symbol.asyncIterator]();
-    await records.next();
-    await expect(page.fetch({ topic: 'salaries', partition: 0, offset: 0 })).rejects.toMatchObject({
-      name: 'AuthorizationError',
-    });
-    await expect(page.admin.issueToken()).rejects.toMatchObject({ name: 'AuthorizationError' });
-    // This token is newer than the page's first one.
-    const fixed = await logIn(node.gateway, { token: await issue() });
-    await fixed.request(subscribeTo('prices'));
-    await fixed.until(() => fixed.closed?.code === 4116);
-    await write('prices', 'later');
-    while ((await records.next()).value.value !== 'later');
-    expect(issuedCount).toBeGreaterThan(2);
-    const { body } = await rest(node.url, userAuth('admin'), 'GET /metrics');
-    expect(body).toMatch(/^millrace_gateway_sessions_ended_total{.*reason="expired".*} 1$/m);
-    await page.destroy();
   });
 });

@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../ts/sdk/node/index.js';
+import { connect, text } from '../../../ts/sdk/node/index.js';
 import { deleteAcls } from '../../../ts/wire/kafka/schema/31-delete-acls.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -8,8 +8,8 @@ import { eventually } from '../../support/kafka/cluster.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll } from '../../support/node-process.mjs';
 import { aclOf, addAcls, anyAcl, throwOnError } from '../../support/security/kafka-acls.js';
-import { securityOptions } from '../../support/security/secured-node.js';
-import { logIn, userAuth } from '../../support/security/web-clients.js';
+import { securityOptions, startSecuredNode } from '../../support/security/secured-node.js';
+import { logIn, rest, userAuth } from '../../support/security/web-clients.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -56,4 +56,36 @@ test("the SDK's connections to leaders log in and refresh their tokens, and a re
   for (const reader of readers) await reader.until(() => reader.events().includes('failed'));
   await expect(records.next()).rejects.toMatchObject({ name: 'AuthorizationError' });
   await expect(producer.send({ topic: 'prices', value: 'x' })).rejects.toMatchObject({ name: 'AuthorizationError' });
+});
+
+test('a token for one topic reads only that, ends its subscription when it expires, and lasts if the SDK can replace it', async () => {
+  const node = await startSecuredNode(['--shards', '2']);
+  const admin = await connect(node.gateway, { auth: userAuth('admin') });
+  const write = (topic: string, value: string) => admin.producer().send({ topic, value });
+  for (const topic of ['prices', 'salaries']) await write(topic, 'first');
+  const issue = async () => (await admin.admin.issueToken({ lifetimeMs: 4_000, readTopics: ['prices'] })).token;
+  let issuedCount = 0;
+  const token = () => (++issuedCount === 2 ? Promise.reject(new Error('the backend is down')) : issue());
+  const page = await connect(node.gateway, { auth: { token } });
+  const records = page
+    .consumer({ topics: ['prices'], from: 'beginning', valueDeserializer: text.deserialize })
+    [Symbol.asyncIterator]();
+  await records.next();
+  await expect(page.fetch({ topic: 'salaries', partition: 0, offset: 0 })).rejects.toMatchObject({
+    name: 'AuthorizationError',
+  });
+  await expect(page.admin.issueToken()).rejects.toMatchObject({ name: 'AuthorizationError' });
+  // This token is newer than the page's first one.
+  const fixed = await logIn(node.gateway, { token: await issue() });
+  await fixed.request({ subscribe: { subscriptionId: 1, topic: 'prices' } });
+  await fixed.until(() => fixed.closed?.code === 4116);
+  await write('prices', 'later');
+  while ((await records.next()).value.value !== 'later');
+  expect(issuedCount).toBeGreaterThan(2);
+  // Only the fixed token has expired, so the page never had to reconnect.
+  const { body } = await rest(node.url, userAuth('admin'), 'GET /metrics');
+  expect(String(body).match(/^millrace_gateway_sessions_ended_total{.*} [1-9]\d*$/gm)).toEqual([
+    expect.stringMatching(/expired.* 1$/),
+  ]);
+  await Promise.all([page.destroy(), admin.destroy()]);
 });
