@@ -43,7 +43,7 @@ export interface Principal {
   readonly scope?: readonly ScopeEntry[] | undefined;
 }
 
-const anonymousName = 'User:ANONYMOUS';
+export const anonymousName = 'User:ANONYMOUS';
 
 /** The principal of a client that has not authenticated. */
 export function anonymous(host: string): Principal {
