@@ -290,7 +290,7 @@ function groupCases({ topic, group: groupId, consumerGroup, doomedGroup }: Resou
       ...joining,
       subscribedTopicNames: [topic.name],
     }),
-    caseOf(consumerGroupDescribe, describe, { groupIds: [groupId], includeAuthorizedOperations: false }),
+    caseOf(consumerGroupDescribe, describe, { groupIds: [groupId], includeAuthorizedOperations: true }),
   ];
 }
 

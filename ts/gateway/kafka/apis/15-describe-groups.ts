@@ -6,7 +6,7 @@ import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { describeGroups } from '../../../wire/kafka/schema/15-describe-groups.js';
 import { mapBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
-import { groupOperationsField } from './group-access.js';
+import { withGroupOperations } from './group-access.js';
 import { groupCode } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
@@ -17,7 +17,6 @@ type Described = GroupResponse<'describe'> | Result<never, Failure>;
 export const describeGroupsHandler = apiHandler(describeGroups, ({ operations, access }, request, respond, version) => {
   const { includeAuthorizedOperations } = request;
   const groups = distinct(request.groups, (groupId) => groupId);
-  const authorized = (groupId = '') => groupOperationsField(access, groupId, includeAuthorizedOperations);
   mapBounded<string, Described>(
     groups,
     (groupId, done) => {
@@ -27,10 +26,9 @@ export const describeGroupsHandler = apiHandler(describeGroups, ({ operations, a
     },
     (described) =>
       respond({
-        groups: described.map((each, index) => ({
-          ...groupResponse(groups[index] ?? '', each, version),
-          ...authorized(groups[index]),
-        })),
+        groups: described.map((each, index) =>
+          withGroupOperations(access, includeAuthorizedOperations, groupResponse(groups[index] ?? '', each, version)),
+        ),
       }),
   );
 });

@@ -3,22 +3,20 @@ import type { Result } from '../../../model/result.js';
 import { consumerGroupDescribe } from '../../../wire/kafka/schema/69-consumer-group-describe.js';
 import { mapBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
-import { describeModernGroup, groupOperationsField } from './group-access.js';
+import { describeModernGroup, withGroupOperations } from './group-access.js';
 import { apiHandler } from './handler.js';
 import type { Outcome } from './outcome.js';
 
 export const consumerGroupDescribeHandler = apiHandler(consumerGroupDescribe, (context, request, respond) => {
   const groupIds = distinct(request.groupIds, (groupId) => groupId);
-  const authorized = (groupId = '') => groupOperationsField(context.access, groupId, request.includeAuthorizedOperations);
   mapBounded<string, Result<DescribedModernGroup, Outcome>>(
     groupIds,
     (groupId, done) => describeModernGroup(context, { groupId, type: 'consumer' }, done),
     (described) =>
       respond({
-        groups: described.map((each, index) => ({
-          ...groupResponse(groupIds[index] ?? '', each),
-          ...authorized(groupIds[index]),
-        })),
+        groups: described.map((each, index) =>
+          withGroupOperations(context.access, request.includeAuthorizedOperations, groupResponse(groupIds[index] ?? '', each)),
+        ),
       }),
   );
 });

@@ -3,17 +3,17 @@ import type { Result } from '../../../model/result.js';
 import { shareGroupDescribe } from '../../../wire/kafka/schema/77-share-group-describe.js';
 import { mapBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
-import { describeModernGroup, groupOperationsField } from './group-access.js';
+import { describeModernGroup, withGroupOperations } from './group-access.js';
 import { apiHandler } from './handler.js';
 import type { Outcome } from './outcome.js';
 
 export const shareGroupDescribeHandler = apiHandler(shareGroupDescribe, (context, request, respond) => {
   const groupIds = distinct(request.groupIds, (groupId) => groupId);
-  const authorized = (groupId: string) => groupOperationsField(context.access, groupId, request.includeAuthorizedOperations);
   mapBounded<string, ReturnType<typeof groupResponse>>(
     groupIds,
     (groupId, done) => describeModernGroup(context, { groupId, type: 'share' }, (each) => done(groupResponse(groupId, each))),
-    (groups) => respond({ groups: groups.map((each) => ({ ...each, ...authorized(each.groupId) })) }),
+    (groups) =>
+      respond({ groups: groups.map((each) => withGroupOperations(context.access, request.includeAuthorizedOperations, each)) }),
   );
 });
 

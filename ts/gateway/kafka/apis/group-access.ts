@@ -49,8 +49,12 @@ function visiblePartOf(access: Access, group: DescribedModernGroup): Result<Desc
   return ok({ ...group, members });
 }
 
-/** The field for a described group. It is left out unless the client asked for it and may describe the group. */
-export function groupOperationsField(access: Access, groupId: string, isRequested: boolean) {
-  const isShown = isRequested && access.allows(actions.describeGroup(groupId));
-  return isShown ? { authorizedOperations: authorizedOperationsOn(access, 'group', groupId) } : {};
+/** Adds the client's authorized operations to a group's response if it asked for them. As in Kafka, an error has none. */
+export function withGroupOperations<G extends { readonly groupId: string; readonly errorCode: number }>(
+  access: Access,
+  isRequested: boolean,
+  group: G,
+): G & { readonly authorizedOperations?: number } {
+  if (!isRequested || group.errorCode !== 0) return group;
+  return { ...group, authorizedOperations: authorizedOperationsOn(access, 'group', group.groupId) };
 }
