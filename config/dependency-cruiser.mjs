@@ -8,7 +8,7 @@ const may = {
   wire: ['model'],
   native: ['model'],
   ring: ['model', 'metrics'],
-  peer: ['model', 'metrics', 'wire'],
+  peer: ['model', 'metrics', 'wire', 'native'],
   shard: ['model', 'metrics', 'wire', 'ring', 'native', 'peer'],
   coordinator: ['model', 'metrics', 'wire'],
   transactions: ['model', 'metrics', 'wire', 'coordinator'],

@@ -1,4 +1,3 @@
-import { Socket } from 'node:net';
 import { shardOf } from '../cluster/assignments/shard-of.js';
 import type { StaticViewInfo } from '../cluster/view.js';
 import { coordinatorMetrics } from '../coordinator/metrics.js';
@@ -19,6 +18,7 @@ import { recordWork } from '../native/codec.js';
 import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { fatal } from '../native/process.js';
 import type { AcceptedConnection } from '../peer/hello.js';
+import { attach, type PeerTls } from '../peer/transport.js';
 import { ViewWatch } from './cluster-watch.js';
 import { exitOnFailure } from './fault.js';
 import { limitMetrics } from './health/bottleneck.js';
@@ -64,6 +64,7 @@ export interface GatewaySubsystemOptions {
   readonly localShard: (shard: number) => ShardSubsystem | undefined;
   readonly localTransactions: (shard: number) => TransactionCoordinator | undefined;
   readonly log: ThreadLog;
+  readonly peerTls: PeerTls | undefined;
   readonly sendCommand: (id: number, call: CommandCall) => void;
 }
 
@@ -126,6 +127,7 @@ export class GatewaySubsystem {
     this.#gateway = new Gateway(settings, {
       gateway: wiring.gateway,
       shardOf,
+      peerTls: options.peerTls,
       shards: this.#links,
       coordinators: wiring.links.map(
         ({ memory, groups }) => options.localShard(memory.shard)?.groups ?? new RemoteGroups(groups),
@@ -206,8 +208,8 @@ export class GatewaySubsystem {
   }
 
   /** Serves a gateway of another node, on a connection that the cluster thread has accepted. */
-  acceptProxy({ descriptor, from }: AcceptedConnection): void {
-    this.#gateway.acceptProxy(new Socket({ fd: descriptor }).setNoDelay(), from.nodeId);
+  acceptProxy(connection: AcceptedConnection): void {
+    this.#gateway.acceptProxy(attach(connection), connection.from.nodeId);
   }
 
   setHealth(health: NodeHealth): void {

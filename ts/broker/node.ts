@@ -45,6 +45,7 @@ import { removeNodeFile } from './node-file.js';
 import { createPeerListener } from './peer-network.js';
 import { claimPorts, type PortClaim, releasePorts } from './port-claim.js';
 import { RecordPool } from './record-pool.js';
+import { securityWarnings } from './security-warnings.js';
 import type { DataThreadStart } from './threads/data-thread.js';
 import { FanIn } from './threads/fan-in.js';
 import type { CommandCall, CommandName, NodeHealth } from './threads/messages.js';
@@ -69,6 +70,9 @@ export interface NodeEnvironment {
   readonly stopping: Promise<void>;
   onFatal(exit: NodeExit): void;
 }
+
+/** The PEM files for clients and for other nodes, where they are configured. */
+type NodeTls = Readonly<Record<'clients' | 'peers', TlsFiles | undefined>>;
 
 const reconnectAfterMs = 500;
 
@@ -107,7 +111,7 @@ export class Node {
   readonly #stallDetector: StallDetector;
   readonly #records = new RecordPool(defaultSettings.bodiesSizeMax);
   readonly #cleaner: LogCleaner;
-  readonly #tls: TlsFiles | undefined;
+  readonly #tls: NodeTls;
   #addresses: NodeAddresses | undefined;
   readonly #health: HealthMonitor;
   readonly #shardFailures: ShardFailures;
@@ -118,7 +122,7 @@ export class Node {
   private constructor(
     config: BrokerConfig,
     directory: DataDirectory,
-    tls: TlsFiles | undefined,
+    tls: NodeTls,
     workers: readonly Worker[],
     clock: Clock,
     log: Logger,
@@ -128,6 +132,7 @@ export class Node {
     this.#data = config.data;
     this.#directory = directory;
     this.#tls = tls;
+    const peerTls = tls.peers && { credentialsId: tls.peers.credentialsId, name: config['peer.ssl.name'] };
     // Use the number of prepared threads, because the number of available cores may have changed since.
     const shardsCount = workers.length;
     const plan = planThreads(shardsCount);
@@ -166,7 +171,7 @@ export class Node {
     };
     this.#shardFailures = new ShardFailures(clock, log, nameOf);
     this.#controlPlane = new ControlPlane(
-      { ...controlPlaneOptions(config, directory, shardsCount), log: consensus.value, clock, random: systemRandom },
+      { ...controlPlaneOptions(config, directory, shardsCount, peerTls), log: consensus.value, clock, random: systemRandom },
       {
         onAssignment: (number, assignment) => this.#hostOf(assignment.shard).assign(number, assignment),
         onRoles: (update) => this.#hostOf(update.shard).roles(update),
@@ -182,17 +187,21 @@ export class Node {
       },
     );
     const rejectedPeers = new LogDeduplicator(clock, loggedOnceKeysMax);
-    this.#peerListener = createPeerListener({
-      controlPlane: this.#controlPlane,
-      adopt: (connection) => this.#hostOf(connection.plane.shard).adopt(connection),
-      onRejected: (host, reason) => {
-        if (rejectedPeers.isNew(`${host} ${reason.replace(/\d+/g, '')}`, ''))
-          log.warn({ host }, `closed a connection to the peer port: ${reason}`);
+    this.#peerListener = createPeerListener(
+      {
+        controlPlane: this.#controlPlane,
+        adopt: (connection) => this.#hostOf(connection.plane.shard).adopt(connection),
+        onRejected: (host, reason) => {
+          this.#health.countRejectedPeer();
+          if (rejectedPeers.isNew(`${host} ${reason.replace(/\d+/g, '')}`, ''))
+            log.warn({ host }, `closed a connection to the peer port: ${reason}`);
+        },
       },
-    });
+      peerTls,
+    );
     const facts = { nodeId, autoCreateTopics: config['auto.create.topics.enable'], groupSettings: groupConfigSettingsOf(config) };
     const { batchSizeMax } = directory.report;
-    const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax, tls?.credentialsId);
+    const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax, tls.clients?.credentialsId);
     const node = { dataDirectory: resolve(config.data), settings: nodeSettings(config) };
     const coordinators = coordinatorSettings(config, batchSizeMax);
     const transactions = transactionSettings(config);
@@ -201,7 +210,7 @@ export class Node {
       assert(wiring !== undefined, 'the number of prepared threads must match the thread plan');
       const core = cores[index % cores.length];
       const shared = { connectionLimiterId: connectionLimiter.id, directory: directory.id, facts, gateway, node, coordinators };
-      const start: DataThreadStart = { wiring, ...shared, transactions, ...(core === undefined ? {} : { core }) };
+      const start: DataThreadStart = { wiring, ...shared, transactions, peerTls, ...(core === undefined ? {} : { core }) };
       return new DataThreadHost(worker, start, events);
     });
     const cleanedShards = this.#threads.map((thread, shard) => thread.cleaning(shard));
@@ -235,8 +244,10 @@ export class Node {
   ): Promise<Result<Node, NodeExit>> {
     const users = readInitialUsers(config['initial-users']);
     if (!users.ok) return users;
-    const tls = await TlsFiles.load(config, { clock, log });
+    const tls = await TlsFiles.load(config, 'ssl', { clock, log });
     if (!tls.ok) return failed({ reason: 'wrongUsage', message: tls.error });
+    const peerTls = await TlsFiles.load(config, 'peer.ssl', { clock, log: log.child({ listener: 'peer' }) });
+    if (!peerTls.ok) return failed({ reason: 'wrongUsage', message: peerTls.error });
     const claimed = await claimPorts(listenAddresses(config));
     if (!claimed.ok) return failed(exitForPortError(config.data, claimed.error));
     const claims = claimed.value;
@@ -247,7 +258,8 @@ export class Node {
     }
     const directory = opened.value;
     const bound = boundConfig(config, claims);
-    const node = new Node(bound, directory, tls.value, workers, clock, log, onFatal);
+    for (const warning of securityWarnings(config)) log.warn({}, warning);
+    const node = new Node(bound, directory, { clients: tls.value, peers: peerTls.value }, workers, clock, log, onFatal);
     const running = await node.#start(bound, claims, users.value, stopping);
     // The data threads are already running and would keep the process alive.
     if (!running.ok) onFatal(running.error);
@@ -271,7 +283,8 @@ export class Node {
     const gatewayClaim = claims[listeners.findIndex(({ protocol }) => protocol === 'http')];
     gatewayClaim?.respondWith(() => startingResponse(this.#controlPlane.obstacle ?? 'the node is opening its partitions'));
     await Promise.all(this.#threads.map((thread) => thread.opened()));
-    this.#tls?.start(advertisedTlsHosts(config), (status) => this.#health.setTls(status));
+    this.#tls.clients?.start(advertisedTlsHosts(config), (tls) => this.#health.setTls({ tls }));
+    this.#tls.peers?.start([], (peerTls) => this.#health.setTls({ peerTls }));
     this.#controlPlane.start();
     if (peer !== undefined) {
       await releasePorts(claims.slice(-1));
@@ -402,7 +415,8 @@ export class Node {
    * the data directory.
    */
   async stop(reason: string): Promise<readonly string[]> {
-    this.#tls?.stop();
+    this.#tls.clients?.stop();
+    this.#tls.peers?.stop();
     this.#disk.stop();
     this.#machine.stop();
     this.#stallDetector.stop();

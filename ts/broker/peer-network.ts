@@ -1,28 +1,29 @@
-import type { Socket } from 'node:net';
 import type { ControlPlane } from '../cluster/control-plane.js';
 import type { ControlNetwork, OpenChannel } from '../cluster/quorum/network.js';
 import { ok } from '../model/result.js';
-import { detachSocket } from '../native/detach-socket.js';
 import { dialPeer } from '../peer/dial.js';
 import { FrameStream } from '../peer/frame-stream.js';
 import type { AcceptedConnection } from '../peer/hello.js';
 import { PeerListener } from '../peer/listener.js';
+import { detach, type PeerSocket, type PeerTls } from '../peer/transport.js';
 
 /** The largest frame is a snapshot of the metadata, which takes about 100 bytes per partition. */
 const controlLimits = { frameSizeMax: 64 << 20, unsentSizeMax: 128 << 20 };
 
-function channelOf(socket: Socket): OpenChannel {
+function channelOf(socket: PeerSocket): OpenChannel {
   return (events) => new FrameStream(socket, controlLimits, events);
 }
 
 /** The control plane's network, over TCP. */
-export const tcpControlNetwork: ControlNetwork = {
-  dial(address, hello, done) {
-    void dialPeer(address, hello).then((dialed) =>
-      done(dialed.ok ? ok({ open: channelOf(dialed.value.socket), welcome: dialed.value.welcome }) : dialed),
-    );
-  },
-};
+export function tcpControlNetwork(tls: PeerTls | undefined): ControlNetwork {
+  return {
+    dial(address, hello, done) {
+      void dialPeer(address, hello, tls).then((dialed) =>
+        done(dialed.ok ? ok({ open: channelOf(dialed.value.socket), welcome: dialed.value.welcome }) : dialed),
+      );
+    },
+  };
+}
 
 export interface PeerRouting {
   readonly controlPlane: ControlPlane;
@@ -32,15 +33,18 @@ export interface PeerRouting {
 }
 
 /** Creates the listener for the peer port. Control connections stay on this thread, and all others go to a data thread. */
-export function createPeerListener({ controlPlane, adopt, onRejected }: PeerRouting): PeerListener {
-  return new PeerListener({
-    greet: (hello) => controlPlane.greet(hello),
-    accept: (socket, hello, version) => {
-      const { from, plane } = hello;
-      if (plane.kind === 'control') return controlPlane.accept(hello, channelOf(socket));
-      const descriptor = detachSocket(socket);
-      if (descriptor !== undefined) adopt({ descriptor, from, plane, version });
+export function createPeerListener({ controlPlane, adopt, onRejected }: PeerRouting, tls: PeerTls | undefined): PeerListener {
+  return new PeerListener(
+    {
+      greet: (hello) => controlPlane.greet(hello),
+      accept: (socket, hello, version) => {
+        const { from, plane } = hello;
+        if (plane.kind === 'control') return controlPlane.accept(hello, channelOf(socket));
+        const detached = detach(socket);
+        if (detached !== undefined) adopt({ ...detached, from, plane, version });
+      },
+      onRejected,
     },
-    onRejected,
-  });
+    tls,
+  );
 }

@@ -8,6 +8,7 @@ import type { IsrProposal, RoleUpdate } from '../model/replication.js';
 import { LogStore } from '../native/log.js';
 import { fatal } from '../native/process.js';
 import { openDoorbell } from '../native/wakeup.js';
+import type { PeerTls } from '../peer/transport.js';
 import { ShardEnd } from '../ring/link/shard-end.js';
 import { RingViews, ringBytes } from '../ring/memory.js';
 import { RingReader } from '../ring/reader.js';
@@ -47,6 +48,8 @@ export interface ShardSubsystemOptions {
   /** Receives a message for the operator that says why some groups are currently unavailable. */
   readonly onGroupsProblem: (problem: string) => void;
   readonly log: DebugLog;
+  /** Absent if nodes do not use TLS. */
+  readonly peerTls?: PeerTls | undefined;
 }
 
 export function startShard(
@@ -89,6 +92,7 @@ export function startShard(
     receiveSizeMax: replicationSizeMax,
     metricsBuffer,
     log: options.log,
+    peerTls: options.peerTls,
     wake: () => loop.wake(),
   });
   const completions = store.watch(() => loop.wake());

@@ -8,12 +8,16 @@ import { usesTls } from '../model/listeners.js';
 import type { Clock } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { createTlsCredentials, type PemFiles, type TlsCredentials } from '../native/tls.js';
+import { nodeCertificateError } from '../peer/node-certificate.js';
 import type { TlsStatus } from './threads/messages.js';
 
 const checkIntervalMs = 1000;
 /** Changed files are used only if they are still the same after this long, because a half-written bundle can be valid. */
 const settleMs = 100;
 const fileSizeMax = 4 << 20;
+
+/** The start of the settings' names: `ssl` for the files that serve clients, and `peer.ssl` for those between nodes. */
+type Prefix = 'ssl' | 'peer.ssl';
 
 export interface TlsFilesPorts {
   readonly clock: Clock;
@@ -27,6 +31,7 @@ export interface TlsFilesPorts {
  */
 export class TlsFiles {
   readonly #config: BrokerConfig;
+  readonly #prefix: Prefix;
   readonly #ports: TlsFilesPorts;
   readonly #credentials: TlsCredentials;
   /** The contents that are in use. */
@@ -37,8 +42,9 @@ export class TlsFiles {
   #hasReloadFailed = false;
   #cancelTimer: (() => void) | undefined;
 
-  private constructor(config: BrokerConfig, ports: TlsFilesPorts, credentials: TlsCredentials, files: PemFiles) {
+  private constructor(config: BrokerConfig, prefix: Prefix, ports: TlsFilesPorts, credentials: TlsCredentials, files: PemFiles) {
     this.#config = config;
+    this.#prefix = prefix;
     this.#ports = ports;
     this.#credentials = credentials;
     this.#files = files;
@@ -46,14 +52,15 @@ export class TlsFiles {
   }
 
   /** Returns `undefined` if no certificate is configured, and an error message if the files are unusable. */
-  static async load(config: BrokerConfig, ports: TlsFilesPorts): Promise<Result<TlsFiles | undefined, string>> {
-    if (config['ssl.certificate.location'] === undefined) return ok(undefined);
-    const files = await readFiles(config);
+  static async load(config: BrokerConfig, prefix: Prefix, ports: TlsFilesPorts): Promise<Result<TlsFiles | undefined, string>> {
+    if (config[`${prefix}.certificate.location`] === undefined) return ok(undefined);
+    const files = await readFiles(config, prefix);
     if (!files.ok) return files;
-    const credentials = createTlsCredentials(files.value, config['ssl.enabled.protocols'] !== 'TLSv1.3');
+    const allowsTls12 = prefix === 'ssl' && config['ssl.enabled.protocols'] !== 'TLSv1.3';
+    const credentials = createTlsCredentials(files.value, allowsTls12);
     if (!credentials.ok)
-      return failed(`cannot use ${[...new Set(pathsOf(config))].filter(Boolean).join(', ')}: ${credentials.error}`);
-    return ok(new TlsFiles(config, ports, credentials.value, files.value));
+      return failed(`cannot use ${[...new Set(pathsOf(config, prefix))].filter(Boolean).join(', ')}: ${credentials.error}`);
+    return ok(new TlsFiles(config, prefix, ports, credentials.value, files.value));
   }
 
   /** Identifies the credentials in the native sockets of every thread. It stays the same across reloads. */
@@ -69,7 +76,7 @@ export class TlsFiles {
       onStatus({ expiresAtMs: Date.parse(certificate?.validTo ?? '') || 0, hasReloadFailed: this.#hasReloadFailed });
     };
     const check = async () => {
-      const files = await readFiles(this.#config);
+      const files = await readFiles(this.#config, this.#prefix);
       if (this.#cancelTimer === undefined) return;
       if (this.#onRead(files)) report();
       schedule();
@@ -104,7 +111,7 @@ export class TlsFiles {
     const { subjectAltName: names, serialNumber, validFrom, validTo } = certificate;
     log.info({ names, serialNumber, validTo }, 'TLS certificate loaded');
     if (Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo))
-      log.warn({ validFrom, validTo }, 'the TLS certificate is not valid at this time, so clients will reject it');
+      log.warn({ validFrom, validTo }, 'the TLS certificate is not valid at this time, so it will be rejected');
     const missing = advertisedHosts.filter((host) => !(isIP(host) > 0 ? certificate.checkIP(host) : certificate.checkHost(host)));
     if (missing.length > 0)
       log.warn({ missing, names }, 'the TLS certificate does not list every advertised address, so clients may reject it');
@@ -117,18 +124,21 @@ export function advertisedTlsHosts(config: BrokerConfig): readonly string[] {
   return [...new Set(advertised.filter(({ protocol }) => protocol && usesTls(protocol)).map(({ host }) => host))];
 }
 
-function pathsOf(config: BrokerConfig) {
-  const certificates = config['ssl.certificate.location'] ?? '';
-  return [certificates, config['ssl.key.location'] ?? certificates, config['ssl.ca.location']] as const;
+function pathsOf(config: BrokerConfig, prefix: Prefix) {
+  const certificates = config[`${prefix}.certificate.location`] ?? '';
+  return [certificates, config[`${prefix}.key.location`] ?? certificates, config[`${prefix}.ca.location`]] as const;
 }
 
-async function readFiles(config: BrokerConfig): Promise<Result<PemFiles, string>> {
-  const [certificatesPath, keyPath, authoritiesPath] = pathsOf(config);
+async function readFiles(config: BrokerConfig, prefix: Prefix): Promise<Result<PemFiles, string>> {
+  const [certificatesPath, keyPath, authoritiesPath] = pathsOf(config, prefix);
   try {
-    const certificates = await readPem('ssl.certificate.location', certificatesPath);
-    const key = await readPem('ssl.key.location', keyPath);
+    const certificates = await readPem(`${prefix}.certificate.location`, certificatesPath);
+    const key = await readPem(`${prefix}.key.location`, keyPath);
+    const own = prefix === 'peer.ssl' ? parseCertificate({ certificates, key }) : undefined;
+    const problem = own && nodeCertificateError(own, config['peer.ssl.name']);
+    if (problem !== undefined) return failed(`other nodes would reject the certificate in ${certificatesPath}: ${problem}`);
     if (authoritiesPath === undefined) return ok({ certificates, key });
-    return ok({ certificates, key, authorities: await readPem('ssl.ca.location', authoritiesPath) });
+    return ok({ certificates, key, authorities: await readPem(`${prefix}.ca.location`, authoritiesPath) });
   } catch (error) {
     return failed((error as Error).message);
   }
@@ -146,7 +156,7 @@ async function readPem(setting: string, path: string): Promise<string> {
   }
 }
 
-/** Only for log lines and metrics. Native code has accepted the certificate, but OpenSSL may still reject it. */
+/** Only for messages and metrics. Native code decides whether the certificate is usable, and OpenSSL may disagree. */
 function parseCertificate({ certificates }: PemFiles): X509Certificate | undefined {
   try {
     return new X509Certificate(certificates);

@@ -1,4 +1,5 @@
 import { type BrokerSettingName, toKebabCase } from '../model/broker-config.js';
+import { peerTlsSettings } from '../model/peer-tls-config.js';
 import { loginSettings } from '../model/security/login-config.js';
 import { tlsSettings } from '../model/tls-config.js';
 import { topicDefaultSettings } from '../model/topic-defaults.js';
@@ -22,6 +23,7 @@ export const startSections: readonly HelpSection[] = [
   advanced('Data directory', ['data-must-exist', 'disk-full-percent', 'quarantine-corrupt']),
   advanced('Replication', ['rack', 'peer-advertised', 'default.replication.factor']),
   advanced('TLS', Object.keys(tlsSettings) as Name[]),
+  advanced('TLS between nodes', Object.keys(peerTlsSettings) as Name[]),
   advanced('Login', Object.keys(loginSettings) as Name[]),
   advanced('Limits', [
     'partitions-max',

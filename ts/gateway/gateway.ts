@@ -1,4 +1,3 @@
-import type { Socket as PeerSocket } from 'node:net';
 import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
 import type { MetricsRegistry } from '../metrics/registry.js';
 import { assert } from '../model/assert.js';
@@ -68,7 +67,7 @@ import { delegatedSizeMin, NativeWebSocketServer, type WebSocketSockets } from '
 import { ResponseBatcher } from './websocket/response-batcher.js';
 import { type ServerOptions, UwsServer } from './websocket/server.js';
 
-export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardOf'> {
+export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardOf' | 'peerTls'> {
   /** Indexed by the shard number in a partition's route. */
   readonly shards: readonly ShardPort[];
   /** Group coordinators, indexed by shard number. */
@@ -175,6 +174,7 @@ export class Gateway implements Deadline {
       gateway,
       shardOf,
       cluster,
+      peerTls: ports.peerTls,
       onConnected: () => this.#leaders.wake(),
     });
     this.#leaders = new Leaders({ ...proxy, routing, remotes: this.#proxyClient, waitingSizeMax: settings.waitingSizeMax });
@@ -266,9 +266,9 @@ export class Gateway implements Deadline {
     this.#proxyServer.onViewChanged();
   }
 
-  /** Takes over a proxy connection from a gateway of node `nodeId`. */
-  acceptProxy(socket: PeerSocket, nodeId: number): void {
-    this.#proxyServer.accept(socket, nodeId);
+  /** Takes over a proxy connection from a gateway of another node. */
+  acceptProxy(...connection: Parameters<ProxyServer['accept']>): void {
+    this.#proxyServer.accept(...connection);
   }
 
   /** Starts listening. Returns the bound port of each listener, or an error message. */

@@ -1,9 +1,11 @@
 // Checks that individually valid broker settings are consistent with each other.
 
 import type { BrokerConfig, BrokerSettingName } from './broker-config.js';
+import { exposures } from './exposure.js';
 import { groupConfigSettingsConflict } from './group-config.js';
 import { formatListener } from './listeners.js';
-import { type Address, formatAddress, isLoopback, isWildcard } from './quantities.js';
+import { peerTlsConflict } from './peer-tls-config.js';
+import { type Address, formatAddress, isWildcard } from './quantities.js';
 import { loginConflict } from './security/login-config.js';
 import { parseSuperUsers } from './security/principal.js';
 import { tlsConflict } from './tls-config.js';
@@ -11,7 +13,6 @@ import { topicDefaultsConflict } from './topic-defaults.js';
 
 /** Returns an error message if settings contradict each other, or `undefined` if they are consistent. */
 export function settingsConflict(config: BrokerConfig): string | undefined {
-  const { peer, insecure } = config;
   const clusterProblem = clusterConflict(config);
   if (clusterProblem !== undefined) return clusterProblem;
   const superUser = parseSuperUsers(config['super.users']).find((name) => !/^User:./.test(name));
@@ -19,14 +20,12 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
     return `super.users contains ${superUser}; write each as User:NAME, and separate them with semicolons`;
   if (config['group.min.session.timeout.ms'] > config['group.max.session.timeout.ms'])
     return 'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms';
-  const exposed = [...config.kafka, ...config.gateway, peer].find(
-    (address) => address !== undefined && !isLoopback(address.host),
-  );
-  if (exposed !== undefined && !insecure)
-    return `${formatAddress(exposed)} is not a loopback address and no security is configured: bind to 127.0.0.1, or pass --insecure`;
+  const [exposure] = config.insecure ? [] : exposures(config);
+  if (exposure !== undefined) return `${exposure}: bind to 127.0.0.1, secure it (see millrace init --help), or pass --insecure`;
   return (
     protocolsConflict(config) ??
     tlsConflict(config, [...config.kafka, ...config.gateway]) ??
+    peerTlsConflict(config) ??
     loginConflict(config) ??
     advertisedConflict(config) ??
     groupConfigSettingsConflict(config) ??

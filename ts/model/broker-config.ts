@@ -11,6 +11,7 @@ import {
   type PrefixedAddress,
 } from './listeners.js';
 import { logLevels } from './log-level.js';
+import { peerTlsSettings } from './peer-tls-config.js';
 import type { Address } from './quantities.js';
 import { loginSettings } from './security/login-config.js';
 import { tlsSettings } from './tls-config.js';
@@ -234,7 +235,7 @@ export const brokerSettings = {
   insecure: {
     kind: 'flag',
     default: false,
-    help: 'Allow listening on non-loopback addresses. There is no TLS, authentication or access control, so any client that can reach a port can read, write and delete all data.',
+    help: 'Allow non-loopback addresses without TLS and access control. Any host that reaches such a port may be able to read, write and delete all data. See millrace init for a secured node.',
   },
   'security.enable': {
     kind: 'flag',
@@ -567,6 +568,7 @@ export const brokerSettings = {
     help: 'Whether a group that has members may be upgraded from the classic protocol to the consumer protocol, and downgraded again.',
   },
   ...tlsSettings,
+  ...peerTlsSettings,
   ...loginSettings,
   ...groupConfigSettings,
   ...topicDefaultSettings,

@@ -45,9 +45,14 @@ export class NativeReplication {
     return this.#native.missingLinks();
   }
 
-  /** Takes over the descriptor, even on failure. `isLeader` is true if the other end dialled. Returns an error message. */
-  adopt(descriptor: number, isLeader: boolean, peer: PeerShard, brokerEpoch: number): string | undefined {
-    return this.#native.adopt(descriptor, isLeader, peer, brokerEpoch) ?? undefined;
+  /** Takes over the connection, even on failure. `isLeader` is true if the other end dialled. Returns an error message. */
+  adopt(
+    { descriptor, tlsSession }: { readonly descriptor: number; readonly tlsSession?: number },
+    isLeader: boolean,
+    peer: PeerShard,
+    brokerEpoch: number,
+  ): string | undefined {
+    return this.#native.adopt(descriptor, tlsSession, isLeader, peer, brokerEpoch) ?? undefined;
   }
 
   takeNotices(): readonly ReplicationNotice[] {

@@ -1,12 +1,13 @@
-import { connect, type Socket } from 'node:net';
+import { connect } from 'node:net';
 import { parseAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { type HandshakeFailure, readHandshake } from './handshake.js';
 import { encodeHandshake, type Hello, isRejection, isWelcome, peerVersions, type Welcome } from './hello.js';
+import { type PeerSocket, type PeerTls, secure } from './transport.js';
 
 export interface DialedConnection {
   /** Paused, at the first byte after the handshake. */
-  readonly socket: Socket;
+  readonly socket: PeerSocket;
   readonly welcome: Welcome;
 }
 
@@ -14,10 +15,14 @@ export interface DialedConnection {
 const dialTimeoutMs = 2000;
 
 /** Connects to another node's peer address and performs the handshake. Works on any thread. */
-export function dialPeer(address: string, hello: Omit<Hello, 'versions'>): Promise<Result<DialedConnection, HandshakeFailure>> {
+export function dialPeer(
+  address: string,
+  hello: Omit<Hello, 'versions'>,
+  tls?: PeerTls,
+): Promise<Result<DialedConnection, HandshakeFailure>> {
   const parsed = parseAddress(address);
   if (parsed === undefined) return Promise.resolve(failed({ code: 'unreachable', message: `${address} is not HOST:PORT` }));
-  const socket = connect({ ...parsed, noDelay: true, keepAlive: true, keepAliveInitialDelay: 5000 });
+  const socket = secure(connect({ ...parsed, noDelay: true, keepAlive: true, keepAliveInitialDelay: 5000 }), tls, 'dialer');
   socket.write(encodeHandshake({ ...hello, versions: peerVersions }));
   return new Promise((resolve) => {
     readHandshake(socket, dialTimeoutMs, (result) => {

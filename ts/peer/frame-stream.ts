@@ -1,4 +1,4 @@
-import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 
 export interface FrameStreamLimits {
   /** A larger incoming frame closes the connection. */
@@ -18,7 +18,7 @@ const prefixSize = 4;
 
 /** Frames over a peer connection, each preceded by its size as a big-endian u32. The frames of one tick share a write. */
 export class FrameStream {
-  readonly #socket: Socket;
+  readonly #socket: Duplex;
   readonly #limits: FrameStreamLimits;
   readonly #events: FrameStreamEvents;
   /** Received bytes that do not make a whole frame yet. They are joined only once there are `#neededSize` of them. */
@@ -27,7 +27,7 @@ export class FrameStream {
   #neededSize = prefixSize;
   #closeReason = 'the other node closed the connection';
 
-  constructor(socket: Socket, limits: FrameStreamLimits, events: FrameStreamEvents) {
+  constructor(socket: Duplex, limits: FrameStreamLimits, events: FrameStreamEvents) {
     this.#socket = socket;
     this.#limits = limits;
     this.#events = events;

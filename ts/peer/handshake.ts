@@ -1,11 +1,13 @@
-import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { failed, ok, type Result } from '../model/result.js';
 import { afterHandshake, decodeHandshake } from './hello.js';
+import { PeerTlsError } from './tls-stream.js';
 
 export interface HandshakeFailure {
   /**
    * `refused`: no process listens at the address. `unreachable`: the connection timed out, was reset or could not be made.
-   * `malformed`: the other end is not a node. Any other code is that of the other node's `Rejection`.
+   * `malformed`: the other end is not a node. `tls`: one end did not accept the other's certificate or TLS records.
+   * Any other code is that of the other node's `Rejection`.
    */
   readonly code: string;
   readonly message: string;
@@ -13,7 +15,7 @@ export interface HandshakeFailure {
 
 /** Reads the other end's handshake message. The socket is paused on success, and destroyed on failure. */
 export function readHandshake(
-  socket: Socket,
+  socket: Duplex,
   timeoutMs: number,
   done: (result: Result<Readonly<Record<string, unknown>>, HandshakeFailure>) => void,
 ): void {
@@ -34,12 +36,16 @@ export function readHandshake(
     else if (decoded.value !== undefined) finish(ok(decoded.value));
   };
   const onClose = () => finish(failed({ code: 'unreachable', message: 'it closed the connection during the handshake' }));
-  const onError = ({ code, message }: NodeJS.ErrnoException) =>
-    finish(failed({ code: code === 'ECONNREFUSED' ? 'refused' : 'unreachable', message }));
+  const onError = (error: NodeJS.ErrnoException) => finish(failed({ code: codeOf(error), message: error.message }));
   const timer = setTimeout(
     () => finish(failed({ code: 'unreachable', message: `no handshake within ${timeoutMs} ms` })),
     timeoutMs,
   );
   timer.unref();
   socket.on('data', onData).on('close', onClose).on('error', onError);
+}
+
+function codeOf(error: NodeJS.ErrnoException): string {
+  if (error instanceof PeerTlsError) return 'tls';
+  return error.code === 'ECONNREFUSED' ? 'refused' : 'unreachable';
 }

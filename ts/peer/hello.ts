@@ -1,4 +1,4 @@
-// The handshake that starts every connection between nodes.
+// The handshake that starts every connection between nodes. With mutual TLS, it follows the TLS handshake and is encrypted.
 //
 //   dialer                                  listener
 //     "MRPP" · size u32 · Hello (JSON)  ──►
@@ -59,9 +59,15 @@ export interface Rejection {
   readonly message: string;
 }
 
-/** A connection that the listener has welcomed, on its way to a data thread. The receiver must close the descriptor. */
-export interface AcceptedConnection {
+/** A connection between two owners. The receiver must attach it, discard it or give it to native code (transport.ts). */
+export interface DetachedConnection {
   readonly descriptor: number;
+  /** The ID of its TLS session, if it has one. */
+  readonly tlsSession?: number;
+}
+
+/** A connection that the listener has welcomed, on its way to a data thread. */
+export interface AcceptedConnection extends DetachedConnection {
   readonly from: PeerIdentity;
   readonly plane: Exclude<Plane, { kind: 'control' }>;
   readonly version: number;
@@ -70,6 +76,8 @@ export interface AcceptedConnection {
 const magic = Buffer.from('MRPP');
 const headerSize = magic.length + 4;
 const bodySizeMax = 4096;
+/** The first byte of a TLS alert and of a TLS handshake. */
+const tlsRecordTypes: readonly unknown[] = [0x15, 0x16];
 
 export function encodeHandshake(message: Hello | Welcome | Rejection): Buffer {
   const body = Buffer.from(JSON.stringify(message));
@@ -82,6 +90,8 @@ export function encodeHandshake(message: Hello | Welcome | Rejection): Buffer {
 /** Decodes the bytes received so far. The value is `undefined` while the message is incomplete. */
 export function decodeHandshake(bytes: Buffer): Result<Readonly<Record<string, unknown>> | undefined, string> {
   const start = bytes.subarray(0, magic.length);
+  if (tlsRecordTypes.includes(start[0]))
+    return failed('it uses TLS and this node does not: set peer.ssl.certificate.location on all nodes or none');
   if (!start.equals(magic.subarray(0, start.length))) return failed("it does not speak Millrace's peer protocol");
   if (bytes.length < headerSize) return ok(undefined);
   const size = bytes.readUInt32BE(magic.length);

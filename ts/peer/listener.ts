@@ -3,27 +3,32 @@ import { type Address, formatAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { readHandshake } from './handshake.js';
 import { commonVersion, encodeHandshake, type Hello, isHello, peerVersions, type Rejection, type Welcome } from './hello.js';
+import { type PeerSocket, type PeerTls, secure } from './transport.js';
 
 export interface PeerListenerEvents {
   /** Decides whether to accept a connection. */
   greet(hello: Hello): Omit<Welcome, 'version'> | Rejection;
   /** Takes over a paused socket to which the welcome has been written. */
-  accept(socket: Socket, hello: Hello, version: number): void;
+  accept(socket: PeerSocket, hello: Hello, version: number): void;
   /** Reports a connection that was closed because it is not from a node, or that was rejected. */
   onRejected(host: string, reason: string): void;
 }
 
 const handshakeTimeoutMs = 5000;
-/** Beyond this many unfinished handshakes the oldest is dropped, so that idle connections cannot lock nodes out. */
+/** Limit on unfinished handshakes. With TLS, each may hold 32 KiB of input. */
 const handshakesMax = 256;
 
 /** Accepts connections from other nodes and performs the listener's side of the handshake. Runs on the cluster thread. */
 export class PeerListener {
   readonly #server: Server = createServer({ noDelay: true, keepAlive: true, keepAliveInitialDelay: 5000 });
-  readonly #handshakes = new Set<Socket>();
+  /** The connections whose handshake is unfinished, with their remote hosts. The oldest comes first. */
+  readonly #handshakes = new Map<PeerSocket, string>();
+  readonly #tls: PeerTls | undefined;
   readonly #events: PeerListenerEvents;
 
-  constructor(events: PeerListenerEvents) {
+  /** With `tls`, a connection that has no node's certificate never reaches `greet` or `accept`. */
+  constructor(events: PeerListenerEvents, tls?: PeerTls) {
+    this.#tls = tls;
     this.#events = events;
     this.#server.on('connection', (socket) => this.#onConnection(socket));
   }
@@ -39,29 +44,38 @@ export class PeerListener {
 
   close(): void {
     this.#server.close();
-    for (const socket of this.#handshakes) socket.destroy();
+    for (const socket of this.#handshakes.keys()) socket.destroy();
   }
 
-  #onConnection(socket: Socket): void {
-    const host = socket.remoteAddress ?? 'unknown';
-    const [oldest] = this.#handshakes;
-    if (oldest !== undefined && this.#handshakes.size >= handshakesMax) {
-      this.#handshakes.delete(oldest);
-      oldest.destroy();
-    }
-    this.#handshakes.add(socket);
+  #onConnection(connection: Socket): void {
+    const host = connection.remoteAddress ?? 'unknown';
+    if (this.#handshakes.size >= handshakesMax) this.#evict();
+    const socket = secure(connection, this.#tls, 'listener');
+    this.#handshakes.set(socket, host);
     readHandshake(socket, handshakeTimeoutMs, (result) => {
       this.#handshakes.delete(socket);
       if (result.ok) this.#respond(socket, host, result.value);
       // Port scans and health checks connect and leave without sending anything.
-      else if (result.error.code === 'malformed') this.#events.onRejected(host, result.error.message);
+      else if (result.error.code !== 'unreachable') this.#events.onRejected(host, result.error.message);
     });
   }
 
-  #respond(socket: Socket, host: string, hello: unknown): void {
+  /** Drops the oldest handshake of the host that has the most, so that a flood from one host displaces only itself. */
+  #evict(): void {
+    const counts = new Map<string, number>();
+    for (const host of this.#handshakes.values()) counts.set(host, (counts.get(host) ?? 0) + 1);
+    const countMax = Math.max(...counts.values());
+    for (const [socket, host] of this.#handshakes) {
+      if (counts.get(host) !== countMax) continue;
+      this.#handshakes.delete(socket);
+      socket.destroy();
+      return;
+    }
+  }
+
+  #respond(socket: PeerSocket, host: string, hello: unknown): void {
     const reject = (rejection: Rejection) => {
-      socket.write(encodeHandshake(rejection));
-      socket.destroySoon();
+      socket.end(encodeHandshake(rejection), () => socket.destroy());
       this.#events.onRejected(host, rejection.message);
     };
     if (!isHello(hello)) {

@@ -1,11 +1,12 @@
 import { once } from 'node:events';
-import { connect, createServer, type Socket } from 'node:net';
+import { connect, createServer } from 'node:net';
 import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { dialPeer } from './dial.js';
 import { FrameStream } from './frame-stream.js';
 import { decodeHandshake, encodeHandshake, type Hello, isHello, peerVersions } from './hello.js';
 import { PeerListener } from './listener.js';
+import type { PeerSocket } from './transport.js';
 
 const identity = (nodeId: number) => ({ clusterId: 'c', nodeId, brokerEpoch: 1 });
 const hello: Omit<Hello, 'versions'> = { from: identity(2), to: 1, plane: { kind: 'control' } };
@@ -18,7 +19,7 @@ afterEach(() => {
 
 /** A listener that welcomes every node except node 9, and collects what it accepts and rejects. */
 async function listen() {
-  const accepted: Socket[] = [];
+  const accepted: PeerSocket[] = [];
   const rejected: string[] = [];
   const listener = new PeerListener({
     greet: ({ from }) => (from.nodeId === 9 ? { rejected: 'wrong-cluster', message: 'not you' } : { from: identity(1) }),
@@ -43,7 +44,7 @@ async function exchange(port: number, bytes: Buffer): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-async function connectedPair(): Promise<readonly [Socket, Socket]> {
+async function connectedPair(): Promise<readonly [PeerSocket, PeerSocket]> {
   const { address, accepted } = await listen();
   const dialed = await dialPeer(address, hello);
   if (!dialed.ok || accepted[0] === undefined) throw new Error('the handshake failed');

@@ -1,8 +1,8 @@
-import type { Socket } from 'node:net';
 import type { Clock, DebugLog } from '../model/ports.js';
 import type { RoleUpdate } from '../model/replication.js';
 import type { PeerShard } from '../native/replication.js';
 import type { DialedConnection, dialPeer } from '../peer/dial.js';
+import type { PeerSocket } from '../peer/transport.js';
 
 export interface LeaderDialerPorts {
   readonly shard: number;
@@ -12,7 +12,7 @@ export interface LeaderDialerPorts {
   /** The shards that lead partitions of this one and have no link. */
   readonly missingLinks: () => readonly PeerShard[];
   /** Takes over the socket. Returns an error message on failure. */
-  readonly adopt: (socket: Socket, leader: PeerShard, brokerEpoch: number) => string | undefined;
+  readonly adopt: (socket: PeerSocket, leader: PeerShard, brokerEpoch: number) => string | undefined;
 }
 
 type Cluster = Pick<RoleUpdate, 'clusterId' | 'nodeId' | 'nodes'>;

@@ -1,12 +1,11 @@
-import { closeSync } from 'node:fs';
 import type { MetricsBuffer } from '../metrics/buffer.js';
 import type { Clock, DebugLog } from '../model/ports.js';
 import type { RoleUpdate } from '../model/replication.js';
-import { detachSocket } from '../native/detach-socket.js';
 import type { LogStore } from '../native/log.js';
 import type { NativeReplication, ReplicationNotice } from '../native/replication.js';
 import { dialPeer } from '../peer/dial.js';
 import type { AcceptedConnection } from '../peer/hello.js';
+import { detach, discard, type PeerTls } from '../peer/transport.js';
 import { LeaderDialer } from './leader-dialer.js';
 import { ReplicationMetrics } from './replication-metrics.js';
 
@@ -18,6 +17,7 @@ export interface ReplicationPorts {
   readonly receiveSizeMax: number;
   readonly metricsBuffer: MetricsBuffer;
   readonly log: DebugLog;
+  readonly peerTls: PeerTls | undefined;
   /** Runs the thread's tick loop. Called from the event loop. */
   readonly wake: () => void;
 }
@@ -50,11 +50,11 @@ export class Replication {
     this.#metrics = new ReplicationMetrics(ports.metricsBuffer);
     this.#dialer = new LeaderDialer({
       ...ports,
-      dial: dialPeer,
+      dial: (address, hello) => dialPeer(address, hello, ports.peerTls),
       missingLinks: () => this.#native?.missingLinks() ?? [],
       adopt: (socket, leader, brokerEpoch) => {
-        const descriptor = detachSocket(socket);
-        return descriptor === undefined ? 'the connection was lost' : this.#open().adopt(descriptor, false, leader, brokerEpoch);
+        const connection = detach(socket);
+        return connection === undefined ? 'the connection was lost' : this.#open().adopt(connection, false, leader, brokerEpoch);
       },
     });
   }
@@ -80,12 +80,13 @@ export class Replication {
   }
 
   /** Takes over the connection of a follower, or closes it. */
-  adopt({ descriptor, from, plane }: AcceptedConnection): void {
+  adopt(connection: AcceptedConnection): void {
+    const { from, plane } = connection;
     if (this.#isClosed || plane.kind !== 'replication') {
-      closeSync(descriptor);
+      discard(connection);
       return;
     }
-    const reason = this.#open().adopt(descriptor, true, { nodeId: from.nodeId, shard: plane.fromShard }, from.brokerEpoch);
+    const reason = this.#open().adopt(connection, true, { nodeId: from.nodeId, shard: plane.fromShard }, from.brokerEpoch);
     if (reason !== undefined) this.#log({ kind: 'link-failed', nodeId: from.nodeId, reason });
   }
 

@@ -31,6 +31,7 @@ pub mod shared_memory;
 pub mod store;
 mod store_counters;
 pub mod tls;
+pub mod tls_session;
 pub mod trace;
 pub mod transactions;
 pub mod tuning;

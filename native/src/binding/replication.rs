@@ -10,9 +10,11 @@ use super::event_abi::exact;
 use super::fast_path::DriverSlot;
 use super::guarded;
 use super::store::BindingStore;
+use super::tls_session::take_detached;
 use super::wakeup::BindingWakeup;
+use crate::io::socket::tls::TlsSockets;
 use crate::io::socket::{EpollSockets, Sockets};
-use crate::io::Timer;
+use crate::io::{IoResult, Timer};
 use crate::replication::{is_replication_event, LinkError, NodeInfo, Notice, Peer, ReplicationSettings, Replicator, Side};
 use crate::storage::{Now, Store};
 use napi::bindgen_prelude::{Either, Env, Function};
@@ -27,7 +29,7 @@ use std::time::Duration;
 pub struct ReplicationSlot(Rc<RefCell<Option<ReplicationDriver>>>);
 
 struct ReplicationDriver {
-    replicator: Replicator<EpollSockets>,
+    replicator: Replicator<TlsSockets>,
     timer: Timer,
     /// When the timer fires, or `None` if it is not armed.
     fires_at_ms: Option<u64>,
@@ -39,11 +41,16 @@ impl ReplicationSlot {
         self.run_with(store, now, Replicator::run)
     }
 
-    fn run_with(&self, store: &mut Store, now: Now, run: fn(&mut Replicator<EpollSockets>, &mut Store, Now) -> bool) -> bool {
+    fn run_with(&self, store: &mut Store, now: Now, run: fn(&mut Replicator<TlsSockets>, &mut Store, Now) -> bool) -> bool {
         let Some(driver) = &mut *self.0.borrow_mut() else { return false };
+        // The wake-up descriptor does not signal the events of the TLS layer.
+        if driver.replicator.sockets().has_pending_events() {
+            driver.replicator.poll_sockets();
+        }
         let has_informed_store = run(&mut driver.replicator, store, now);
         // Only the timer's callback reaches the JavaScript that dials and logs.
-        let due_ms = if driver.replicator.needs_owner() { Some(0) } else { driver.replicator.deadline_ms() };
+        let is_due = driver.replicator.needs_owner() || driver.replicator.sockets().has_pending_events();
+        let due_ms = if is_due { Some(0) } else { driver.replicator.deadline_ms() };
         due_ms.into_iter().for_each(|due_ms| driver.arm_timer(due_ms, now));
         has_informed_store
     }
@@ -155,6 +162,7 @@ pub fn open_replication(store: &BindingStore, receive_size_max: f64) -> Either<B
         let Some(batch_size_max) = store.store.borrow().as_ref().map(Store::batch_size_max) else {
             return Either::B("the store has been released".to_owned());
         };
+        let sockets = TlsSockets::over(Box::new(sockets));
         let replicator = Replicator::new(sockets, ReplicationSettings::new(receive_size_max as usize, batch_size_max));
         *store.replication.0.borrow_mut() = Some(ReplicationDriver { replicator, timer, fires_at_ms: None });
         Either::A(BindingReplication {
@@ -168,7 +176,7 @@ pub fn open_replication(store: &BindingStore, receive_size_max: f64) -> Either<B
 
 impl BindingReplication {
     /// Changes the replicator, and has it run from the event loop.
-    fn change<T>(&self, call: impl FnOnce(&mut Replicator<EpollSockets>, &mut Store, Now) -> T) -> Option<T> {
+    fn change<T>(&self, call: impl FnOnce(&mut Replicator<TlsSockets>, &mut Store, Now) -> T) -> Option<T> {
         let (now, mut store) = (self.clocks.get().now(), self.store.borrow_mut());
         let store = store.as_mut()?;
         self.slot.with(|driver| {
@@ -220,18 +228,33 @@ impl BindingReplication {
         })
     }
 
-    /// Takes over a connection, and closes its descriptor if that fails. `is_leader` is true if the other end dialled.
-    /// Returns an error message on failure.
+    /// Takes over a connection with its detached TLS session, if it has one, and closes both on failure. `is_leader` is true if
+    /// the other end dialled. Returns an error message on failure.
     #[napi]
-    pub fn adopt(&self, descriptor: i32, is_leader: bool, peer: BindingPeerShard, broker_epoch: f64) -> Option<String> {
+    pub fn adopt(
+        &self,
+        descriptor: i32,
+        tls_session: Option<u32>,
+        is_leader: bool,
+        peer: BindingPeerShard,
+        broker_epoch: f64,
+    ) -> Option<String> {
         guarded(|| {
             // SAFETY: the caller owns the open descriptor and does not use it again.
             let descriptor = unsafe { OwnedFd::from_raw_fd(descriptor) };
+            let session = match tls_session.map(|id| take_detached(id).into_socket_session()) {
+                Some(None) => return Some("the TLS session was handed over with unprocessed bytes".to_owned()),
+                session => session.flatten(),
+            };
             let side = if is_leader { Side::Leader } else { Side::Follower };
             let peer = Peer { node: peer.node_id, broker_epoch: broker_epoch as u64, shard: peer.shard };
             let adopted = self.change(|replicator, store, now| {
                 let socket = replicator.sockets().adopt(descriptor)?;
-                replicator.add_link(store, now, side, socket, peer)
+                let number = replicator.add_link(store, now, side, socket, peer)?;
+                if let Some(session) = session {
+                    replicator.sockets().start(socket, number, session);
+                }
+                IoResult::Ok(())
             });
             adopted?.err().map(|error| error.to_string())
         })

@@ -26,7 +26,7 @@ pub use link::{LinkError, Peer};
 pub use report::{Notice, ReplicationCounters};
 pub use settings::ReplicationSettings;
 
-use crate::io::socket::{Readiness, SocketId, Sockets};
+use crate::io::socket::{Readiness, SocketId, SocketNumber, Sockets};
 use crate::io::IoResult;
 use crate::storage::replica::NodeId;
 use crate::storage::types::RequestId;
@@ -145,11 +145,12 @@ impl<S: Sockets> Replicator<S> {
         self.follower.missing_links()
     }
 
-    /// Takes over a socket whose handshake is complete, replacing any earlier link to that shard. Call `run` afterwards.
+    /// Takes over a socket whose handshake is complete, replacing any earlier link to that shard. Returns the number under
+    /// which it is watched. Nothing is sent or received until `run`, which must follow.
     ///
     /// # Errors
     /// Fails, and closes the socket, if it cannot be watched.
-    pub fn add_link(&mut self, store: &mut Store, now: Now, side: Side, socket: SocketId, peer: Peer) -> IoResult<()> {
+    pub fn add_link(&mut self, store: &mut Store, now: Now, side: Side, socket: SocketId, peer: Peer) -> IoResult<SocketNumber> {
         self.last_link += 1;
         let id = self.last_link;
         self.sockets.watch(socket, id).inspect_err(|_| self.sockets.close(socket))?;
@@ -165,7 +166,7 @@ impl<S: Sockets> Replicator<S> {
                 follower.add_link(&mut cx, id, socket, peer);
             }
         }
-        Ok(())
+        Ok(id)
     }
 
     /// Finds out which sockets are ready. Call it when their wake-up descriptor is readable, and then call `run`.

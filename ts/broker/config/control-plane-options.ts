@@ -6,6 +6,7 @@ import { formatListener } from '../../model/listeners.js';
 import { formatAddress } from '../../model/quantities.js';
 import { topicDefaultsOf } from '../../model/topic-defaults.js';
 import type { DataDirectory } from '../../native/log.js';
+import type { PeerTls } from '../../peer/transport.js';
 import { tcpControlNetwork } from '../peer-network.js';
 import { version } from '../version.js';
 import { offsetsTopicSettings } from './group-settings.js';
@@ -16,6 +17,7 @@ export function controlPlaneOptions(
   config: BrokerConfig,
   { report }: DataDirectory,
   shardsCount: number,
+  peerTls: PeerTls | undefined,
 ): Omit<ControlPlaneOptions, 'log' | 'clock' | 'random'> {
   const gateways = config.gateway.map(
     (bound) => config['gateway-advertised']?.find(({ protocol }) => protocol === bound.protocol) ?? bound,
@@ -43,7 +45,7 @@ export function controlPlaneOptions(
       },
     },
     peers: peer && {
-      network: tcpControlNetwork,
+      network: tcpControlNetwork(peerTls),
       quorum: (config.quorum ?? []).map(({ nodeId, address }) => ({ nodeId, address: formatAddress(address) })),
       join: config.join && formatAddress(config.join),
     },

@@ -1,7 +1,7 @@
 import type { Logger } from 'pino';
 import { isLevelEnabled, type LogLevel } from '../../model/log-level.js';
 import type { Failure } from '../../model/ports.js';
-import type { NodeHealth, ThreadUsage, TlsStatus } from '../threads/messages.js';
+import type { NodeHealth, ThreadUsage } from '../threads/messages.js';
 import type { DiskHeadroom } from './disk-watch.js';
 import type { GroupLagReport, GroupLags } from './group-lags.js';
 
@@ -26,7 +26,8 @@ export class HealthMonitor {
   #space: DiskHeadroom = { freeSize: 0, totalSize: 0, headroomSize: 0 };
   /** The latest usage report of each thread. */
   readonly #usage = new Map<object, ThreadUsage>();
-  #tls: TlsStatus | undefined;
+  #tls: Pick<NodeHealth, 'tls' | 'peerTls'> = {};
+  #rejectedPeersCount = 0;
   #reportCount = 0;
   #groups: GroupLagReport = { lags: [], committed: [] };
 
@@ -64,9 +65,14 @@ export class HealthMonitor {
     this.broadcast();
   }
 
-  setTls(status: TlsStatus): void {
-    this.#tls = status;
+  setTls(statuses: Pick<NodeHealth, 'tls' | 'peerTls'>): void {
+    this.#tls = { ...this.#tls, ...statuses };
     this.broadcast();
+  }
+
+  /** The count is broadcast with the next thread usage, so that a stranger cannot cause messages to every thread. */
+  countRejectedPeer(): void {
+    this.#rejectedPeersCount += 1;
   }
 
   /** Stores the disk usage. It is broadcast with the next thread usage, as both may be a few seconds old. */
@@ -120,7 +126,8 @@ export class HealthMonitor {
       diskSize: this.#space.totalSize,
       diskHeadroom: this.#space.headroomSize,
       logLevel: this.#logLevel,
-      ...(this.#tls && { tls: this.#tls }),
+      ...this.#tls,
+      ...(this.#rejectedPeersCount > 0 && { rejectedPeersCount: this.#rejectedPeersCount }),
       ...(rejection === undefined ? {} : { produceRejection: rejection }),
     });
   }

@@ -47,10 +47,20 @@ export const collectedMetrics = {
     'seconds',
     "Unix time at which this node's TLS certificate expires. Absent if the node has none.",
   ),
+  peerCertificateExpiry: gauge(
+    'peer_tls_certificate_expiry_timestamp',
+    'seconds',
+    'Unix time at which the certificate that this node shows to other nodes expires. Absent if nodes do not use TLS.',
+  ),
+  peersRejected: counter(
+    'peer_connections_rejected',
+    'none',
+    'Connections to the peer port that were closed for a wrong protocol, certificate, cluster or node. The node log gives the reason.',
+  ),
   reloadFailed: gauge(
     'tls_reload_failed',
     'none',
-    '1 while the TLS files on disk are unusable, so that earlier ones are still in use. The node log gives the reason.',
+    '1 while the TLS files for clients or for other nodes are unusable, so that earlier ones are still in use. The node log gives the reason.',
   ),
   residentSize: gauge('process_resident_memory', 'bytes', 'Resident memory of the node, including rings.'),
   heapSize: gauge('process_heap', 'bytes', 'JavaScript heap used by the thread that served this scrape.'),
@@ -95,7 +105,8 @@ export function offlinePartitionCount(view: ClusterView): number {
   return count;
 }
 
-export function healthMetrics({ diskFree, diskHeadroom, produceRejection, groups, tls }: NodeHealth): readonly Collected[] {
+export function healthMetrics(health: NodeHealth): readonly Collected[] {
+  const { diskFree, diskHeadroom, produceRejection, groups, rejectedPeersCount = 0 } = health;
   const rejectionSamples = collectedMetrics.produceRejected.series.map((labels) => {
     return { labels, value: labels['reason'] === produceRejection?.error ? 1 : 0 };
   });
@@ -107,13 +118,18 @@ export function healthMetrics({ diskFree, diskHeadroom, produceRejection, groups
     },
     { metric: collectedMetrics.diskHeadroom, samples: [{ labels: {}, value: diskHeadroom }] },
     { metric: collectedMetrics.produceRejected, samples: rejectionSamples },
-    ...(tls === undefined
-      ? []
-      : [
-          { metric: collectedMetrics.certificateExpiry, samples: [{ labels: {}, value: tls.expiresAtMs / 1000 }] },
-          { metric: collectedMetrics.reloadFailed, samples: [{ labels: {}, value: Number(tls.hasReloadFailed) }] },
-        ]),
+    { metric: collectedMetrics.peersRejected, samples: [{ labels: {}, value: rejectedPeersCount }] },
+    ...tlsMetrics(health),
   ];
+}
+
+function tlsMetrics({ tls, peerTls }: NodeHealth): readonly Collected[] {
+  const values = [
+    [collectedMetrics.certificateExpiry, tls && tls.expiresAtMs / 1000],
+    [collectedMetrics.peerCertificateExpiry, peerTls && peerTls.expiresAtMs / 1000],
+    [collectedMetrics.reloadFailed, (tls ?? peerTls) && Number([tls, peerTls].some((status) => status?.hasReloadFailed))],
+  ] as const;
+  return values.flatMap(([metric, value]) => (value === undefined ? [] : [{ metric, samples: [{ labels: {}, value }] }]));
 }
 
 export function processMetrics(): readonly Collected[] {

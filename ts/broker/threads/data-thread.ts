@@ -1,4 +1,3 @@
-import { closeSync } from 'node:fs';
 import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
 import { ClusterCatalog } from '../../coordinator/cluster/cluster-catalog.js';
 import type { CoordinatorSettings } from '../../coordinator/settings.js';
@@ -14,6 +13,7 @@ import { copierOf } from '../../native/copy.js';
 import { pinToCore } from '../../native/process.js';
 import { openDoorbell, watchDoorbell } from '../../native/wakeup.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
+import { discard, type PeerTls } from '../../peer/transport.js';
 import type { TransactionSettings } from '../../transactions/settings.js';
 import { ShardTransactions } from '../../transactions/shard-transactions.js';
 import { GatewaySubsystem, type StaticNodeInfo } from '../gateway-subsystem.js';
@@ -38,6 +38,8 @@ export interface DataThreadStart {
   readonly node: StaticNodeInfo;
   readonly coordinators: CoordinatorSettings;
   readonly transactions: TransactionSettings;
+  /** Absent if nodes do not use TLS. */
+  readonly peerTls?: PeerTls | undefined;
   /** The core to pin the thread to. If absent, the kernel schedules it freely. */
   readonly core?: number;
 }
@@ -92,6 +94,7 @@ export class DataThread {
       localShard: (shard: number) => this.#shards.get(shard),
       localTransactions: (shard: number) => this.#transactions.get(shard),
       log: this.#log,
+      peerTls: start.peerTls,
       sendCommand,
     };
     this.gateways = wiring.gateways.map((each) => new GatewaySubsystem(each, common));
@@ -111,6 +114,7 @@ export class DataThread {
       coordinators,
       cluster: this.#catalog,
       log: this.#log,
+      peerTls: start.peerTls,
       onOffline: (reason) => this.#send({ kind: 'offline', shard, reason }),
       onIsrProposals: (proposals) => this.#send({ kind: 'isr-proposals', proposals }),
       onNoSpace: () => this.#send({ kind: 'no-space' }),
@@ -262,7 +266,7 @@ export class DataThread {
     const shard = this.#shards.get(connection.plane.shard);
     if (connection.plane.kind === 'proxy' && gateway !== undefined) gateway.acceptProxy(connection);
     else if (connection.plane.kind === 'replication' && shard !== undefined) shard.replication.adopt(connection);
-    else closeSync(connection.descriptor);
+    else discard(connection);
   }
 
   async #listen(): Promise<void> {

@@ -29,6 +29,10 @@ export interface NodeHealth {
   readonly groups: GroupLagReport;
   /** Absent if the node has no certificate. */
   readonly tls?: TlsStatus;
+  /** Absent if nodes do not use TLS. */
+  readonly peerTls?: TlsStatus;
+  /** Connections to the peer port that were rejected since the node started. Absent if there are none. */
+  readonly rejectedPeersCount?: number;
 }
 
 export interface TlsStatus {

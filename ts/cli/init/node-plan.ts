@@ -67,6 +67,8 @@ export function planNode(request: NodeRequest): NodePlan {
     'super.users': first?.['super.users'] ?? `User:${adminName}`,
     ...(first === undefined && { 'initial-users': inDirectory(fileNames.users) }),
     'ssl.certificate.location': inDirectory(fileNames.node),
+    'peer.ssl.certificate.location': inDirectory(fileNames.peer),
+    'peer.ssl.ca.location': inDirectory(fileNames.ca),
   };
   return {
     hosts: [...new Set([...names, 'localhost', '127.0.0.1', '::1'])],

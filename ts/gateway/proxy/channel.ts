@@ -1,7 +1,7 @@
-import type { Socket } from 'node:net';
 import type { Clock, CopyInto, DebugLog } from '../../model/ports.js';
 import { FrameStream, type FrameStreamLimits } from '../../peer/frame-stream.js';
 import { isRecord, parseJson } from '../../peer/json.js';
+import type { PeerSocket } from '../../peer/transport.js';
 import type { Header } from './protocol.js';
 
 export interface ProxyCounts {
@@ -40,7 +40,7 @@ const noParts: readonly Uint8Array[] = [];
 
 /** One end of a proxy connection. Encodes and decodes its frames, and closes it if the other end falls silent. */
 export class Channel {
-  readonly #socket: Socket;
+  readonly #socket: PeerSocket;
   readonly #stream: FrameStream;
   readonly #ports: ChannelPorts;
   readonly #events: ChannelEvents;
@@ -50,7 +50,7 @@ export class Channel {
   #silentCount = 0;
   #isClosed = false;
 
-  constructor(socket: Socket, limits: FrameStreamLimits, ports: ChannelPorts, events: ChannelEvents) {
+  constructor(socket: PeerSocket, limits: FrameStreamLimits, ports: ChannelPorts, events: ChannelEvents) {
     this.#socket = socket;
     this.#ports = ports;
     this.#events = events;

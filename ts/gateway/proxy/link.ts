@@ -1,7 +1,7 @@
-import type { Socket } from 'node:net';
 import type { ClusterNode } from '../../model/cluster.js';
 import type { ClusterWatch } from '../../model/ports.js';
 import { dialPeer } from '../../peer/dial.js';
+import type { PeerSocket, PeerTls } from '../../peer/transport.js';
 import type { CallLimits } from '../call-queue.js';
 import type { Deadlines } from '../deadlines.js';
 import { ShardCalls } from '../shard-calls.js';
@@ -14,6 +14,8 @@ export interface LinkPorts extends ChannelPorts {
   readonly gateway: number;
   readonly cluster: ClusterWatch;
   readonly deadlines: Deadlines;
+  /** Absent if nodes do not use TLS. */
+  readonly peerTls?: PeerTls | undefined;
   onConnected(): void;
 }
 
@@ -61,13 +63,13 @@ export class Link {
     const { clusterId, nodeId, nodes } = this.#ports.cluster.view;
     const from = { clusterId, nodeId, brokerEpoch: nodes.find((node) => node.nodeId === nodeId)?.brokerEpoch ?? 0 };
     const plane = { kind: 'proxy', shard: this.#shard } as const;
-    const dialed = await dialPeer(this.node.peer ?? '', { from, to: this.node.nodeId, plane });
+    const dialed = await dialPeer(this.node.peer ?? '', { from, to: this.node.nodeId, plane }, this.#ports.peerTls);
     if (!dialed.ok) this.#onClosed(dialed.error.message);
     else if (this.#state !== 'connecting') dialed.value.socket.destroy();
     else this.#start(dialed.value.socket);
   }
 
-  #start(socket: Socket): void {
+  #start(socket: PeerSocket): void {
     // The window bounds what this end sends.
     const limits = { frameSizeMax, unsentSizeMax: Number.POSITIVE_INFINITY };
     this.#channel = new Channel(socket, limits, this.#ports, {

@@ -1,7 +1,7 @@
-import type { Socket } from 'node:net';
 import type { Failure, ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { FetchedShare, ShareCall, ShareHost } from '../../model/share-records.js';
+import type { PeerSocket } from '../../peer/transport.js';
 import type { LeaderWaits } from '../leader-waits.js';
 import type { GroupOffsets } from '../operations/group-offsets.js';
 import type { GroupRouting } from '../operations/group-routing.js';
@@ -61,7 +61,7 @@ export class ServedGateway {
   #appendSize = 0;
   #isClosed = false;
 
-  constructor(socket: Socket, nodeId: number, window: Window, ports: ServedGatewayPorts) {
+  constructor(socket: PeerSocket, nodeId: number, window: Window, ports: ServedGatewayPorts) {
     this.nodeId = nodeId;
     this.#window = window;
     this.#ports = ports;

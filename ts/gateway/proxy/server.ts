@@ -1,4 +1,4 @@
-import type { Socket } from 'node:net';
+import type { PeerSocket } from '../../peer/transport.js';
 import type { Deadlines } from '../deadlines.js';
 import { LeaderWaits } from '../leader-waits.js';
 import { type ProxySettings, windowOf } from './budgets.js';
@@ -36,7 +36,7 @@ export class ProxyServer {
   }
 
   /** Takes over a connection from node `nodeId` whose handshake is complete. */
-  accept(socket: Socket, nodeId: number): void {
+  accept(socket: PeerSocket, nodeId: number): void {
     const count = [...this.#connections].filter((each) => each.nodeId === nodeId).length;
     if (this.#state === 'closed' || count >= connectionsPerNodeMax) socket.destroy();
     else

@@ -9,6 +9,8 @@ export interface Addon {
   attachRingReader(memory: SharedMemory, producer?: BindingDoorbell | undefined | null): BindingRingReader | string
   /** `memory` must start at the ring's first byte. */
   attachRingWriter(memory: SharedMemory, consumer?: BindingDoorbell | undefined | null): BindingRingWriter | string
+  /** Takes over the session that `detach` gave this id. */
+  attachTlsSession(id: number): BindingTlsSession
   /** Makes the plan's pass stop after its current batch, or not start. Any thread may call this. */
   cancelCleaning(planId: number): void
   /**
@@ -108,6 +110,11 @@ export interface Addon {
   returnLargeMemory(): void
   /** Cleans a plan and leaves the result for its swap. Blocks until then. `hash_key` must be 16 random bytes. */
   runCleaning(planId: number, limits: PassLimits, hashKey: Uint8Array): PassReport
+  /**
+   * Starts the client side of a session if `server_name` is given, and otherwise a server side that requires a certificate.
+   * Returns an error message on failure.
+   */
+  startTlsSession(credentialsId: number, serverName?: string | undefined | null): BindingTlsSession | string
   /** Calls back whenever the doorbell has rung. A doorbell may have only one watcher. */
   watchDoorbell(doorbell: BindingDoorbell, callback: () => void): BindingWakeup | string
   /** Resets the eventfd and calls back whenever it is readable. Used for the completion descriptor of an `Io`. */
@@ -475,10 +482,10 @@ export interface BindingReplication {
   /** The shards that lead partitions of this one and must be dialled. */
   missingLinks(): ReadonlyArray<PeerShard>
   /**
-   * Takes over a connection, and closes its descriptor if that fails. `is_leader` is true if the other end dialled.
-   * Returns an error message on failure.
+   * Takes over a connection with its detached TLS session, if it has one, and closes both on failure. `is_leader` is true if
+   * the other end dialled. Returns an error message on failure.
    */
-  adopt(descriptor: number, isLeader: boolean, peer: PeerShard, brokerEpoch: number): string | null
+  adopt(descriptor: number, tlsSession: number | undefined | null, isLeader: boolean, peer: PeerShard, brokerEpoch: number): string | null
   takeNotices(): ReadonlyArray<ReplicationNotice>
   /** Whether a partition has been found without a link since the last call of `missingLinks`. */
   mayLackLinks(): boolean
@@ -718,6 +725,26 @@ export interface BindingTlsCredentials {
    * which case nothing changes.
    */
   reload(files: PemFiles): string | null
+}
+
+/** One end of a mutual TLS connection, without its socket. It must not be used after `close` or `detach`. */
+export interface BindingTlsSession {
+  /** Processes bytes from the socket, which may produce both plaintext and records. Returns an error message. */
+  receive(records: Uint8Array): string | null
+  /** Encrypts, once the handshake is complete. Returns an error message. */
+  send(plaintext: Uint8Array): string | null
+  /** The other end's verified certificate in DER format, once the handshake is complete. */
+  peerCertificate(): Uint8Array | null
+  plaintextSize(): number
+  /** Moves the decrypted bytes into an array of `plaintextSize` bytes. */
+  takePlaintext(target: Uint8Array): void
+  recordsSize(): number
+  /** Moves the bytes for the socket into an array of `recordsSize` bytes. */
+  takeRecords(target: Uint8Array): void
+  /** Gives the session up. Any thread can attach it with the returned id, and exactly one must. */
+  detach(): number
+  /** Frees the session without waiting for the garbage collector. It may be called at any time. */
+  close(): void
 }
 
 /** The topic settings that the data plane uses. An absent field keeps its current value, or takes its default for a new topic. */

@@ -3,6 +3,7 @@
 //! holds for the plaintext. Plain sockets are passed through in batches, and keep sendfile.
 
 mod credentials;
+mod memory_session;
 mod session;
 #[cfg(test)]
 pub mod test_client;
@@ -11,6 +12,7 @@ mod tests;
 mod transport;
 
 pub use credentials::{ClientAuth, PemFiles, TlsCredentials, TlsVersions};
+pub use memory_session::MemorySession;
 pub use session::{Handshake, TlsSession, HANDSHAKE_SIZE_MAX};
 
 use super::{BufferSizes, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};

@@ -87,6 +87,11 @@ impl TlsSession {
         }
     }
 
+    /// The session must be unused.
+    pub(super) fn into_connection(self) -> Connection {
+        self.tls
+    }
+
     /// The peer's verified certificate in DER format. `None` until the handshake is complete.
     pub(super) fn peer_certificate(&self) -> Option<&[u8]> {
         let chain = self.tls.peer_certificates().filter(|_| !self.tls.is_handshaking())?;
@@ -329,7 +334,7 @@ fn discard(transport: &mut Transport<'_>, buffer: &mut [u8]) -> IoResult<usize> 
     results.find(|result| !matches!(result, Ok(1..))).unwrap_or(Err(IoError::WOULD_BLOCK))
 }
 
-fn describe(error: &Error) -> String {
+pub(super) fn describe(error: &Error) -> String {
     match error {
         Error::InvalidMessage(InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion) => {
             "the peer is not using TLS".to_owned()

@@ -1,0 +1,14 @@
+import { statSync } from 'node:fs';
+import type { BrokerConfig } from '../model/broker-config.js';
+import { exposures } from '../model/exposure.js';
+
+/** The ways around logins and ACLs that a starting node should log. */
+export function securityWarnings(config: BrokerConfig): readonly string[] {
+  const warnings = exposures(config).map((exposure) => `running with --insecure: ${exposure}`);
+  if (!config['security.enable']) return warnings;
+  if (config.peer !== undefined && config['peer.ssl.certificate.location'] === undefined)
+    warnings.push('any process that can reach the peer port can bypass logins and ACLs; set peer.ssl.certificate.location');
+  if (((statSync(config.data, { throwIfNoEntry: false })?.mode ?? 0) & 0o007) !== 0)
+    warnings.push(`other users may be able to read the records and the token key in ${config.data}; run chmod 700 on it`);
+  return warnings;
+}
