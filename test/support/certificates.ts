@@ -21,6 +21,8 @@ export interface IssueOptions {
   /** Host names and IPv4 addresses. */
   readonly hosts?: readonly string[];
   readonly expiresAtMs?: number;
+  /** The extended key usages. Both by default. */
+  readonly usages?: readonly ('server' | 'client')[];
   readonly keyType?: 'ec' | 'rsa';
 }
 
@@ -75,7 +77,8 @@ export class TestAuthority {
     const { subject = 'localhost', hosts = ['localhost', '127.0.0.1'], expiresAtMs = Date.now() + 90 * dayMs } = options;
     const { publicKey, privateKey } = newKeys(options.keyType);
     const names = hosts.map((host) => (isIPv4(host) ? der(0x87, Buffer.from(host.split('.').map(Number))) : der(0x82, host)));
-    const usages = sequence(oid('2b06010505070301'), oid('2b06010505070302'));
+    const usageIds = { server: '2b06010505070301', client: '2b06010505070302' };
+    const usages = sequence(...(options.usages ?? (['server', 'client'] as const)).map((usage) => oid(usageIds[usage])));
     const extensions = [sequence(oid('551d11'), der(0x04, sequence(...names))), sequence(oid('551d25'), der(0x04, usages))];
     const cert = this.#sign(nameOf(subject), publicKey, expiresAtMs, extensions) + this.#chain;
     return { cert, key: String(privateKey.export({ type: 'pkcs8', format: 'pem' })) };

@@ -5,6 +5,9 @@ import { readBrokerConfig } from './broker-config-reader.js';
 
 const read = (sources: Parameters<typeof readBrokerConfig>[0]) => readBrokerConfig(sources);
 const certificate = { 'ssl.certificate.location': 'node.pem' };
+const secured = { ...certificate, 'security.enable': 'true' };
+const peerTls = { 'peer.ssl.certificate.location': 'peer.pem', 'peer.ssl.ca.location': 'ca.pem' };
+const openToAll = { 'allow.everyone.if.no.acl.found': 'true' };
 
 test('defaults to a durable node on loopback', () => {
   const config = read({});
@@ -104,6 +107,15 @@ test.each([
   [{ ...certificate, kafka: 'SASL_SSL://127.0.0.1:1', 'ssl.client.auth': 'required' }, /applies only to SSL:.. listeners/],
   [{ ...certificate, kafka: 'SSL://127.0.0.1:1', 'ssl.client.auth': 'requested' }, /requires ssl.ca.location/],
   [{ 'super-users': 'User:CN=a,O=b; admin' }, /super.users contains admin;/],
+  [{ ...certificate, kafka: 'SASL_SSL://10.0.0.1:1' }, /without security.enable its clients may do everything/],
+  [{ ...secured, kafka: 'SASL_SSL://10.0.0.1:1,SASL_PLAINTEXT://10.0.0.1:2' }, /10.0.0.1:2 is not a loopback .* not use TLS/],
+  [{ ...secured, gateway: '10.0.0.1:1' }, /does not use TLS/],
+  [{ ...secured, gateway: 'https://10.0.0.1:1', 'super.users': 'User:ANONYMOUS' }, /anonymous clients are super users/],
+  [{ ...secured, ...openToAll, kafka: 'SSL://10.0.0.1:1' }, /applies to its anonymous clients/],
+  [{ ...secured, peer: '10.0.0.1:1' }, /any host can act as a node/],
+  [{ 'peer.ssl.certificate.location': 'peer.pem' }, /requires peer.ssl.ca.location/],
+  [{ 'peer.ssl.ca.location': 'ca.pem' }, /requires peer.ssl.certificate.location/],
+  [{ ...peerTls, 'peer.ssl.name': '.example' }, /must be a DNS name/],
   [{ quorum: '2@a:1' }, /must include this node \(1\)/],
   [{ quorum: '1@a:1,2@b:1' }, /requires the peer setting/],
   [{ 'group-min-session-timeout-ms': '7', 'group-max-session-timeout-ms': '6' }, /must not exceed group.max.session.timeout.ms/],
@@ -116,6 +128,8 @@ test.each([
   { gateway: '0.0.0.0:0', insecure: 'true' },
   { kafka: '0.0.0.0:9092', 'kafka-advertised': 'broker.example:9092', insecure: 'true' },
   { kafka: '127.0.0.1:0, [::1]:0' },
+  { ...secured, ...peerTls, kafka: 'SASL_SSL://10.0.0.1:1,127.0.0.1:2', gateway: 'https://0.0.0.0:3', peer: '10.0.0.1:4' },
+  { ...secured, ...openToAll, kafka: 'SASL_SSL://10.0.0.1:1' },
   { ...certificate, kafka: '127.0.0.1:1,ssl://127.0.0.1:2', 'kafka-advertised': 'a:1,SSL://a:2', gateway: 'https://[::1]:3' },
 ])('reports no conflict for %j', (options) => {
   const config = read({ options });

@@ -56,6 +56,18 @@ test("a further node votes or joins, and gets neither the authority's key nor th
   expect(certificateOf('voter', 'peer.pem').verify(certificateOf('first', 'ca.pem').publicKey)).toBe(true);
 });
 
+test('a node for other machines binds the wildcard address, advertises its name and needs no --insecure', async () => {
+  await initSecure(at('public'), '--host', 'a.example,10.0.0.1', '--peer-port', '9192');
+  expect(settingsOf('public')).toMatchObject({
+    kafka: 'SASL_SSL://0.0.0.0:9092',
+    'kafka-advertised': 'a.example:0',
+    'gateway-advertised': 'a.example:0,10.0.0.1:0',
+    'peer-advertised': 'a.example:0',
+  });
+  expect(settingsOf('public')).not.toHaveProperty('insecure');
+  await expect(initSecure(at('local'), '--from', at('public'), '--node-id', '2')).rejects.toThrow('cannot reach 127.0.0.1');
+});
+
 test('a renewal replaces the keys, keeps the hosts and adds new ones', async () => {
   await initSecure(at('renewed'), '--host', '127.0.0.9');
   const before = certificateOf('renewed', 'node.pem');

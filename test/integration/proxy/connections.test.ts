@@ -9,6 +9,7 @@ import type { Failure, ShardPort, SubmitStatus } from '../../../ts/model/ports.j
 import type { Result } from '../../../ts/model/result.js';
 import { dialPeer } from '../../../ts/peer/dial.js';
 import { FrameStream } from '../../../ts/peer/frame-stream.js';
+import type { PeerSocket } from '../../../ts/peer/transport.js';
 import { MemoryNodes } from '../../support/gateway/memory-nodes.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';
 import { metricsOf, valuesBy } from '../../support/metrics.js';
@@ -24,12 +25,12 @@ const target = { topicId: '1'.padStart(32, '0'), partition: 0, leaderEpoch: 1 };
 const window = { callsMax: 100, appendSizeMax: 1000, readSizeMax: 1 << 20, batchSizeMax: 1000 };
 
 class RawEnd {
-  readonly socket: Socket;
+  readonly socket: PeerSocket;
   readonly received: Header[] = [];
   readonly closed: Promise<unknown>;
   readonly stream: FrameStream;
 
-  constructor(socket: Socket, onMessage: (header: Header) => void = () => undefined) {
+  constructor(socket: PeerSocket, onMessage: (header: Header) => void = () => undefined) {
     this.socket = socket;
     this.closed = new Promise((resolve) => socket.on('close', resolve));
     const onFrame = (frame: Buffer) => {
