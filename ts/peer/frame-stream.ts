@@ -32,7 +32,10 @@ export class FrameStream {
     this.#limits = limits;
     this.#events = events;
     socket.on('data', (chunk: Buffer) => this.#receive(chunk));
-    socket.on('error', ({ message }) => this.close(message));
+    // A socket that reports an error is already destroyed.
+    socket.on('error', ({ message }) => {
+      this.#closeReason = message;
+    });
     socket.on('end', () => socket.destroy());
     if (socket.closed) queueMicrotask(() => events.onClose(this.#closeReason));
     else socket.once('close', () => events.onClose(this.#closeReason));
