@@ -61,15 +61,16 @@ test('a page on another site cannot use the login of the same browser', async ()
   await submitLogin(page, 'admin');
   await connected(page).waitFor();
   // Another port of the same host would get the console's cookies, if it had any.
-  const site = createServer((_, response) => response.end('another site'));
+  const form = `<form method="post" action="${node.url}/api/v1/topics" enctype="text/plain">
+    <button name='{"name":"forged","configs":{"a":"' value='"}}'>Forge</button></form>`;
+  const site = createServer((_, response) => response.setHeader('content-type', 'text/html').end(form));
   await new Promise<void>((resolve) => site.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => void site.close());
   await page.goto(`http://127.0.0.1:${(site.address() as AddressInfo).port}`);
   const forged = page.waitForResponse(`${node.url}/api/v1/topics`);
-  await page.evaluate(
-    `fetch('${node.url}/api/v1/topics', { method: 'POST', mode: 'no-cors', credentials: 'include', body: '{"name":"forged"}' }).catch(() => {})`,
-  );
+  await page.getByRole('button', { name: 'Forge' }).click();
   expect((await forged).status()).toBe(403);
+  await page.waitForURL(`${node.url}/api/v1/topics`);
   // A navigation has no Origin header, so only the lack of credentials stops it.
   expect((await page.goto(`${node.url}/api/v1/topics`))?.status()).toBe(401);
   expect(await rest(node.url, userAuth('admin'), 'GET /api/v1/topics/forged')).toMatchObject({ status: 404 });
