@@ -3,6 +3,7 @@ import { createSecureContext } from 'node:tls';
 import { type Address, parseAddress } from '../../model/quantities.js';
 import type { OptionTable } from '../options.js';
 import { UsageError } from '../usage-error.js';
+import { type Credentials, credentialOptions } from './credentials.js';
 
 export const defaultGateway = '127.0.0.1:9080';
 const variable = 'MILLRACE_BOOTSTRAP';
@@ -22,6 +23,7 @@ export const clientOptions = {
   },
   'ssl-cert': { kind: 'text', value: 'FILE', help: 'PEM file with a client certificate (default: $MILLRACE_SSL_CERT)' },
   'ssl-key': { kind: 'text', value: 'FILE', help: 'PEM file with its key (default: $MILLRACE_SSL_KEY, or the certificate file)' },
+  ...credentialOptions,
 } as const satisfies OptionTable;
 
 export type ClientOptions = { readonly [Name in keyof typeof clientOptions]: string | undefined };
@@ -32,6 +34,7 @@ type SslFiles = Partial<Record<'ca' | 'cert' | 'key', string>>;
 export interface GatewayAddress extends Address {
   /** Present if the gateway is reached with TLS. */
   readonly ssl?: SslFiles | undefined;
+  readonly auth?: Credentials | undefined;
 }
 
 export const jsonOption = { json: { kind: 'flag', short: 'j', help: 'print JSON' } } as const satisfies OptionTable;

@@ -4,6 +4,7 @@ import { type Client, connect, MillraceError } from '../../sdk/node/index.js';
 import type { Terminal } from '../command.js';
 import { bootstrapAddresses, type ClientOptions, type GatewayAddress } from './bootstrap.js';
 import { reportConnectionChanges } from './connection-status.js';
+import { credentialsOf } from './credentials.js';
 import { findGateway } from './find-gateway.js';
 import { withNextStep } from './next-step.js';
 import { explainMissingGateway } from './no-gateway.js';
@@ -19,6 +20,7 @@ const usageCodes: ReadonlySet<string> = new Set([
   'invalid-partitions',
   'invalid-replication-factor',
   'invalid-assignment',
+  'unacceptable-credential',
 ]);
 
 /**
@@ -30,7 +32,9 @@ export async function withGateway(
   terminal: Terminal,
   use: (address: GatewayAddress, others: readonly GatewayAddress[]) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  const addresses = bootstrapAddresses(options);
+  const bootstrap = bootstrapAddresses(options);
+  const auth = await credentialsOf(options, terminal);
+  const addresses = bootstrap.map((address): GatewayAddress => ({ ...address, auth }));
   const found = await findGateway(addresses, (address) => terminal.error(isolationWarning(address)));
   if (!('host' in found)) {
     for (const [address, result] of found) terminal.error(`millrace: ${await explainMissingGateway(address, result)}\n`);
@@ -71,8 +75,8 @@ export async function withClientOf(
   terminal: Terminal,
   use: (client: Client) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  const ssl = addresses[0]?.ssl ?? false;
-  const client = await connect(addresses.map(formatAddress), { clientId: 'millrace-cli', connectTimeoutMs, closeTimeoutMs, ssl });
+  const { ssl = false, auth } = addresses[0] ?? {};
+  const client = await connect(addresses.map(formatAddress), { clientId: 'millrace-cli', connectTimeoutMs, closeTimeoutMs, ssl, ...(auth && { auth }) });
   const stopReporting = reportConnectionChanges(terminal);
   try {
     return await use(client);

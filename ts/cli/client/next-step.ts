@@ -1,4 +1,4 @@
-import { ConnectionError, type MillraceError } from '../../sdk/node/index.js';
+import { AuthorizationError, ConnectionError, type MillraceError } from '../../sdk/node/index.js';
 
 /** Suggested next steps for server errors whose message does not include one. */
 const steps: Readonly<Record<string, string>> = {
@@ -13,13 +13,21 @@ const steps: Readonly<Record<string, string>> = {
   'disk-full': 'free up disk space, or shorten retention: millrace topic alter NAME --config retention.ms=…',
   'timed-out': 'check whether it took effect with millrace topic describe or millrace cluster status before retrying',
   'non-empty-group': 'list them with millrace group describe',
+  'authentication-failed': 'log in with --user and its password, or with --token-file',
+  'unknown-user': 'see millrace user list',
+  'user-exists': 'change its password with millrace user set-password',
   overloaded: "retry shortly; the node's /metrics shows which resource is exhausted",
 };
 
 /** Returns the error's message, followed by what to do next if that is known. */
 export function withNextStep(error: MillraceError): string {
-  const step =
-    error instanceof ConnectionError ? 'check that the node is still running, and see its log for the cause' : steps[error.code];
+  const step = stepOf(error);
   // Messages that Kafka clients also receive end in a full stop, as Kafka's do.
   return step === undefined ? error.message : `${error.message.replace(/\.$/, '')}; ${step}`;
+}
+
+function stepOf(error: MillraceError): string | undefined {
+  if (error instanceof ConnectionError) return 'check that the node is still running, and see its log for the cause';
+  if (error instanceof AuthorizationError) return 'an administrator can see why with millrace acl explain';
+  return steps[error.code];
 }

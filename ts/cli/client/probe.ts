@@ -5,6 +5,7 @@ import { startingHeader } from '../../model/starting-response.js';
 import type { GatewayAddress } from './bootstrap.js';
 import { requestGateway } from './http-request.js';
 import { speaksKafka } from './kafka-port.js';
+import { accessErrorIn } from './rest.js';
 
 /** The kind of service found at an address. */
 export type ProbeResult =
@@ -48,7 +49,8 @@ interface HttpResponse {
 
 /** Identifies the service at an address, so that error messages can suggest a fix. */
 export async function probe(address: GatewayAddress, signal?: AbortSignal): Promise<ProbeResult> {
-  const response = await fetchNodeInfo(address, signal);
+  // Credentials are not sent to a service that has not been identified.
+  const response = await fetchNodeInfo({ ...address, auth: undefined }, signal);
   if (typeof response === 'string') {
     if (connectErrorCodes.has(response) || signal?.aborted) return { kind: 'unreachable', code: response };
     if (address.ssl !== undefined)
@@ -56,8 +58,13 @@ export async function probe(address: GatewayAddress, signal?: AbortSignal): Prom
     if (await speaksKafka(address, signal)) return { kind: 'kafka' };
     return { kind: response !== 'silent' && (await speaksTls(address)) ? 'tls' : 'unknown' };
   }
-  const info = response.status === 200 ? parseNodeInfo(response.body) : undefined;
-  if (info !== undefined) return { kind: 'gateway', isIsolated: 'isIsolated' in info && info.isIsolated === true };
+  const info = parseNodeInfo(response);
+  if (info !== undefined) return gatewayWith(info);
+  if (accessErrorIn(response.body) !== undefined) {
+    // If this is denied too, the command's own request reports the error.
+    const second = address.auth === undefined ? response : await fetchNodeInfo(address, signal);
+    return gatewayWith((typeof second === 'string' ? undefined : parseNodeInfo(second)) ?? {});
+  }
   if (rejectedHeader in response.headers) return { kind: 'rejected', text: response.body.trim() };
   if (startingHeader in response.headers) return { kind: 'starting', text: response.body.trim() };
   return { kind: 'http' };
@@ -75,7 +82,12 @@ function speaksTls({ host, port }: GatewayAddress): Promise<boolean> {
   });
 }
 
-function parseNodeInfo(body: string): object | undefined {
+function gatewayWith(info: object): ProbeResult {
+  return { kind: 'gateway', isIsolated: 'isIsolated' in info && info.isIsolated === true };
+}
+
+function parseNodeInfo({ status, body }: HttpResponse): object | undefined {
+  if (status !== 200) return undefined;
   try {
     const response: unknown = JSON.parse(body);
     return typeof response === 'object' && response !== null && 'clusterId' in response && 'nodeId' in response

@@ -1,5 +1,5 @@
 import { formatAddress } from '../../model/quantities.js';
-import { MillraceError, ServerError } from '../../sdk/node/index.js';
+import { AuthenticationError, AuthorizationError, MillraceError, ServerError } from '../../sdk/node/index.js';
 import type { GatewayAddress } from './bootstrap.js';
 import { requestGateway } from './http-request.js';
 
@@ -17,6 +17,8 @@ export async function requestNode(address: GatewayAddress, restRequest: RestRequ
   const { status, text } = await sendRequest(address, restRequest);
   const json = parseJsonObject(text);
   if (status === 200 && json !== undefined) return json;
+  const accessError = accessErrorIn(text);
+  if (accessError !== undefined) throw accessError;
   if (status === 404)
     throw new ServerError(
       'unknown-error',
@@ -25,6 +27,13 @@ export async function requestNode(address: GatewayAddress, restRequest: RestRequ
   const { error } = json ?? {};
   const detail = typeof error === 'object' && error !== null && 'message' in error ? String(error.message) : text.trim();
   throw new ServerError('unknown-error', `${formatAddress(address)} returned HTTP ${status}: ${detail}`);
+}
+
+/** Returns the error if the response body is a gateway's rejection of a login, or its denial of a request about the node. */
+export function accessErrorIn(body: string): MillraceError | undefined {
+  const { name, message } = Object(parseJsonObject(body)?.['error']);
+  if (name === 'authentication-failed' || name === 'too-many-logins') return new AuthenticationError(name, String(message));
+  return name === 'cluster-authorization-failed' ? new AuthorizationError(name, String(message)) : undefined;
 }
 
 function sendRequest(

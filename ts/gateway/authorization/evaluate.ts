@@ -15,6 +15,7 @@ import {
   impliesOperation,
   type Operation,
   type ResourceType,
+  type Verdict,
   wildcard,
   wildcardPrincipal,
 } from '../../model/security/acl.js';
@@ -23,14 +24,6 @@ import { canonicalHost } from '../../model/security/host.js';
 import type { Principal, ScopeEntry } from '../../model/security/principal.js';
 import type { AuthorizationSettings } from '../settings.js';
 import type { AclIndex, IndexedAcl } from './acl-index.js';
-
-export interface Verdict {
-  readonly isAllowed: boolean;
-  /** The rule that decided. */
-  readonly reason: 'outside-scope' | 'super-user' | 'denying-acl' | 'allowing-acl' | 'unprotected-resource' | 'no-allowing-acl';
-  /** The ACL that decided, if one did. */
-  readonly acl?: Acl;
-}
 
 export interface AccessPolicy extends AuthorizationSettings {
   readonly index: AclIndex;

@@ -1,12 +1,7 @@
-import type { Acl } from '../../model/security/acl.js';
+import type { Acl, Explanation, Verdict } from '../../model/security/acl.js';
 import type { Action } from '../../model/security/actions.js';
 import type { Principal } from '../../model/security/principal.js';
-import { type AccessPolicy, evaluate, type Verdict } from './evaluate.js';
-
-export interface Explanation extends Verdict {
-  /** One sentence for a person. */
-  readonly message: string;
-}
+import { type AccessPolicy, evaluate } from './evaluate.js';
 
 /** Evaluates an action exactly as a request would be evaluated, and says why. */
 export function explain(policy: AccessPolicy, principal: Principal, action: Action): Explanation {

@@ -24,6 +24,8 @@ import type { Route, RoutePorts } from './route.js';
 import { staticFile } from './static.js';
 import { alterTopic, createTopic, deleteTopic, getTopic, listTopics } from './topics.js';
 import { transactionRoutes } from './transactions.js';
+import { aclRoutes } from './acls.js';
+import { userRoutes } from './users.js';
 import { writeTransaction } from './write-transaction.js';
 
 export interface HttpOptions {
@@ -65,6 +67,8 @@ export class HttpHandler {
       writeTransaction,
       ...transactionRoutes,
       ...groupRoutes,
+      ...userRoutes,
+      ...aclRoutes,
     ];
     this.#ports = {
       operations,

@@ -1,7 +1,7 @@
 import type { Failure } from '../../model/errors.js';
 import type { ClusterCommands } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import { type Acl, type AclFilter, aclOperations, resourceTypes } from '../../model/security/acl.js';
+import { type Acl, type AclFilter, aclOperations, type Explanation, resourceTypes } from '../../model/security/acl.js';
 import {
   aclFilterProblem,
   aclKey,
@@ -15,7 +15,7 @@ import { type Action, actions } from '../../model/security/actions.js';
 import type { Principal } from '../../model/security/principal.js';
 import type { Access } from '../authorization/access.js';
 import type { AccessPolicy } from '../authorization/evaluate.js';
-import { type Explanation, explain } from '../authorization/explain.js';
+import { explain } from '../authorization/explain.js';
 
 /**
  * Manages ACLs for every protocol. Each method authorizes its request, validates its arguments down to the types of their

@@ -55,6 +55,44 @@ export interface Acl extends ResourcePattern {
   readonly permission: Permission;
 }
 
+export const aclFields = [
+  'resourceType',
+  'patternType',
+  'resourceName',
+  'principal',
+  'host',
+  'operation',
+  'permission',
+] as const satisfies readonly (keyof Acl)[];
+
+/** An ACL to create. By default it is literal, applies to every host and allows. One on the cluster needs no name. */
+export type NewAcl = Pick<Acl, 'resourceType' | 'principal' | 'operation'> & Partial<Acl>;
+
+/** Asks whether a principal, which need not exist, may perform an operation on a resource. */
+export interface AccessQuestion {
+  /** Such as `User:alice`. */
+  readonly principal: string;
+  readonly operation: Operation;
+  readonly resourceType: ResourceType;
+  /** If absent, the question is about at least one resource of the type. */
+  readonly resourceName?: string | undefined;
+  /** The principal's IP address. By default, that of the client that asks. */
+  readonly host?: string | undefined;
+}
+
+export interface Verdict {
+  readonly isAllowed: boolean;
+  /** The rule that decided. */
+  readonly reason: 'outside-scope' | 'super-user' | 'denying-acl' | 'allowing-acl' | 'unprotected-resource' | 'no-allowing-acl';
+  /** The ACL that decided, if one did. */
+  readonly acl?: Acl;
+}
+
+export interface Explanation extends Verdict {
+  /** One sentence for a person. */
+  readonly message: string;
+}
+
 /** Selects ACLs. An absent field matches every ACL, and a present one must be equal. */
 export interface AclFilter {
   readonly resourceType?: ResourceType | undefined;

@@ -1,11 +1,15 @@
 import type { GroupReset, GroupStatus, GroupSummary, OffsetChange } from '../../model/group-status.js';
 import type { IssuedToken } from '../../model/security/login.js';
+import type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '../../model/security/acl.js';
+import type { UserDescription } from '../../model/security/users.js';
+import { aclOf, aclShape, passwordRequest, questionShape } from './security-admin.js';
 import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
 import type { ClientMessage } from '../../wire/proto/generated/messages.js';
 import type { Draft } from '../../wire/proto/messages.js';
 import {
   aBoolean,
   aCount,
+  anArray,
   arrayOf,
   aString,
   checkArgument,
@@ -315,6 +319,62 @@ export class Admin {
     const body = { issueToken: tokenRequest(options) };
     const { token, expiresAtMs } = await this.#query((ms) => this.#context.connection.call(body, 'issueToken', ms));
     return { token, expiresAtMs };
+  }
+
+  /** Ends every token that this cluster has issued, and the connections that use them. */
+  async revokeTokens(): Promise<void> {
+    await this.#change({ revokeTokens: {} }, 'revokeTokens');
+  }
+
+  /** Lists the users that log in with a password, ordered by name. User names have no `User:` prefix. */
+  async listUsers(): Promise<readonly UserDescription[]> {
+    const { users } = await this.#query((ms) => this.#context.connection.call({ listUsers: {} }, 'listUsers', ms));
+    return users.map(({ name, credentials }) => ({
+      name,
+      credentials: credentials.map(({ mechanism, iterations }) => ({ mechanism, iterations })),
+    })) as readonly UserDescription[];
+  }
+
+  /** Creates a user that can log in over every protocol. The cluster stores only keys that it derives from the password. */
+  async createUser(name: string, password: string): Promise<void> {
+    await this.#change({ createUser: passwordRequest('createUser', name, password) }, 'createUser');
+  }
+
+  /** Changes a user's password. Its connections and tokens stay valid. */
+  async setUserPassword(name: string, password: string): Promise<void> {
+    await this.#change({ setUserPassword: passwordRequest('setUserPassword', name, password) }, 'setUserPassword');
+  }
+
+  /** Deletes a user, and ends its connections and tokens on every node. Its ACLs stay. */
+  async deleteUser(name: string): Promise<void> {
+    checkArgument('deleteUser', 'name', name, aString);
+    await this.#change({ deleteUser: { name } }, 'deleteUser');
+  }
+
+  /** Creates ACLs, and returns them with their defaults filled in. If one is invalid, none is created. */
+  async createAcls(acls: readonly NewAcl[]): Promise<readonly Acl[]> {
+    checkArgument('createAcls', 'acls', acls, anArray);
+    for (const acl of acls) checkOptions('createAcls', acl, aclShape);
+    return (await this.#change({ createAcls: { acls } }, 'createAcls')).acls.map(aclOf);
+  }
+
+  async listAcls(filter: AclFilter = {}): Promise<readonly Acl[]> {
+    checkOptions('listAcls', filter, aclShape);
+    return (await this.#query((ms) => this.#context.connection.call({ listAcls: filter }, 'listAcls', ms))).acls.map(aclOf);
+  }
+
+  /** Deletes the ACLs that match, and returns them. The filter needs at least one field. An ACL is a filter for itself. */
+  async deleteAcls(filter: AclFilter): Promise<readonly Acl[]> {
+    checkOptions('deleteAcls', filter, aclShape);
+    return (await this.#change({ deleteAcls: filter }, 'deleteAcls')).acls.map(aclOf);
+  }
+
+  /** Says whether the connected node would allow an operation now, and which rule or ACL decides. */
+  async explainAccess(question: AccessQuestion): Promise<Explanation> {
+    checkOptions('explainAccess', question, questionShape);
+    const body = { explainAccess: question };
+    const { isAllowed, reason, acl, message } = await this.#query((ms) => this.#context.connection.call(body, 'explainAccess', ms));
+    return { isAllowed, reason: reason as Explanation['reason'], ...(acl && { acl: aclOf(acl) }), message };
   }
 
   /** Returns the round-trip time of an empty request, in milliseconds. */

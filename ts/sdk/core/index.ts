@@ -14,6 +14,8 @@ export type {
 export type { Isolation } from '../../model/ports.js';
 export type { IssuedToken } from '../../model/security/login.js';
 export type { ScopeEntry } from '../../model/security/principal.js';
+export type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '../../model/security/acl.js';
+export type { UserDescription } from '../../model/security/users.js';
 export type { HangingTransaction, TransactionPartition, TransactionStatus } from '../../model/transaction-status.js';
 export type { AckedDurability, Acks } from '../../wire/proto/enums.js';
 export { BatchWriter, recordSizeMax as maxRecordSize } from '../../wire/records/batch-writer.js';

@@ -86,4 +86,14 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
     return toJoinQueue({ groupId, topics: [...ids].flatMap((id) => operations.routing.view.topicById(id)?.name ?? []) });
   },
   leaveQueue: ({ groupId }) => [actions.joinGroup(groupId)],
+
+  listUsers: () => [actions.describeCluster],
+  createUser: () => [actions.alterCluster],
+  setUserPassword: () => [actions.alterCluster],
+  deleteUser: () => [actions.alterCluster],
+  revokeTokens: () => [actions.alterCluster],
+  createAcls: () => [actions.alterCluster],
+  listAcls: () => [actions.describeCluster],
+  deleteAcls: () => [actions.alterCluster],
+  explainAccess: () => [actions.describeCluster],
 };

@@ -42,6 +42,15 @@ const names: { readonly [Name in RequestName]: Name } = {
   acquire: 'acquire',
   acknowledge: 'acknowledge',
   leaveQueue: 'leaveQueue',
+  listUsers: 'listUsers',
+  createUser: 'createUser',
+  setUserPassword: 'setUserPassword',
+  deleteUser: 'deleteUser',
+  revokeTokens: 'revokeTokens',
+  createAcls: 'createAcls',
+  listAcls: 'listAcls',
+  deleteAcls: 'deleteAcls',
+  explainAccess: 'explainAccess',
 };
 
 /** Kept separate from the handlers, so that the cluster thread can allocate the request counters without loading them. */

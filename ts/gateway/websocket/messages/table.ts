@@ -23,6 +23,7 @@ import type { RequestName } from './names.js';
 import { ping } from './ping.js';
 import { produce } from './produce.js';
 import { acknowledge, acquire, joinQueue, leaveQueue } from './queues.js';
+import { createAcls, createUser, deleteAcls, deleteUser, explainAccess, listAcls, listUsers, revokeTokens, setUserPassword } from './security-admin.js';
 import { subscribe } from './subscribe.js';
 import { abortTransaction, describeTransaction, endTransaction, initTransactions, listTransactions } from './transactions.js';
 import { unsubscribe } from './unsubscribe.js';
@@ -66,6 +67,15 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   acquire,
   acknowledge,
   leaveQueue,
+  listUsers,
+  createUser,
+  setUserPassword,
+  deleteUser,
+  revokeTokens,
+  createAcls,
+  listAcls,
+  deleteAcls,
+  explainAccess,
 };
 
 export function dispatchRequest(

@@ -1,0 +1,18 @@
+import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { withClient } from '../client/client-session.js';
+import { defineCommand } from '../command.js';
+import { newPassword, newPasswordOption, userPositional } from '../access/new-password.js';
+
+export const command = defineCommand({
+  summary: "Change a user's password; its connections and tokens stay valid",
+  example: 'millrace user set-password alice --new-password-file alice.password',
+  positionals: [userPositional],
+  options: { ...newPasswordOption, ...jsonOption, ...clientOptions },
+  run({ options, positionals: [name = ''] }, terminal) {
+    return withClient(options, terminal, async ({ admin }) => {
+      await admin.setUserPassword(name, await newPassword(name, options['new-password-file'], terminal));
+      terminal.out(options.json ? `${JSON.stringify({ changed: name })}\n` : `changed the password of ${name}\n`);
+      return 'done';
+    });
+  },
+});

@@ -1,0 +1,57 @@
+import type { Failure } from '../../../model/errors.js';
+import type { Result } from '../../../model/result.js';
+import { type AccessQuestion, type AclFilter, aclFields, type NewAcl } from '../../../model/security/acl.js';
+import type { AclFields, ServerMessage } from '../../../wire/proto/generated/messages.js';
+import type { Draft } from '../../../wire/proto/messages.js';
+import * as requests from '../../operations/acl-requests.js';
+import type { MessageContext, MessageHandler } from './handler.js';
+
+export const listUsers: MessageHandler<'listUsers'> = (context, requestId) =>
+  context.respond(requestId, { listUsers: { users: context.operations.users.list() } });
+
+export const createUser: MessageHandler<'createUser'> = async (context, requestId, { name, password }, { requester }) =>
+  settle(context, requestId, await context.operations.users.create(requester, name, password), () => ({ createUser: {} }));
+
+export const setUserPassword: MessageHandler<'setUserPassword'> = async (context, requestId, { name, password }, access) => {
+  const result = await context.operations.users.setPassword(access.requester, name, password);
+  settle(context, requestId, result, () => ({ setUserPassword: {} }));
+};
+
+export const deleteUser: MessageHandler<'deleteUser'> = async (context, requestId, { name }, { requester }) =>
+  settle(context, requestId, await context.operations.users.delete(requester, name), () => ({ deleteUser: {} }));
+
+export const revokeTokens: MessageHandler<'revokeTokens'> = async (context, requestId, _, { requester }) =>
+  settle(context, requestId, await context.operations.users.revokeTokens(requester), () => ({ revokeTokens: {} }));
+
+export const createAcls: MessageHandler<'createAcls'> = async (context, requestId, body, access) => {
+  const result = await requests.createAcls(context.operations.acls, access, body.acls.map(fieldsOf) as readonly NewAcl[]);
+  settle(context, requestId, result, (acls) => ({ createAcls: { acls } }));
+};
+
+export const listAcls: MessageHandler<'listAcls'> = (context, requestId, filter, access) =>
+  settle(context, requestId, context.operations.acls.list(access, fieldsOf(filter)), (acls) => ({ listAcls: { acls } }));
+
+export const deleteAcls: MessageHandler<'deleteAcls'> = async (context, requestId, filter, access) => {
+  const result = await requests.deleteAcls(context.operations.acls, access, fieldsOf(filter));
+  settle(context, requestId, result, (acls) => ({ deleteAcls: { acls } }));
+};
+
+export const explainAccess: MessageHandler<'explainAccess'> = (context, requestId, body, access) => {
+  const result = requests.explainAccess(context.operations.acls, access, fieldsOf(body) as AccessQuestion);
+  settle(context, requestId, result, (explanation) => ({ explainAccess: explanation }));
+};
+
+/** Turns protobuf's nulls into absent fields. The operations validate the values. */
+function fieldsOf(message: Partial<AclFields>): AclFilter {
+  return Object.fromEntries(aclFields.map((name) => [name, message[name] ?? undefined]));
+}
+
+function settle<T>(
+  context: MessageContext,
+  requestId: number,
+  result: Result<T, Failure>,
+  replyOf: (value: T) => Draft<ServerMessage>,
+): void {
+  if (result.ok) context.respond(requestId, replyOf(result.value));
+  else context.fail(requestId, result.error);
+}
