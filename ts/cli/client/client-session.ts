@@ -76,7 +76,13 @@ export async function withClientOf(
   use: (client: Client) => Promise<ExitReason>,
 ): Promise<ExitReason> {
   const { ssl = false, auth } = addresses[0] ?? {};
-  const client = await connect(addresses.map(formatAddress), { clientId: 'millrace-cli', connectTimeoutMs, closeTimeoutMs, ssl, ...(auth && { auth }) });
+  const client = await connect(addresses.map(formatAddress), {
+    clientId: 'millrace-cli',
+    connectTimeoutMs,
+    closeTimeoutMs,
+    ssl,
+    ...(auth && { auth }),
+  });
   const stopReporting = reportConnectionChanges(terminal);
   try {
     return await use(client);

@@ -5,7 +5,11 @@ import { promptForSecrets, readSecretFile } from './secrets.js';
 
 export const credentialOptions = {
   user: { kind: 'text', value: 'NAME', help: 'log in as this user (default: $MILLRACE_USER)' },
-  'password-file': { kind: 'text', value: 'FILE', help: "file with that user's password (default: $MILLRACE_PASSWORD, or a prompt)" },
+  'password-file': {
+    kind: 'text',
+    value: 'FILE',
+    help: "file with that user's password (default: $MILLRACE_PASSWORD, or a prompt)",
+  },
   'token-file': { kind: 'text', value: 'FILE', help: 'log in with the token in this file (default: $MILLRACE_TOKEN)' },
 } as const satisfies OptionTable;
 

@@ -1,9 +1,9 @@
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
-import { withClient } from '../client/client-session.js';
-import { defineCommand } from '../command.js';
 import { patternTypes, permissions } from '../../model/security/acl.js';
 import { aclTable, combinationsOf, selectionOptions } from '../access/acl-options.js';
+import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { withClient } from '../client/client-session.js';
 import { counted } from '../client/columns.js';
+import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
   summary: 'Allow or deny operations: one ACL for each principal, operation and resource',

@@ -1,9 +1,9 @@
-import { clientOptions, jsonOption } from '../client/bootstrap.js';
-import { withClient } from '../client/client-session.js';
-import { defineCommand } from '../command.js';
 import { patternTypes } from '../../model/security/acl.js';
 import { aclsOfEach, aclTable, filterOptions, filtersOf } from '../access/acl-options.js';
+import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { withClient } from '../client/client-session.js';
 import { counted } from '../client/columns.js';
+import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 export const command = defineCommand({

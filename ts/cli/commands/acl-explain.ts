@@ -1,8 +1,8 @@
+import { combinationsOf, selectionOptions } from '../access/acl-options.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
-import { defineCommand } from '../command.js';
-import { combinationsOf, selectionOptions } from '../access/acl-options.js';
 import { printable } from '../client/columns.js';
+import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 export const command = defineCommand({

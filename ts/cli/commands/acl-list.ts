@@ -1,9 +1,9 @@
-import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
-import { withClient } from '../client/client-session.js';
-import { defineCommand } from '../command.js';
 import { patternTypes } from '../../model/security/acl.js';
 import { aclRows, aclsOfEach, aclTable, filterOptions, filtersOf } from '../access/acl-options.js';
+import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
+import { withClient } from '../client/client-session.js';
 import { plainRows } from '../client/columns.js';
+import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
   summary: 'List all ACLs, or those that match the options',

@@ -21,7 +21,10 @@ export const command = defineCommand({
   run({ options }, terminal) {
     const readTopics = options['read-topic'];
     return withClient(options, terminal, async ({ admin }) => {
-      const issued = await admin.issueToken({ lifetimeMs: options.lifetime * 1000, ...(readTopics.length > 0 && { readTopics }) });
+      const issued = await admin.issueToken({
+        lifetimeMs: options.lifetime * 1000,
+        ...(readTopics.length > 0 && { readTopics }),
+      });
       terminal.out(`${options.json ? JSON.stringify(issued) : issued.token}\n`);
       return 'done';
     });

@@ -1,7 +1,7 @@
+import { newPassword, newPasswordOption, userPositional } from '../access/new-password.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { defineCommand } from '../command.js';
-import { newPassword, newPasswordOption, userPositional } from '../access/new-password.js';
 
 export const command = defineCommand({
   summary: 'Create a user that logs in with a password, over any protocol',
@@ -11,7 +11,11 @@ export const command = defineCommand({
   run({ options, positionals: [name = ''] }, terminal) {
     return withClient(options, terminal, async ({ admin }) => {
       await admin.createUser(name, await newPassword(name, options['new-password-file'], terminal));
-      terminal.out(options.json ? `${JSON.stringify({ created: name })}\n` : `created ${name}; give it permissions with millrace acl create\n`);
+      terminal.out(
+        options.json
+          ? `${JSON.stringify({ created: name })}\n`
+          : `created ${name}; give it permissions with millrace acl create\n`,
+      );
       return 'done';
     });
   },

@@ -1,8 +1,8 @@
+import { userPositional } from '../access/new-password.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
-import { defineCommand } from '../command.js';
-import { userPositional } from '../access/new-password.js';
 import { counted } from '../client/columns.js';
+import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 export const command = defineCommand({

@@ -1,7 +1,7 @@
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
-import { defineCommand } from '../command.js';
 import { columns, plainRows } from '../client/columns.js';
+import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
   summary: 'List the users that log in with a password',

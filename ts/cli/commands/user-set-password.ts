@@ -1,7 +1,7 @@
+import { newPassword, newPasswordOption, userPositional } from '../access/new-password.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { defineCommand } from '../command.js';
-import { newPassword, newPasswordOption, userPositional } from '../access/new-password.js';
 
 export const command = defineCommand({
   summary: "Change a user's password; its connections and tokens stay valid",

@@ -6,6 +6,7 @@ import { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
 import type { GatewaySettings } from '../settings.js';
+import { aclRoutes } from './acls.js';
 import type { Admission } from './admission.js';
 import { authenticate } from './authentication.js';
 import { electLeaders, getCluster } from './cluster.js';
@@ -24,7 +25,6 @@ import type { Route, RoutePorts } from './route.js';
 import { staticFile } from './static.js';
 import { alterTopic, createTopic, deleteTopic, getTopic, listTopics } from './topics.js';
 import { transactionRoutes } from './transactions.js';
-import { aclRoutes } from './acls.js';
 import { userRoutes } from './users.js';
 import { writeTransaction } from './write-transaction.js';
 

@@ -23,7 +23,10 @@ const list: Route = {
       description: 'The users, in order of their names',
       schema: objectOf({
         users: arrayOf(
-          objectOf({ name: string, credentials: arrayOf(objectOf({ mechanism: { enum: scramMechanisms }, iterations: integer })) }),
+          objectOf({
+            name: string,
+            credentials: arrayOf(objectOf({ mechanism: { enum: scramMechanisms }, iterations: integer })),
+          }),
         ),
       }),
     },

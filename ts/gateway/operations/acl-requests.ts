@@ -50,7 +50,8 @@ export async function deleteAcls(acls: Acls, access: Access, filter: AclFilter):
 
 export function explainAccess(acls: Acls, access: Access, question: AccessQuestion): Result<Explanation, Failure> {
   const { principal, host = access.requester.principal.host } = question;
-  if (typeof principal !== 'string' || !principal.includes(':')) return invalid('the principal is invalid; use the form User:NAME');
+  if (typeof principal !== 'string' || !principal.includes(':'))
+    return invalid('the principal is invalid; use the form User:NAME');
   if (canonicalHost(host) === undefined) return invalid('the host is invalid; use an IP address');
   return acls.explain(access, { name: principal, host }, actionOf(question));
 }

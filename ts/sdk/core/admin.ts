@@ -1,8 +1,7 @@
 import type { GroupReset, GroupStatus, GroupSummary, OffsetChange } from '../../model/group-status.js';
-import type { IssuedToken } from '../../model/security/login.js';
 import type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '../../model/security/acl.js';
+import type { IssuedToken } from '../../model/security/login.js';
 import type { UserDescription } from '../../model/security/users.js';
-import { aclOf, aclShape, passwordRequest, questionShape } from './security-admin.js';
 import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
 import type { ClientMessage } from '../../wire/proto/generated/messages.js';
 import type { Draft } from '../../wire/proto/messages.js';
@@ -40,6 +39,7 @@ import {
 } from './descriptions.js';
 import { connectionLost, fromWireError, MillraceError } from './errors.js';
 import { groupStatusOf, groupSummaryOf, resetRequest } from './group-admin.js';
+import { aclOf, aclShape, passwordRequest, questionShape } from './security-admin.js';
 import { type TokenOptions, tokenRequest } from './tokens.js';
 import { fetchStableOffsets } from './transaction/offsets.js';
 import { aName } from './transaction/options.js';
@@ -373,7 +373,9 @@ export class Admin {
   async explainAccess(question: AccessQuestion): Promise<Explanation> {
     checkOptions('explainAccess', question, questionShape);
     const body = { explainAccess: question };
-    const { isAllowed, reason, acl, message } = await this.#query((ms) => this.#context.connection.call(body, 'explainAccess', ms));
+    const { isAllowed, reason, acl, message } = await this.#query((ms) =>
+      this.#context.connection.call(body, 'explainAccess', ms),
+    );
     return { isAllowed, reason: reason as Explanation['reason'], ...(acl && { acl: aclOf(acl) }), message };
   }
 

@@ -12,9 +12,9 @@ export type {
   ResetTarget,
 } from '../../model/group-status.js';
 export type { Isolation } from '../../model/ports.js';
+export type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '../../model/security/acl.js';
 export type { IssuedToken } from '../../model/security/login.js';
 export type { ScopeEntry } from '../../model/security/principal.js';
-export type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '../../model/security/acl.js';
 export type { UserDescription } from '../../model/security/users.js';
 export type { HangingTransaction, TransactionPartition, TransactionStatus } from '../../model/transaction-status.js';
 export type { AckedDurability, Acks } from '../../wire/proto/enums.js';

@@ -7,7 +7,13 @@ import { aString } from './arguments.js';
 import { invalidArgument } from './errors.js';
 
 export const aclShape = Object.fromEntries(aclFields.map((name) => [name, aString]));
-export const questionShape = { principal: aString, operation: aString, resourceType: aString, resourceName: aString, host: aString };
+export const questionShape = {
+  principal: aString,
+  operation: aString,
+  resourceType: aString,
+  resourceName: aString,
+  host: aString,
+};
 
 export function aclOf(message: AclFields): Acl {
   return Object.fromEntries(aclFields.map((name) => [name, message[name]])) as unknown as Acl;
@@ -15,6 +21,7 @@ export function aclOf(message: AclFields): Acl {
 
 export function passwordRequest(method: string, name: string, password: string) {
   // `checkArgument` would quote the values, and either may hold the password if the caller mixed them up.
-  if (!aString.test(name) || !aString.test(password)) throw invalidArgument(`${method}: the name and the password must be strings`);
+  if (!aString.test(name) || !aString.test(password))
+    throw invalidArgument(`${method}: the name and the password must be strings`);
   return { name, password };
 }

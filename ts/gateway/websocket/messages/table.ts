@@ -23,7 +23,17 @@ import type { RequestName } from './names.js';
 import { ping } from './ping.js';
 import { produce } from './produce.js';
 import { acknowledge, acquire, joinQueue, leaveQueue } from './queues.js';
-import { createAcls, createUser, deleteAcls, deleteUser, explainAccess, listAcls, listUsers, revokeTokens, setUserPassword } from './security-admin.js';
+import {
+  createAcls,
+  createUser,
+  deleteAcls,
+  deleteUser,
+  explainAccess,
+  listAcls,
+  listUsers,
+  revokeTokens,
+  setUserPassword,
+} from './security-admin.js';
 import { subscribe } from './subscribe.js';
 import { abortTransaction, describeTransaction, endTransaction, initTransactions, listTransactions } from './transactions.js';
 import { unsubscribe } from './unsubscribe.js';

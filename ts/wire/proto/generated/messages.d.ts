@@ -127,6 +127,19 @@ export declare const millrace: {
     readonly AcknowledgeResult: Codec<AcknowledgeResult>;
     readonly LeaveQueueRequest: Codec<LeaveQueueRequest>;
     readonly LeaveQueueResponse: Codec<LeaveQueueResponse>;
+    readonly ListUsersRequest: Codec<ListUsersRequest>;
+    readonly ListUsersResponse: Codec<ListUsersResponse>;
+    readonly UserSummary: Codec<UserSummary>;
+    readonly UserCredential: Codec<UserCredential>;
+    readonly UserPasswordRequest: Codec<UserPasswordRequest>;
+    readonly DeleteUserRequest: Codec<DeleteUserRequest>;
+    readonly RevokeTokensRequest: Codec<RevokeTokensRequest>;
+    readonly SecurityChangeResponse: Codec<SecurityChangeResponse>;
+    readonly AclFields: Codec<AclFields>;
+    readonly CreateAclsRequest: Codec<CreateAclsRequest>;
+    readonly AclsResponse: Codec<AclsResponse>;
+    readonly ExplainAccessRequest: Codec<ExplainAccessRequest>;
+    readonly ExplainAccessResponse: Codec<ExplainAccessResponse>;
     readonly ProducerIdentity: Codec<ProducerIdentity>;
     readonly InitTransactionsRequest: Codec<InitTransactionsRequest>;
     readonly InitTransactionsResponse: Codec<InitTransactionsResponse>;
@@ -197,6 +210,15 @@ export type ClientMessage = {
   | { readonly body: 'acquire'; readonly acquire: AcquireRequest }
   | { readonly body: 'acknowledge'; readonly acknowledge: AcknowledgeRequest }
   | { readonly body: 'leaveQueue'; readonly leaveQueue: LeaveQueueRequest }
+  | { readonly body: 'listUsers'; readonly listUsers: ListUsersRequest }
+  | { readonly body: 'createUser'; readonly createUser: UserPasswordRequest }
+  | { readonly body: 'setUserPassword'; readonly setUserPassword: UserPasswordRequest }
+  | { readonly body: 'deleteUser'; readonly deleteUser: DeleteUserRequest }
+  | { readonly body: 'revokeTokens'; readonly revokeTokens: RevokeTokensRequest }
+  | { readonly body: 'createAcls'; readonly createAcls: CreateAclsRequest }
+  | { readonly body: 'listAcls'; readonly listAcls: AclFields }
+  | { readonly body: 'deleteAcls'; readonly deleteAcls: AclFields }
+  | { readonly body: 'explainAccess'; readonly explainAccess: ExplainAccessRequest }
   | { readonly body?: undefined }
 );
 
@@ -249,6 +271,15 @@ export type ServerMessage = {
   | { readonly body: 'acquire'; readonly acquire: AcquireResponse }
   | { readonly body: 'acknowledge'; readonly acknowledge: AcknowledgeResponse }
   | { readonly body: 'leaveQueue'; readonly leaveQueue: LeaveQueueResponse }
+  | { readonly body: 'listUsers'; readonly listUsers: ListUsersResponse }
+  | { readonly body: 'createUser'; readonly createUser: SecurityChangeResponse }
+  | { readonly body: 'setUserPassword'; readonly setUserPassword: SecurityChangeResponse }
+  | { readonly body: 'deleteUser'; readonly deleteUser: SecurityChangeResponse }
+  | { readonly body: 'revokeTokens'; readonly revokeTokens: SecurityChangeResponse }
+  | { readonly body: 'createAcls'; readonly createAcls: AclsResponse }
+  | { readonly body: 'listAcls'; readonly listAcls: AclsResponse }
+  | { readonly body: 'deleteAcls'; readonly deleteAcls: AclsResponse }
+  | { readonly body: 'explainAccess'; readonly explainAccess: ExplainAccessResponse }
   | { readonly body?: undefined }
 );
 
@@ -1121,6 +1152,90 @@ export interface LeaveQueueRequest {
 }
 
 export interface LeaveQueueResponse {}
+
+export interface ListUsersRequest {}
+
+export interface ListUsersResponse {
+  /** In order of their names. */
+  readonly users: readonly UserSummary[];
+}
+
+export interface UserSummary {
+  /** Without the "User:" prefix, as in every request about users. */
+  readonly name: string;
+  readonly credentials: readonly UserCredential[];
+}
+
+export interface UserCredential {
+  /** "SCRAM-SHA-256" or "SCRAM-SHA-512". */
+  readonly mechanism: string;
+  readonly iterations: number;
+}
+
+/** The node stores only keys that it derives from the password. */
+export interface UserPasswordRequest {
+  readonly name: string;
+  readonly password: string;
+}
+
+/** Ends the user's connections and tokens on every node. Its ACLs stay. */
+export interface DeleteUserRequest {
+  readonly name: string;
+}
+
+/** Ends every token that this cluster has issued, and the connections that use them. */
+export interface RevokeTokensRequest {}
+
+export interface SecurityChangeResponse {}
+
+/** An ACL, or a filter for ACLs. In a filter, an absent field matches every ACL. */
+export interface AclFields {
+  /** "topic", "group", "cluster", "transactional-id", "delegation-token" or "user". */
+  readonly resourceType: string | null;
+  /** "literal" (the default of a new ACL) or "prefixed". In a filter, "match" selects every pattern that covers resource_name. */
+  readonly patternType: string | null;
+  /** A new ACL on the cluster needs no name. */
+  readonly resourceName: string | null;
+  /** Such as "User:alice". */
+  readonly principal: string | null;
+  /** An IP address, or "*" (the default of a new ACL). */
+  readonly host: string | null;
+  /** Kafka's name in lower case with dashes, such as "read" or "describe-configs". */
+  readonly operation: string | null;
+  /** "allow" (the default of a new ACL) or "deny". */
+  readonly permission: string | null;
+}
+
+/** If one ACL is invalid, none is created. Creating an ACL that exists is not an error. */
+export interface CreateAclsRequest {
+  readonly acls: readonly AclFields[];
+}
+
+/** The ACLs that were created, listed or deleted, with all their fields. */
+export interface AclsResponse {
+  readonly acls: readonly AclFields[];
+}
+
+/** Asks whether a principal, which need not exist, may perform an operation on a resource. */
+export interface ExplainAccessRequest {
+  readonly principal: string;
+  readonly operation: string;
+  readonly resourceType: string;
+  /** Absent asks about at least one resource of the type. */
+  readonly resourceName: string | null;
+  /** The principal's IP address. By default, that of this connection. */
+  readonly host: string | null;
+}
+
+export interface ExplainAccessResponse {
+  readonly isAllowed: boolean;
+  /** "super-user", "denying-acl", "allowing-acl", "unprotected-resource" or "no-allowing-acl". */
+  readonly reason: string;
+  /** The ACL that decided, if one did. */
+  readonly acl: AclFields | null;
+  /** One sentence for a person. */
+  readonly message: string;
+}
 
 export interface ProducerIdentity {
   readonly producerId: number;

@@ -64,6 +64,15 @@ export const millrace = $root.millrace = (() => {
             ClientMessage.prototype.acquire = null;
             ClientMessage.prototype.acknowledge = null;
             ClientMessage.prototype.leaveQueue = null;
+            ClientMessage.prototype.listUsers = null;
+            ClientMessage.prototype.createUser = null;
+            ClientMessage.prototype.setUserPassword = null;
+            ClientMessage.prototype.deleteUser = null;
+            ClientMessage.prototype.revokeTokens = null;
+            ClientMessage.prototype.createAcls = null;
+            ClientMessage.prototype.listAcls = null;
+            ClientMessage.prototype.deleteAcls = null;
+            ClientMessage.prototype.explainAccess = null;
 
             $Object.defineProperty(ClientMessage.prototype, "body", {
                 get: function () { return this.$body; },
@@ -161,6 +170,24 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.AcknowledgeRequest.encode(message.acknowledge, writer.uint32(658).fork(), _depth + 1).ldelim();
                 if (message.leaveQueue != null && $Object.hasOwnProperty.call(message, "leaveQueue"))
                     $root.millrace.v1.LeaveQueueRequest.encode(message.leaveQueue, writer.uint32(666).fork(), _depth + 1).ldelim();
+                if (message.listUsers != null && $Object.hasOwnProperty.call(message, "listUsers"))
+                    $root.millrace.v1.ListUsersRequest.encode(message.listUsers, writer.uint32(722).fork(), _depth + 1).ldelim();
+                if (message.createUser != null && $Object.hasOwnProperty.call(message, "createUser"))
+                    $root.millrace.v1.UserPasswordRequest.encode(message.createUser, writer.uint32(730).fork(), _depth + 1).ldelim();
+                if (message.setUserPassword != null && $Object.hasOwnProperty.call(message, "setUserPassword"))
+                    $root.millrace.v1.UserPasswordRequest.encode(message.setUserPassword, writer.uint32(738).fork(), _depth + 1).ldelim();
+                if (message.deleteUser != null && $Object.hasOwnProperty.call(message, "deleteUser"))
+                    $root.millrace.v1.DeleteUserRequest.encode(message.deleteUser, writer.uint32(746).fork(), _depth + 1).ldelim();
+                if (message.revokeTokens != null && $Object.hasOwnProperty.call(message, "revokeTokens"))
+                    $root.millrace.v1.RevokeTokensRequest.encode(message.revokeTokens, writer.uint32(754).fork(), _depth + 1).ldelim();
+                if (message.createAcls != null && $Object.hasOwnProperty.call(message, "createAcls"))
+                    $root.millrace.v1.CreateAclsRequest.encode(message.createAcls, writer.uint32(762).fork(), _depth + 1).ldelim();
+                if (message.listAcls != null && $Object.hasOwnProperty.call(message, "listAcls"))
+                    $root.millrace.v1.AclFields.encode(message.listAcls, writer.uint32(770).fork(), _depth + 1).ldelim();
+                if (message.deleteAcls != null && $Object.hasOwnProperty.call(message, "deleteAcls"))
+                    $root.millrace.v1.AclFields.encode(message.deleteAcls, writer.uint32(778).fork(), _depth + 1).ldelim();
+                if (message.explainAccess != null && $Object.hasOwnProperty.call(message, "explainAccess"))
+                    $root.millrace.v1.ExplainAccessRequest.encode(message.explainAccess, writer.uint32(786).fork(), _depth + 1).ldelim();
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -476,6 +503,69 @@ export const millrace = $root.millrace = (() => {
                             message.body = "leaveQueue";
                             continue;
                         }
+                    case 90: {
+                            if (wireType !== 2)
+                                break;
+                            message.listUsers = $root.millrace.v1.ListUsersRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.listUsers);
+                            message.body = "listUsers";
+                            continue;
+                        }
+                    case 91: {
+                            if (wireType !== 2)
+                                break;
+                            message.createUser = $root.millrace.v1.UserPasswordRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.createUser);
+                            message.body = "createUser";
+                            continue;
+                        }
+                    case 92: {
+                            if (wireType !== 2)
+                                break;
+                            message.setUserPassword = $root.millrace.v1.UserPasswordRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.setUserPassword);
+                            message.body = "setUserPassword";
+                            continue;
+                        }
+                    case 93: {
+                            if (wireType !== 2)
+                                break;
+                            message.deleteUser = $root.millrace.v1.DeleteUserRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.deleteUser);
+                            message.body = "deleteUser";
+                            continue;
+                        }
+                    case 94: {
+                            if (wireType !== 2)
+                                break;
+                            message.revokeTokens = $root.millrace.v1.RevokeTokensRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.revokeTokens);
+                            message.body = "revokeTokens";
+                            continue;
+                        }
+                    case 95: {
+                            if (wireType !== 2)
+                                break;
+                            message.createAcls = $root.millrace.v1.CreateAclsRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.createAcls);
+                            message.body = "createAcls";
+                            continue;
+                        }
+                    case 96: {
+                            if (wireType !== 2)
+                                break;
+                            message.listAcls = $root.millrace.v1.AclFields.decode(reader, reader.size(), $undefined, _depth + 1, message.listAcls);
+                            message.body = "listAcls";
+                            continue;
+                        }
+                    case 97: {
+                            if (wireType !== 2)
+                                break;
+                            message.deleteAcls = $root.millrace.v1.AclFields.decode(reader, reader.size(), $undefined, _depth + 1, message.deleteAcls);
+                            message.body = "deleteAcls";
+                            continue;
+                        }
+                    case 98: {
+                            if (wireType !== 2)
+                                break;
+                            message.explainAccess = $root.millrace.v1.ExplainAccessRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.explainAccess);
+                            message.body = "explainAccess";
+                            continue;
+                        }
                     }
                     reader.skipType(wireType, _depth, tag);
                     if (!reader.discardUnknown) {
@@ -551,6 +641,15 @@ export const millrace = $root.millrace = (() => {
             ServerMessage.prototype.acquire = null;
             ServerMessage.prototype.acknowledge = null;
             ServerMessage.prototype.leaveQueue = null;
+            ServerMessage.prototype.listUsers = null;
+            ServerMessage.prototype.createUser = null;
+            ServerMessage.prototype.setUserPassword = null;
+            ServerMessage.prototype.deleteUser = null;
+            ServerMessage.prototype.revokeTokens = null;
+            ServerMessage.prototype.createAcls = null;
+            ServerMessage.prototype.listAcls = null;
+            ServerMessage.prototype.deleteAcls = null;
+            ServerMessage.prototype.explainAccess = null;
 
             $Object.defineProperty(ServerMessage.prototype, "body", {
                 get: function () { return this.$body; },
@@ -660,6 +759,24 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.AcknowledgeResponse.encode(message.acknowledge, writer.uint32(658).fork(), _depth + 1).ldelim();
                 if (message.leaveQueue != null && $Object.hasOwnProperty.call(message, "leaveQueue"))
                     $root.millrace.v1.LeaveQueueResponse.encode(message.leaveQueue, writer.uint32(666).fork(), _depth + 1).ldelim();
+                if (message.listUsers != null && $Object.hasOwnProperty.call(message, "listUsers"))
+                    $root.millrace.v1.ListUsersResponse.encode(message.listUsers, writer.uint32(722).fork(), _depth + 1).ldelim();
+                if (message.createUser != null && $Object.hasOwnProperty.call(message, "createUser"))
+                    $root.millrace.v1.SecurityChangeResponse.encode(message.createUser, writer.uint32(730).fork(), _depth + 1).ldelim();
+                if (message.setUserPassword != null && $Object.hasOwnProperty.call(message, "setUserPassword"))
+                    $root.millrace.v1.SecurityChangeResponse.encode(message.setUserPassword, writer.uint32(738).fork(), _depth + 1).ldelim();
+                if (message.deleteUser != null && $Object.hasOwnProperty.call(message, "deleteUser"))
+                    $root.millrace.v1.SecurityChangeResponse.encode(message.deleteUser, writer.uint32(746).fork(), _depth + 1).ldelim();
+                if (message.revokeTokens != null && $Object.hasOwnProperty.call(message, "revokeTokens"))
+                    $root.millrace.v1.SecurityChangeResponse.encode(message.revokeTokens, writer.uint32(754).fork(), _depth + 1).ldelim();
+                if (message.createAcls != null && $Object.hasOwnProperty.call(message, "createAcls"))
+                    $root.millrace.v1.AclsResponse.encode(message.createAcls, writer.uint32(762).fork(), _depth + 1).ldelim();
+                if (message.listAcls != null && $Object.hasOwnProperty.call(message, "listAcls"))
+                    $root.millrace.v1.AclsResponse.encode(message.listAcls, writer.uint32(770).fork(), _depth + 1).ldelim();
+                if (message.deleteAcls != null && $Object.hasOwnProperty.call(message, "deleteAcls"))
+                    $root.millrace.v1.AclsResponse.encode(message.deleteAcls, writer.uint32(778).fork(), _depth + 1).ldelim();
+                if (message.explainAccess != null && $Object.hasOwnProperty.call(message, "explainAccess"))
+                    $root.millrace.v1.ExplainAccessResponse.encode(message.explainAccess, writer.uint32(786).fork(), _depth + 1).ldelim();
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -1015,6 +1132,69 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.leaveQueue = $root.millrace.v1.LeaveQueueResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.leaveQueue);
                             message.body = "leaveQueue";
+                            continue;
+                        }
+                    case 90: {
+                            if (wireType !== 2)
+                                break;
+                            message.listUsers = $root.millrace.v1.ListUsersResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.listUsers);
+                            message.body = "listUsers";
+                            continue;
+                        }
+                    case 91: {
+                            if (wireType !== 2)
+                                break;
+                            message.createUser = $root.millrace.v1.SecurityChangeResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.createUser);
+                            message.body = "createUser";
+                            continue;
+                        }
+                    case 92: {
+                            if (wireType !== 2)
+                                break;
+                            message.setUserPassword = $root.millrace.v1.SecurityChangeResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.setUserPassword);
+                            message.body = "setUserPassword";
+                            continue;
+                        }
+                    case 93: {
+                            if (wireType !== 2)
+                                break;
+                            message.deleteUser = $root.millrace.v1.SecurityChangeResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.deleteUser);
+                            message.body = "deleteUser";
+                            continue;
+                        }
+                    case 94: {
+                            if (wireType !== 2)
+                                break;
+                            message.revokeTokens = $root.millrace.v1.SecurityChangeResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.revokeTokens);
+                            message.body = "revokeTokens";
+                            continue;
+                        }
+                    case 95: {
+                            if (wireType !== 2)
+                                break;
+                            message.createAcls = $root.millrace.v1.AclsResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.createAcls);
+                            message.body = "createAcls";
+                            continue;
+                        }
+                    case 96: {
+                            if (wireType !== 2)
+                                break;
+                            message.listAcls = $root.millrace.v1.AclsResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.listAcls);
+                            message.body = "listAcls";
+                            continue;
+                        }
+                    case 97: {
+                            if (wireType !== 2)
+                                break;
+                            message.deleteAcls = $root.millrace.v1.AclsResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.deleteAcls);
+                            message.body = "deleteAcls";
+                            continue;
+                        }
+                    case 98: {
+                            if (wireType !== 2)
+                                break;
+                            message.explainAccess = $root.millrace.v1.ExplainAccessResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.explainAccess);
+                            message.body = "explainAccess";
                             continue;
                         }
                     }
@@ -13622,6 +13802,1289 @@ export const millrace = $root.millrace = (() => {
             };
 
             return LeaveQueueResponse;
+        })();
+
+        v1.ListUsersRequest = (function() {
+
+            const ListUsersRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ListUsersRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ListUsersRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ListUsersRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    reader.skipType(tag & 7, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ListUsersRequest;
+        })();
+
+        v1.ListUsersResponse = (function() {
+
+            const ListUsersResponse = function (properties) {
+                this.users = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ListUsersResponse.prototype.users = $util.emptyArray;
+
+            ListUsersResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.users != null && message.users.length)
+                    for (let i = 0; i < message.users.length; ++i)
+                        $root.millrace.v1.UserSummary.encode(message.users[i], writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ListUsersResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ListUsersResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.users && message.users.length))
+                                message.users = [];
+                            message.users.push($root.millrace.v1.UserSummary.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ListUsersResponse;
+        })();
+
+        v1.UserSummary = (function() {
+
+            const UserSummary = function (properties) {
+                this.credentials = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            UserSummary.prototype.name = "";
+            UserSummary.prototype.credentials = $util.emptyArray;
+
+            UserSummary.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.name != null && $Object.hasOwnProperty.call(message, "name") && message.name !== "")
+                    writer.uint32(10).string(message.name);
+                if (message.credentials != null && message.credentials.length)
+                    for (let i = 0; i < message.credentials.length; ++i)
+                        $root.millrace.v1.UserCredential.encode(message.credentials[i], writer.uint32(18).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            UserSummary.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.UserSummary();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.name = value;
+                            else
+                                delete message.name;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.credentials && message.credentials.length))
+                                message.credentials = [];
+                            message.credentials.push($root.millrace.v1.UserCredential.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return UserSummary;
+        })();
+
+        v1.UserCredential = (function() {
+
+            const UserCredential = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            UserCredential.prototype.mechanism = "";
+            UserCredential.prototype.iterations = 0;
+
+            UserCredential.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.mechanism != null && $Object.hasOwnProperty.call(message, "mechanism") && message.mechanism !== "")
+                    writer.uint32(10).string(message.mechanism);
+                if (message.iterations != null && $Object.hasOwnProperty.call(message, "iterations") && message.iterations !== 0)
+                    writer.uint32(16).uint32(message.iterations);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            UserCredential.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.UserCredential();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.mechanism = value;
+                            else
+                                delete message.mechanism;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.iterations = value;
+                            else
+                                delete message.iterations;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return UserCredential;
+        })();
+
+        v1.UserPasswordRequest = (function() {
+
+            const UserPasswordRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            UserPasswordRequest.prototype.name = "";
+            UserPasswordRequest.prototype.password = "";
+
+            UserPasswordRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.name != null && $Object.hasOwnProperty.call(message, "name") && message.name !== "")
+                    writer.uint32(10).string(message.name);
+                if (message.password != null && $Object.hasOwnProperty.call(message, "password") && message.password !== "")
+                    writer.uint32(18).string(message.password);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            UserPasswordRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.UserPasswordRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.name = value;
+                            else
+                                delete message.name;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.password = value;
+                            else
+                                delete message.password;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return UserPasswordRequest;
+        })();
+
+        v1.DeleteUserRequest = (function() {
+
+            const DeleteUserRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            DeleteUserRequest.prototype.name = "";
+
+            DeleteUserRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.name != null && $Object.hasOwnProperty.call(message, "name") && message.name !== "")
+                    writer.uint32(10).string(message.name);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            DeleteUserRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.DeleteUserRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.name = value;
+                            else
+                                delete message.name;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return DeleteUserRequest;
+        })();
+
+        v1.RevokeTokensRequest = (function() {
+
+            const RevokeTokensRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            RevokeTokensRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            RevokeTokensRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.RevokeTokensRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    reader.skipType(tag & 7, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return RevokeTokensRequest;
+        })();
+
+        v1.SecurityChangeResponse = (function() {
+
+            const SecurityChangeResponse = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            SecurityChangeResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            SecurityChangeResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.SecurityChangeResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    reader.skipType(tag & 7, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return SecurityChangeResponse;
+        })();
+
+        v1.AclFields = (function() {
+
+            const AclFields = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            AclFields.prototype.resourceType = null;
+            AclFields.prototype.patternType = null;
+            AclFields.prototype.resourceName = null;
+            AclFields.prototype.principal = null;
+            AclFields.prototype.host = null;
+            AclFields.prototype.operation = null;
+            AclFields.prototype.permission = null;
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(AclFields.prototype, "_resourceType", {
+                get: function () { return this.$_resourceType; },
+                set: function (member) {
+                    if (this.$_resourceType !== $undefined && this.$_resourceType !== member)
+                        delete this[this.$_resourceType];
+                    this.$_resourceType = member;
+                }
+            });
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(AclFields.prototype, "_patternType", {
+                get: function () { return this.$_patternType; },
+                set: function (member) {
+                    if (this.$_patternType !== $undefined && this.$_patternType !== member)
+                        delete this[this.$_patternType];
+                    this.$_patternType = member;
+                }
+            });
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(AclFields.prototype, "_resourceName", {
+                get: function () { return this.$_resourceName; },
+                set: function (member) {
+                    if (this.$_resourceName !== $undefined && this.$_resourceName !== member)
+                        delete this[this.$_resourceName];
+                    this.$_resourceName = member;
+                }
+            });
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(AclFields.prototype, "_principal", {
+                get: function () { return this.$_principal; },
+                set: function (member) {
+                    if (this.$_principal !== $undefined && this.$_principal !== member)
+                        delete this[this.$_principal];
+                    this.$_principal = member;
+                }
+            });
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(AclFields.prototype, "_host", {
+                get: function () { return this.$_host; },
+                set: function (member) {
+                    if (this.$_host !== $undefined && this.$_host !== member)
+                        delete this[this.$_host];
+                    this.$_host = member;
+                }
+            });
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(AclFields.prototype, "_operation", {
+                get: function () { return this.$_operation; },
+                set: function (member) {
+                    if (this.$_operation !== $undefined && this.$_operation !== member)
+                        delete this[this.$_operation];
+                    this.$_operation = member;
+                }
+            });
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(AclFields.prototype, "_permission", {
+                get: function () { return this.$_permission; },
+                set: function (member) {
+                    if (this.$_permission !== $undefined && this.$_permission !== member)
+                        delete this[this.$_permission];
+                    this.$_permission = member;
+                }
+            });
+
+            AclFields.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.resourceType != null && $Object.hasOwnProperty.call(message, "resourceType"))
+                    writer.uint32(10).string(message.resourceType);
+                if (message.patternType != null && $Object.hasOwnProperty.call(message, "patternType"))
+                    writer.uint32(18).string(message.patternType);
+                if (message.resourceName != null && $Object.hasOwnProperty.call(message, "resourceName"))
+                    writer.uint32(26).string(message.resourceName);
+                if (message.principal != null && $Object.hasOwnProperty.call(message, "principal"))
+                    writer.uint32(34).string(message.principal);
+                if (message.host != null && $Object.hasOwnProperty.call(message, "host"))
+                    writer.uint32(42).string(message.host);
+                if (message.operation != null && $Object.hasOwnProperty.call(message, "operation"))
+                    writer.uint32(50).string(message.operation);
+                if (message.permission != null && $Object.hasOwnProperty.call(message, "permission"))
+                    writer.uint32(58).string(message.permission);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            AclFields.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.AclFields();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            message.resourceType = reader.stringVerify();
+                            message._resourceType = "resourceType";
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            message.patternType = reader.stringVerify();
+                            message._patternType = "patternType";
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 2)
+                                break;
+                            message.resourceName = reader.stringVerify();
+                            message._resourceName = "resourceName";
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 2)
+                                break;
+                            message.principal = reader.stringVerify();
+                            message._principal = "principal";
+                            continue;
+                        }
+                    case 5: {
+                            if (wireType !== 2)
+                                break;
+                            message.host = reader.stringVerify();
+                            message._host = "host";
+                            continue;
+                        }
+                    case 6: {
+                            if (wireType !== 2)
+                                break;
+                            message.operation = reader.stringVerify();
+                            message._operation = "operation";
+                            continue;
+                        }
+                    case 7: {
+                            if (wireType !== 2)
+                                break;
+                            message.permission = reader.stringVerify();
+                            message._permission = "permission";
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return AclFields;
+        })();
+
+        v1.CreateAclsRequest = (function() {
+
+            const CreateAclsRequest = function (properties) {
+                this.acls = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            CreateAclsRequest.prototype.acls = $util.emptyArray;
+
+            CreateAclsRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.acls != null && message.acls.length)
+                    for (let i = 0; i < message.acls.length; ++i)
+                        $root.millrace.v1.AclFields.encode(message.acls[i], writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            CreateAclsRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.CreateAclsRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.acls && message.acls.length))
+                                message.acls = [];
+                            message.acls.push($root.millrace.v1.AclFields.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return CreateAclsRequest;
+        })();
+
+        v1.AclsResponse = (function() {
+
+            const AclsResponse = function (properties) {
+                this.acls = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            AclsResponse.prototype.acls = $util.emptyArray;
+
+            AclsResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.acls != null && message.acls.length)
+                    for (let i = 0; i < message.acls.length; ++i)
+                        $root.millrace.v1.AclFields.encode(message.acls[i], writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            AclsResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.AclsResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.acls && message.acls.length))
+                                message.acls = [];
+                            message.acls.push($root.millrace.v1.AclFields.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return AclsResponse;
+        })();
+
+        v1.ExplainAccessRequest = (function() {
+
+            const ExplainAccessRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ExplainAccessRequest.prototype.principal = "";
+            ExplainAccessRequest.prototype.operation = "";
+            ExplainAccessRequest.prototype.resourceType = "";
+            ExplainAccessRequest.prototype.resourceName = null;
+            ExplainAccessRequest.prototype.host = null;
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(ExplainAccessRequest.prototype, "_resourceName", {
+                get: function () { return this.$_resourceName; },
+                set: function (member) {
+                    if (this.$_resourceName !== $undefined && this.$_resourceName !== member)
+                        delete this[this.$_resourceName];
+                    this.$_resourceName = member;
+                }
+            });
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(ExplainAccessRequest.prototype, "_host", {
+                get: function () { return this.$_host; },
+                set: function (member) {
+                    if (this.$_host !== $undefined && this.$_host !== member)
+                        delete this[this.$_host];
+                    this.$_host = member;
+                }
+            });
+
+            ExplainAccessRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.principal != null && $Object.hasOwnProperty.call(message, "principal") && message.principal !== "")
+                    writer.uint32(10).string(message.principal);
+                if (message.operation != null && $Object.hasOwnProperty.call(message, "operation") && message.operation !== "")
+                    writer.uint32(18).string(message.operation);
+                if (message.resourceType != null && $Object.hasOwnProperty.call(message, "resourceType") && message.resourceType !== "")
+                    writer.uint32(26).string(message.resourceType);
+                if (message.resourceName != null && $Object.hasOwnProperty.call(message, "resourceName"))
+                    writer.uint32(34).string(message.resourceName);
+                if (message.host != null && $Object.hasOwnProperty.call(message, "host"))
+                    writer.uint32(42).string(message.host);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ExplainAccessRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ExplainAccessRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.principal = value;
+                            else
+                                delete message.principal;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.operation = value;
+                            else
+                                delete message.operation;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.resourceType = value;
+                            else
+                                delete message.resourceType;
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 2)
+                                break;
+                            message.resourceName = reader.stringVerify();
+                            message._resourceName = "resourceName";
+                            continue;
+                        }
+                    case 5: {
+                            if (wireType !== 2)
+                                break;
+                            message.host = reader.stringVerify();
+                            message._host = "host";
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ExplainAccessRequest;
+        })();
+
+        v1.ExplainAccessResponse = (function() {
+
+            const ExplainAccessResponse = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ExplainAccessResponse.prototype.isAllowed = false;
+            ExplainAccessResponse.prototype.reason = "";
+            ExplainAccessResponse.prototype.acl = null;
+            ExplainAccessResponse.prototype.message = "";
+
+            ExplainAccessResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.isAllowed != null && $Object.hasOwnProperty.call(message, "isAllowed") && message.isAllowed !== false)
+                    writer.uint32(8).bool(message.isAllowed);
+                if (message.reason != null && $Object.hasOwnProperty.call(message, "reason") && message.reason !== "")
+                    writer.uint32(18).string(message.reason);
+                if (message.acl != null && $Object.hasOwnProperty.call(message, "acl"))
+                    $root.millrace.v1.AclFields.encode(message.acl, writer.uint32(26).fork(), _depth + 1).ldelim();
+                if (message.message != null && $Object.hasOwnProperty.call(message, "message") && message.message !== "")
+                    writer.uint32(34).string(message.message);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ExplainAccessResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ExplainAccessResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.isAllowed = value;
+                            else
+                                delete message.isAllowed;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.reason = value;
+                            else
+                                delete message.reason;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 2)
+                                break;
+                            message.acl = $root.millrace.v1.AclFields.decode(reader, reader.size(), $undefined, _depth + 1, message.acl);
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.message = value;
+                            else
+                                delete message.message;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ExplainAccessResponse;
         })();
 
         v1.ProducerIdentity = (function() {
