@@ -40,9 +40,16 @@ const withoutNode = ['init', 'certificate renew', 'log append', 'log dump', 'log
 /**
  * Commands tested elsewhere. `start` does not exit, and the README test runs it. `bench` takes minutes and compiles its
  * clients. `bench save-baseline` writes into the source tree, so bench/report/subcommands.test.ts runs it with another
- * destination. `tune` measures for half a minute, so it is in help-examples.long.test.ts.
+ * destination. `tune` measures for half a minute, so it is in help-examples.long.test.ts. security.test.ts runs
+ * the commands that need a secured node.
  */
-const elsewhere = ['start', 'tune', 'bench', 'bench save-baseline'];
+const elsewhere = [
+  'start',
+  'tune',
+  'bench',
+  'bench save-baseline',
+  ...registry.map(({ commandName }) => commandName).filter((name) => /^(user|acl|token) /.test(name)),
+];
 /** Results of an earlier benchmark run. */
 const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json', import.meta.url));
 

@@ -65,7 +65,7 @@ describe.each([
   /** Everything that a request of the cases could change, as the super user sees it. */
   function state(): Promise<readonly unknown[]> {
     const own = resources.flatMap(({ topic, group }) => [`topics/${topic.name}`, `groups/${group}`]);
-    const paths = ['topics', 'groups', 'transactions?idle=true', 'node/log-level', ...own];
+    const paths = ['topics', 'groups', 'transactions?idle=true', 'node/log-level', 'users', ...own];
     return Promise.all(paths.map((path) => rest(node.url, adminToken, `GET /api/v1/${path}`)));
   }
 
@@ -127,8 +127,9 @@ describe.each([
 
   test('a client with exactly the permissions of a request is served', async () => {
     const before = await state();
-    // Listing connections takes a second.
-    for (const each of cases.filter(({ request }) => request !== 'GET /api/v1/connections')) {
+    // Listing connections takes a second. Revoking tokens would end this test's logins, so administration.test.ts does that.
+    const skipped = ['GET /api/v1/connections', 'revokeTokens', 'DELETE /api/v1/tokens'];
+    for (const each of cases.filter((candidate) => !skipped.includes(titleOf(candidate)))) {
       await setAcls(admin, each.needs);
       const response = await send(alice, each);
       expect(denialsIn(response), titleOf(each)).toEqual([]);

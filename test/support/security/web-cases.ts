@@ -87,6 +87,15 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
       read,
     ),
     needing({ leaveQueue: worker }, onGroup(shareGroup, 'read')),
+    needing({ listUsers: {} }, onCluster('describe')),
+    needing({ createUser: { name: 'carol', password: 'first' } }, onCluster('alter')),
+    needing({ setUserPassword: { name: 'carol', password: 'second' } }, onCluster('alter')),
+    needing({ deleteUser: { name: 'carol' } }, onCluster('alter')),
+    needing({ revokeTokens: {} }, onCluster('alter')),
+    needing({ createAcls: { acls: [read] } }, onCluster('alter')),
+    needing({ listAcls: {} }, onCluster('describe')),
+    needing({ deleteAcls: read }, onCluster('alter')),
+    needing({ explainAccess: read }, onCluster('describe')),
   ];
 }
 
@@ -131,5 +140,14 @@ export function httpCases(resources: Resources): readonly WebCase[] {
     listing(`GET /api/v1/groups/${group}`, topic, onGroup(group, 'describe'), describe),
     posting(`POST /api/v1/groups/${group}/reset`, { to: 'latest', topics: [{ topic }] }, onGroup(group, 'read'), read),
     needing(`DELETE /api/v1/groups/${doomedGroup}`, onGroup(doomedGroup, 'delete')),
+    needing('GET /api/v1/users', onCluster('describe')),
+    posting('POST /api/v1/users', { name: 'dave', password: 'first' }, onCluster('alter')),
+    posting('PUT /api/v1/users/dave/password', { password: 'second' }, onCluster('alter')),
+    needing('DELETE /api/v1/users/dave', onCluster('alter')),
+    needing('DELETE /api/v1/tokens', onCluster('alter')),
+    needing('GET /api/v1/acls', onCluster('describe')),
+    posting('POST /api/v1/acls', { acls: [read] }, onCluster('alter')),
+    needing('DELETE /api/v1/acls?resourceType=topic', onCluster('alter')),
+    needing('GET /api/v1/acls/explain?principal=User:bob&operation=read&resourceType=topic', onCluster('describe')),
   ];
 }

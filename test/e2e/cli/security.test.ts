@@ -1,0 +1,140 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
+import { registry } from '../../../ts/cli/registry.js';
+import { runCommand, waitForOutput } from '../../support/cli/command.js';
+import { root } from '../../support/cli/command-wrapper.js';
+import { reserveHost } from '../../support/cluster-process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll } from '../../support/node-process.mjs';
+import { adminOf, initSecure, millrace, startInitialized } from '../../support/security/init.js';
+
+// The user, acl and token commands and the login options, on a node from `millrace init --secure`. The tests run in order.
+
+let directory: string;
+let variables: Readonly<Record<string, string>>;
+
+const run = (line: string) => millrace(...line.split(' '));
+
+function fileWith(name: string, content: string): string {
+  writeFileSync(join(directory, name), content);
+  return join(directory, name);
+}
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+afterAll(() => void vi.unstubAllEnvs());
+beforeAll(async () => {
+  directory = await newDirectory();
+  const [node, host] = [join(directory, 'node'), await reserveHost()];
+  await initSecure(node, '--host', host, '--kafka-port', '19492', '--gateway-port', '19480');
+  variables = { BOOTSTRAP: `https://${host}:19480`, SSL_CA: join(node, 'ca.pem'), USER: 'admin', PASSWORD: adminOf(node).secret };
+  // The node starts with the variables of admin.env too.
+  useAdminVariables();
+  await startInitialized(node, '--kafka', `SASL_SSL://${host}:19492`, '--gateway', `https://${host}:19480`);
+  await run('topic create orders');
+});
+beforeEach(useAdminVariables);
+
+function useAdminVariables(): void {
+  vi.unstubAllEnvs();
+  for (const [name, value] of Object.entries(variables)) vi.stubEnv(`MILLRACE_${name}`, value);
+}
+
+test('the example in the --help of each user, acl and token command runs successfully', async () => {
+  const file = fileWith('alice.password', 'secret\n');
+  const entries = registry.filter(({ commandName }) => /^(user|acl|token) /.test(commandName));
+  expect(entries).toHaveLength(10);
+  for (const { load } of entries) {
+    const { example } = (await load()).command;
+    expect(await run(example.replace('millrace ', '').replace('alice.password', file))).not.toBe('');
+  }
+  expect(await run('user list --tsv')).toBe('admin\tSCRAM-SHA-256,SCRAM-SHA-512\n');
+  expect(await run('acl list --tsv')).toBe('User:alice\tallow\tread\tgroup\tliteral\tshipping\t*\n');
+});
+
+test('a user whose password came from stdin can do exactly what its ACLs allow', async () => {
+  expect(await runCommand(['user', 'create', 'bob'], ' pass: word \n')).toMatchObject({ status: 0, stderr: '' });
+  const bob = `--user bob --password-file ${fileWith('bob', ' pass: word ')}`;
+  await run('acl create --principal bob --operation Write --topic ord --pattern prefixed');
+  expect(await runCommand(`produce orders ${bob}`.split(' '), 'one\n')).toMatchObject({ status: 0 });
+  for (const command of ['table orders', 'user list', 'cluster log-level'])
+    await expect(run(`${command} ${bob}`)).rejects.toThrow(/not authorized.*millrace acl explain/);
+  await expect(run('acl explain --principal bob --operation write --operation read --topic orders')).rejects.toThrow(
+    /^allowed: .* on prefixed topic ord\.\ndenied: .* because no ACL allows it\.\n$/,
+  );
+});
+
+test('acl list includes the prefixes that cover a name, but acl delete removes only what is named', async () => {
+  expect(await run('acl list --topic orders --tsv')).toBe('User:bob\tallow\twrite\ttopic\tprefixed\tord\t*\n');
+  await expect(run('acl delete --topic orders')).rejects.toThrow('no ACL matches');
+  await expect(run('acl delete --operation write')).rejects.toThrow('select the ACLs');
+  expect(await run('acl delete --principal bob --dry-run')).toContain('would delete 1 ACL');
+  expect(await run('acl delete --topic ord --pattern prefixed')).toContain('deleted 1 ACL');
+  expect(await run('acl list --principal bob --json')).toBe('[]\n');
+});
+
+test('a token from a file or the environment is used instead of the user, and limits it', async () => {
+  const token = await run('token create --read-topic orders');
+  await expect(run(`user list --token-file ${fileWith('token', token)}`)).rejects.toThrow('not authorized');
+  vi.stubEnv('MILLRACE_TOKEN', token);
+  expect(await run('topic list')).toContain('orders');
+  await expect(run('cluster log-level')).rejects.toThrow('not authorized');
+  expect(await run('cluster log-level --user admin')).toMatch(/^\w+\n$/);
+});
+
+test('missing and wrong credentials say what to do, without showing a secret', async () => {
+  await expect(run('topic list --user bob')).rejects.toThrow('no password for bob');
+  await expect(run('topic list --password-file hunter2')).rejects.toThrow(
+    /^millrace: cannot read the file of --password-file \(ENOENT\)\n$/,
+  );
+  await expect(run('user delete admin')).rejects.toThrow('delete it as another user');
+  for (const [name, value] of [
+    ['MILLRACE_PASSWORD', 'hunter2'],
+    ['MILLRACE_USER', ''],
+  ] as const) {
+    vi.stubEnv(name, value);
+    for (const command of ['topic list', 'cluster log-level'])
+      await expect(run(command)).rejects.toThrow(/^(?!.*hunter2).*log in with --user/);
+  }
+});
+
+test('a web server that is not a gateway gets no credentials', async () => {
+  const seen: unknown[] = [];
+  const server = createServer(({ headers }, response) => {
+    seen.push(headers.authorization);
+    response.writeHead(401).end();
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const { port } = server.address() as AddressInfo;
+  await expect(run(`topic list --bootstrap http://127.0.0.1:${port}`)).rejects.toThrow('not a Millrace gateway');
+  server.close();
+  expect(seen).toEqual([undefined]);
+});
+
+test('on a terminal, both passwords are asked for and not echoed', async () => {
+  // util-linux's script runs the command on a pseudo-terminal.
+  const line = `"${process.execPath}" "${join(root, 'dist/cli/main.js')}" user set-password bob`;
+  const child = spawn('script', ['-qec', line, '/dev/null'], { env: { ...process.env, MILLRACE_PASSWORD: '' } });
+  let shown = '';
+  child.stdout.on('data', (chunk) => {
+    shown += chunk;
+  });
+  const closed = once(child, 'close');
+  const answers = [
+    [/Password for admin/, variables['PASSWORD']],
+    [/New password/, 'typed'],
+    [/Repeat/, 'typed'],
+  ] as const;
+  for (const [question, answer] of answers) {
+    await waitForOutput(child.stdout, question);
+    child.stdin.write(`${answer}\r`);
+  }
+  expect(await closed).toEqual([0, null]);
+  expect(shown).toBe('Password for admin: \r\nNew password for bob: \r\nRepeat it: \r\nchanged the password of bob\r\n');
+  expect(await run(`topic list --json --user bob --password-file ${fileWith('bob', 'typed')}`)).toBe('[]\n');
+});
