@@ -85,3 +85,42 @@ test('a token can be used to log in, and the login page returns when it expires'
   await page.getByRole('heading', { name: 'Not authorized' }).waitFor();
   await page.getByText('Your session has ended').waitFor();
 });
+
+test('users and ACLs that are created and deleted in the console take effect', async () => {
+  const page = await openLogin();
+  await submitLogin(page, 'admin');
+  const dialog = page.getByRole('dialog');
+  const submit = async (name: string) => {
+    await dialog.getByRole('button', { name, exact: true }).click();
+    await dialog.waitFor({ state: 'detached' });
+  };
+  const statusOfWrite = async () =>
+    (await rest(node.url, userAuth('carol'), 'POST /api/v1/topics/shop.orders/records', { records: [{ value: 'a' }] })).status;
+  await rest(node.url, userAuth('admin'), 'POST /api/v1/topics', { name: 'shop.orders' });
+  await page.getByRole('link', { name: 'Users' }).click();
+  await page.getByRole('button', { name: 'Create user' }).click();
+  await dialog.getByLabel('Name').fill('carol');
+  await dialog.getByLabel('Password').fill(password);
+  await submit('Create');
+  expect(await statusOfWrite()).toBe(403);
+
+  await page.getByRole('link', { name: 'ACLs' }).click();
+  for (const operation of ['read', 'write']) {
+    await page.getByRole('button', { name: 'Create ACL' }).click();
+    await dialog.getByLabel('Principal').fill('carol');
+    await dialog.getByLabel('Operation').selectOption(operation);
+    await dialog.getByLabel('Resource name').fill('shop.');
+    await dialog.getByLabel('Pattern').selectOption('prefixed');
+    await submit('Create');
+  }
+  expect(await statusOfWrite()).toBe(200);
+  await page.getByRole('button', { name: 'Delete allow User:carol write on topics starting with shop.' }).click();
+  await submit('Delete');
+  expect(await statusOfWrite()).toBe(403);
+  expect(await page.getByRole('cell', { name: 'User:carol', exact: true }).count()).toBe(1);
+
+  await page.getByRole('link', { name: 'Users' }).click();
+  await page.getByRole('button', { name: 'Delete carol' }).click();
+  await submit('Delete');
+  expect(await statusOfWrite()).toBe(401);
+});
