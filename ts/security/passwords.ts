@@ -26,6 +26,8 @@ export interface ScramExchange {
 
 const malformed = invalid('malformed SCRAM message');
 
+const isWellFormed = (name: string, password: string) => (passwordError(password) ?? principalNameError(name)) === undefined;
+
 /**
  * Checks passwords and SCRAM proofs against the stored users. A user that does not exist gets a decoy credential and goes
  * through the same steps, so the responses do not show which names exist.
@@ -37,6 +39,8 @@ export class Passwords {
   /** A keyed hash of each user's verified password. It spares PBKDF2 when clients reconnect, or log in with every request. */
   readonly #verified = new Map<string, Buffer>();
   readonly #verifiedKey = randomBytes(32);
+  /** The number of attempts in the hashing queue, by network and name. */
+  readonly #queuedCounts = new Map<string, number>();
 
   constructor(security: SecurityView, limiter: FailureLimiter, hashing: FairQueue) {
     this.#security = security;
@@ -47,18 +51,36 @@ export class Passwords {
     });
   }
 
+  /**
+   * A right password that is remembered succeeds at once, but a wrong one is counted only after its turn in the queue. A client
+   * could try thousands meanwhile. So an attempt waits while an earlier one for its name and network does, and one that missed
+   * the remembered password is counted even if the queue drops it.
+   */
   async check(host: string, name: string, password: string): Promise<Attempt<Login>> {
-    const known = this.#checkWithoutHashing(host, name, password);
+    if (!this.#limiter.admits(host, name)) return this.#throttled(name);
+    const network = networkOf(host);
+    const key = `${network} ${name}`;
+    const isFirst = !this.#queuedCounts.has(key);
+    const known = isFirst || !isWellFormed(name, password) ? this.#checkWithoutHashing(host, name, password) : undefined;
     if (known !== undefined) return known;
+    const hasMissed = isFirst && this.#verified.has(name);
     // The tasks that run while this one waits may reach the limit, or verify the same password.
     const task = async () => this.#checkWithoutHashing(host, name, password) ?? this.#checkByHashing(host, name, password);
-    return (await this.#hashing.run(networkOf(host), task)) ?? queueIsFull;
+    this.#countQueued(key, 1);
+    const attempt = await this.#hashing.run(network, task).finally(() => this.#countQueued(key, -1));
+    if (attempt === undefined && hasMissed) this.#limiter.recordFailure(host, name);
+    return attempt ?? queueIsFull;
+  }
+
+  #countQueued(key: string, step: number): void {
+    const count = (this.#queuedCounts.get(key) ?? 0) + step;
+    if (count === 0) this.#queuedCounts.delete(key);
+    else this.#queuedCounts.set(key, count);
   }
 
   #checkWithoutHashing(host: string, name: string, password: string): Attempt<Login> | undefined {
     if (!this.#limiter.admits(host, name)) return this.#throttled(name);
-    if ((passwordError(password) ?? principalNameError(name)) !== undefined)
-      return this.#conclude(this.#passwordClaim(host, name), 'password', false);
+    if (!isWellFormed(name, password)) return this.#conclude(this.#passwordClaim(host, name), 'password', false);
     const [verified, digest] = [this.#verified.get(name), this.#digest(password)];
     if (verified === undefined || !timingSafeEqual(verified, digest)) return undefined;
     return this.#conclude(this.#passwordClaim(host, name), 'password', true);

@@ -132,6 +132,23 @@ test('a flood of passwords from one address is cut off, and another address goes
   expect(order.filter((error) => error !== 'overloaded').indexOf(undefined)).toBe(2);
 });
 
+test('a burst of guesses cannot be tried against a remembered password before the first failure is counted', async () => {
+  const { authenticator } = await LoginFixture.withAlice({ failuresPerMinuteMax: 5 });
+  valueIn(await authenticator.password({ ...client, host: '10.0.0.2' }, 'alice', 'secret'));
+  const guesses = [...Array.from({ length: 100 }, (_, index) => `guess-${index}`), 'secret'];
+  const results = await Promise.all(guesses.map((guess) => authenticator.password(client, 'alice', guess)));
+  expect(results.map(errorIn).at(-1)).toBe('too-many-logins');
+});
+
+test('a guess at a remembered password counts as a failure even if the full queue drops it', async () => {
+  const { authenticator } = await LoginFixture.withAlice({ failuresPerMinuteMax: 1 });
+  valueIn(await authenticator.password({ ...client, host: '10.0.0.2' }, 'alice', 'secret'));
+  const flood = Array.from({ length: 600 }, (_, index) => authenticator.password(client, `user-${index}`, 'x'));
+  expect(errorIn(await authenticator.password(client, 'alice', 'guess'))).toBe('overloaded');
+  expect(errorIn(await authenticator.password(client, 'alice', 'secret'))).toBe('too-many-logins');
+  await Promise.all(flood);
+});
+
 test('a verified password is remembered only for its user, and only until it changes', async () => {
   const { authenticator, users } = await LoginFixture.withAlice();
   valueIn(await users.create(admin, 'bob', 'other'));
