@@ -118,7 +118,6 @@ test('kafka-metadata-quorum shows a quorum of one, and there is nothing to elect
 test.each([
   ['kafka-delegation-tokens', ['--describe', '--command-config', '/dev/null'], 'DESCRIBE_DELEGATION_TOKEN'],
   ['kafka-features', ['upgrade', '--release-version', '4.2'], 'UPDATE_FEATURES'],
-  ['kafka-configs', ['--describe', '--entity-type', 'users'], 'DESCRIBE_CLIENT_QUOTAS'],
 ] as const)('%s reports that the node does not support its API', async (tool, args, api) => {
   expect(await tools.expectFailure(tool, args)).toContain(`does not support ${api}`);
 });

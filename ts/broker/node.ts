@@ -84,6 +84,7 @@ const commandsThatCreateFiles: ReadonlySet<CommandName> = new Set<CommandName>([
   'createTopic',
   'createOffsetsTopic',
   'createTransactionsTopic',
+  'createAuditTopic',
   'addPartitions',
 ]);
 

@@ -38,6 +38,7 @@ export function singleNodeOptions(node: SingleNode): ControlPlaneOptions {
       defaults: { partitions, replicationFactor: 1, partitionsMax: 1000 },
       offsetsTopic,
       transactionsTopic: { configs: {} },
+      auditTopic: { configs: {} },
       groupSettings: defaultGroupConfigSettings,
     },
   };

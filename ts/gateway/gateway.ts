@@ -24,6 +24,8 @@ import type { ShareHost } from '../model/share-records.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
 import { withLeases } from '../ring/link/held.js';
 import { MemoryBudget } from '../ring/memory-budget.js';
+import { auditAppender } from './audit/audit-topic.js';
+import { AuditWriter } from './audit/audit-writer.js';
 import { createAuthorization } from './authorization/authorization.js';
 import { type Deadline, Deadlines } from './deadlines.js';
 import { Admission } from './http/admission.js';
@@ -47,10 +49,12 @@ import { Groups } from './operations/groups.js';
 import { MissingTopics } from './operations/missing-topics.js';
 import type { Operations } from './operations/operations.js';
 import { Produce } from './operations/produce.js';
+import { Quotas } from './operations/quotas.js';
 import { Transactions } from './operations/transactions.js';
 import { VerificationQueues } from './operations/verification-queues.js';
 import { ProxyClient, type ProxyClientPorts } from './proxy/client.js';
 import { ProxyServer } from './proxy/server.js';
+import { QuotaEnforcer } from './quotas/quota-enforcer.js';
 import { type RoutedPartition, Routing } from './routing.js';
 import type { GatewaySettings } from './settings.js';
 import { ShardCalls } from './shard-calls.js';
@@ -63,6 +67,7 @@ import { Tails } from './tails.js';
 import { TrafficSampler } from './traffic.js';
 import { Connection, type ConnectionPorts, type Socket } from './websocket/connection.js';
 import type { WebSocketListener, WebSocketListenerPorts } from './websocket/listener.js';
+import { Budget } from './websocket/message-assembler.js';
 import { delegatedSizeMin, NativeWebSocketServer, type WebSocketSockets } from './websocket/native/server.js';
 import { ResponseBatcher } from './websocket/response-batcher.js';
 import { type ServerOptions, UwsServer } from './websocket/server.js';
@@ -79,7 +84,7 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly log: DebugLog;
-  /** If absent, security events are discarded. */
+  /** Receives the security events if there is no audit topic. By default they are discarded. */
   readonly audit?: AuditLog;
   readonly cluster: ClusterWatch;
   readonly node: NodeView;
@@ -106,7 +111,10 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
 }
 
 const sweepMs = 1_000;
-/** How long a drain waits for group members to leave. The partitions of the others are held until their session timeout. */
+/**
+ * How long a drain waits for group members to leave and for audit events to be stored. The partitions of the other members are
+ * held until their session timeout.
+ */
 const membersDrainMs = 1_000;
 /** Maximum bytes of batches in one Kafka Fetch response. */
 export const fetchResponseSizeMax = 8 << 20;
@@ -154,6 +162,7 @@ export class Gateway implements Deadline {
   readonly kafkaServer: KafkaServer | undefined;
   readonly #traffic: TrafficSampler;
   readonly #metricsSampler: MetricsSampler;
+  #auditWriter: AuditWriter | undefined;
   #isDraining = false;
   #isClosed = false;
 
@@ -214,6 +223,8 @@ export class Gateway implements Deadline {
     this.#connectionPorts = {
       operations,
       grants: this.kafkaServer?.fastPath?.grants,
+      allowanceOf: (number) => this.kafkaServer?.fastPath?.allowanceOf({ protocol: 'websocket', number }),
+      heldMessages: new Budget(settings.waitingSizeMax),
       subscriptions: this.#subscriptions,
       members: new Members(
         { groupRouting: operations.groupRouting, deadlines: this.#deadlines, clock },
@@ -254,6 +265,9 @@ export class Gateway implements Deadline {
       connectionsCount: () => this.#connections.size,
     });
     ports.cluster.onChange((changed) => this.#onViewChanged(changed));
+    operations.quotaEnforcer.onChange(() => {
+      for (const connection of [...this.#connections]) connection.onQuotasChanged();
+    });
   }
 
   /** Ends what went to former leaders first, so that it continues on the new ones before anything newer starts. */
@@ -305,7 +319,8 @@ export class Gateway implements Deadline {
     const startedMs = clock.monotonicMs();
     const mustWait = (waitedMs: number) =>
       waitedMs < options.waitMs &&
-      (this.#hasRequestsInFlight() || (waitedMs < membersDrainMs && this.#connectionPorts.members.count > 0));
+      (this.#hasRequestsInFlight() ||
+        (waitedMs < membersDrainMs && (this.#connectionPorts.members.count > 0 || this.#auditWriter?.isBusy === true)));
     while (mustWait(clock.monotonicMs() - startedMs)) await new Promise<void>((resolve) => void clock.after(5, resolve));
     return !this.#hasRequestsInFlight();
   }
@@ -321,6 +336,7 @@ export class Gateway implements Deadline {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#auditWriter?.close();
     this.sharePartitions.close();
     for (const connection of [...this.#connections]) connection.closeForRestart();
     this.#listener.close();
@@ -408,10 +424,19 @@ export class Gateway implements Deadline {
     const groupRouting = new GroupRouting(leaders, groups);
     const hosts = [...this.#ports.shareHosts];
     hosts[this.#ports.gateway] = this.sharePartitions;
-    const { audit = noAuditLog, cluster, log } = this.#ports;
-    const authorizationPorts = { security: cluster.view.security, commands, audit, log, countDenied: this.#metrics.denied };
+    const { cluster, log, gateway } = this.#ports;
+    if (this.#settings.hasAuditTopic) {
+      const append = auditAppender({ routing, commands, produce, clock });
+      const { nodeId } = cluster.view;
+      this.#auditWriter = new AuditWriter({ nodeId, gateway, batchSizeMax, clock, log, count: this.#metrics.audit, append });
+    }
+    const audit = this.#auditWriter ?? this.#ports.audit ?? noAuditLog;
+    const { security } = cluster.view;
+    const authorizationPorts = { security, commands, audit, log, countDenied: this.#metrics.denied };
     return {
       ...createAuthorization(this.#settings.authorization, authorizationPorts),
+      quotas: new Quotas(security, commands),
+      quotaEnforcer: new QuotaEnforcer(this.#settings.quotas, { security, clock, count: this.#metrics.quotas }),
       routing,
       leaders,
       commands,
@@ -459,7 +484,8 @@ export class Gateway implements Deadline {
     const { cluster } = this.#ports;
     const { batchSizeMax } = limits;
     const countRejected = this.#metrics.produce.rejected;
-    const fastPathPorts = { cluster, authorizer: operations.authorizer, wake: kafka.wake, batchSizeMax, countRejected };
+    const { authorizer, quotaEnforcer } = operations;
+    const fastPathPorts = { cluster, authorizer, quotaEnforcer, wake: kafka.wake, batchSizeMax, countRejected };
     const fastPath = kafka.fastPath && new KafkaFastPath({ ...kafka.fastPath, ...fastPathPorts });
     return new KafkaServer({
       ...kafka,
@@ -544,6 +570,7 @@ export class Gateway implements Deadline {
   }
 
   #open(socket: Socket): Connection | undefined {
+    if (!this.operations.quotaEnforcer.admitsAddress(socket.transport.host)) return undefined;
     if (this.#isDraining || this.#isClosed || !this.#ports.connectionLimiter.enter()) return undefined;
     const connection = new Connection(socket, this.#connectionPorts);
     this.#connections.add(connection);

@@ -1,9 +1,12 @@
 import { counter, gauge, histogram, latencyBounds, valuesOf } from '../metrics/definitions.js';
 import type { ErrorName } from '../model/errors.js';
+import { auditStreams } from '../model/security/audit.js';
 import { loginMechanisms } from '../model/security/login.js';
+import { quotaNames } from '../model/security/quotas.js';
 import { loginOutcomes } from '../security/authenticator.js';
 import { sessionEndReasons } from '../security/sessions.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
+import { rateQuotas } from './quotas/client-meter.js';
 import { recordEvents } from './share/window.js';
 import { rejectionKinds } from './websocket/listener.js';
 import { requestNames } from './websocket/messages/names.js';
@@ -230,6 +233,26 @@ export const gatewayMetricDefinitions = {
     'none',
     'Kafka connections closed, by reason. Server-side reasons are stalled (not reading while other connections waited for memory), memory (its requests held the most memory), protocol (unsupported or malformed request), rejected (an error that no response can carry), drained (shutdown) and requested (any other reason).',
     valuesOf('reason', closeReasons),
+  ),
+  quotaThrottles: counter(
+    'gateway_quota_throttles',
+    'none',
+    'Times that a Kafka connection was muted, or that a WebSocket request or subscriber had to wait, by the quota that was exceeded.',
+    valuesOf('quota', rateQuotas),
+  ),
+  quotaThrottleTime: counter('gateway_quota_throttle', 'seconds', 'Total length of those waits.', valuesOf('quota', rateQuotas)),
+  quotaRejections: counter(
+    'gateway_quota_rejections',
+    'none',
+    'Connections closed, and REST or WebSocket requests rejected, by the quota that was exceeded.',
+    valuesOf('quota', quotaNames),
+  ),
+  auditEvents: counter('gateway_audit_events', 'none', 'Events stored in the audit topic.', valuesOf('stream', auditStreams)),
+  auditEventsDropped: counter(
+    'gateway_audit_events_dropped',
+    'none',
+    'Events that were not stored in the audit topic, because there were too many or it could not be written.',
+    valuesOf('stream', auditStreams),
   ),
   logins: counter(
     'gateway_logins',

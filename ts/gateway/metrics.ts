@@ -1,9 +1,12 @@
 import { type Counter, type MetricsBuffer, MetricsWriter } from '../metrics/buffer.js';
 import type { ResourceType } from '../model/security/acl.js';
+import { type AuditStream, auditStreams } from '../model/security/audit.js';
 import { loginMechanisms } from '../model/security/login.js';
+import { quotaNames } from '../model/security/quotas.js';
 import { type LoginCounts, loginOutcomes } from '../security/authenticator.js';
 import { sessionEndReasons } from '../security/sessions.js';
 import { closeCodes } from '../wire/websocket/frames.js';
+import type { AuditCounts } from './audit/audit-writer.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
 import type { FastPathCounters } from './kafka/fast-path.js';
 import type { KafkaServerMetrics, NetCounters } from './kafka/server.js';
@@ -17,6 +20,7 @@ import {
 } from './metric-definitions.js';
 import type { ProduceCounts } from './operations/produce.js';
 import type { ProxyCounts } from './proxy/channel.js';
+import { type QuotaCounts, rateQuotas } from './quotas/client-meter.js';
 import { type CountRecords, recordEvents } from './share/window.js';
 import type { ConnectionCounts } from './websocket/connection.js';
 import { type Rejection, rejectionKinds } from './websocket/listener.js';
@@ -52,6 +56,8 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly #produceTime;
   readonly kafka: KafkaServerMetrics;
   readonly logins: LoginCounts;
+  readonly quotas: QuotaCounts;
+  readonly audit: AuditCounts;
   readonly proxy: ProxyCounts;
   readonly shareRecords: CountRecords;
   /** Bytes of fast-path messages already added to the `received` counter. */
@@ -75,6 +81,8 @@ export class GatewayMetrics implements ConnectionCounts {
     this.produce = { recordLatency: (ms) => this.#produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
     this.kafka = kafkaServerMetrics(writer);
     this.logins = loginCounts(writer);
+    this.quotas = quotaCounts(writer);
+    this.audit = auditCounts(writer);
     this.proxy = proxyCounts(writer);
     const shareRecords = recordEvents.map((_, index) => writer.counter('shareRecords', index));
     this.shareRecords = (event, count) => shareRecords[recordEvents.indexOf(event)]?.add(count);
@@ -209,6 +217,26 @@ function loginCounts(writer: MetricsWriter): LoginCounts {
     sessionEnded: labeledCounter(writer, 'sessionsEnded', sessionEndReasons),
     keySetFailed: () => writer.counter('keySetFailures').add(),
   };
+}
+
+function quotaCounts(writer: MetricsWriter): QuotaCounts {
+  const countThrottle = labeledCounter(writer, 'quotaThrottles', rateQuotas);
+  const times = new Map(rateQuotas.map((quota, index) => [quota, writer.counter('quotaThrottleTime', index)]));
+  return {
+    throttled: (quota, delayMs) => {
+      countThrottle(quota);
+      times.get(quota)?.add(delayMs / 1000);
+    },
+    rejected: labeledCounter(writer, 'quotaRejections', quotaNames),
+  };
+}
+
+function auditCounts(writer: MetricsWriter): AuditCounts {
+  const byStream = (key: 'auditEvents' | 'auditEventsDropped') => {
+    const counters = new Map(auditStreams.map((stream, index) => [stream, writer.counter(key, index)]));
+    return (stream: AuditStream, count: number) => counters.get(stream)?.add(count);
+  };
+  return { written: byStream('auditEvents'), dropped: byStream('auditEventsDropped') };
 }
 
 function proxyCounts(writer: MetricsWriter): ProxyCounts {

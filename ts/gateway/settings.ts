@@ -2,6 +2,7 @@ import type { GatewayProtocol, KafkaProtocol, ListenerAddress } from '../model/l
 import type { ClientAuth } from '../model/tls-config.js';
 import { defaultLoginSettings, type LoginSettings } from '../security/settings.js';
 import type { FetchSessionsLimits } from './kafka/fetch-sessions.js';
+import type { QuotaSettings } from './quotas/quota-enforcer.js';
 import type { SessionLimits } from './websocket/session.js';
 
 /** A listener for Kafka clients. */
@@ -79,6 +80,9 @@ export interface AuthorizationSettings {
 
 export interface GatewaySettings {
   readonly login: LoginSettings;
+  readonly quotas: QuotaSettings;
+  /** Whether security events are written to the audit topic. */
+  readonly hasAuditTopic: boolean;
   /** If absent, security is off and every request is allowed. */
   readonly authorization?: AuthorizationSettings | undefined;
   /** If absent, uWebSockets.js handles WebSocket connections as well as HTTP. */
@@ -140,6 +144,8 @@ export const defaultLimits: SessionLimits = {
 
 export const defaultSettings: GatewaySettings = {
   login: defaultLoginSettings,
+  quotas: { windowMs: 1000, windowsCount: 11 },
+  hasAuditTopic: false,
   httpServer: 'auto',
   listeners: [{ protocol: 'http', host: '127.0.0.1', port: 9080, clientAuth: undefined }],
   advertised: [],

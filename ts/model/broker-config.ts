@@ -14,6 +14,7 @@ import { logLevels } from './log-level.js';
 import { peerTlsSettings } from './peer-tls-config.js';
 import type { Address } from './quantities.js';
 import { loginSettings } from './security/login-config.js';
+import { auditSettings, quotaSettings } from './security/quota-config.js';
 import { tlsSettings } from './tls-config.js';
 import { type TopicDefaultRow, topicDefaultSettings } from './topic-defaults.js';
 
@@ -570,6 +571,8 @@ export const brokerSettings = {
   ...tlsSettings,
   ...peerTlsSettings,
   ...loginSettings,
+  ...quotaSettings,
+  ...auditSettings,
   ...groupConfigSettings,
   ...topicDefaultSettings,
 } as const satisfies Readonly<Record<string, SettingRow>>;

@@ -240,6 +240,13 @@ export const errors = {
   'unknown-user': { code: 118, kafka: 91, retry: 'never', text: 'the user does not exist' },
   'user-exists': { code: 119, kafka: 92, retry: 'never', text: 'a user with this name already exists' },
   'unacceptable-credential': { code: 120, kafka: 93, retry: 'never', text: 'the user name or password cannot be stored' },
+
+  'quota-exceeded': {
+    code: 130,
+    kafka: 89,
+    retry: 'later',
+    text: 'the client has used up its quota; the request was not started',
+  },
 } as const satisfies Readonly<Record<string, ErrorRow>>;
 
 export type ErrorName = keyof typeof errors;

@@ -2,8 +2,16 @@
 export const offsetsTopic = '__consumer_offsets';
 /** The internal topic that stores the state of transactional IDs. */
 export const transactionsTopic = '__transaction_state';
+/** The internal topic that stores logins, denials and administrative changes. */
+export const auditTopic = '__audit_log';
 
-const names: ReadonlySet<string> = new Set([offsetsTopic, transactionsTopic, '__share_group_state', '__cluster_metadata']);
+const names: ReadonlySet<string> = new Set([
+  offsetsTopic,
+  transactionsTopic,
+  auditTopic,
+  '__share_group_state',
+  '__cluster_metadata',
+]);
 
 /** Whether the name is reserved for an internal topic. Clients may only read internal topics. */
 export function isInternalTopic(name: string): boolean {

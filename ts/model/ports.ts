@@ -9,6 +9,7 @@ import type { Offset } from './offset.js';
 import type { ProduceRules, TopicCompression } from './produce-rules.js';
 import type { Result } from './result.js';
 import type { Acl, AclFilter } from './security/acl.js';
+import type { QuotaChange } from './security/quotas.js';
 import type { SecurityView } from './security/tables.js';
 import type { InitialUser, UserChange } from './security/users.js';
 import type { Assignments, ConfigChange } from './topic-changes.js';
@@ -474,6 +475,8 @@ export interface ClusterCommands {
   createOffsetsTopic(): Promise<Result<TopicRoute, Failure>>;
   /** Creates the internal `__transaction_state` topic from the broker settings. */
   createTransactionsTopic(): Promise<Result<TopicRoute, Failure>>;
+  /** Creates the internal `__audit_log` topic from the broker settings. */
+  createAuditTopic(): Promise<Result<TopicRoute, Failure>>;
   /** If `topicId` is given, the topic is deleted only if it has that ID. */
   deleteTopic(name: string, topicId?: TopicId): Promise<Result<TopicId, Failure>>;
   /** If `assignments` is given, it must have one entry per new partition. */
@@ -498,6 +501,8 @@ export interface ClusterCommands {
   createAcls(acls: readonly Acl[]): Promise<Result<void, Failure>>;
   /** Returns the deleted ACLs of each filter. */
   deleteAcls(filters: readonly AclFilter[]): Promise<Result<readonly (readonly Acl[])[], Failure>>;
+  /** Applies all of the changes or none. */
+  alterQuotas(changes: readonly QuotaChange[], validateOnly: boolean): Promise<Result<void, Failure>>;
   electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>>;
   describeQuorum(): Promise<Result<QuorumDescription, Failure>>;
   /** Allocates a producer ID that has never been used. */

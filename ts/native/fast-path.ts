@@ -127,6 +127,16 @@ export class FastPath {
     this.#native.revokeAllGrants();
   }
 
+  /** Sets whether every produce and fetch needs an allowance. See fast_path/allowances.rs. */
+  requireAllowances(isRequired: boolean): void {
+    this.#native.requireAllowances(isRequired);
+  }
+
+  /** Returns the bytes that were left of the previous allowance. A size of 0 removes the allowance. */
+  replaceAllowance({ protocol, number }: FastPathConnection, access: 'read' | 'write', size: number): number {
+    return this.#native.replaceAllowance(protocol === 'websocket', number, access === 'write', size);
+  }
+
   admit(connection: number): void {
     this.#native.admit(connection);
   }

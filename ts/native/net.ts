@@ -554,6 +554,12 @@ export class Net {
     this.#isTickDue = true;
   }
 
+  /** Stops or resumes reading from a connection. Frames of the current tick are still delivered. */
+  setMuted(connection: number, isMuted: boolean): void {
+    this.#native.setMuted(connection, isMuted);
+    this.#isTickDue = true;
+  }
+
   /** The peer's address and port, or undefined once the connection has closed. */
   peer(connection: number): string | undefined {
     return this.#native.peer(connection) ?? undefined;

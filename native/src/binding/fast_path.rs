@@ -427,6 +427,21 @@ impl BindingFastPath {
         guarded(|| self.driver.fast_path.borrow_mut().revoke_all_grants());
     }
 
+    #[napi]
+    pub fn require_allowances(&mut self, is_required: bool) {
+        guarded(|| self.driver.fast_path.borrow_mut().require_allowances(is_required));
+    }
+
+    /// Sets how many bytes a connection may produce or fetch, and returns what was left of its previous allowance.
+    #[napi]
+    pub fn replace_allowance(&mut self, is_web_socket: bool, connection: f64, is_write: bool, size: f64) -> f64 {
+        guarded(|| {
+            let access = if is_write { Access::Write } else { Access::Read };
+            let mut fast_path = self.driver.fast_path.borrow_mut();
+            fast_path.replace_allowance(protocol_of(is_web_socket), connection as u64, access, size as u64) as f64
+        })
+    }
+
     /// Sets whether appends to this shard must take the slow path, because an oversize batch is on its way there outside the
     /// ring.
     #[napi]

@@ -430,6 +430,15 @@ impl BindingNet {
     }
 
     #[napi]
+    pub fn set_muted(&mut self, connection: f64, is_muted: bool) {
+        guarded(|| {
+            if let Some(mut net) = self.enter() {
+                net.set_muted(connection as u64, is_muted);
+            }
+        });
+    }
+
+    #[napi]
     pub fn on_login(&mut self, connection: f64) {
         guarded(|| {
             if let Some(mut net) = self.enter() {

@@ -137,6 +137,9 @@ impl FastPath {
         if !is_eligible || request.partitions.is_empty() || request.partitions.len() > PARTITIONS_MAX {
             return None;
         }
+        if !self.allowances.covers(number, Access::Read, 1) {
+            return None;
+        }
         let mut entries = Vec::with_capacity(request.partitions.len());
         for topic in &request.topics {
             let policy =
@@ -187,14 +190,14 @@ impl FastPath {
         }
         if fetch.is_revoked {
             fetch.entries.iter_mut().for_each(|entry| entry.records = Records::Empty);
-            return Some(self.build_fetch_response(store, fetch));
+            return Some(self.build_fetch_response(store, connection, fetch));
         }
         let totals = self.collect_records(store, op, fetch);
         if fetch.reads_count > 0 {
             return None;
         }
         if totals.is_enough || totals.size >= fetch.size_min.min(fetch.size_max) || fetch.must_respond {
-            return Some(self.build_fetch_response(store, fetch));
+            return Some(self.build_fetch_response(store, connection, fetch));
         }
         if !totals.awaits_memory {
             self.delay_fetch(connection, client);
@@ -284,7 +287,7 @@ impl FastPath {
         }
     }
 
-    fn build_fetch_response(&mut self, store: &Store, fetch: &mut Fetch) -> Response {
+    fn build_fetch_response(&mut self, store: &Store, connection: ConnectionNumber, fetch: &mut Fetch) -> Response {
         // Only the first non-empty partition may exceed the response limit. The next fetch picks up what is left out.
         let mut size = 0;
         for entry in &mut fetch.entries {
@@ -292,6 +295,10 @@ impl FastPath {
                 entry.records = Records::Empty;
             }
             size += entry.records.size();
+        }
+        // The client fetches again, and then takes the slow path.
+        if !self.allowances.try_spend(connection, Access::Read, size) {
+            fetch.entries.iter_mut().filter(|entry| entry.records.size() > 0).for_each(|entry| entry.records = Records::Empty);
         }
         let partitions: Vec<FetchPartitionResult> = fetch.entries.iter().map(|entry| partition_response(store, entry)).collect();
         let is_decoded = self.fetch.read(&fetch.frame);

@@ -11,6 +11,7 @@
 //!
 //! Frames are not unmasked in place. A batch is unmasked while it is copied into its ring slot.
 
+use super::allowances::Allowances;
 use super::budget::Reservation;
 use super::deadlines::Deadlines;
 use super::feeds::Feeds;
@@ -92,6 +93,7 @@ pub struct Messages {
     pub pending_ops: PendingOps,
     pub feeds: Feeds,
     pub(super) grants: Grants,
+    pub(super) allowances: Allowances,
     /// Decoder scratch space, reused across messages.
     message: ProduceMessage,
     in_flight: HashMap<u64, InFlightMessage>,
@@ -118,6 +120,7 @@ impl Messages {
             pending_ops: PendingOps::for_messages(shard),
             feeds: Feeds::default(),
             grants: Grants::default(),
+            allowances: Allowances::default(),
             message: ProduceMessage::default(),
             in_flight: HashMap::new(),
             next: 0,
@@ -332,6 +335,7 @@ impl FastPath {
         self.append_batches(&entries, batches, Acks::All, |fast_path, entry| {
             fast_path.messages.pending_ops.register(PendingOp { connection, request: key, entry })
         })?;
+        self.messages.allowances.spend(connection, Access::Write, size);
         let timeout_ms = if message.timeout_ms == 0 { TIMEOUT_MS_DEFAULT } else { message.timeout_ms.min(TIMEOUT_MS_MAX) };
         let pending = InFlightMessage {
             connection,
@@ -358,6 +362,9 @@ impl FastPath {
         // Eligible only with acks from all replicas or from the leader, and with no minimum durability required of the topic.
         let is_eligible = message.acks <= 1 && message.durability_min <= 1 && !message.entries.is_empty();
         if !is_eligible || !self.routing.accepts_writes {
+            return None;
+        }
+        if !self.messages.allowances.covers(connection, Access::Write, bytes.size()) {
             return None;
         }
         let entries = message.entries.iter().map(|entry| {

@@ -19,6 +19,7 @@
 //! lease is held between calls: records that a socket does not accept are looked up again by offset, so a slow consumer
 //! costs only a stored offset.
 
+mod allowances;
 mod budget;
 mod client;
 mod deadlines;
@@ -53,6 +54,7 @@ use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ConnectionNumber, Net, NetEvent};
 use crate::protocol::kafka::{FetchRequest, ProduceRequest};
 use crate::storage::{Event, Now, ReadError, Store};
+use allowances::Allowances;
 use budget::Budget;
 use client::Client;
 use deadlines::Deadlines;
@@ -126,6 +128,8 @@ pub struct FastPath {
     authenticating_listeners: HashSet<u32>,
     /// The grants of Kafka connections.
     grants: Grants,
+    /// The allowances of Kafka connections.
+    allowances: Allowances,
     /// Connections with frames held until JavaScript has responded to earlier requests.
     deferred: Vec<ConnectionNumber>,
     /// Connections that may be able to make progress. Each appears at most once.
@@ -173,6 +177,7 @@ impl FastPath {
             clients: HashMap::new(),
             authenticating_listeners: HashSet::new(),
             grants: Grants::default(),
+            allowances: Allowances::default(),
             deferred: Vec::new(),
             ready_queue: VecDeque::new(),
             delayed_fetches: FxHashMap::default(),

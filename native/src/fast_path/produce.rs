@@ -135,6 +135,7 @@ impl FastPath {
         let op = |entry| PendingOp { connection: number, request: request_number, entry };
         let acks = if request.acks == -1 { Acks::All } else { Acks::Leader };
         self.append_batches(&entries, batches, acks, |fast_path, entry| fast_path.pending_ops.register(op(entry)))?;
+        self.allowances.spend(number, Access::Write, frame.len());
         let mut outline = Vec::with_capacity(outline_size);
         request.write_outline(frame, &mut outline);
         let timeout_ms = request.timeout_ms.max(0) as u64;
@@ -160,6 +161,9 @@ impl FastPath {
             || request.partitions.is_empty()
             || request.partitions.len() > PARTITIONS_MAX
         {
+            return None;
+        }
+        if !self.allowances.covers(number, Access::Write, frame.len()) {
             return None;
         }
         let mut entries = Vec::with_capacity(request.partitions.len());

@@ -210,6 +210,7 @@ impl<S: Sockets> Net<S> {
             let idle_since_ms = match connection.in_flight {
                 // A connection with requests in flight is not idle now, but is checked again later.
                 1.. if !is_send_blocked => self.now_ms,
+                0 if connection.is_muted && !is_send_blocked => self.now_ms,
                 _ => connection.last_active_ms,
             };
             let idle = (idle_since_ms + self.settings.idle_ms, CloseReason::Idle);

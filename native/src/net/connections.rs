@@ -86,6 +86,8 @@ pub struct Connection {
     pub login_frame_size_max: Option<u32>,
     /// The input is relayed instead of being split into frames (`Net::pass_through`).
     pub is_passthrough: bool,
+    /// No input is read or delivered (`Net::set_muted`).
+    pub is_muted: bool,
     pub in_flight: u32,
     pub partial_since_ms: Option<u64>,
     /// `round_size` is the number of bytes received in round number `round`.
@@ -131,6 +133,7 @@ impl Connection {
             is_handshake_done: settings.framing == Framing::Kafka,
             login_frame_size_max: None,
             is_passthrough: false,
+            is_muted: false,
             in_flight: 0,
             partial_since_ms: None,
             round: 0,

@@ -53,6 +53,10 @@ impl<S: Sockets> Net<S> {
         let connection = self.connections.get_mut(number)?;
         connection.is_queued = false;
         match connection.phase {
+            Phase::Open if connection.is_muted => {
+                self.park_muted(number);
+                return None;
+            }
             Phase::Open => {}
             Phase::Lingering { .. } => return self.discard(number),
             Phase::Handshaking | Phase::Draining | Phase::Closing(_) => return None,
@@ -74,6 +78,26 @@ impl<S: Sockets> Net<S> {
             return None;
         }
         self.prepare(number).then(|| self.next_receive(number))
+    }
+
+    /// Stops or resumes reading from a connection, which throttles its client. Responses are still sent.
+    pub fn set_muted(&mut self, number: ConnectionNumber, is_muted: bool) {
+        let Some(connection) = self.connections.get_mut(number) else { return };
+        connection.is_muted = is_muted;
+        connection.last_active_ms = self.now_ms;
+        connection.partial_since_ms = None;
+        self.enqueue(number);
+    }
+
+    /// A muted connection keeps its buffer only for undelivered bytes. It then counts as a slow sender, and is closed if other
+    /// connections wait for that memory.
+    fn park_muted(&mut self, number: ConnectionNumber) {
+        let connection = self.connections.get_mut(number).expect("a live connection");
+        if connection.cursor.is_some_and(|cursor| !cursor.is_empty()) {
+            connection.partial_since_ms.get_or_insert(self.now_ms);
+        } else {
+            self.release_buffer(number);
+        }
     }
 
     /// Delivers complete frames. Returns false if the connection must not receive more, for now or for good.

@@ -205,6 +205,7 @@ public final class KafkaCodec {
         case "uint16" -> json.getNodeFactory().numberNode((int) integer(Short.MAX_VALUE) & 0xffff);
         case "int32" -> json.getNodeFactory().numberNode((int) integer(Integer.MAX_VALUE));
         case "int64" -> json.getNodeFactory().numberNode(Math.max(integer(longMax), -longMax));
+        case "float64" -> json.getNodeFactory().numberNode(integer(Integer.MAX_VALUE) / 10.0);
         case "uuid" -> json.getNodeFactory().textNode(new Uuid(random.nextLong(), random.nextLong()).toString());
         case "string" -> json.getNodeFactory().textNode(text());
         case "bytes", "records" -> json.getNodeFactory().binaryNode(bytes());

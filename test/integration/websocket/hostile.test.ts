@@ -18,6 +18,7 @@ import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
 import { Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Tails } from '../../../ts/gateway/tails.js';
 import { Connection, type Socket } from '../../../ts/gateway/websocket/connection.js';
+import { Budget } from '../../../ts/gateway/websocket/message-assembler.js';
 import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.js';
 import { failed, ok } from '../../../ts/model/result.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
@@ -124,6 +125,7 @@ class Harness implements Socket {
       true,
     );
     this.connection = new Connection(this, {
+      heldMessages: new Budget(0),
       operations: {
         ...quietLoginOperations(cluster, cluster, clock),
         ...quietAuthorization(cluster.security, cluster),

@@ -71,6 +71,7 @@ export class NodeRun {
           defaults: { partitions: 2, replicationFactor: undefined, partitionsMax: 1000 },
           offsetsTopic: { configs: {} },
           transactionsTopic: { configs: {} },
+          auditTopic: { configs: {} },
           groupSettings: defaultGroupConfigSettings,
         },
         peers: {

@@ -1,12 +1,20 @@
 import { createAuthorization } from '../../../ts/gateway/authorization/authorization.js';
+import { Quotas } from '../../../ts/gateway/operations/quotas.js';
+import { QuotaEnforcer } from '../../../ts/gateway/quotas/quota-enforcer.js';
 import type { AuthorizationSettings } from '../../../ts/gateway/settings.js';
+import { defaultSettings } from '../../../ts/gateway/settings.js';
 import type { ClusterCommands } from '../../../ts/model/ports.js';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
 import type { SecurityView } from '../../../ts/model/security/tables.js';
 
 const ignore = () => undefined;
 
-/** The operations about authorization, without logs and metrics. Security is off unless `settings` are given. */
+/** The operations about authorization and quotas, without logs and metrics. Security is off unless `settings` are given. */
 export function quietAuthorization(security: SecurityView, commands: ClusterCommands, settings?: AuthorizationSettings) {
-  return createAuthorization(settings, { security, commands, audit: noAuditLog, log: { debug: ignore }, countDenied: ignore });
+  const [clock, count] = [{ monotonicMs: () => performance.now() }, { throttled: ignore, rejected: ignore }];
+  return {
+    ...createAuthorization(settings, { security, commands, audit: noAuditLog, log: { debug: ignore }, countDenied: ignore }),
+    quotas: new Quotas(security, commands),
+    quotaEnforcer: new QuotaEnforcer(defaultSettings.quotas, { security, clock, count }),
+  };
 }

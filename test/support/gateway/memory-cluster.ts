@@ -176,6 +176,10 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     return this.createTopic({ name: '__transaction_state', configs: {} }, false);
   }
 
+  createAuditTopic(): Promise<Result<TopicRoute, Failure>> {
+    return this.createTopic({ name: '__audit_log', partitions: 3, configs: {} }, false);
+  }
+
   async deleteTopic(name: string): Promise<Result<TopicId, Failure>> {
     await undefined;
     const topic = this.remove(name);
@@ -228,6 +232,10 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     const matches = filters.map((filter) => all.filter((acl) => matchesFilter(acl, filter)));
     this.security.apply(matches.flat().map((acl) => ({ table: 'acls', key: aclKey(acl), value: undefined })));
     return ok(matches);
+  }
+
+  async alterQuotas() {
+    return failed<Failure>({ error: 'unsupported-version' });
   }
 
   async electLeaders() {

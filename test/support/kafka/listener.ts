@@ -46,6 +46,7 @@ export class SecuredListener {
         cluster: watch,
         batchSizeMax,
         authorizer: harness.operations.authorizer,
+        quotaEnforcer: harness.operations.quotaEnforcer,
         wake: this.#kafka.wake,
       });
     fastPath?.setAcceptsWrites(true);

@@ -41,6 +41,8 @@ import { electLeaders } from '../../../ts/wire/kafka/schema/43-elect-leaders.js'
 import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
 import { listPartitionReassignments } from '../../../ts/wire/kafka/schema/46-list-partition-reassignments.js';
 import { offsetDelete } from '../../../ts/wire/kafka/schema/47-offset-delete.js';
+import { describeClientQuotas } from '../../../ts/wire/kafka/schema/48-describe-client-quotas.js';
+import { alterClientQuotas } from '../../../ts/wire/kafka/schema/49-alter-client-quotas.js';
 import { describeUserScramCredentials } from '../../../ts/wire/kafka/schema/50-describe-user-scram-credentials.js';
 import { alterUserScramCredentials } from '../../../ts/wire/kafka/schema/51-alter-user-scram-credentials.js';
 import { describeQuorum } from '../../../ts/wire/kafka/schema/55-describe-quorum.js';
@@ -421,6 +423,13 @@ function clusterCases({ topic }: Resources): readonly KafkaCase[] {
     caseOf(describeQuorum, describe, { topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }] }),
     caseOf(listConfigResources, [onCluster('describe-configs')], {}, { secret: topic.name }),
     caseOf(describeUserScramCredentials, describe, { users: [] }, { secret: 'admin' }),
+    caseOf(describeClientQuotas, [onCluster('describe-configs')], { components: [], strict: false }),
+    caseOf(alterClientQuotas, [onCluster('alter-configs')], {
+      entries: [
+        { entity: [{ entityType: 'user', entityName: 'bystander' }], ops: [{ key: 'max_connections', value: 1, remove: false }] },
+      ],
+      validateOnly: false,
+    }),
     caseOf(alterUserScramCredentials, alter, { deletions: [{ name: 'bystander', mechanism: 1 }], upsertions: [] }),
   ];
 }

@@ -9,6 +9,7 @@ import type { DataDirectory } from '../../native/log.js';
 import type { PeerTls } from '../../peer/transport.js';
 import { tcpControlNetwork } from '../peer-network.js';
 import { version } from '../version.js';
+import { auditTopicSettings } from './audit-settings.js';
 import { offsetsTopicSettings } from './group-settings.js';
 import { transactionsTopicSettings } from './transaction-settings.js';
 
@@ -37,6 +38,7 @@ export function controlPlaneOptions(
     settings: {
       offsetsTopic: offsetsTopicSettings(config),
       transactionsTopic: transactionsTopicSettings(config),
+      auditTopic: auditTopicSettings(config),
       groupSettings: groupConfigSettingsOf(config),
       defaults: {
         partitions: config['num.partitions'],

@@ -4,6 +4,7 @@ import { type ListenerAddress, usesTls } from '../../model/listeners.js';
 import { formatAddress } from '../../model/quantities.js';
 import { parseSuperUsers } from '../../model/security/principal.js';
 import { clientAuthOf } from '../../model/tls-config.js';
+import { createSharedTable } from '../../ring/shared-table.js';
 import { createFailureMemory } from '../../security/failure-limiter.js';
 import { loginSettingsOf } from '../../security/settings.js';
 import type { MemoryPlan } from './memory.js';
@@ -48,6 +49,12 @@ export function gatewaySettings(
       ? { superUsers: parseSuperUsers(config['super.users']), allowsEveryoneWithoutAcl: config['allow.everyone.if.no.acl.found'] }
       : undefined,
     login: { ...loginSettingsOf(config), failureMemory: createFailureMemory() },
+    quotas: {
+      windowMs: config['quota.window.size.seconds'] * 1000,
+      windowsCount: config['quota.window.num'],
+      memory: { buckets: createSharedTable(), connections: createSharedTable() },
+    },
+    hasAuditTopic: config['security.enable'] && config['audit.log.enable'],
     httpServer: config['http-server'],
     messagesSizeMax: memory.messagesPoolSize,
     kafka: {

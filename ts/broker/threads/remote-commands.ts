@@ -16,6 +16,7 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   createTopic: ClusterCommands['createTopic'] = (...args) => this.#call('createTopic', args);
   createOffsetsTopic: ClusterCommands['createOffsetsTopic'] = (...args) => this.#call('createOffsetsTopic', args);
   createTransactionsTopic: ClusterCommands['createTransactionsTopic'] = (...args) => this.#call('createTransactionsTopic', args);
+  createAuditTopic: ClusterCommands['createAuditTopic'] = (...args) => this.#call('createAuditTopic', args);
   deleteTopic: ClusterCommands['deleteTopic'] = (...args) => this.#call('deleteTopic', args);
   addPartitions: ClusterCommands['addPartitions'] = (...args) => this.#call('addPartitions', args);
   alterTopic: ClusterCommands['alterTopic'] = (...args) => this.#call('alterTopic', args);
@@ -26,6 +27,7 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   createTokenKey: ClusterCommands['createTokenKey'] = (...args) => this.#call('createTokenKey', args);
   createAcls: ClusterCommands['createAcls'] = (...args) => this.#call('createAcls', args);
   deleteAcls: ClusterCommands['deleteAcls'] = (...args) => this.#call('deleteAcls', args);
+  alterQuotas: ClusterCommands['alterQuotas'] = (...args) => this.#call('alterQuotas', args);
   electLeaders: ClusterCommands['electLeaders'] = (...args) => this.#call('electLeaders', args);
   describeQuorum: ClusterCommands['describeQuorum'] = (...args) => this.#call('describeQuorum', args);
   allocateProducer: ClusterCommands['allocateProducer'] = (...args) => this.#call('allocateProducer', args);

@@ -1,5 +1,5 @@
 import type { TopicId } from '../../model/ids.js';
-import { isInternalTopic } from '../../model/internal-topics.js';
+import { auditTopic, isInternalTopic } from '../../model/internal-topics.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { ConfigChange } from '../../model/topic-changes.js';
 import {
@@ -26,7 +26,7 @@ export interface AlterTopic extends ConfigChange {
 export function alterTopic(image: Image, request: AlterTopic): Decision<{ readonly topicId: TopicId }> {
   const topic = topicOfName(image, request.name);
   if (!topic.ok) return topic;
-  const fixed = isInternalTopic(request.name) ? namesIn(request).find(isFixed) : undefined;
+  const fixed = isInternalTopic(request.name) ? namesIn(request).find((name) => isFixed(request.name, name)) : undefined;
   if (fixed !== undefined || (isInternalTopic(request.name) && request.resetsOthers === true))
     return failed({
       error: 'invalid-config',
@@ -108,6 +108,9 @@ function namesIn({ set, reset, append = {}, subtract = {} }: ConfigChange): read
   return [...Object.keys(set), ...reset, ...Object.keys(append), ...Object.keys(subtract)];
 }
 
-function isFixed(name: string): boolean {
-  return !alterableInternalConfigs.has(storedKey(name) ?? name);
+function isFixed(topic: string, name: string): boolean {
+  const key = storedKey(name) ?? name;
+  // How long audit events are kept is the operator's policy.
+  if (topic === auditTopic && (key === 'retention.ms' || key === 'retention.bytes')) return false;
+  return !alterableInternalConfigs.has(key);
 }

@@ -4,7 +4,7 @@
 import type { QuorumDescription } from '../../model/cluster.js';
 import type { GroupConfigSettings } from '../../model/group-config.js';
 import { isTopicId, type TopicId } from '../../model/ids.js';
-import { offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
+import { auditTopic, offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
 import type { NewTopic } from '../../model/ports.js';
 import { ok } from '../../model/result.js';
 import { scramMechanisms } from '../../model/security/users.js';
@@ -22,6 +22,7 @@ import { deleteTopic } from '../commands/delete-topic.js';
 import { electLeaders } from '../commands/elect-leaders.js';
 import { failReplicas } from '../commands/fail-replicas.js';
 import { stopNode, unfenceNode } from '../commands/node-state.js';
+import { alterQuotas } from '../commands/quotas.js';
 import { registerNode } from '../commands/register-node.js';
 import { alterTopicDefaults } from '../commands/topic-defaults.js';
 import { alterUsers, createTokenKey, storeInitialUsers } from '../commands/users.js';
@@ -35,6 +36,8 @@ export interface ControllerSettings {
   readonly offsetsTopic: Omit<NewTopic, 'name'>;
   /** Settings for creating `__transaction_state`. */
   readonly transactionsTopic: Omit<NewTopic, 'name'>;
+  /** Settings for creating `__audit_log`. */
+  readonly auditTopic: Omit<NewTopic, 'name'>;
   /** The defaults and bounds of group configs. */
   readonly groupSettings: GroupConfigSettings;
 }
@@ -127,6 +130,12 @@ const decisions = {
       alreadyCreated(image, topicId) ??
       createInternalTopic(image, { ...settings.transactionsTopic, name: transactionsTopic, topicId }, settings.defaults),
   ),
+  createAuditTopic: repeatable(
+    { topicId: isId },
+    (image, { topicId }: { readonly topicId: TopicId }, settings) =>
+      alreadyCreated(image, topicId) ??
+      createInternalTopic(image, { ...settings.auditTopic, name: auditTopic, topicId }, settings.defaults),
+  ),
   addPartitions: once(
     { name: isText, partitions: isNumber, assignments: isAssignments },
     (image, body: Parameters<typeof addPartitions>[1], { defaults }) => addPartitions(image, body, defaults),
@@ -147,6 +156,7 @@ const decisions = {
   // A second copy could restore an ACL that was deleted in between.
   createAcls: once({ acls: listOf(isRecord) }, createAcls),
   deleteAcls: once({ filters: listOf(isRecord) }, deleteAcls),
+  alterQuotas: once({ changes: listOf(isRecord) }, alterQuotas),
   electLeaders: once(
     {
       kind: (kind) => kind === 'preferred' || kind === 'unclean',

@@ -5,6 +5,7 @@ import { type TopicId, topicIdOf } from '../../model/ids.js';
 import type { Assignments, Clock, ClusterCommands, ConfigChange, NewTopic, Random, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Acl, AclFilter } from '../../model/security/acl.js';
+import type { QuotaChange } from '../../model/security/quotas.js';
 import type { InitialUser, UserChange } from '../../model/security/users.js';
 import type { FreshValues } from '../commands/users.js';
 import type { ControllerClient } from '../controller/client.js';
@@ -33,7 +34,13 @@ export interface AdminCommandsPorts {
   isServing(): boolean;
 }
 
-type TopicRequestName = 'createTopic' | 'createOffsetsTopic' | 'createTransactionsTopic' | 'addPartitions' | 'alterTopic';
+type TopicRequestName =
+  | 'createTopic'
+  | 'createOffsetsTopic'
+  | 'createTransactionsTopic'
+  | 'createAuditTopic'
+  | 'addPartitions'
+  | 'alterTopic';
 
 const shuttingDown: Failure = { error: 'shutting-down' };
 
@@ -60,6 +67,10 @@ export class AdminCommands implements ClusterCommands {
 
   createTransactionsTopic(): Promise<Result<TopicRoute, Failure>> {
     return this.#changeTopic('createTransactionsTopic', { topicId: this.#freshTopicId() }, false);
+  }
+
+  createAuditTopic(): Promise<Result<TopicRoute, Failure>> {
+    return this.#changeTopic('createAuditTopic', { topicId: this.#freshTopicId() }, false);
   }
 
   addPartitions(
@@ -111,6 +122,11 @@ export class AdminCommands implements ClusterCommands {
 
   deleteAcls(filters: readonly AclFilter[]): Promise<Result<readonly (readonly Acl[])[], Failure>> {
     return this.#run('deleteAcls', { filters });
+  }
+
+  async alterQuotas(changes: readonly QuotaChange[], validateOnly: boolean): Promise<Result<void, Failure>> {
+    const result = validateOnly ? this.#validate('alterQuotas', { changes }) : await this.#run('alterQuotas', { changes });
+    return result.ok ? ok(undefined) : result;
   }
 
   electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>> {

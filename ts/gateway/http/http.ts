@@ -19,6 +19,7 @@ import { healthz, metrics, node, readyz } from './node.js';
 import { openapiDocument, openapiRoute } from './openapi.js';
 import type { RecordViews, StaticFiles } from './ports.js';
 import { RestProducer } from './producer.js';
+import { quotaRoutes, withinQuotas } from './quotas.js';
 import { produceRecords, readRecords } from './records.js';
 import { failure, securityHeaders, text } from './responses.js';
 import type { Route, RoutePorts } from './route.js';
@@ -69,6 +70,7 @@ export class HttpHandler {
       ...groupRoutes,
       ...userRoutes,
       ...aclRoutes,
+      ...quotaRoutes,
     ];
     this.#ports = {
       operations,
@@ -137,7 +139,8 @@ export class HttpHandler {
     });
     const denial = typeof route.access === 'function' ? access.checkAll(route.access(path)) : undefined;
     if (denial !== undefined) return failure(denial);
-    const reply = await route.handle({ ...this.#ports, caller, access, rejection }, request, path);
+    const context = { ...this.#ports, caller, access, rejection };
+    const reply = await withinQuotas(context, route, request, () => route.handle(context, request, path));
     // What one principal may see must not stay in a cache for the next.
     return access.isEnforced ? { ...reply, headers: { ...reply.headers, 'cache-control': 'no-store' } } : reply;
   }

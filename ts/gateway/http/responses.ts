@@ -39,6 +39,7 @@ const statuses: Partial<Readonly<Record<ErrorName, number>>> = {
   'authentication-failed': 401,
   'session-ended': 401,
   'too-many-logins': 429,
+  'quota-exceeded': 429,
   'unknown-user': 404,
   'user-exists': 409,
   'topic-authorization-failed': 403,

@@ -3,6 +3,7 @@ import type { Action } from '../../model/security/actions.js';
 import type { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
+import type { ByteQuota } from '../quotas/client-meter.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import type { RecordViews } from './ports.js';
 import type { RestProducer } from './producer.js';
@@ -52,6 +53,8 @@ export interface Route {
   readonly path: string;
   readonly summary: string;
   readonly access: AccessRule;
+  /** The quota that the request's body, or else the response's, counts against. */
+  readonly quota?: ByteQuota;
   readonly parameters?: readonly Parameter[];
   /** Request body schemas, by content type. */
   readonly body?: Readonly<Record<string, object>>;

@@ -171,6 +171,13 @@ const rules: AccessRules = {
   46: { needs: toDescribeCluster, denied: (denial) => ({ ...outcomeOf(denial), topics: [] }) },
   // OffsetDelete
   47: { needs: toDeleteOffsets, denied: (denial) => ({ ...codeOnly(denial), topics: [] }) },
+  // DescribeClientQuotas
+  48: { needs: () => [actions.describeClusterConfigs], denied: (denial) => ({ ...outcomeOf(denial), entries: null }) },
+  // AlterClientQuotas
+  49: {
+    needs: () => [actions.alterClusterConfigs],
+    denied: (denial, { entries }) => ({ entries: entries.map(({ entity }) => ({ entity, ...outcomeOf(denial) })) }),
+  },
   // DescribeUserScramCredentials
   50: { needs: toDescribeCluster, denied: (denial) => ({ ...outcomeOf(denial), results: [] }) },
   // AlterUserScramCredentials

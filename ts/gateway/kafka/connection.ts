@@ -121,6 +121,7 @@ export class KafkaConnection {
     this.outbox.drop();
     this.context.shareSessions.close();
     this.context.identity.close();
+    this.context.throttle?.close();
     this.memory.close();
   }
 }

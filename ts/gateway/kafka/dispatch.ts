@@ -1,6 +1,7 @@
 import { anonymous } from '../../model/security/principal.js';
 import { isWithin } from '../../wire/kafka/api.js';
 import { CodecError } from '../../wire/kafka/codec-error.js';
+import type { Encodable, Fields } from '../../wire/kafka/field.js';
 import { encodeResponse, readRequestHeader, rejectApiVersions } from '../../wire/kafka/frames.js';
 import type { Reader } from '../../wire/kafka/reader.js';
 import { saslHandshake } from '../../wire/kafka/schema/17-sasl-handshake.js';
@@ -9,6 +10,7 @@ import { saslAuthenticate } from '../../wire/kafka/schema/36-sasl-authenticate.j
 import type { Encoded } from '../../wire/kafka/writer.js';
 import { Access } from '../authorization/access.js';
 import { clientName } from '../client-name.js';
+import { tooManyConnections } from '../quotas/connection-quota.js';
 import { accessRules } from './access-rules.js';
 import type { ApiHandler, RequestContext } from './apis/handler.js';
 import type { FinishedResponse } from './pipeline.js';
@@ -34,7 +36,9 @@ export function dispatch(
   close: (reason: string) => void,
 ): string | undefined {
   try {
-    return decodeAndHandle(handlers, context, reader, reply, close);
+    const meter = context.throttle?.quota.meter;
+    if (meter === undefined) return decodeAndHandle(handlers, context, reader, reply, close);
+    return meter.timed(() => decodeAndHandle(handlers, context, reader, reply, close));
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
     return error.message;
@@ -49,6 +53,8 @@ function decodeAndHandle(
   close: (reason: string) => void,
 ): string | undefined {
   const { principal, sasl } = context.identity;
+  const { throttle } = context;
+  const size = reader.remaining;
   if (principal === undefined && sasl?.admitsRequest() === false) return 'too many requests before authentication';
   if (sasl?.expectsRawToken === true) return void serveRawToken(sasl, reader, reply, close);
   const { key, version, correlationId, clientId } = readRequestHeader(reader);
@@ -59,6 +65,8 @@ function decodeAndHandle(
   const { api } = handler;
   if (context.identity.principal === undefined && !preAuthApis.has(key))
     return `unexpected ${api.name} request before authentication`;
+  if (principal !== undefined && throttle?.quota.identify(principal.name, clientId ?? '') === false)
+    return void close(tooManyConnections.message);
   if (!isWithin(api.served, version)) {
     if (key !== apiVersions.key)
       return `unsupported ${api.name} version ${version}; supported versions are ${api.served.join(' to ')}`;
@@ -66,12 +74,19 @@ function decodeAndHandle(
     return undefined;
   }
   const request = api.request.decode(version, reader);
+  throttle?.onRequest(key, size);
+  const encode = (value: Encodable<Fields>) => {
+    const meter = throttle?.quota.meter;
+    if (throttle === undefined || meter === undefined) return encodeResponse(api, version, correlationId, value);
+    const throttled = { ...value, throttleTimeMs: throttle.throttleMs(key) };
+    return meter.timed(() => encodeResponse(api, version, correlationId, throttled));
+  };
   // A client-supplied value that the response echoes, such as a name, may be too long for this version's encoding. That
   // closes only this connection.
-  const respond = (encode: () => Encoded, sent: () => void) => {
+  const respond = (value: Encodable<Fields>, sent: () => void) => {
     let encoded: Encoded;
     try {
-      encoded = encode();
+      encoded = encode(value);
     } catch (error) {
       if (!(error instanceof CodecError)) throw error;
       sent();
@@ -86,8 +101,7 @@ function decodeAndHandle(
   const access = new Access(operations, requester);
   if (typeof rule === 'object' && access.isEnforced) {
     const denial = access.checkAll(rule.needs(request));
-    if (denial !== undefined)
-      return void respond(() => encodeResponse(api, version, correlationId, rule.denied(denial, request, version)), noop);
+    if (denial !== undefined) return void respond(rule.denied(denial, request, version), noop);
   }
   handler.handle(
     {
@@ -97,6 +111,7 @@ function decodeAndHandle(
       identity,
       access,
       grants: context.grants,
+      throttle,
       assignment: context.assignment,
       runInOrder,
       sessions,
@@ -109,7 +124,7 @@ function decodeAndHandle(
     request,
     (value, sent = noop) => {
       if (value === undefined) reply({ encoded: undefined, sent });
-      else respond(() => encodeResponse(api, version, correlationId, value), sent);
+      else respond(value, sent);
     },
     version,
   );

@@ -1,10 +1,12 @@
 import type { ErrorName } from '../../model/errors.js';
 import type { ClusterWatch } from '../../model/ports.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
-import type { FastPathCounters, FastPathRejection } from '../../native/fast-path.js';
+import type { FastPathConnection, FastPathCounters, FastPathRejection } from '../../native/fast-path.js';
 import { encodeResponse, readRequestHeader } from '../../wire/kafka/frames.js';
 import { Reader } from '../../wire/kafka/reader.js';
 import { produce } from '../../wire/kafka/schema/00-produce.js';
+import type { ReplaceAllowance } from '../quotas/connection-quota.js';
+import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';
 import { FastPathGrants } from '../sockets/fast-path-grants.js';
 import { type FastPathSockets, resultsOf } from '../sockets/fast-path-results.js';
 import { closeOnError, producedResponse, withLeaderHints } from './apis/00-produce.js';
@@ -16,6 +18,7 @@ export type { FastPathCounters };
 export interface FastPathPorts extends FastPathSockets {
   readonly cluster: ClusterWatch;
   readonly authorizer: Authorizer;
+  readonly quotaEnforcer: QuotaEnforcer;
   /** Schedules a tick of the Kafka sockets. */
   readonly wake: () => void;
   readonly batchSizeMax: number;
@@ -44,6 +47,9 @@ export class KafkaFastPath {
     this.#ports = ports;
     const { fastPath, cluster, batchSizeMax } = ports;
     this.grants = new FastPathGrants(fastPath, ports.authorizer, ports.wake);
+    const { quotaEnforcer } = ports;
+    fastPath.requireAllowances(quotaEnforcer.isActive);
+    quotaEnforcer.onChange(() => fastPath.requireAllowances(quotaEnforcer.isActive));
     const policiesOf = (names: Iterable<string>) =>
       [...new Set(names)].flatMap((name) => {
         const topic = cluster.view.topic(name);
@@ -54,6 +60,11 @@ export class KafkaFastPath {
       for (const { topicId } of changed) fastPath.removePolicy(topicId);
       fastPath.setPolicies(policiesOf(changed.map(({ name }) => name)));
     });
+  }
+
+  /** Serves WebSocket connections too. */
+  allowanceOf(connection: FastPathConnection): ReplaceAllowance {
+    return (access, size) => this.#ports.fastPath.replaceAllowance(connection, access, size);
   }
 
   /** Enables or disables writes on the fast path, according to the node's health. */

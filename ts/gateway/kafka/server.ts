@@ -10,6 +10,7 @@ import type { LoginSettings } from '../../security/settings.js';
 import { VisibleAssignment } from '../authorization/visible-assignment.js';
 import type { Operations } from '../operations/operations.js';
 import { ProducerSequenceGuard } from '../operations/sequence-guard.js';
+import { ConnectionQuota, tooManyConnections } from '../quotas/connection-quota.js';
 import { logHandshakeFailure, transportOf } from '../sockets/client-transport.js';
 import { noGrants } from '../sockets/fast-path-grants.js';
 import type { FastPathSockets } from '../sockets/fast-path-results.js';
@@ -32,6 +33,7 @@ import type { KafkaFastPath } from './fast-path.js';
 import { FetchSessions, type FetchSessionsLimits } from './fetch-sessions.js';
 import { RequestMemoryLimiter } from './request-memory.js';
 import { ShareSessionBudget, ShareSessions } from './share-sessions.js';
+import { KafkaThrottle } from './throttle.js';
 
 export type { NetCounters };
 
@@ -123,6 +125,9 @@ export class KafkaServer implements NetEvents, TrafficSource {
       onResponsesReady: (connection) => this.#onReady(connection),
       onMustClose: (connection, reason, hasResponded) => this.#onMustClose(connection, reason, hasResponded),
     };
+    ports.operations.quotaEnforcer.onChange(() => {
+      for (const { context } of this.#connections.values()) context.throttle?.onQuotasChanged();
+    });
     for (const [listener, { protocol }] of ports.listeners.entries()) {
       if (protocol !== 'PLAINTEXT') ports.fastPath?.requireAuthentication(listener);
       if (usesSasl(protocol)) ports.net.requireLogin(listener, ports.login.requestSizeMax);
@@ -296,6 +301,14 @@ export class KafkaServer implements NetEvents, TrafficSource {
       net.abort(number);
       return;
     }
+    if (!operations.quotaEnforcer.admitsAddress(transport.host)) {
+      this.#ports.log.info(
+        { address: transport.host },
+        'Kafka connection rejected: its address is over connection_creation_rate',
+      );
+      net.abort(number);
+      return;
+    }
     const identity = this.#identityOf(number, protocol, transport);
     const sequenceGuard = new ProducerSequenceGuard(clock, (isBroken) =>
       isBroken ? this.fastPath?.forceSlowPath(number) : this.fastPath?.admit(number),
@@ -306,6 +319,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
       clientHost: transport.host,
       identity,
       grants: this.fastPath?.grants.of({ protocol: 'kafka', number }, () => identity.principal) ?? noGrants,
+      throttle: this.#throttleOf(number),
       assignment: new VisibleAssignment(),
       sessions: this.sessions,
       shareSessions: new ShareSessions(operations.localShares, this.#shareSessionBudget),
@@ -314,6 +328,24 @@ export class KafkaServer implements NetEvents, TrafficSource {
     };
     this.#connections.set(number, new KafkaConnection(number, context, this.#requestMemory.open(), this.#connectionPorts));
     identity.open();
+  }
+
+  #throttleOf(number: number): KafkaThrottle {
+    const { net, operations, clock, wake } = this.#ports;
+    const quota = new ConnectionQuota(operations.quotaEnforcer, this.fastPath?.allowanceOf({ protocol: 'kafka', number }));
+    const setMuted = (isMuted: boolean) => {
+      net.setMuted(number, isMuted);
+      wake();
+    };
+    return new KafkaThrottle(quota, { clock, count: operations.quotaEnforcer.count, setMuted });
+  }
+
+  /** Counts a connection against `max_connections` when it logs in with SASL, in case it never sends another request. */
+  #countLogin(number: number): void {
+    const context = this.#connections.get(number)?.context;
+    const { principal, clientId = '', sasl } = context?.identity ?? {};
+    if (principal !== undefined && sasl !== undefined && context?.throttle?.quota.identify(principal.name, clientId) === false)
+      this.#abort(number, 'rejected', tooManyConnections.message);
   }
 
   #identityOf(number: number, protocol: KafkaProtocol, transport: ClientTransport): Identity {
@@ -327,6 +359,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
         onPrincipal: () => {
           net.onLogin(number);
           this.fastPath?.admit(number);
+          this.#countLogin(number);
         },
         onEnd: (cause, reason) => {
           this.#connections.get(number)?.context.grants.revoke();

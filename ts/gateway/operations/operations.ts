@@ -3,6 +3,7 @@ import type { AuditLog } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Authenticator } from '../../model/security/login.js';
 import type { Leaders } from '../leaders.js';
+import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';
 import type { Routing } from '../routing.js';
 import type { Shares } from '../share/shares.js';
 import type { SessionLimits } from '../websocket/session.js';
@@ -13,6 +14,7 @@ import type { GroupRouting } from './group-routing.js';
 import type { Groups } from './groups.js';
 import type { MissingTopics } from './missing-topics.js';
 import type { Produce } from './produce.js';
+import type { Quotas } from './quotas.js';
 import type { Transactions } from './transactions.js';
 import type { Users } from './users.js';
 
@@ -22,6 +24,8 @@ export interface Operations {
   readonly authorizer: Authorizer;
   readonly audit: AuditLog;
   readonly acls: Acls;
+  readonly quotas: Quotas;
+  readonly quotaEnforcer: QuotaEnforcer;
   readonly routing: Routing;
   readonly leaders: Leaders;
   readonly commands: ClusterCommands;

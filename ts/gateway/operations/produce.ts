@@ -1,5 +1,5 @@
 import type { ErrorName } from '../../model/errors.js';
-import { isInternalTopic } from '../../model/internal-topics.js';
+import { auditTopic, isInternalTopic } from '../../model/internal-topics.js';
 import type {
   Appended,
   Durability,
@@ -55,6 +55,8 @@ export interface ProduceRequest {
    * of one producer do.
    */
   readonly connection?: object;
+  /** Allows writing to the audit topic. Never set for a client's request. */
+  readonly isFromNode?: boolean;
   readonly entries: readonly ProduceEntry[];
 }
 
@@ -171,7 +173,8 @@ class PendingProduce implements Deadline {
   }
 
   #startEntry(index: number, entry: ProduceEntry): void {
-    const earlyRejection = entry.sequenceCheck?.rejection() ?? (isInternalTopic(entry.topic) ? internalTopic : undefined);
+    const isReserved = isInternalTopic(entry.topic) && !(entry.topic === auditTopic && this.#request.isFromNode === true);
+    const earlyRejection = entry.sequenceCheck?.rejection() ?? (isReserved ? internalTopic : undefined);
     if (earlyRejection !== undefined) {
       this.#complete(index, failed(earlyRejection));
       return;

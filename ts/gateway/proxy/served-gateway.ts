@@ -145,7 +145,8 @@ export class ServedGateway {
     }
     const entries = [{ topic: topic.name, partition: route.partition, batch }];
     const request = { acks: 'all', timeoutMs: appendTimeoutMs, minDurability: undefined, createsTopics: false, entries } as const;
-    this.#ports.produce.start({ ...request, transaction: call.transaction }, (results) => {
+    // The other node has already rejected its clients' writes to internal topics.
+    this.#ports.produce.start({ ...request, isFromNode: true, transaction: call.transaction }, (results) => {
       for (const result of results) this.#respond(call, size, result);
     });
   }

@@ -41,6 +41,15 @@ const remainingBudgetDivisor = 16;
  */
 const progressSizeMin = 64 << 10;
 
+/** A connection's quota of bytes to read. */
+export interface PushQuota {
+  /** The most bytes for one push. Infinite if the connection has no such quota. */
+  readonly pushSizeMax: number;
+  /** After this has returned false, the connection's `onWritable` is called when pushes may continue. */
+  mayPush(): boolean;
+  chargeSent(size: number): void;
+}
+
 export interface FlowOwner {
   /** Called when the socket's buffer has drained. */
   onWritable(): void;
@@ -54,6 +63,8 @@ export class Flow {
   /** This connection's readers that are waiting for a catch-up read, in FIFO order. */
   waitingReaders: CatchUpReader[] | undefined;
   readonly owner: FlowOwner;
+  /** `undefined` while the cluster has no quotas. */
+  quota: PushQuota | undefined;
   charged = 0;
   /**
    * The part of `charged` reserved for an in-flight catch-up read. It is tracked separately because it is not in the

@@ -209,6 +209,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   /** Takes the next possible step. If the reader is blocked, whatever unblocks it calls this again. */
   advance(): void {
     if (this.#state !== 'idle' || !this.subscription.isStarted || this.flow.isClosed || this.flow.isBlocked) return;
+    if (this.flow.quota?.mayPush() === false) return;
     if (this.subscription.credit <= 0) this.subscription.isStarved = true;
     else if (this.#next === this.#feed.next) {
       this.#state = 'live';
@@ -225,19 +226,30 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
 
   // Live delivery.
 
-  /** A subscription's only reader does not share its credit, so it can take a grant for several publishes at once. */
+  /**
+   * A subscription's only reader does not share its credit, so it can take a grant for several publishes at once. Under a quota
+   * it cannot, because each publish is charged.
+   */
   get aheadMax(): number {
-    return this.#isAhead ? Math.floor(this.#ports.sendBudget.aheadSize / frameFactorMax) : 0;
+    return this.#isAhead && this.#quotaSizeMax === Number.POSITIVE_INFINITY
+      ? Math.floor(this.#ports.sendBudget.aheadSize / frameFactorMax)
+      : 0;
+  }
+
+  get #quotaSizeMax(): number {
+    return this.flow.quota?.pushSizeMax ?? Number.POSITIVE_INFINITY;
   }
 
   renew(unused: number, size: number): number {
     const { subscription } = this;
     subscription.credit += unused;
-    if (subscription.credit < size) return 0;
+    if (subscription.credit < size || this.flow.quota?.mayPush() === false) return 0;
     const ahead = Math.min(subscription.credit, this.aheadMax);
     if (ahead > size && this.#grant(ahead * frameFactorMax)) return this.#deductCredit(ahead);
     // If the shared budget is low, it may still cover this one publish.
-    return this.#grant(size + frameOverhead) ? this.#deductCredit(size) : 0;
+    if (!this.#grant(size + frameOverhead)) return 0;
+    this.flow.quota?.chargeSent(size);
+    return this.#deductCredit(size);
   }
 
   renewAhead(unused: number): number {
@@ -289,11 +301,11 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   sizeWanted(): number {
-    return this.subscription.credit > 0 ? this.#sizeAllowed + frameOverhead : 0;
+    return this.subscription.credit > 0 && this.flow.quota?.mayPush() !== false ? this.#sizeAllowed + frameOverhead : 0;
   }
 
   get #sizeAllowed(): number {
-    return Math.min(this.subscription.credit, this.#ports.frameSizeMax);
+    return Math.min(this.subscription.credit, this.#ports.frameSizeMax, this.#quotaSizeMax);
   }
 
   read(granted: number): void {
@@ -361,6 +373,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.subscription.credit -= batches.size;
     this.#next = batches.next;
     this.#ports.countCaughtUp(batches.size);
+    this.flow.quota?.chargeSent(batches.size);
     this.#ports.sendBudget.endRead(this.flow);
     this.#ports.sendBudget.send(this.flow, this.#ports.frame(this.#feed.routed, batches, result));
   }

@@ -11,12 +11,14 @@ import { type Frame, frameOf } from '../frame.js';
 import { ConnectionMembers, type Members } from '../members/members.js';
 import type { Operations } from '../operations/operations.js';
 import { ConnectionQueues } from '../queues/connection-queues.js';
+import { ConnectionQuota, type ReplaceAllowance, tooManyConnections } from '../quotas/connection-quota.js';
 import { type ConnectionGrants, type FastPathGrants, noGrants } from '../sockets/fast-path-grants.js';
 import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpressure.js';
 import { withBatches } from '../subscriptions/framer.js';
 import type { SubscriberEvent } from '../subscriptions/ports.js';
 import { ConnectionSubscriptions, type Subscriber, type Subscriptions } from '../subscriptions/subscriptions.js';
 import { ConnectionIdentity, type IdentityEvents } from './identity.js';
+import type { Budget } from './message-assembler.js';
 import { toJoinGroup, toJoinQueue } from './messages/access-rules.js';
 import { wireEvent } from './messages/event.js';
 import { wireError } from './messages/failure.js';
@@ -27,6 +29,9 @@ import { type AppendResult, wireResult } from './messages/produce.js';
 import { dispatchRequest } from './messages/table.js';
 import type { Flushable, ResponseBatcher } from './response-batcher.js';
 import { closeCodeOf, type Incoming, protocolVersion, Session, type Verdict } from './session.js';
+import { MessageThrottle } from './throttle.js';
+
+type Request = ClientMessage & { readonly body: RequestName };
 
 /** The transport of one WebSocket connection. */
 export interface Socket extends SocketWriter {
@@ -62,6 +67,10 @@ export interface ConnectionPorts {
   readonly responses: ResponseBatcher;
   /** Absent if there is no fast path. */
   readonly grants?: FastPathGrants | undefined;
+  /** Takes a connection's number in native code. */
+  allowanceOf?(number: number): ReplaceAllowance | undefined;
+  /** Memory for requests that wait for their quota. */
+  readonly heldMessages: Budget;
   /** Server name and version, such as "millrace/0.1.0". */
   readonly server: string;
   /** Maximum bytes of unread responses before the connection is closed. */
@@ -93,6 +102,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   #responses: Uint8Array[] | undefined;
   #members: ConnectionMembers | undefined;
   #queues: ConnectionQueues | undefined;
+  /** Created once the cluster has a quota. */
+  #throttle: MessageThrottle | undefined;
   #isClosedByNode = false;
   client: string | undefined;
 
@@ -132,7 +143,9 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   /** `bytes` is valid only during the call. */
   onMessage(bytes: Uint8Array, isBinary: boolean): void {
-    this.#handleMessage(bytes, isBinary);
+    const meter = this.#throttle?.quota.meter;
+    if (meter === undefined) this.#handleMessage(bytes, isBinary);
+    else meter.timed(() => this.#handleMessage(bytes, isBinary));
     this.#reportSlowPathState();
   }
 
@@ -156,22 +169,61 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
       this.#applyVerdict(this.#session.onMalformed(decodeErrorMessages[decoded.error]));
       return;
     }
-    this.#onDecoded(decoded.value, bytes.length);
+    this.#onDecoded(decoded.value, bytes);
   }
 
-  #onDecoded(message: ClientMessage, size: number): void {
+  #onDecoded(message: ClientMessage, bytes: Uint8Array): void {
     const { requestId, body } = message;
     const version = body === 'hello' ? message.hello.version : undefined;
     const fastPath = this.#socket.fastPath?.inFlight(requestId);
-    const incoming = { requestId, body, size, version, fastPath };
+    const incoming = { requestId, body, size: bytes.length, version, fastPath };
     const verdict = this.#session.onMessage(incoming, this.operations.clock.monotonicMs());
-    if (verdict.do === 'begin') this.#dispatch(message as ClientMessage & { body: RequestName });
+    if (verdict.do === 'begin') this.#admit(message as Request, bytes);
     else if (verdict.do === 'welcome' && body === 'hello') this.#logIn(requestId, message.hello);
     else if (verdict.do === 'reject') this.#send({ requestId, error: wireError(verdict.failure) });
     else this.#applyVerdict(verdict);
   }
 
-  #dispatch(message: ClientMessage & { readonly body: RequestName }): void {
+  #admit(message: Request, bytes: Uint8Array): void {
+    const verdict = this.#throttle?.admit(message.body, message.requestId, bytes) ?? 'start';
+    if (verdict === 'start') this.#dispatch(message);
+    else if (verdict !== 'held') this.fail(message.requestId, verdict);
+  }
+
+  #startHeld(bytes: Uint8Array): void {
+    if (this.flow.isClosed || this.#session.isClosing) return;
+    const start = () => {
+      const decoded = decodeClientMessage(bytes);
+      if (decoded.ok) this.#dispatch(decoded.value as Request);
+    };
+    const meter = this.#throttle?.quota.meter;
+    if (meter === undefined) start();
+    else meter.timed(start);
+  }
+
+  /** Returns an error if the client has too many connections, which cannot be the case if this one `isOpen` already. */
+  #applyQuotas(isOpen: boolean): Failure | undefined {
+    const { quotaEnforcer, clock } = this.operations;
+    if (!quotaEnforcer.isActive || this.flow.isClosed) return undefined;
+    const { fastPath } = this.#socket;
+    const quota = new ConnectionQuota(quotaEnforcer, fastPath && this.#ports.allowanceOf?.(fastPath.number));
+    this.#throttle = new MessageThrottle(quota, {
+      clock,
+      count: quotaEnforcer.count,
+      budget: this.#ports.heldMessages,
+      start: (bytes) => this.#startHeld(bytes),
+      onWritable: () => this.onWritable(),
+    });
+    this.flow.quota = this.#throttle;
+    return quota.identify(this.identity.caller.principal.name, this.client ?? '', isOpen) ? undefined : tooManyConnections;
+  }
+
+  onQuotasChanged(): void {
+    if (this.#throttle !== undefined) this.#throttle.onQuotasChanged();
+    else if (this.#session.isOpen) this.#applyQuotas(true);
+  }
+
+  #dispatch(message: Request): void {
     this.#ports.count.started(message.body);
     dispatchRequest(this, message, this.#accessFor(message.body));
   }
@@ -184,7 +236,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   #logIn(requestId: number, { client, credentials }: Hello): void {
     this.client = clientName(client);
     this.identity.logIn(credentials, (failure) => {
-      this.#applyVerdict(this.#session.onLogin(failure));
+      this.#applyVerdict(this.#session.onLogin(failure ?? this.#applyQuotas(false)));
       if (!this.#session.isOpen || this.flow.isClosed) return;
       this.#socket.onLogin?.();
       this.#welcome(requestId);
@@ -248,6 +300,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     if (this.flow.isClosed) return;
     this.flow.isClosed = true;
     this.identity.close();
+    this.#throttle?.close();
     this.subscriptions.close();
     this.#members?.close(!this.#isClosedByNode);
     this.#queues?.close();
@@ -266,6 +319,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   /** Announces shutdown to the client. In-flight requests still get responses. */
   sendGoodbye(reason: string, reconnectAfterMs: number): void {
     if (this.#session.isClosing) return;
+    for (const { requestId } of this.#throttle?.takeHeld() ?? []) this.fail(requestId, { error: 'shutting-down' });
     this.#send({ goodbye: { reason, reconnectAfterMs } });
     this.#session.onGoodbye();
     this.#reportSlowPathState();
@@ -299,6 +353,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.#onResponded(requestId);
     if (this.flow.isClosed || this.#session.isClosing) return;
     const frame = encodeReply(requestId, reply);
+    if (this.#throttle !== undefined && 'acquire' in reply) this.#throttle.chargeSent(frame.length);
     if (this.#responses !== undefined) this.#responses.push(frame);
     else {
       this.#responses = [frame];
@@ -340,6 +395,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
       return;
     }
     this.#onResponded(requestId);
+    this.#throttle?.chargeSent(batches.size);
     this.#sendFrame(withBatches(fetchReplyFrame(requestId, reply, batches.size), batches));
   }
 

@@ -246,6 +246,9 @@ export interface BindingFastPath {
   revokeGrants(isWebSocket: boolean, connection: number): void
   /** Revokes the grants of all connections. The next tick responds to their fetches. */
   revokeAllGrants(): void
+  requireAllowances(isRequired: boolean): void
+  /** Sets how many bytes a connection may produce or fetch, and returns what was left of its previous allowance. */
+  replaceAllowance(isWebSocket: boolean, connection: number, isWrite: boolean, size: number): number
   /**
    * Sets whether appends to this shard must take the slow path, because an oversize batch is on its way there outside the
    * ring.
@@ -383,6 +386,7 @@ export interface BindingNet {
   /** Takes the details of the oldest failed TLS handshake. Only the first few of a burst are kept. */
   takeHandshakeFailure(): HandshakeFailure | null
   requireLogin(listener: number, frameSizeMax: number): void
+  setMuted(connection: number, isMuted: boolean): void
   onLogin(connection: number): void
   markTraffic(): void
   /** Returns up to `count_max` connections with the most traffic since the last `mark_traffic`. */

@@ -1,10 +1,12 @@
 import type { GroupReset, GroupStatus, GroupSummary, OffsetChange } from '../../model/group-status.js';
 import type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '../../model/security/acl.js';
 import type { IssuedToken } from '../../model/security/login.js';
+import type { QuotaEntity, QuotaEntry, QuotaName } from '../../model/security/quotas.js';
 import type { UserDescription } from '../../model/security/users.js';
 import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
 import type { ClientMessage } from '../../wire/proto/generated/messages.js';
 import type { Draft } from '../../wire/proto/messages.js';
+import { quotasOfWire, wireQuotas } from '../../wire/proto/quotas.js';
 import {
   aBoolean,
   aCount,
@@ -99,6 +101,13 @@ const electionShape: Shape<ElectionOptions> = {
   type: oneOf('preferred', 'unclean'),
   partitions: arrayOf('{ topic, partition }', rule('', isTopicPartition)),
 };
+
+const aNameOrDefault = rule(
+  'a name, or null for the default',
+  (value) => value === null || (value !== '' && aString.test(value)),
+);
+const quotaEntityShape: Shape<QuotaEntity> = { user: aNameOrDefault, clientId: aNameOrDefault, ip: aNameOrDefault };
+const quotaValues = objectOf(rule('a number or null', (value) => value === null || typeof value === 'number'));
 
 const hangingShape: Shape<HangingTransaction> = {
   topic: required(aString),
@@ -377,6 +386,19 @@ export class Admin {
       this.#context.connection.call(body, 'explainAccess', ms),
     );
     return { isAllowed, reason: reason as Explanation['reason'], ...(acl && { acl: aclOf(acl) }), message };
+  }
+
+  /** Lists the users, client ids and addresses that have quotas. */
+  async listQuotas(): Promise<readonly QuotaEntry[]> {
+    const { entities } = await this.#query((ms) => this.#context.connection.call({ listQuotas: {} }, 'listQuotas', ms));
+    return entities.map(quotasOfWire);
+  }
+
+  /** Changes the named quotas of an entity, and keeps its others. A null name is the default entity. A null value removes the quota. */
+  async setQuotas(entity: QuotaEntity, values: Readonly<Partial<Record<QuotaName, number | null>>>): Promise<void> {
+    checkOptions('setQuotas', entity, quotaEntityShape);
+    checkArgument('setQuotas', 'values', values, quotaValues);
+    await this.#change({ setQuotas: { quotas: wireQuotas({ entity, values }) } }, 'setQuotas');
   }
 
   /** Returns the round-trip time of an empty request, in milliseconds. */

@@ -180,6 +180,7 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'timed-out': TimeoutError,
   internal: ServerError,
   overloaded: LimitExceededError,
+  'quota-exceeded': LimitExceededError,
   'unknown-topic': UnknownTopicError,
   'unknown-partition': UnknownTopicError,
   'topic-exists': InvalidArgumentError,

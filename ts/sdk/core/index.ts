@@ -15,6 +15,7 @@ export type { Isolation } from '../../model/ports.js';
 export type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '../../model/security/acl.js';
 export type { IssuedToken } from '../../model/security/login.js';
 export type { ScopeEntry } from '../../model/security/principal.js';
+export type { QuotaEntity, QuotaEntry, QuotaName } from '../../model/security/quotas.js';
 export type { UserDescription } from '../../model/security/users.js';
 export type { HangingTransaction, TransactionPartition, TransactionStatus } from '../../model/transaction-status.js';
 export type { AckedDurability, Acks } from '../../wire/proto/enums.js';

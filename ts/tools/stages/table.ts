@@ -97,7 +97,11 @@ const otherClients: readonly Stage[] = [
   conformanceStage('testssl', ['testssl'], 'testssl'),
   conformanceStage('kafka-python', ['confluent-kafka', 'aiokafka', 'kafka-python'], 'python311'),
   conformanceStage('kafka-go', ['franz-go', 'sarama', 'kafka-go', 'kafka-exporter'], 'go'),
-  conformanceStage('kafka-tools', ['kafka-tools-acls', 'kafka-tools-admin', 'kafka-tools-checks', 'kafka-tools-records'], 'jvm'),
+  conformanceStage(
+    'kafka-tools',
+    ['kafka-tools-acls', 'kafka-tools-admin', 'kafka-tools-checks', 'kafka-tools-quotas', 'kafka-tools-records'],
+    'jvm',
+  ),
   conformanceStage('differential', ['differential'], 'jvm'),
   conformanceStage('differential-acls', ['differential-acls'], 'jvm'),
   conformanceStage('kafka-static-members', ['static-members'], 'jvm'),

@@ -37,6 +37,8 @@ import { electLeaders } from './schema/43-elect-leaders.js';
 import { incrementalAlterConfigs } from './schema/44-incremental-alter-configs.js';
 import { listPartitionReassignments } from './schema/46-list-partition-reassignments.js';
 import { offsetDelete } from './schema/47-offset-delete.js';
+import { describeClientQuotas } from './schema/48-describe-client-quotas.js';
+import { alterClientQuotas } from './schema/49-alter-client-quotas.js';
 import { describeUserScramCredentials } from './schema/50-describe-user-scram-credentials.js';
 import { alterUserScramCredentials } from './schema/51-alter-user-scram-credentials.js';
 import { describeQuorum } from './schema/55-describe-quorum.js';
@@ -96,6 +98,8 @@ export const apis = [
   incrementalAlterConfigs,
   listPartitionReassignments,
   offsetDelete,
+  describeClientQuotas,
+  alterClientQuotas,
   describeUserScramCredentials,
   alterUserScramCredentials,
   describeQuorum,

@@ -16,7 +16,7 @@ fn secured(seed: u64) -> Fixture {
     fixture
 }
 
-fn connect(fixture: &mut Fixture, granted: &[Access]) -> (Client, ConnectionNumber) {
+pub(super) fn connect(fixture: &mut Fixture, granted: &[Access]) -> (Client, ConnectionNumber) {
     let mut client = fixture.connect();
     client.send(&Frame::request(3, 0, 7).0);
     fixture.run_until(|fixture| !fixture.js_frames.is_empty());
@@ -28,7 +28,7 @@ fn connect(fixture: &mut Fixture, granted: &[Access]) -> (Client, ConnectionNumb
 }
 
 /// Whether a fetch and a produce are served on the fast path.
-fn served(fixture: &mut Fixture, client: &mut Client) -> [bool; 2] {
+pub(super) fn served(fixture: &mut Fixture, client: &mut Client) -> [bool; 2] {
     [fetch(1, IMMEDIATE, "t", &[(1, 0)]), produce(2, -1, "t", &[(2, batch_of(0, 100))])].map(|frame| {
         let before = fixture.fast_path.counters.requests;
         client.send(&frame);

@@ -1,4 +1,5 @@
 mod acks_zero;
+mod allowances;
 mod fake_javascript;
 mod fetch;
 mod fixture;

@@ -6,6 +6,7 @@ mod harness;
 mod login;
 mod loopback;
 mod memory;
+mod muting;
 mod resume_send;
 mod scenarios;
 mod sending;

@@ -23,10 +23,13 @@ const leaderHintsFrom = 16;
 
 export const fetchHandler = apiHandler(fetchApi, (context, request, respond, version) => {
   context.runInOrder(() => {
-    const { access, grants } = context;
+    const { access, grants, throttle } = context;
     const { clock, fetch } = context.operations;
+    const quotaSizeMax = throttle?.fetchSizeMax ?? Number.POSITIVE_INFINITY;
+    const isIncremental = request.sessionEpoch > 0;
     const fetchContext = context.sessions.resolve(
-      request,
+      // A throttled fetch opens no session.
+      quotaSizeMax === 0 && !isIncremental ? { ...request, sessionEpoch: -1 } : request,
       version >= topicIdsFrom,
       clock.monotonicMs(),
       access.requester.principal.name,
@@ -35,13 +38,17 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       respond({ errorCode: fetchContext.error, sessionId: 0, responses: [] });
       return noop;
     }
+    if (quotaSizeMax === 0) {
+      respond({ sessionId: isIncremental ? request.sessionId : 0, responses: [] });
+      return noop;
+    }
     const plan = planOf(context, fetchContext.value.topics, version);
     const isolation = isolationOf(request.isolationLevel);
     const hasErrors = plan.hasRejections;
     const fetchRequest = {
       entries: plan.entries,
       isolation,
-      sizeMax: Math.max(request.maxBytes, 1),
+      sizeMax: Math.max(Math.min(request.maxBytes, quotaSizeMax), 1),
       sizeMin: hasErrors || plan.entries.length === 0 ? 0 : request.minBytes,
       waitMs: plan.entries.length === 0 || hasErrors ? 0 : Math.min(request.maxWaitMs, waitMsMax),
     };
@@ -56,6 +63,7 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
     );
     const stop = fetch.start(fetchRequest, ({ results, release }) => {
       stopWatching();
+      if (throttle?.quota.meter !== undefined) throttle.quota.charge('consumer_byte_rate', sizeOf(results));
       const { responses, nodeEndpoints } = withLeaderHints(context, plan.mapResults(results, isolation), version);
       respond({ ...fetchContext.value.buildResponse(responses, clock.monotonicMs()), nodeEndpoints }, release);
     });
@@ -64,6 +72,10 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
 });
 
 const noop = () => undefined;
+
+function sizeOf(results: FetchResult['results']): number {
+  return results.reduce((sum, result) => sum + (result?.ok ? (result.value.batches?.size ?? 0) : 0), 0);
+}
 
 /** Adds the current leader to each partition whose error is about leadership. */
 function withLeaderHints({ operations, listener }: RequestContext, topics: readonly TopicResponse[], version: number) {

@@ -1,4 +1,4 @@
-import { transactionsTopic } from '../../../model/internal-topics.js';
+import { auditTopic, transactionsTopic } from '../../../model/internal-topics.js';
 import { actions } from '../../../model/security/actions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { addPartitionsToTxn } from '../../../wire/kafka/schema/24-add-partitions-to-txn.js';
@@ -22,7 +22,7 @@ export const addPartitionsToTxnHandler = apiHandler(addPartitionsToTxn, ({ opera
   const denied = new Set(topics.map(({ name }) => name).filter((name) => access.check(actions.produce(name)) !== undefined));
   const rejectionOf = (topic: string, partition: number) => {
     if (denied.has(topic)) return kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code;
-    if (topic === transactionsTopic) return kafkaErrors.INVALID_TOPIC_EXCEPTION.code;
+    if (topic === transactionsTopic || topic === auditTopic) return kafkaErrors.INVALID_TOPIC_EXCEPTION.code;
     return routeIn(operations.routing.view, topic, partition) === undefined
       ? kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code
       : undefined;

@@ -42,6 +42,8 @@ export const shareFetchHandler = apiHandler(shareFetch, (context, request, respo
       // The ACLs may have changed while the fetch waited. The locks of records that are not sent expire.
       const denial = context.access.check(actions.joinGroup(member.groupId));
       if (denial !== undefined) return respond({ ...outcomeOf(denial), responses: [], nodeEndpoints: [] });
+      const size = fetched.reduce((sum, { result }) => sum + (result.ok ? result.value.batches.length : 0), 0);
+      context.throttle?.quota.charge('consumer_byte_rate', size);
       const acquisitionLockTimeoutMs = context.operations.routing.view.groupConfigOf(member.groupId).shareRecordLockDurationMs;
       respond({ errorCode: 0, acquisitionLockTimeoutMs, ...byTopic(context, partitionResponses(acknowledged, fetched)) });
     });
@@ -58,7 +60,8 @@ function acknowledgeAndFetch(
 ): () => void {
   const { maxRecords, maxBytes, maxWaitMs, shareAcquireMode, isRenewAck, shareSessionEpoch } = request;
   const isClosing = shareSessionEpoch === shareSessionEpochs.close;
-  const fetches = !isClosing && !isRenewAck && maxRecords > 0 && session.partitions.size > 0;
+  const quotaSizeMax = context.throttle?.fetchSizeMax ?? Number.POSITIVE_INFINITY;
+  const fetches = !isClosing && !isRenewAck && maxRecords > 0 && quotaSizeMax > 0 && session.partitions.size > 0;
   let acknowledged: readonly Acknowledged[] | undefined;
   let fetched: readonly FetchedShare[] | undefined = fetches ? undefined : [];
   let stopWaiting: () => void = noop;
@@ -70,7 +73,11 @@ function acknowledgeAndFetch(
     else if (hasFailure()) stopWaiting();
   });
   if (!fetches) return noop;
-  const limits = { recordsMax: maxRecords, isRecordsMaxStrict: shareAcquireMode === recordLimitMode, sizeMax: maxBytes };
+  const limits = {
+    recordsMax: maxRecords,
+    isRecordsMaxStrict: shareAcquireMode === recordLimitMode,
+    sizeMax: Math.min(maxBytes, quotaSizeMax),
+  };
   const partitions = [...session.partitions.values()];
   const waitMs = hasFailure() ? 0 : maxWaitMs;
   stopWaiting = fetchAllowed(context, { ...session.member, ...limits, partitions, waitMs }, (result) => {

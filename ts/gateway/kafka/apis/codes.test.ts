@@ -82,6 +82,7 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'authentication-failed': 'SASL_AUTHENTICATION_FAILED',
   'session-ended': 'SASL_AUTHENTICATION_FAILED',
   'too-many-logins': 'SASL_AUTHENTICATION_FAILED',
+  'quota-exceeded': 'THROTTLING_QUOTA_EXCEEDED',
   'unknown-user': 'RESOURCE_NOT_FOUND',
   'user-exists': 'DUPLICATE_RESOURCE',
   'unacceptable-credential': 'UNACCEPTABLE_CREDENTIAL',

@@ -14,6 +14,7 @@ import type { FailoverWaits } from '../failover-waits.js';
 import type { FetchSessions } from '../fetch-sessions.js';
 import type { Task } from '../pipeline.js';
 import type { ShareSessions } from '../share-sessions.js';
+import type { KafkaThrottle } from '../throttle.js';
 
 /** What a handler needs to serve a request: the client's identity, its connection's state and the broker's operations. */
 export interface RequestContext {
@@ -26,6 +27,8 @@ export interface RequestContext {
   readonly access: Access;
   /** This connection's grants on the fast path. */
   readonly grants: ConnectionGrants;
+  /** This connection's quotas. If absent, it has none. Handlers that return records must charge them. */
+  readonly throttle?: KafkaThrottle | undefined;
   /** The assignment of this connection's consumer group member. */
   readonly assignment: VisibleAssignment;
   /**

@@ -79,6 +79,9 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   resetGroupOffsets: ({ groupId }) => [actions.joinGroup(groupId)],
   deleteGroup: ({ groupId }) => [actions.deleteGroup(groupId)],
 
+  listQuotas: () => [actions.describeClusterConfigs],
+  setQuotas: () => [actions.alterClusterConfigs],
+
   joinQueue: toJoinQueue,
   acquire: 'own-state',
   acknowledge: ({ groupId, ranges }, { operations }) => {

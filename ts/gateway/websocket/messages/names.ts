@@ -38,6 +38,8 @@ const names: { readonly [Name in RequestName]: Name } = {
   describeGroup: 'describeGroup',
   resetGroupOffsets: 'resetGroupOffsets',
   deleteGroup: 'deleteGroup',
+  listQuotas: 'listQuotas',
+  setQuotas: 'setQuotas',
   joinQueue: 'joinQueue',
   acquire: 'acquire',
   acknowledge: 'acknowledge',

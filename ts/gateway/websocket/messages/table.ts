@@ -23,6 +23,7 @@ import type { RequestName } from './names.js';
 import { ping } from './ping.js';
 import { produce } from './produce.js';
 import { acknowledge, acquire, joinQueue, leaveQueue } from './queues.js';
+import { listQuotas, setQuotas } from './quotas.js';
 import {
   createAcls,
   createUser,
@@ -73,6 +74,8 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   describeGroup,
   resetGroupOffsets,
   deleteGroup,
+  listQuotas,
+  setQuotas,
   joinQueue,
   acquire,
   acknowledge,

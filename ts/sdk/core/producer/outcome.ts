@@ -28,6 +28,7 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'timed-out': 'maybe-stored',
   internal: 'maybe-stored',
   overloaded: 'not-stored',
+  'quota-exceeded': 'not-stored',
   'unknown-topic': 'not-stored',
   'unknown-partition': 'not-stored',
   'topic-exists': 'not-stored',

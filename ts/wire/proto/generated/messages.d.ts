@@ -127,6 +127,12 @@ export declare const millrace: {
     readonly AcknowledgeResult: Codec<AcknowledgeResult>;
     readonly LeaveQueueRequest: Codec<LeaveQueueRequest>;
     readonly LeaveQueueResponse: Codec<LeaveQueueResponse>;
+    readonly Quotas: Codec<Quotas>;
+    readonly Quota: Codec<Quota>;
+    readonly ListQuotasRequest: Codec<ListQuotasRequest>;
+    readonly ListQuotasResponse: Codec<ListQuotasResponse>;
+    readonly SetQuotasRequest: Codec<SetQuotasRequest>;
+    readonly SetQuotasResponse: Codec<SetQuotasResponse>;
     readonly ListUsersRequest: Codec<ListUsersRequest>;
     readonly ListUsersResponse: Codec<ListUsersResponse>;
     readonly UserSummary: Codec<UserSummary>;
@@ -206,6 +212,8 @@ export type ClientMessage = {
   | { readonly body: 'describeGroup'; readonly describeGroup: DescribeGroupRequest }
   | { readonly body: 'resetGroupOffsets'; readonly resetGroupOffsets: ResetGroupOffsetsRequest }
   | { readonly body: 'deleteGroup'; readonly deleteGroup: DeleteGroupRequest }
+  | { readonly body: 'listQuotas'; readonly listQuotas: ListQuotasRequest }
+  | { readonly body: 'setQuotas'; readonly setQuotas: SetQuotasRequest }
   | { readonly body: 'joinQueue'; readonly joinQueue: JoinQueueRequest }
   | { readonly body: 'acquire'; readonly acquire: AcquireRequest }
   | { readonly body: 'acknowledge'; readonly acknowledge: AcknowledgeRequest }
@@ -267,6 +275,8 @@ export type ServerMessage = {
   | { readonly body: 'groupAssignment'; readonly groupAssignment: GroupAssignment }
   | { readonly body: 'groupHeartbeatDue'; readonly groupHeartbeatDue: GroupHeartbeatDue }
   | { readonly body: 'groupMemberEnded'; readonly groupMemberEnded: GroupMemberEnded }
+  | { readonly body: 'listQuotas'; readonly listQuotas: ListQuotasResponse }
+  | { readonly body: 'setQuotas'; readonly setQuotas: SetQuotasResponse }
   | { readonly body: 'joinQueue'; readonly joinQueue: JoinQueueResponse }
   | { readonly body: 'acquire'; readonly acquire: AcquireResponse }
   | { readonly body: 'acknowledge'; readonly acknowledge: AcknowledgeResponse }
@@ -1152,6 +1162,35 @@ export interface LeaveQueueRequest {
 }
 
 export interface LeaveQueueResponse {}
+
+/** The quotas of one entity. An absent name does not matter, and an empty one means the default user, client id or address. */
+export interface Quotas {
+  readonly user: string | null;
+  readonly clientId: string | null;
+  /** Cannot be combined with a user or client id. */
+  readonly ip: string | null;
+  readonly values: readonly Quota[];
+}
+
+export interface Quota {
+  /** Such as producer_byte_rate. */
+  readonly name: string;
+  /** A decimal number, such as 1048576 or 0.5. In SetQuotasRequest, an empty value removes the quota. */
+  readonly value: string;
+}
+
+export interface ListQuotasRequest {}
+
+export interface ListQuotasResponse {
+  readonly entities: readonly Quotas[];
+}
+
+/** Changes the named quotas of one entity, and keeps its others. */
+export interface SetQuotasRequest {
+  readonly quotas: Quotas | null;
+}
+
+export interface SetQuotasResponse {}
 
 export interface ListUsersRequest {}
 

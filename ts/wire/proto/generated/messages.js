@@ -60,6 +60,8 @@ export const millrace = $root.millrace = (() => {
             ClientMessage.prototype.describeGroup = null;
             ClientMessage.prototype.resetGroupOffsets = null;
             ClientMessage.prototype.deleteGroup = null;
+            ClientMessage.prototype.listQuotas = null;
+            ClientMessage.prototype.setQuotas = null;
             ClientMessage.prototype.joinQueue = null;
             ClientMessage.prototype.acquire = null;
             ClientMessage.prototype.acknowledge = null;
@@ -162,6 +164,10 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.ResetGroupOffsetsRequest.encode(message.resetGroupOffsets, writer.uint32(450).fork(), _depth + 1).ldelim();
                 if (message.deleteGroup != null && $Object.hasOwnProperty.call(message, "deleteGroup"))
                     $root.millrace.v1.DeleteGroupRequest.encode(message.deleteGroup, writer.uint32(458).fork(), _depth + 1).ldelim();
+                if (message.listQuotas != null && $Object.hasOwnProperty.call(message, "listQuotas"))
+                    $root.millrace.v1.ListQuotasRequest.encode(message.listQuotas, writer.uint32(562).fork(), _depth + 1).ldelim();
+                if (message.setQuotas != null && $Object.hasOwnProperty.call(message, "setQuotas"))
+                    $root.millrace.v1.SetQuotasRequest.encode(message.setQuotas, writer.uint32(570).fork(), _depth + 1).ldelim();
                 if (message.joinQueue != null && $Object.hasOwnProperty.call(message, "joinQueue"))
                     $root.millrace.v1.JoinQueueRequest.encode(message.joinQueue, writer.uint32(642).fork(), _depth + 1).ldelim();
                 if (message.acquire != null && $Object.hasOwnProperty.call(message, "acquire"))
@@ -475,6 +481,20 @@ export const millrace = $root.millrace = (() => {
                             message.body = "deleteGroup";
                             continue;
                         }
+                    case 70: {
+                            if (wireType !== 2)
+                                break;
+                            message.listQuotas = $root.millrace.v1.ListQuotasRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.listQuotas);
+                            message.body = "listQuotas";
+                            continue;
+                        }
+                    case 71: {
+                            if (wireType !== 2)
+                                break;
+                            message.setQuotas = $root.millrace.v1.SetQuotasRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.setQuotas);
+                            message.body = "setQuotas";
+                            continue;
+                        }
                     case 80: {
                             if (wireType !== 2)
                                 break;
@@ -637,6 +657,8 @@ export const millrace = $root.millrace = (() => {
             ServerMessage.prototype.groupAssignment = null;
             ServerMessage.prototype.groupHeartbeatDue = null;
             ServerMessage.prototype.groupMemberEnded = null;
+            ServerMessage.prototype.listQuotas = null;
+            ServerMessage.prototype.setQuotas = null;
             ServerMessage.prototype.joinQueue = null;
             ServerMessage.prototype.acquire = null;
             ServerMessage.prototype.acknowledge = null;
@@ -751,6 +773,10 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.GroupHeartbeatDue.encode(message.groupHeartbeatDue, writer.uint32(490).fork(), _depth + 1).ldelim();
                 if (message.groupMemberEnded != null && $Object.hasOwnProperty.call(message, "groupMemberEnded"))
                     $root.millrace.v1.GroupMemberEnded.encode(message.groupMemberEnded, writer.uint32(498).fork(), _depth + 1).ldelim();
+                if (message.listQuotas != null && $Object.hasOwnProperty.call(message, "listQuotas"))
+                    $root.millrace.v1.ListQuotasResponse.encode(message.listQuotas, writer.uint32(562).fork(), _depth + 1).ldelim();
+                if (message.setQuotas != null && $Object.hasOwnProperty.call(message, "setQuotas"))
+                    $root.millrace.v1.SetQuotasResponse.encode(message.setQuotas, writer.uint32(570).fork(), _depth + 1).ldelim();
                 if (message.joinQueue != null && $Object.hasOwnProperty.call(message, "joinQueue"))
                     $root.millrace.v1.JoinQueueResponse.encode(message.joinQueue, writer.uint32(642).fork(), _depth + 1).ldelim();
                 if (message.acquire != null && $Object.hasOwnProperty.call(message, "acquire"))
@@ -1104,6 +1130,20 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.groupMemberEnded = $root.millrace.v1.GroupMemberEnded.decode(reader, reader.size(), $undefined, _depth + 1, message.groupMemberEnded);
                             message.body = "groupMemberEnded";
+                            continue;
+                        }
+                    case 70: {
+                            if (wireType !== 2)
+                                break;
+                            message.listQuotas = $root.millrace.v1.ListQuotasResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.listQuotas);
+                            message.body = "listQuotas";
+                            continue;
+                        }
+                    case 71: {
+                            if (wireType !== 2)
+                                break;
+                            message.setQuotas = $root.millrace.v1.SetQuotasResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.setQuotas);
+                            message.body = "setQuotas";
                             continue;
                         }
                     case 80: {
@@ -13802,6 +13842,537 @@ export const millrace = $root.millrace = (() => {
             };
 
             return LeaveQueueResponse;
+        })();
+
+        v1.Quotas = (function() {
+
+            const Quotas = function (properties) {
+                this.values = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            Quotas.prototype.user = null;
+            Quotas.prototype.clientId = null;
+            Quotas.prototype.ip = null;
+            Quotas.prototype.values = $util.emptyArray;
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(Quotas.prototype, "_user", {
+                get: function () { return this.$_user; },
+                set: function (member) {
+                    if (this.$_user !== $undefined && this.$_user !== member)
+                        delete this[this.$_user];
+                    this.$_user = member;
+                }
+            });
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(Quotas.prototype, "_clientId", {
+                get: function () { return this.$_clientId; },
+                set: function (member) {
+                    if (this.$_clientId !== $undefined && this.$_clientId !== member)
+                        delete this[this.$_clientId];
+                    this.$_clientId = member;
+                }
+            });
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(Quotas.prototype, "_ip", {
+                get: function () { return this.$_ip; },
+                set: function (member) {
+                    if (this.$_ip !== $undefined && this.$_ip !== member)
+                        delete this[this.$_ip];
+                    this.$_ip = member;
+                }
+            });
+
+            Quotas.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.user != null && $Object.hasOwnProperty.call(message, "user"))
+                    writer.uint32(10).string(message.user);
+                if (message.clientId != null && $Object.hasOwnProperty.call(message, "clientId"))
+                    writer.uint32(18).string(message.clientId);
+                if (message.ip != null && $Object.hasOwnProperty.call(message, "ip"))
+                    writer.uint32(26).string(message.ip);
+                if (message.values != null && message.values.length)
+                    for (let i = 0; i < message.values.length; ++i)
+                        $root.millrace.v1.Quota.encode(message.values[i], writer.uint32(34).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            Quotas.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.Quotas();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            message.user = reader.stringVerify();
+                            message._user = "user";
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            message.clientId = reader.stringVerify();
+                            message._clientId = "clientId";
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 2)
+                                break;
+                            message.ip = reader.stringVerify();
+                            message._ip = "ip";
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.values && message.values.length))
+                                message.values = [];
+                            message.values.push($root.millrace.v1.Quota.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return Quotas;
+        })();
+
+        v1.Quota = (function() {
+
+            const Quota = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            Quota.prototype.name = "";
+            Quota.prototype.value = "";
+
+            Quota.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.name != null && $Object.hasOwnProperty.call(message, "name") && message.name !== "")
+                    writer.uint32(10).string(message.name);
+                if (message.value != null && $Object.hasOwnProperty.call(message, "value") && message.value !== "")
+                    writer.uint32(18).string(message.value);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            Quota.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.Quota();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.name = value;
+                            else
+                                delete message.name;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.value = value;
+                            else
+                                delete message.value;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return Quota;
+        })();
+
+        v1.ListQuotasRequest = (function() {
+
+            const ListQuotasRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ListQuotasRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ListQuotasRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ListQuotasRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    reader.skipType(tag & 7, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ListQuotasRequest;
+        })();
+
+        v1.ListQuotasResponse = (function() {
+
+            const ListQuotasResponse = function (properties) {
+                this.entities = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ListQuotasResponse.prototype.entities = $util.emptyArray;
+
+            ListQuotasResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.entities != null && message.entities.length)
+                    for (let i = 0; i < message.entities.length; ++i)
+                        $root.millrace.v1.Quotas.encode(message.entities[i], writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ListQuotasResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ListQuotasResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.entities && message.entities.length))
+                                message.entities = [];
+                            message.entities.push($root.millrace.v1.Quotas.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ListQuotasResponse;
+        })();
+
+        v1.SetQuotasRequest = (function() {
+
+            const SetQuotasRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            SetQuotasRequest.prototype.quotas = null;
+
+            SetQuotasRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.quotas != null && $Object.hasOwnProperty.call(message, "quotas"))
+                    $root.millrace.v1.Quotas.encode(message.quotas, writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            SetQuotasRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.SetQuotasRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            message.quotas = $root.millrace.v1.Quotas.decode(reader, reader.size(), $undefined, _depth + 1, message.quotas);
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return SetQuotasRequest;
+        })();
+
+        v1.SetQuotasResponse = (function() {
+
+            const SetQuotasResponse = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            SetQuotasResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            SetQuotasResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.SetQuotasResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    reader.skipType(tag & 7, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return SetQuotasResponse;
         })();
 
         v1.ListUsersRequest = (function() {

@@ -1,0 +1,60 @@
+// The JSON of the records in the audit topic. docs/operating/audit.md describes it for readers, so fields can only be added.
+
+import type { AuditEvent, AuditStream, Requester } from '../../model/security/audit.js';
+
+/** The fields that every record has. */
+export interface AuditStamp {
+  /** ISO 8601, by the clock of the node that saw the event. */
+  readonly time: string;
+  readonly node: number;
+  /** A record that was written twice has the same ID both times. */
+  readonly id: string;
+}
+
+/** Longer than any valid name. */
+const textLengthMax = 512;
+const detailsLengthMax = 8192;
+
+export function streamOf(event: AuditEvent): AuditStream {
+  // Every user may issue tokens, so those events need the limits of logins.
+  if (event.type === 'change') return event.change === 'issue-token' ? 'logins' : 'changes';
+  return event.type === 'login' && event.failure === undefined ? 'logins' : 'rejections';
+}
+
+/** The client that caused the event. A failed login counts for its address alone, because it can claim any name. */
+export function sourceOf(event: AuditEvent): string {
+  if (event.type !== 'login') return `${event.requester.principal.host} ${event.requester.principal.name}`;
+  return event.failure === undefined ? `${event.host} ${event.principal}` : event.host;
+}
+
+export function auditRecord(stamp: AuditStamp, event: AuditEvent): string {
+  return JSON.stringify({ ...stamp, type: event.type, ...fieldsOf(event) }, shortened);
+}
+
+export function droppedRecord(stamp: AuditStamp, count: number): string {
+  return JSON.stringify({ ...stamp, type: 'dropped', count });
+}
+
+function fieldsOf(event: AuditEvent): object {
+  if (event.type === 'login') {
+    const { principal, host, protocol, mechanism, failure } = event;
+    return { principal, host, protocol, mechanism, error: failure };
+  }
+  const requester = requesterFields(event.requester);
+  if (event.type === 'denial') {
+    const { operation, resourceType, resourceName } = event.action;
+    return { ...requester, operation, resourceType, resourceName };
+  }
+  const { change, details, error } = event;
+  const text = JSON.stringify(details, shortened);
+  const kept = text.length > detailsLengthMax ? { truncated: text } : details;
+  return { ...requester, change, details: kept, error };
+}
+
+function requesterFields({ principal: { name, host, scope }, protocol, request, clientId }: Requester): object {
+  return { principal: name, host, isScoped: scope && true, protocol, request, clientId: clientId ?? undefined };
+}
+
+function shortened(_key: string, value: unknown): unknown {
+  return typeof value === 'string' && value.length > textLengthMax ? `${value.slice(0, textLengthMax)}…` : value;
+}

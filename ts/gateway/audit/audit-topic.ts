@@ -1,0 +1,31 @@
+import type { Failure } from '../../model/errors.js';
+import { auditTopic } from '../../model/internal-topics.js';
+import { batchOf } from '../http/new-records.js';
+import { InternalTopic } from '../operations/internal-topic.js';
+import type { Operations } from '../operations/operations.js';
+import type { AuditWriterPorts } from './audit-writer.js';
+
+const request = { acks: 'all', timeoutMs: 30_000, minDurability: undefined, createsTopics: false, forwards: true } as const;
+
+/** Returns a function that appends to the audit topic on whichever node leads the partition, and first creates the topic. */
+export function auditAppender(ports: Pick<Operations, 'routing' | 'commands' | 'produce' | 'clock'>): AuditWriterPorts['append'] {
+  const { routing, commands, produce, clock } = ports;
+  const topic = new InternalTopic(routing, auditTopic, () => commands.createAuditTopic());
+  return async (partition, records) => {
+    const missing = await new Promise<Failure | undefined>((resolve) => topic.prepare(resolve));
+    // Even too few nodes for the replication factor is a condition that passes.
+    if (missing !== undefined) return { ...missing, retry: 'later' };
+    const timestamp = Math.floor(clock.wallMs());
+    const batch = batchOf(records.map((value) => ({ timestamp, key: null, value })));
+    return new Promise((resolve) =>
+      produce.start({ ...request, isFromNode: true, entries: [{ topic: auditTopic, partition, batch }] }, ([result]) =>
+        resolve(result?.ok === false ? retriable(result.error) : undefined),
+      ),
+    );
+  };
+}
+
+/** Only a batch that is too large fails for good. A duplicate is better than a lost event, and a failed disk may be replaced. */
+function retriable(failure: Failure): Failure {
+  return { ...failure, retry: failure.error === 'batch-too-large' ? 'never' : 'later' };
+}

@@ -1,0 +1,111 @@
+import type { Clock } from '../../model/ports.js';
+import { type AppliedQuota, type QuotaName, quotasOfAddress, quotasOfClient } from '../../model/security/quotas.js';
+import type { SecurityView } from '../../model/security/tables.js';
+import { createSharedTable, SharedTable, type SharedTableMemory } from '../../ring/shared-table.js';
+import { ClientMeter, type QuotaCounts, rateQuotas } from './client-meter.js';
+import { TokenBucket } from './token-bucket.js';
+
+export interface QuotaSettings {
+  readonly windowMs: number;
+  readonly windowsCount: number;
+  /** The usage of all threads. If absent, this thread counts alone. */
+  readonly memory?: { readonly buckets: SharedTableMemory; readonly connections: SharedTableMemory };
+}
+
+export interface QuotaEnforcerPorts {
+  readonly security: SecurityView;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly count: QuotaCounts;
+}
+
+/** The quotas that apply to one client. */
+export interface ClientLimits {
+  /** Two clients with the same signature have the same limits and share their usage. */
+  readonly signature: string;
+  /** `undefined` if no rate is limited. */
+  readonly meter: ClientMeter | undefined;
+  readonly connections: ConnectionCount | undefined;
+}
+
+export interface ConnectionCount {
+  /** Counts a connection, unless that would exceed `max_connections`. One that is already open is always counted. */
+  enter(isOpen: boolean): boolean;
+  leave(): void;
+}
+
+export const noLimits: ClientLimits = { signature: '{}', meter: undefined, connections: undefined };
+
+/** Finds the quotas of clients on one data thread. As in Kafka, each node enforces them separately. */
+export class QuotaEnforcer {
+  readonly count: QuotaCounts;
+  readonly #settings: QuotaSettings;
+  readonly #ports: QuotaEnforcerPorts;
+  readonly #table: ReadonlyMap<string, string>;
+  readonly #buckets: SharedTable;
+  readonly #connections: SharedTable;
+
+  constructor(settings: QuotaSettings, ports: QuotaEnforcerPorts) {
+    this.count = ports.count;
+    this.#settings = settings;
+    this.#ports = ports;
+    this.#table = ports.security.tables.quotas;
+    this.#buckets = new SharedTable(settings.memory?.buckets ?? createSharedTable());
+    this.#connections = new SharedTable(settings.memory?.connections ?? createSharedTable());
+  }
+
+  /** False while the cluster has no quotas. Nothing is measured then. */
+  get isActive(): boolean {
+    return this.#table.size > 0;
+  }
+
+  onChange(callback: () => void): void {
+    this.#ports.security.onChange((changes) => {
+      if (changes.some(({ table }) => table === 'quotas')) callback();
+    });
+  }
+
+  /** `current` is returned if it still applies. */
+  limitsOf(principalName: string, clientId: string, current = noLimits): ClientLimits {
+    if (!this.isActive) return noLimits;
+    const applied = quotasOfClient(this.#table, principalName.slice(principalName.indexOf(':') + 1), clientId);
+    const signature = JSON.stringify(applied);
+    if (signature === current.signature) return current;
+    const buckets = rateQuotas.flatMap((name) => (applied[name] ? [[name, this.#bucketOf(name, applied[name])]] : []));
+    const meter = buckets.length === 0 ? undefined : new ClientMeter(Object.fromEntries(buckets), this.#ports.clock);
+    return { signature, meter, connections: applied.max_connections && this.#countOf(applied.max_connections) };
+  }
+
+  /** Counts a new connection against `connection_creation_rate`. Returns false if it must be closed. */
+  admitsAddress(host: string): boolean {
+    const applied = this.isActive ? quotasOfAddress(this.#table, host).connection_creation_rate : undefined;
+    if (applied === undefined || this.#bucketOf('connection_creation_rate', applied).tryTake(1)) return true;
+    this.count.rejected('connection_creation_rate');
+    return false;
+  }
+
+  /** The value is part of the bucket's name, so a changed quota starts without the debt of the old one. */
+  #bucketOf(name: QuotaName, applied: AppliedQuota): TokenBucket {
+    const { windowMs, windowsCount } = this.#settings;
+    const burstMs = windowMs * (windowsCount - 1);
+    const shape =
+      name === 'request_percentage'
+        ? { perSecond: applied.value * 10, burstMs, debtMsMax: windowMs }
+        : { perSecond: applied.value, burstMs, debtMsMax: Number.POSITIVE_INFINITY };
+    return new TokenBucket(this.#buckets, JSON.stringify([name, applied]), shape, this.#ports.clock);
+  }
+
+  #countOf({ value: countMax, group }: AppliedQuota): ConnectionCount {
+    const table = this.#connections;
+    const key = table.keyOf(JSON.stringify(group));
+    return {
+      enter: (isOpen) => {
+        const fits = (count: number) => isOpen || count < countMax;
+        if (fits(table.update(key, (count) => (fits(count) ? count + 1 : count)))) return true;
+        this.count.rejected('max_connections');
+        return false;
+      },
+      // The count is 0 if the table has evicted it.
+      leave: () => void table.update(key, (count) => Math.max(0, count - 1)),
+    };
+  }
+}

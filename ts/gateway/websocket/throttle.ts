@@ -1,0 +1,166 @@
+import type { Failure } from '../../model/errors.js';
+import type { Clock } from '../../model/ports.js';
+import type { ByteQuota, QuotaCounts, Throttle } from '../quotas/client-meter.js';
+import type { ConnectionQuota } from '../quotas/connection-quota.js';
+import type { PushQuota } from '../subscriptions/backpressure.js';
+import type { Budget } from './message-assembler.js';
+import type { RequestName } from './messages/names.js';
+
+export interface MessageThrottlePorts {
+  readonly clock: Clock;
+  readonly count: QuotaCounts;
+  /** Memory for the held messages of all connections. */
+  readonly budget: Budget;
+  /** Starts a request that was held. */
+  start(bytes: Uint8Array): void;
+  /** Called when subscriptions may push again. */
+  onWritable(): void;
+}
+
+/** Well below the 30 s after which the SDK gives up on a request. */
+const holdMsMax = 10_000;
+/** One connection may hold a message of any size, but no further ones beyond this. */
+const heldSizeMax = 4 << 20;
+const messageOverhead = 256;
+
+const byteQuotas: Readonly<Partial<Record<RequestName, ByteQuota>>> = {
+  produce: 'producer_byte_rate',
+  fetch: 'consumer_byte_rate',
+  acquire: 'consumer_byte_rate',
+};
+
+/** These keep a connection and its memberships alive. They are charged, but never held. */
+const neverHeld: ReadonlySet<RequestName> = new Set<RequestName>(['ping', 'credit', 'groupHeartbeat', 'refreshLogin']);
+
+interface HeldMessage {
+  readonly requestId: number;
+  readonly bytes: Uint8Array;
+  readonly dueMs: number;
+}
+
+/** The held requests that wait for the same quotas. They start in order. */
+interface Lane {
+  readonly messages: HeldMessage[];
+  cancel: (() => void) | undefined;
+}
+
+/**
+ * Applies quotas to one WebSocket connection as back-pressure. A request that is over its quota starts late, so it stays in flight
+ * and fills the client's window. Subscriptions pause. The socket is still read, because pings and credit share it.
+ */
+export class MessageThrottle implements PushQuota {
+  readonly quota: ConnectionQuota;
+  readonly #ports: MessageThrottlePorts;
+  readonly #lanes = new Map<ByteQuota | undefined, Lane>();
+  #heldSize = 0;
+  #cancelPause: (() => void) | undefined;
+
+  constructor(quota: ConnectionQuota, ports: MessageThrottlePorts) {
+    this.quota = quota;
+    this.#ports = ports;
+  }
+
+  /**
+   * Decides whether a request starts now, is held, or fails. A produce is charged when it is accepted, which reserves its turn
+   * among all connections that share the quota.
+   */
+  admit(request: RequestName, requestId: number, bytes: Uint8Array): 'start' | 'held' | Failure {
+    if (neverHeld.has(request)) return 'start';
+    const byteQuota = byteQuotas[request];
+    const throttle = this.quota.meter?.throttle(byteQuota);
+    const mustWait = throttle !== undefined || this.#lanes.has(byteQuota);
+    const rejection = mustWait ? this.#reserve(bytes.length + messageOverhead, throttle, byteQuota) : undefined;
+    if (rejection !== undefined) return rejection;
+    if (request === 'produce') this.quota.charge('producer_byte_rate', bytes.length);
+    if (!mustWait) return 'start';
+    if (throttle !== undefined) this.#ports.count.throttled(throttle.quota, throttle.delayMs);
+    const lane = this.#lanes.get(byteQuota) ?? { messages: [], cancel: undefined };
+    this.#lanes.set(byteQuota, lane);
+    lane.messages.push({
+      requestId,
+      bytes: new Uint8Array(bytes),
+      dueMs: this.#ports.clock.monotonicMs() + (throttle?.delayMs ?? 0),
+    });
+    if (lane.cancel === undefined) this.#arm(byteQuota, lane);
+    return 'held';
+  }
+
+  #reserve(size: number, throttle: Throttle | undefined, byteQuota: ByteQuota | undefined): Failure | undefined {
+    const fits = (throttle?.delayMs ?? 0) <= holdMsMax && (this.#heldSize === 0 || this.#heldSize + size <= heldSizeMax);
+    if (fits && this.#ports.budget.tryReserve(size)) {
+      this.#heldSize += size;
+      return undefined;
+    }
+    const quota = throttle?.quota ?? byteQuota ?? 'request_percentage';
+    this.#ports.count.rejected(quota);
+    return { error: 'quota-exceeded', message: `the client is over its ${quota} quota; the request was not started` };
+  }
+
+  #arm(key: ByteQuota | undefined, lane: Lane): void {
+    const { clock, start } = this.#ports;
+    const [first] = lane.messages;
+    if (first === undefined) {
+      this.#lanes.delete(key);
+      return;
+    }
+    lane.cancel = clock.after(Math.max(0, first.dueMs - clock.monotonicMs()), () => {
+      const notDue = lane.messages.findIndex(({ dueMs }, index) => index > 0 && dueMs > clock.monotonicMs());
+      const due = this.#take(lane, notDue < 0 ? lane.messages.length : notDue);
+      this.#arm(key, lane);
+      for (const { bytes } of due) start(bytes);
+    });
+  }
+
+  #take(lane: Lane, count: number): readonly HeldMessage[] {
+    const messages = lane.messages.splice(0, count);
+    const size = messages.reduce((sum, { bytes }) => sum + bytes.length + messageOverhead, 0);
+    this.#heldSize -= size;
+    this.#ports.budget.release(size);
+    return messages;
+  }
+
+  /** Removes and returns all held requests. */
+  takeHeld(): readonly HeldMessage[] {
+    const lanes = [...this.#lanes.values()];
+    this.#lanes.clear();
+    for (const { cancel } of lanes) cancel?.();
+    return lanes.flatMap((lane) => this.#take(lane, lane.messages.length));
+  }
+
+  get pushSizeMax(): number {
+    return this.quota.meter?.buckets.consumer_byte_rate?.capacity ?? Number.POSITIVE_INFINITY;
+  }
+
+  mayPush(): boolean {
+    if (this.#cancelPause !== undefined) return false;
+    const delayMs = this.quota.meter?.buckets.consumer_byte_rate?.debtMs ?? 0;
+    if (delayMs === 0) return true;
+    this.#ports.count.throttled('consumer_byte_rate', delayMs);
+    this.#cancelPause = this.#ports.clock.after(delayMs, () => this.#resume());
+    return false;
+  }
+
+  /** No allowance is needed, because the fast path serves no WebSocket fetch and pushes only what readers have granted. */
+  chargeSent(size: number): void {
+    this.quota.meter?.buckets.consumer_byte_rate?.charge(size);
+  }
+
+  #resume(): void {
+    this.#cancelPause?.();
+    this.#cancelPause = undefined;
+    this.#ports.onWritable();
+  }
+
+  /** Changed quotas start without debt, so nothing waits any longer. */
+  onQuotasChanged(): void {
+    if (!this.quota.refresh()) return;
+    for (const { bytes } of this.takeHeld()) this.#ports.start(bytes);
+    this.#resume();
+  }
+
+  close(): void {
+    this.takeHeld();
+    this.#cancelPause?.();
+    this.quota.close();
+  }
+}
