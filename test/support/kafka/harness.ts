@@ -53,6 +53,9 @@ import { openDirectory, opened } from '../store.js';
 import { toWireBytes } from './messages.js';
 import { type Peer, sendRequest } from './send-request.js';
 
+/** A doorbell is destroyed when it is garbage collected, but the fast path opens it later by its ID. */
+const keepAlive: unknown[] = [];
+
 const batchSizeMax = 1 << 20;
 const sizePrefixLength = 4;
 
@@ -92,6 +95,7 @@ export class KafkaHarness implements Peer {
     const memory = planMemory(64 << 20, 1, shardsCount);
     const { threads, doorbells } = wire([{ gateways: [0], shards: [...Array(shardsCount).keys()] }], memory);
     const [thread, doorbell] = [threads[0], doorbells[0]];
+    keepAlive.push(doorbell);
     const gateway = thread?.gateways[0];
     if (thread === undefined || gateway === undefined || doorbell === undefined) throw new Error('no thread');
     const duty = new TickLoop(clock, () => undefined);

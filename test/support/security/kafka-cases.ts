@@ -426,7 +426,10 @@ function clusterCases({ topic }: Resources): readonly KafkaCase[] {
     caseOf(describeClientQuotas, [onCluster('describe-configs')], { components: [], strict: false }),
     caseOf(alterClientQuotas, [onCluster('alter-configs')], {
       entries: [
-        { entity: [{ entityType: 'user', entityName: 'bystander' }], ops: [{ key: 'max_connections', value: 1, remove: false }] },
+        {
+          entity: [{ entityType: 'user', entityName: 'bystander' }],
+          ops: [{ key: 'producer_byte_rate', value: 1, remove: false }],
+        },
       ],
       validateOnly: false,
     }),
