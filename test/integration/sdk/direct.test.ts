@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { ConnectOptions } from '../../../ts/sdk/core/client.js';
 import { text } from '../../../ts/sdk/core/serde.js';
+import { SeededRandom } from '../../support/control-plane/scheduler.js';
 import { ModelNodes } from './model-nodes.js';
 
 /** A client that was given node 1, with a producer and a consumer of a topic whose partition `p` is led by node `p + 1`. */
@@ -208,4 +209,53 @@ test('one busy partition can use many windows of credit while the other leaders 
   for (let index = 0; index < 100; index++) write([2], ' '.repeat(3_000));
   await cluster.run(500);
   expect(read).toEqual(sent);
+});
+
+test('a recreated topic loses no record of a new partition if the leaders report the recreation late', async () => {
+  const { cluster, write, routes, read, sent } = await start((each) => each.elect(0, 2));
+  await routes();
+  const releases = [cluster.nodes[1].congest(), cluster.nodes[2].congest()];
+  cluster.leaders.push(1);
+  cluster.server.replace('t', 3);
+  cluster.server.grow('t', 4);
+  write([3]);
+  await cluster.run(200);
+  for (const release of releases) release();
+  write([3]);
+  await cluster.run(200);
+  expect(read).toEqual(sent);
+});
+
+// Set CHAOS_SEEDS for a longer search.
+const seeds = Array.from({ length: Number(process.env['CHAOS_SEEDS'] ?? 5) }, (_, index) => index + 1);
+
+test.each(seeds)('seed %i: while leaders move and connections fail, each record arrives once and in order', async (seed) => {
+  const random = new SeededRandom(seed);
+  const below = (bound: number) => random.below(bound);
+  const { cluster, consumer, write, read, sent, problems } = await start(undefined, {}, seed % 2 ? 'node:1' : 'node:1,node:2');
+  const releases: (() => void)[] = [];
+  const releaseAll = () => releases.splice(0).map((release) => release());
+  const faults: readonly ((node: Cluster['nodes'][number]) => unknown)[] = [
+    () => cluster.elect(below(3), 1 + below(3)),
+    (node) => node.dropConnections(),
+    (node) => node.sayGoodbye(0),
+    (node) => releases.length === 0 && releases.push(node.congest()),
+    () => consumer.pause('t', [below(3)]),
+    () => consumer.resume('t'),
+    () => cluster.clock.advance(1_100),
+    () => cluster.clock.advance(1_100),
+  ];
+  for (let step = 0; step < 200; step++) {
+    write([below(3)], ' '.repeat(below(2_000)));
+    if (below(10) === 0) releaseAll();
+    if (below(3) === 0) random.pick(faults)(random.pick(cluster.nodes));
+    for (let turns = below(6); turns > 0; turns--) {
+      await new Promise(setImmediate);
+      cluster.clock.advance(10);
+    }
+  }
+  releaseAll();
+  consumer.resume('t');
+  for (let left = 200; left > 0 && read.flat().length < sent.flat().length; left--) await cluster.run(50);
+  expect([read, problems]).toEqual([sent, []]);
 });

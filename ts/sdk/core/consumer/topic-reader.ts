@@ -369,6 +369,8 @@ export class TopicReader {
 
   #handlePartitionAdded(number: number, offset: number, topicId: TopicId | undefined): void {
     if (topicId === undefined || this.partitions.has(number)) return;
+    // A new partition of a recreated topic can be announced before the recreation is, and its pushes must not be dropped.
+    this.topicIds.add(topicId);
     const partition = new PartitionReader(this.selection.topic, number, { topicId, offset, leaderEpoch: undefined });
     this.partitions.set(number, partition);
     this.#queueEvent({ type: 'partition-added', topic: this.selection.topic, partition: number, offset }, () => true);
