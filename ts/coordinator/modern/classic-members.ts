@@ -84,10 +84,10 @@ function admit(
 
 export function syncAsClassic(context: StepContext, modern: ModernState, requestId: RequestId, request: SyncRequest): void {
   const { memberId } = request;
-  const protocolName = modern.members.get(memberId)?.classic?.protocols[0]?.name ?? '';
-  const isConsistent =
-    (request.protocolType ?? consumerProtocolType) === consumerProtocolType &&
-    (request.protocolName ?? protocolName) === protocolName;
+  const names = modern.members.get(memberId)?.classic?.protocols.map(({ name }) => name) ?? [];
+  // A member that joined just before the upgrade names the protocol that the classic group chose, which need not be its first.
+  const { protocolType = consumerProtocolType, protocolName = names[0] ?? '' } = request;
+  const isConsistent = protocolType === consumerProtocolType && names.includes(protocolName);
   const error = checkClaim(modern, request) ?? (isConsistent ? undefined : 'inconsistent-group-protocol');
   if (error !== undefined) {
     context.reject(requestId, error);

@@ -136,7 +136,7 @@ test('encodes group records in version 3 exactly as Kafka does', () => {
 });
 
 test('skips records of newer group types', () => {
-  expect(decodeRecord({ key: bytes('00030001'), value: bytes('00'), timestampMs: 0 })).toEqual({ ok: true, value: undefined });
+  expect(decodeRecord({ key: bytes('00110001'), value: bytes('00'), timestampMs: 0 })).toEqual({ ok: true, value: undefined });
 });
 
 const text = fc.string({ unit: 'grapheme', maxLength: 20 });

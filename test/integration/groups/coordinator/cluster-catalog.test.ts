@@ -81,10 +81,10 @@ test('results follow any sequence of creations and deletions, also while they ar
     const clock = new BusyClock();
     const { catalog, seen, settle } = catalogOf([], clock);
     seen.regexes = ['a.', '.[12]'];
+    for (const regex of seen.regexes) catalog.matching(regex);
     for (const [names, pauseMs] of each) {
       const removed = names.flatMap((name) => catalog.topic(name) ?? []);
       catalog.apply({ removed, changed: names.filter((name) => !catalog.topic(name)).map((name) => topic(name)) });
-      for (const regex of seen.regexes) catalog.matching(regex);
       clock.advance(pauseMs);
     }
     settle();
