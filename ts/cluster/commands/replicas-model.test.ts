@@ -254,6 +254,9 @@ class Model {
     this.cluster.commit(electLongestLogs(this.cluster.image, this.#reports));
     const { leader } = stateIn(this.cluster.image);
     if (leader === before.leader || this.#replica(leader).hasLostRecords) return;
+    // If the longest log is on a failed replica, a topic that allows unclean elections hands over to a working one at once.
+    const allowsUnclean = this.cluster.image.byName.get('t')?.configs['unclean.leader.election.enable'] === 'true';
+    if (allowsUnclean && before.lastKnownElr.some((nodeId) => before.failed.includes(nodeId))) return;
     if (before.lastKnownElr.some((nodeId) => this.#isComplete(nodeId, before)))
       expect(this.#isComplete(leader, before)).toBe(true);
   }
