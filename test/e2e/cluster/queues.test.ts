@@ -131,21 +131,23 @@ test('the group commands show a group, refuse to change it while it is active, a
   const cli = commandsAt(cluster.gateways.join(','));
   const queue = queueOf(client, 'cli');
   await (await next(queue)).acknowledge();
-  const [list, described, active, missing, wrong] = await Promise.all([
+  const [list, described, active, missing, wrong, noPartition] = await Promise.all([
     cli.out(['group', 'list', '--type', 'share', '--tsv']),
     cli.out(['group', 'describe', 'cli']),
     cli.run(['group', 'reset', 'cli', '--to', 'latest', '--execute']),
     cli.run(['group', 'delete', 'clii']),
     cli.run(['group', 'reset', 'cli', '--to=-5']),
+    cli.run(['group', 'reset', 'cli', '--to', '0', '--topic', 'cli:9']),
   ]);
   expect(list).toContain('cli\tshare\tStable\t1\t3\n');
   expect(described).toMatch(
     /^share group cli: Stable, 1 member, lag 3, .*\n\nmember .*\n\w+ .* cli:0\n\ntopic .*\ncli +0 +1 +4 +3 +\w+\n$/,
   );
-  expect([active, missing, wrong]).toMatchObject([
+  expect([active, missing, wrong, noPartition]).toMatchObject([
     { status: 1, stderr: expect.stringContaining('is active') },
     { status: 1, stderr: expect.stringMatching(/'clii' does not exist.*cli/) },
     { status: 2, stderr: expect.stringContaining('use --shift -5') },
+    { status: 1, stderr: expect.stringContaining("topic 'cli' has no partition 9") },
   ]);
   await queue.close();
   expect(await cli.out(['group', 'reset', 'cli', '--shift', '-1'])).toMatch(/\ncli +0 +1 +0 +-1\ndry run/);

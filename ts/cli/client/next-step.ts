@@ -12,7 +12,7 @@ const steps: Readonly<Record<string, string>> = {
   'deletion-incomplete': "millrace_shard_orphaned_partitions in the node's /metrics shows whether the files still exist",
   'disk-full': 'free up disk space, or shorten retention: millrace topic alter NAME --config retention.ms=…',
   'timed-out': 'check whether it took effect with millrace topic describe or millrace cluster status before retrying',
-  'non-empty-group': 'list them with millrace group describe',
+  'non-empty-group': 'millrace group describe lists them',
   overloaded: "retry shortly; the node's /metrics shows which resource is exhausted",
 };
 

@@ -5,6 +5,7 @@ import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, counted } from '../client/columns.js';
 import { withGroupSuggestion } from '../client/groups.js';
+import { checkedPartition, existingTopic } from '../client/topics.js';
 import { defineCommand, type Invocation } from '../command.js';
 import { parseTime } from '../consume/from.js';
 import { UsageError } from '../usage-error.js';
@@ -18,7 +19,7 @@ const options = {
     kind: 'list',
     short: 't',
     value: 'NAME[:P,…]',
-    help: 'a topic, or some of its partitions (default: every partition in which the group has an offset)',
+    help: 'a topic, or some of its partitions; without it, every partition in which the group has an offset',
   },
   execute: { kind: 'flag', help: 'store the new offsets; without it, they are only shown' },
   ...jsonOption,
@@ -34,6 +35,10 @@ export const command = defineCommand({
     const { execute, json, topic } = given;
     const reset = { to: targetOf(given), topics: topic.length === 0 ? undefined : topic.map(selectionOf), dryRun: !execute };
     return withClient(given.bootstrap, terminal, async (client) => {
+      for (const selection of reset.topics ?? []) {
+        const description = await existingTopic(client, selection.topic);
+        for (const partition of selection.partitions ?? []) checkedPartition(description, partition);
+      }
       const changes = await withGroupSuggestion(client, groupId, () => client.admin.resetGroupOffsets(groupId, reset));
       terminal.out(json ? `${JSON.stringify({ dryRun: !execute, changes })}\n` : format(changes, execute));
       return 'done';

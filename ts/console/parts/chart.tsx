@@ -83,7 +83,8 @@ function optionsOf(
     height,
     legend: { show: false },
     cursor: { show: false },
-    padding: [8, 4, 0, 0],
+    // The right padding leaves space for half of a time label.
+    padding: [8, 28, 0, 0],
     scales: {
       x: { range: (_plot, min, max) => [Math.min(min, max - spanSecondsMin), max] },
       y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] },

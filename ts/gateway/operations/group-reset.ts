@@ -17,7 +17,7 @@ export async function resetOffsets(ports: GroupAdminPorts, groupId: string, rese
   const isNew = !overview.ok && overview.error.error === 'group-id-not-found' && reset.topics !== undefined;
   if (!overview.ok && !isNew) return overview;
   if (overview.ok && overview.value.members.length > 0) {
-    const message = `the group '${groupId}' is active; stop its members (${overview.value.members.length}) before resetting it`;
+    const message = `the group '${groupId}' is active; stop its members before resetting it`;
     return failed({ error: 'non-empty-group', message });
   }
   const group = { groupId, type: overview.ok ? overview.value.type : 'consumer' } as const;
