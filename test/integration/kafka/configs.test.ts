@@ -171,8 +171,10 @@ test('returns a repeated resource once', async () => {
   expect(results).toHaveLength(1);
 });
 
-test('returns no configs for a group', async () => {
-  expect(await describe('any', { type: 32 })).toMatchObject({ errorCode: 0, configs: [] });
+test('returns the default configs for a group that has none of its own', async () => {
+  const { errorCode, configs } = (await describe('any', { type: 32 })) ?? expect.unreachable();
+  expect([errorCode, new Set(configs.map(({ configSource }) => configSource))]).toEqual([0, new Set([5])]);
+  expect(configs).toContainEqual(expect.objectContaining({ name: 'consumer.session.timeout.ms', value: '45000' }));
 });
 
 test('rejects unknown or unsupported resources with Kafka’s error codes', async () => {

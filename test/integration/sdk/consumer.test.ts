@@ -330,11 +330,22 @@ test('abort and close end the loop without an error', async () => {
   expect(getEventListeners(signal, 'abort')).toEqual([]);
 });
 
-test('a consumer aborted before it starts leaves no subscription', async () => {
-  const { observed, consume } = await setUp();
+test('a consumer aborted before it starts, or while it subscribes, leaves no subscription', async () => {
+  const { server, client, observed, consume } = await setUp();
+  const requests = () => observed.flatMap(([, detail]) => (detail as { readonly body?: string }).body ?? []);
   expect(await take(consume({ topics: ['t'], signal: AbortSignal.abort() }), 1)).toEqual([]);
-  const isEnded = ([, detail]: readonly [string, unknown]) => (detail as { readonly body?: string }).body === 'unsubscribe';
-  await until(() => observed.some(isEnded));
+  await client.admin.ping();
+  expect(requests()).not.toContain('subscribe');
+
+  const controller = new AbortController();
+  // This runs when the subscribe request reaches the server.
+  server.breaksBefore = () => {
+    controller.abort();
+    return false;
+  };
+  expect(await take(consume({ topics: ['t'], signal: controller.signal }), 1)).toEqual([]);
+  await until(() => requests().includes('unsubscribe'));
+  expect(server.subscriptionsCount).toBe(0);
 });
 
 test('abandon does not wait for the server, and loops end without an error', async () => {
