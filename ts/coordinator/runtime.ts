@@ -115,7 +115,7 @@ export class GroupRuntime implements GroupCoordinator {
     request: GroupOperations[V]['request'],
     done: (response: GroupResponse<V>) => void,
   ): void {
-    const tagged = { operation, ...request } as GroupRequest;
+    const tagged = { ...request, operation } as GroupRequest;
     const { serving } = this.#loader;
     const error = this.#rejectionFor(tagged);
     if (error === 'coordinator-load-in-progress') deliver(done, responseWhileLoading(operation));

@@ -1,10 +1,14 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { encodeAssignment } from '../../../ts/coordinator/records/consumer-protocol.js';
 import { type Client, connect, type GroupReset } from '../../../ts/sdk/node/index.js';
-import type { JoinGroupRequest } from '../../../ts/wire/proto/generated/messages.js';
-import type { Draft } from '../../../ts/wire/proto/messages.js';
+import { syncGroup } from '../../../ts/wire/kafka/schema/14-sync-group.js';
+import type { ClientMessage, JoinGroupRequest } from '../../../ts/wire/proto/generated/messages.js';
+import { type Draft, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { at, outcomeOf, WebSocketMember } from '../../support/groups/websocket-member.js';
+import { Consumer, newest } from '../../support/groups/consumer.js';
+import { at, openClient, outcomeOf, WebSocketMember } from '../../support/groups/websocket-member.js';
+import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll } from '../../support/node-process.mjs';
 
 // Group members and group administration through every node of a cluster. Heartbeats are further apart than a test may take,
@@ -20,7 +24,7 @@ beforeAll(async () => {
   const options = [
     ...['--offsets-topic-num-partitions', '6', '--transaction-state-log-num-partitions', '1'],
     ...['--group-consumer-heartbeat-interval-ms', '200000', '--group-consumer-session-timeout-ms', '600000'],
-    ...['--idle-seconds-max', '900'],
+    ...['--idle-seconds-max', '900', '--group-initial-rebalance-delay-ms', '0'],
   ];
   cluster = await ProcessCluster.start(await newDirectory(), { options });
   clients = await Promise.all(cluster.gateways.map((gateway) => connect(gateway)));
@@ -197,6 +201,41 @@ describe('administration', () => {
     expect((await offsetsOf('a/b'))[0]).toBe(1);
   });
 
+  test('a classic group is listed and described, and can be reset and deleted once its member has left', async () => {
+    await adminOf(1).resetGroupOffsets('classic', { to: { offset: 1 }, topics });
+    const { coordinatorId } = await adminOf(1).describeGroup('classic');
+    const socket = await KafkaSocket.open(cluster.kafkaAddresses[coordinatorId - 1] ?? '');
+    const consumer = new Consumer(socket, 'classic', newest);
+    const { memberId, generationId } = await consumer.join();
+    // The leader of a classic group can assign anything, including partitions that do not exist.
+    const assignment = encodeAssignment([
+      { topic: 't', partitions: [1, -1, 2, 6] },
+      { topic: 'missing', partitions: [0] },
+    ]);
+    await socket.request(syncGroup, 3, { groupId: 'classic', generationId, memberId, assignments: [{ memberId, assignment }] });
+    for (const nodeId of cluster.nodeIds) {
+      const admin = adminOf(nodeId);
+      const summary = { groupId: 'classic', type: 'classic', state: 'Stable' };
+      const described = await admin.describeGroup('classic');
+      expect(await admin.listGroups()).toContainEqual(summary);
+      expect(described).toMatchObject({
+        ...summary,
+        assignor: 'sticky',
+        members: [{ memberId, clientId: 'client-1', assignment: [{ topic: 't', partitions: [1, 2] }] }],
+      });
+      expect(described.partitions.map(({ lag }) => lag)).toEqual([3, 3, undefined]);
+      expect(await rest(nodeId, 'GET', '/classic')).toEqual([200, described]);
+      expect((await rest(nodeId, 'POST', '/classic/reset', { to: 'latest' }))[0]).toBe(409);
+      expect((await rest(nodeId, 'DELETE', '/classic'))[0]).toBe(409);
+    }
+    await consumer.leave();
+    socket.close();
+    await adminOf(2).resetGroupOffsets('classic', { to: { shift: 2 } });
+    expect(await offsetsOf('classic')).toEqual([3, 3]);
+    await adminOf(3).deleteGroup('classic');
+    expect((await rest(1, 'GET', '/classic'))[0]).toBe(404);
+  });
+
   test('a reset moves to each kind of target within the log, and a dry run changes nothing', async () => {
     const steps: readonly (readonly [GroupReset['to'], number])[] = [
       ['latest', 4],
@@ -251,6 +290,117 @@ describe('administration', () => {
     for (const reset of malformed)
       expect([await codeOf('kept', reset), (await rest(3, 'POST', '/kept/reset', reset))[0]]).toEqual(['invalid-argument', 400]);
     expect(await offsetsOf('kept')).toEqual([2, 2]);
+  });
+});
+
+describe('hostile input', () => {
+  const [uint32Max, uint64Max] = [2 ** 32 - 1, Number.MAX_SAFE_INTEGER];
+  /** Three bytes per character: longer than a stored string can be, but shorter than a request. */
+  const long = '€'.repeat(20_000);
+  const groupId = 'hostile';
+  const joining = (fields: Draft<JoinGroupRequest>) => ({ joinGroup: { groupId, memberId: 'm', topics: ['t'], ...fields } });
+  const committing = (offset: object, fields = {}) => ({
+    commitOffsets: { groupId, offsets: [{ ...at('t-0', 1), ...offset }], ...fields },
+  });
+  const resetting = (fields: object) => ({
+    resetGroupOffsets: { groupId, topics: [{ topic: 't' }], to: { end: {} }, ...fields },
+  });
+  const manyTopics = Array.from({ length: 20_000 }, (_, index) => ({ topic: `t${index}` }));
+  const rejected: Readonly<Record<string, readonly Draft<ClientMessage>[]>> = {
+    'invalid-request': [
+      ...['groupId', 'memberId', 'instanceId'].flatMap((name) => [joining({ [name]: long }), joining({ [name]: ' ' })]),
+      joining({ memberId: '' }),
+      joining({ topics: [long] }),
+      { leaveGroup: { groupId } },
+      { leaveGroup: { groupId: long, memberId: 'm' } },
+      committing({}, { groupId: '' }),
+      committing({}, { groupId: long }),
+      committing({ topic: long, position: undefined }),
+      committing({ position: { offset: 1, leaderEpoch: uint32Max } }),
+      { fetchOffsets: { groupId: long } },
+      { describeGroup: {} },
+      { describeGroup: { groupId: long } },
+      { deleteGroup: { groupId: long } },
+      resetting({ groupId: '' }),
+      resetting({ groupId: long }),
+      resetting({ to: undefined }),
+      resetting({ to: {} }),
+      resetting({ to: undefined, shiftBack: uint64Max }),
+    ],
+    'invalid-regular-expression': [joining({ pattern: long }), joining({ pattern: '((a{999}){999}){999}' })],
+    'unsupported-assignor': [joining({ assignor: long }), joining({ assignor: '😀'.repeat(9_999) })],
+    'unknown-member-id': [
+      { groupHeartbeat: { memberId: long, acknowledgedSequence: uint32Max } },
+      committing({}, { memberId: long, memberEpoch: uint32Max }),
+    ],
+    'unknown-topic': [committing({ topic: long }), resetting({ topics: [{ topic: long }] }), resetting({ topics: manyTopics })],
+    'unknown-partition': [committing({ partition: uint32Max }), resetting({ topics: [{ topic: 't', partitions: [uint32Max] }] })],
+    'stale-topic-id': [committing({ position: { offset: 1, topicId: new Uint8Array(3) } })],
+    'offset-out-of-range': [committing({ position: { offset: uint64Max } })],
+    'limit-exceeded': [{ describeGroup: { groupId: '\0'.repeat(200_000) } }],
+  };
+
+  test.each([1, 2, 3])('invalid requests through node %i get short, specific errors and create no group', async (nodeId) => {
+    const client = await openClient(cluster.addressesOf(nodeId).gateway);
+    for (const [error, requests] of Object.entries(rejected)) {
+      for (const request of requests) {
+        const response = await client.request(request);
+        const isShort = response.body === 'error' && response.error.text.length < 5000;
+        expect([outcomeOf(response), isShort], JSON.stringify(request).slice(0, 200)).toEqual([error, true]);
+      }
+    }
+    client.close();
+    expect((await rest(nodeId, 'GET', `/${groupId}`))[0]).toBe(404);
+  });
+
+  test.each([1, 2, 3])('the largest valid values, duplicates and empty lists through node %i are stored', async (nodeId) => {
+    const groupId = `\ufeff${nodeId}${'€'.repeat(7_998)}`;
+    const member = await join(nodeId, groupId, {
+      topics: Array(20_000).fill('t'),
+      instanceId: '€'.repeat(8_000),
+      clientId: `x${'😀'.repeat(9_999)}`,
+      rebalanceTimeoutMs: uint32Max,
+    });
+    await member.untilAssigned(6);
+    const { client, memberId } = member;
+    const commit = (offsets: readonly object[], memberEpoch = member.assignment?.memberEpoch) =>
+      client.request({ commitOffsets: { groupId, memberId, memberEpoch, offsets } }).then(outcomeOf);
+    const position = { offset: uint64Max - 1, leaderEpoch: 2 ** 31 - 1 };
+    expect([
+      await commit([]),
+      await commit([at('t-0', 1), { ...at('t-0', 2), position }]),
+      await commit([at('t-0', 3)], uint32Max),
+      outcomeOf(await client.request({ groupHeartbeat: { memberId, acknowledgedSequence: uint32Max } })),
+    ]).toEqual(['commitOffsets', 'commitOffsets', 'stale-member-epoch', 'invalid-request']);
+    const topics = [{ topic: 't', partitions: [0, 0, uint32Max] }, { topic: long }, { topic: 't', partitions: [0] }];
+    expect(await client.request({ fetchOffsets: { groupId, topics } })).toMatchObject({
+      fetchOffsets: { offsets: [{ position }] },
+    });
+    expect((await adminOf(1).describeGroup(groupId)).partitions[0]).toMatchObject({ offset: position.offset, lag: 0 });
+    await client.request({ leaveGroup: { groupId, memberId } });
+    const targets = [{ shift: uint64Max }, { shift: -uint64Max }, { offset: uint64Max }, { timestamp: uint64Max }];
+    const resets = targets.map((to) => adminOf(nodeId).resetGroupOffsets(groupId, { to, dryRun: true }));
+    expect((await Promise.all(resets)).map(([change]) => change?.after)).toEqual([4, 0, 4, 4]);
+  });
+
+  test('a lone surrogate is rejected over WebSocket and REST, and the SDK never sends one', async () => {
+    const client = await openClient(cluster.addressesOf(1).gateway);
+    const message = Buffer.from(encodeClientMessage({ requestId: 9, ...joining({ groupId: '€' }) }));
+    message.set([0xed, 0xa0, 0x80], message.indexOf('€'));
+    client.socket.send(message);
+    await client.until(() => client.closed !== undefined);
+    expect(client.messages.at(-1)).toMatchObject({ error: { text: 'not a valid protocol message' } });
+    const reset = (group: string, topic: string) => rest(1, 'POST', `/${group}/reset`, { to: 'latest', topics: [{ topic }] });
+    expect([(await reset('%ED%A0%80', 't'))[0], (await reset(groupId, '\ud800'))[0]]).toEqual([400, 404]);
+    await expect(adminOf(1).describeGroup('\ud800')).rejects.toMatchObject({ code: 'group-id-not-found' });
+  });
+
+  test('REST rejects numbers that are out of range', async () => {
+    const reset = async (to: object, partition: number) =>
+      (await rest(2, 'POST', `/${groupId}/reset`, { to, topics: [{ topic: 't', partitions: [partition] }] }))[0];
+    const targets = [{ offset: 2 ** 53 }, { timestamp: 1e300 }, { shift: 0.5 }, { offset: null }, { offset: '1' }];
+    expect(await Promise.all(targets.map((to) => reset(to, 0)))).toEqual([400, 400, 400, 400, 400]);
+    expect(await Promise.all([-1, 0.5, uint64Max].map((partition) => reset({ offset: 0 }, partition)))).toEqual([400, 400, 404]);
   });
 });
 

@@ -106,6 +106,67 @@ test('a malformed message, or one beyond the window, closes its connection and n
   expect(healthy?.destroyed).toBe(false);
 });
 
+test('a group call that is malformed, or holds a value that the log cannot store, closes its connection', async () => {
+  nodes = await MemoryNodes.start([2]);
+  const operation = (name: string, fields: object) => ({
+    method: 'groupOperation',
+    operation: name,
+    request: { groupId: 'g', ...fields },
+  });
+  const member = { memberId: 'm', memberEpoch: 0, clientId: '', clientHost: '', topics: ['t'] };
+  const partition = { topicId: target.topicId, partition: 0 };
+  const commit = (fields: object) => ({
+    method: 'commitOffsets',
+    request: { groupId: 'g', offsets: [{ topic: 't', partition: 0, offset: 0, ...fields }] },
+  });
+  const writeState = (fields: object) =>
+    operation('writeShareState', {
+      ...partition,
+      stateEpoch: 1,
+      version: 1,
+      state: { nextOffset: 0, unfinished: [], ...fields },
+    });
+  const valid = [
+    operation('consumerHeartbeat', member),
+    operation('shareHeartbeat', member),
+    operation('openShareState', { ...partition, leaderEpoch: 1 }),
+    writeState({ unfinished: [{ first: 0, last: 0, deliveryCount: 1 }] }),
+    commit({}),
+  ];
+  const healthy = await dial(8);
+  for (const [id, fields] of valid.entries()) healthy.send(call({ ...fields, id }));
+  const malformed = [
+    { method: 'groupOperation' },
+    { method: 'listGroups', request: { partition: -1 } },
+    { method: 'fetchOffsets', request: { groupId: 'g', topics: [{ topic: 't', partitions: ['length'] }] } },
+    operation('toString', {}),
+    operation('join', {}),
+    operation('overview', { groupId: 7 }),
+    operation('deleteGroup', { groupId: '\ud800' }),
+    operation('awaitChange', { ...member, waitMs: -1 }),
+    operation('consumerHeartbeat', { ...member, memberEpoch: 1.5 }),
+    operation('consumerHeartbeat', { ...member, topics: 't' }),
+    operation('consumerHeartbeat', { ...member, owned: [{ topicId: 't', partitions: [0] }] }),
+    operation('shareHeartbeat', { ...member, instanceId: 7 }),
+    operation('openShareState', { ...partition, leaderEpoch: 2 ** 31 }),
+    writeState({ leaderEpoch: 2 ** 31 }),
+    writeState({ unfinished: [{ first: 0, last: 2 ** 31, deliveryCount: 1 }] }),
+    writeState({ unfinished: [{ first: 0, last: 0, deliveryCount: 2 ** 31 }] }),
+    commit({ partition: 0.5 }),
+    commit({ offset: -1 }),
+    commit({ metadata: 7 }),
+  ];
+  for (const fields of malformed) {
+    const end = await dial();
+    end.send(call(fields));
+    // A connection that survived the call responds to this one.
+    end.send(call({ id: 2, method: 'describe' }));
+    await poll(() => end.socket.destroyed || end.received.length > 1).toBe(true);
+    expect(end.received.slice(1), JSON.stringify(fields)).toEqual([]);
+  }
+  await poll(() => healthy.received.length).toBe(1 + valid.length);
+});
+
 test.each<[string, (id: unknown) => object]>([
   ['a result of the wrong shape', (id) => ({ kind: 'result', id, value: { base: 'x' } })],
   ['a result for an unknown call', () => ({ kind: 'result', id: 99, value: 0 })],

@@ -119,6 +119,23 @@ test('a poll that reports a change which no heartbeat shows is not repeated at o
   expect(calls).toHaveLength(4);
 });
 
+test('a member whose poll is rejected keeps its partitions, and polls again after its next heartbeat', () => {
+  joinWith([0]);
+  reject('policy-violation');
+  clock.advance(900);
+  expect([calls.length, received]).toEqual([2, []]);
+  members.heartbeat('m', 1, record);
+  assign(2, [0, 1]);
+  expect([received, last().operation]).toEqual([[leaseMs, '#2 epoch 2: 0,1'], 'awaitChange']);
+});
+
+test("a heartbeat is requested before the lease ends, even if the group's heartbeat interval is longer", () => {
+  join();
+  last().done(ok({ memberId: 'm', memberEpoch: 1, ...timing, heartbeatIntervalMs: leaseMs + 1, assignment: [] }));
+  clock.advance(leaseMs - 1000);
+  expect(received.at(-1)).toBe('heartbeat-due');
+});
+
 test("a silent client is removed after the session timeout, although the gateway's own heartbeats succeed", () => {
   joinWith([0], { instanceId: 'i' });
   clock.advance(9900);

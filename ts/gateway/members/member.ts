@@ -180,7 +180,7 @@ export class Member {
   #onJoined(response: GroupResponse<'consumerHeartbeat'>): void {
     if (response.ok) {
       this.#phase = 'active';
-      this.#heartbeatDueAtMs = this.#lastHeardMs + response.value.heartbeatIntervalMs;
+      this.#heartbeatDueAtMs = this.#lastHeardMs + intervalOf(response.value);
       // The first join may have waited for the offsets topic to be created.
       this.#lastHeardMs = this.#ports.clock.monotonicMs();
       this.#onConfirmed(response.value, 1, false);
@@ -196,8 +196,8 @@ export class Member {
   }
 
   #onConfirmed(result: HeartbeatResult, confirmedCount: number, isPrompted: boolean): void {
-    const { memberEpoch, sessionTimeoutMs, heartbeatIntervalMs, assignment = this.#ownership.latest.topics } = result;
-    this.#timing = { sessionTimeoutMs, heartbeatIntervalMs };
+    const { memberEpoch, sessionTimeoutMs, assignment = this.#ownership.latest.topics } = result;
+    this.#timing = { sessionTimeoutMs, heartbeatIntervalMs: intervalOf(result) };
     const isChanged = this.#ownership.update(memberEpoch, assignment, this.#ports.clock.monotonicMs());
     for (const done of this.#unconfirmed.splice(0, confirmedCount)) done(ok(Math.floor(sessionTimeoutMs * leaseFraction)));
     if (isChanged) this.#ports.onEvent({ kind: 'assigned', assignment: this.#ownership.latest });
@@ -269,4 +269,9 @@ export class Member {
     timer.tick = deadlines.add(Math.max(0, delayMs), timer);
     this.#timer = timer;
   }
+}
+
+/** A group's heartbeat interval may be almost its session timeout, and so longer than the lease. */
+function intervalOf({ heartbeatIntervalMs, sessionTimeoutMs }: HeartbeatResult): number {
+  return Math.min(heartbeatIntervalMs, sessionTimeoutMs / 2);
 }

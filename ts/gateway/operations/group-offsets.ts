@@ -3,6 +3,7 @@ import type { GroupOffsetsCall } from '../../model/group-calls.js';
 import type { CommitGroupOffsets, FetchGroupOffsets, GroupOffset } from '../../model/group-offsets.js';
 import type { PartitionSelection } from '../../model/group-status.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { abbreviate } from '../abbreviate.js';
 import { type CommitPorts, commitOffsets } from './commit-offsets.js';
 import { type FetchOffsets, fetchOffsets } from './fetch-offsets.js';
 import { groupFailure } from './group-failures.js';
@@ -100,5 +101,5 @@ function commitErrorOf(error: NonNullable<PartitionError>, isMember: boolean): N
 
 function failureOf(cause: NonNullable<PartitionError>, what: string): Failure {
   const { error, message } = groupFailure({ error: cause });
-  return { error, message: `${what}: ${message}` };
+  return { error, message: abbreviate(`${what}: ${message}`) };
 }

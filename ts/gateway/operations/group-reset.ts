@@ -13,6 +13,8 @@ import type { Start } from './start.js';
  * which the coordinator rejects if a member has joined meanwhile.
  */
 export async function resetOffsets(ports: GroupAdminPorts, groupId: string, reset: GroupReset): Outcome<readonly OffsetChange[]> {
+  const unknown = reset.topics?.find(({ topic }) => ports.routing.topic(topic) === undefined);
+  if (unknown !== undefined) return failed(notReset(unknown.topic, { error: 'unknown-topic' }));
   const overview = await askCoordinator(ports, 'overview', { groupId });
   const isNew = !overview.ok && overview.error.error === 'group-id-not-found' && reset.topics !== undefined;
   if (!overview.ok && !isNew) return overview;

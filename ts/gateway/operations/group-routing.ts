@@ -16,6 +16,9 @@ type Done<T> = (result: Result<T, Failure>) => void;
 
 /** The most JSON in one request, so that it fits in a message between nodes. */
 const requestSizeMax = 1 << 20;
+/** Requests up to this size are bounded by the limits on their number. Larger ones share a memory budget. */
+const smallRequestSizeMax = 8 << 10;
+const largeRequestsSizeMax = 16 << 20;
 
 const transientErrors: ReadonlySet<string> = new Set<Failure['error']>([
   'not-coordinator',
@@ -24,6 +27,11 @@ const transientErrors: ReadonlySet<string> = new Set<Failure['error']>([
   'unstable-offset-commit',
 ]);
 
+const tooLarge: Failure = {
+  error: 'limit-exceeded',
+  message: `the request takes more than ${requestSizeMax} bytes; use fewer topics at a time`,
+};
+const busy: Failure = { error: 'overloaded', message: 'too many large group requests are in flight; retry shortly' };
 const isolated: Failure = { error: 'coordinator-not-available', message: 'its node is cut off from the cluster' };
 
 /**
@@ -34,6 +42,8 @@ const isolated: Failure = { error: 'coordinator-not-available', message: 'its no
 export class GroupRouting {
   readonly #leaders: Leaders;
   readonly #groups: Groups;
+  /** Bytes of JSON in the large requests that have no response yet. */
+  #largeRequestsSize = 0;
 
   constructor(leaders: Leaders, groups: Groups) {
     this.#leaders = leaders;
@@ -68,15 +78,21 @@ export class GroupRouting {
 
   /** Sends a call to the node that coordinates its group. `serveHere` makes an attempt if that is this node. */
   follow<T>(call: Exclude<GroupCall, ListGroupsCall>, serveHere: (done: Done<T>) => void, done: Done<T>): void {
-    if (Buffer.byteLength(JSON.stringify(call.request)) > requestSizeMax) {
-      const message = `the request takes more than ${requestSizeMax} bytes; use fewer topics at a time`;
-      done(failed({ error: 'limit-exceeded', message }));
+    const size = Buffer.byteLength(JSON.stringify(call.request));
+    const chargedSize = size > smallRequestSizeMax ? size : 0;
+    if (size > requestSizeMax || this.#largeRequestsSize + chargedSize > largeRequestsSizeMax) {
+      done(failed(size > requestSizeMax ? tooLarge : busy));
       return;
     }
+    this.#largeRequestsSize += chargedSize;
+    const onResult: Done<T> = (result) => {
+      this.#largeRequestsSize -= chargedSize;
+      done(result);
+    };
     this.#groups.prepare((failure) => {
       const route = this.#groups.routeOf(call.request.groupId);
-      if (route === undefined) done(failed(notAvailable(failure ?? { error: 'unknown-topic' })));
-      else this.#followPartition(route.partition, call, serveHere, done);
+      if (route === undefined) onResult(failed(notAvailable(failure ?? { error: 'unknown-topic' })));
+      else this.#followPartition(route.partition, call, serveHere, onResult);
     });
   }
 

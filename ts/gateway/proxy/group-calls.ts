@@ -3,6 +3,7 @@
 import type { ForwardedOperation, GroupCall } from '../../model/group-calls.js';
 import { groupErrors } from '../../model/group-errors.js';
 import { isTopicId } from '../../model/ids.js';
+import type { DeliveredRange } from '../../model/share-records.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../peer/json.js';
 import type { Header } from './protocol.js';
 import { isDeliveredRanges } from './share-calls.js';
@@ -12,18 +13,33 @@ interface Checks {
   readonly result: Check;
 }
 
-/** These values come from clients, and the coordinator judges them. */
-const isNumber: Check = (value) => Number.isFinite(value);
+/** For values that the coordinator judges before it stores them. */
+const isNumber: Check = (value) => Number.isSafeInteger(value);
+/** For values that the coordinator stores as they are. */
+const isInt32: Check = (value) => isCount(value) && value < 2 ** 31;
+/** An unpaired surrogate would not survive the round trip through the log. */
+const isName: Check = (value) => isText(value) && !/\p{Surrogate}/u.test(value);
 const isBoolean: Check = (value) => typeof value === 'boolean';
 const isNothing: Check = (value) => value === undefined;
 const isId: Check = (value) => isText(value) && isTopicId(value);
 
-const group = { groupId: isText };
-const member = { memberId: isText, memberEpoch: isNumber };
+const group = { groupId: isName };
+const member = { memberId: isName, memberEpoch: isNumber };
 const client = { clientId: isText, clientHost: isText };
 const partitions = { topicId: isId, partitions: listOf(isCount) };
 const isAssignment = listOf(shape({ ...partitions, topic: isText }));
-const heartbeat = { ...group, ...member, ...client, rackId: optional(isText), topics: optional(listOf(isText)) };
+const isHeartbeat = shape({
+  ...group,
+  ...member,
+  ...client,
+  instanceId: optional(isName),
+  rackId: optional(isText),
+  topics: optional(listOf(isText)),
+  regex: optional(isText),
+  assignor: optional(isText),
+  rebalanceTimeoutMs: optional(isNumber),
+  owned: optional(listOf(shape(partitions))),
+});
 const isHeartbeatResult = shape({
   ...member,
   heartbeatIntervalMs: isCount,
@@ -34,21 +50,16 @@ const summary = { ...group, type: isText, state: isText };
 
 const sharePartition = { topicId: isId, partition: isCount };
 const shareOffset = { ...sharePartition, topic: isText, startOffset: isCount };
-const isShareState = shape({ nextOffset: isCount, unfinished: isDeliveredRanges, leaderEpoch: optional(isCount) });
+const isStorableRanges: Check = (value) =>
+  isDeliveredRanges(value) &&
+  (value as readonly DeliveredRange[]).every(
+    ({ first, last, deliveryCount }) => isInt32(last - first + 1) && isInt32(deliveryCount),
+  );
+const isShareState = shape({ nextOffset: isCount, unfinished: isStorableRanges, leaderEpoch: optional(isInt32) });
 
 const operations: Readonly<Record<ForwardedOperation, Checks>> = {
-  consumerHeartbeat: {
-    request: shape({
-      ...heartbeat,
-      instanceId: optional(isText),
-      rebalanceTimeoutMs: optional(isNumber),
-      regex: optional(isText),
-      assignor: optional(isText),
-      owned: optional(listOf(shape(partitions))),
-    }),
-    result: isHeartbeatResult,
-  },
-  shareHeartbeat: { request: shape(heartbeat), result: isHeartbeatResult },
+  consumerHeartbeat: { request: isHeartbeat, result: isHeartbeatResult },
+  shareHeartbeat: { request: isHeartbeat, result: isHeartbeatResult },
   awaitChange: { request: shape({ ...group, ...member, waitMs: isCount }), result: shape({ isChanged: isBoolean }) },
   overview: {
     request: shape(group),
@@ -65,7 +76,7 @@ const operations: Readonly<Record<ForwardedOperation, Checks>> = {
     result: isNothing,
   },
   openShareState: {
-    request: shape({ ...group, ...sharePartition, leaderEpoch: isCount }),
+    request: shape({ ...group, ...sharePartition, leaderEpoch: isInt32 }),
     result: shape({ stateEpoch: isCount, state: optional(isShareState) }),
   },
   writeShareState: {
@@ -75,10 +86,10 @@ const operations: Readonly<Record<ForwardedOperation, Checks>> = {
 };
 
 const isOffsets = listOf(
-  shape({ topic: isText, partition: isNumber, offset: isNumber, leaderEpoch: optional(isNumber), metadata: optional(isText) }),
+  shape({ topic: isText, partition: isCount, offset: isCount, leaderEpoch: optional(isCount), metadata: optional(isText) }),
 );
 const isProducer = shape({ transactionalId: isText, producerId: isNumber, producerEpoch: isNumber });
-const isSelection = listOf(shape({ topic: isText, partitions: optional(listOf(isNumber)) }));
+const isSelection = listOf(shape({ topic: isText, partitions: optional(listOf(isCount)) }));
 
 const methods: Readonly<Record<Exclude<GroupCall['method'], 'groupOperation'>, Checks>> = {
   listGroups: { request: shape({ partition: isCount }), result: listOf(shape(summary)) },

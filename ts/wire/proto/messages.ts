@@ -51,6 +51,11 @@ class ExactWriter extends protobuf.Writer {
     assert(isOffset(value), () => `cannot encode ${value} as a uint64: it is not a non-negative safe integer`);
     return super.uint64(value);
   }
+
+  /** Replaces unpaired surrogates, as TextEncoder does. protobufjs would write invalid UTF-8, which closes the connection. */
+  override string(value: string): protobuf.Writer {
+    return super.string(value.replace(/\p{Surrogate}/gu, '\ufffd'));
+  }
 }
 
 function decode<T>(codec: { decode(reader: protobuf.Reader): T }, bytes: Uint8Array): Result<T, MessageProblem> {

@@ -3,6 +3,7 @@ import type { Failure } from '../../../model/ports.js';
 import { retries } from '../../../wire/proto/enums.js';
 import type { Error as WireError } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
+import { abbreviate } from '../../abbreviate.js';
 
 const retryAfterMs = 200;
 
@@ -10,5 +11,5 @@ export function wireError({ error, message, retry: retryOverride }: Failure): Dr
   const { code, retry: defaultRetry, text } = errorRow(error);
   const retry = retryOverride ?? defaultRetry;
   const wait = retry === 'later' ? { retryAfterMs } : {};
-  return { code, text: message ?? text, retry: retries[retry], ...wait };
+  return { code, text: abbreviate(message ?? text), retry: retries[retry], ...wait };
 }

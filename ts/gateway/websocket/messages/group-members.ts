@@ -20,7 +20,8 @@ export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body)
   const join = {
     groupId,
     memberId,
-    topics,
+    // The list is kept and sent with every heartbeat, and the coordinator's limits apply only to distinct names.
+    topics: [...new Set(topics)],
     regex: pattern || undefined,
     instanceId: body.instanceId || undefined,
     assignor: body.assignor || undefined,

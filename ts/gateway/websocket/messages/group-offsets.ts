@@ -52,6 +52,7 @@ export function selectionOf(topics: readonly TopicPartitions[]): readonly Partit
 
 function commitOf(routing: Routing, body: CommitOffsetsRequest): Result<CommitGroupOffsets, Failure> {
   const { groupId, memberId, memberEpoch } = body;
+  if (groupId === '') return failed({ error: 'invalid-request', message: 'the group ID is empty' });
   const offsets: GroupOffset[] = [];
   for (const { topic, partition, position } of body.offsets) {
     if (position === null) return failed({ error: 'invalid-request', message: `${topic}-${partition} has no position` });

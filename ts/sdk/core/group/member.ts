@@ -14,8 +14,6 @@ export interface MemberListener {
   onEnd(reason: MillraceError): void;
 }
 
-/** The longest lease that a member relies on, whatever the session timeout. */
-const leaseMsMax = 60_000;
 /** The time for callbacks and the last commit, after a member has stopped waiting for its handlers. */
 const handoverMs = 5_000;
 const retryTimeoutMs = 30_000;
@@ -134,9 +132,8 @@ export class Member {
 
   async #join(): Promise<void> {
     const { group, groupInstanceId: instanceId, topics, pattern, assignor } = this.#settings;
-    // The member enforces the rebalance timeout itself. The coordinator's timer must not expire first, although it starts earlier:
-    // by up to a lease, if the process was paused when the revocation arrived.
-    const rebalanceTimeoutMs = Math.ceil(this.#settings.rebalanceTimeoutMs + handoverMs + leaseMsMax);
+    // The member stops waiting for its handlers after the rebalance timeout, and then still has to commit.
+    const rebalanceTimeoutMs = Math.ceil(this.#settings.rebalanceTimeoutMs + handoverMs);
     const joinGroup = { groupId: group, memberId: this.id, instanceId, topics, pattern, assignor, rebalanceTimeoutMs };
     const sentAt = this.#now();
     // The lease must be known before the first assignment, which can be the very next message.
@@ -151,7 +148,7 @@ export class Member {
   }
 
   #renew(sentAt: number, leaseMs: number): void {
-    this.#leaseEnd = Math.max(this.#leaseEnd ?? 0, sentAt + Math.min(leaseMs, leaseMsMax));
+    this.#leaseEnd = Math.max(this.#leaseEnd ?? 0, sentAt + leaseMs);
     this.#scheduleExpiry();
   }
 

@@ -1,0 +1,7 @@
+const lengthMax = 4000;
+
+/** Cuts the middle out of a long error message. A message may quote a name from a request, and that can be megabytes long. */
+export function abbreviate(message: string): string {
+  if (message.length <= lengthMax) return message;
+  return `${message.slice(0, lengthMax / 2)}…${message.slice(-lengthMax / 2)}`;
+}
