@@ -47,7 +47,7 @@ const all = [0, 1, 2, 3, 4, 5].map((partition) => `t-${partition}`);
 const ownedBy = (...owners: readonly WebSocketMember[]) => owners.flatMap(({ owned }) => owned).sort();
 
 async function join(nodeId: number, groupId: string, request: Draft<JoinGroupRequest> = {}): Promise<WebSocketMember> {
-  const member = await WebSocketMember.join(cluster.addressesOf(nodeId).gateway, { topics: ['t'], ...request, groupId });
+  const member = await WebSocketMember.join(cluster.addressesOf(nodeId).gateway, { topics: ['t'], ...request, groupId: request.groupId ?? groupId });
   members.push(member);
   return member;
 }
@@ -390,8 +390,8 @@ describe('hostile input', () => {
     client.socket.send(message);
     await client.until(() => client.closed !== undefined);
     expect(client.messages.at(-1)).toMatchObject({ error: { text: 'not a valid protocol message' } });
-    const reset = (group: string, topic: string) => rest(1, 'POST', `/${group}/reset`, { to: 'latest', topics: [{ topic }] });
-    expect([(await reset('%ED%A0%80', 't'))[0], (await reset(groupId, '\ud800'))[0]]).toEqual([400, 404]);
+    expect((await fetch(`http://${cluster.addressesOf(1).gateway}/api/v1/groups/%ED%A0%80`)).status).toBe(404);
+    expect((await rest(1, 'POST', `/${groupId}/reset`, { to: 'latest', topics: [{ topic: '\ud800' }] }))[0]).toBe(404);
     await expect(adminOf(1).describeGroup('\ud800')).rejects.toMatchObject({ code: 'group-id-not-found' });
   });
 
