@@ -245,7 +245,9 @@ test.each([1, 2])('node %i rejects numbers and IDs that do not fit the stored fo
   expect(await errorOf({ sendOffsets: { ...send, producer: oversized, offsets: offsets(0) } })).toMatch(/could not commit/);
   const response = await client.request({ initTransactions: init });
   const producer = response.body === 'initTransactions' ? response.initTransactions.producer : null;
-  expect(await errorOf({ sendOffsets: { ...send, producer, offsets: offsets(2 ** 32 - 1) } })).toMatch(/could not commit/);
+  expect(await errorOf({ sendOffsets: { ...send, producer, offsets: offsets(2 ** 32 - 1) } })).toMatch(
+    /leader epoch of orders-0/,
+  );
   expect(await errorOf({ produce: { transactionalId: 'x'.repeat(4 << 20), entries: [] } })).toMatch(/transactional ID must be/);
 });
 
