@@ -47,7 +47,11 @@ const all = [0, 1, 2, 3, 4, 5].map((partition) => `t-${partition}`);
 const ownedBy = (...owners: readonly WebSocketMember[]) => owners.flatMap(({ owned }) => owned).sort();
 
 async function join(nodeId: number, groupId: string, request: Draft<JoinGroupRequest> = {}): Promise<WebSocketMember> {
-  const member = await WebSocketMember.join(cluster.addressesOf(nodeId).gateway, { topics: ['t'], ...request, groupId: request.groupId ?? groupId });
+  const member = await WebSocketMember.join(cluster.addressesOf(nodeId).gateway, {
+    topics: ['t'],
+    ...request,
+    groupId: request.groupId ?? groupId,
+  });
   members.push(member);
   return member;
 }
@@ -55,6 +59,7 @@ async function join(nodeId: number, groupId: string, request: Draft<JoinGroupReq
 /** Joins one member through each of the nodes, and waits until they share the topic evenly. */
 async function joinEach(groupId: string, nodeIds: readonly number[]): Promise<readonly WebSocketMember[]> {
   const joined = await Promise.all(nodeIds.map((nodeId) => join(nodeId, groupId)));
+  expect(joined.map((member) => member.joined)).toEqual(joined.map(() => 'joinGroup'));
   await expect
     .poll(() => joined.map(({ owned }) => owned.length), { timeout: 30_000 })
     .toEqual(joined.map(() => 6 / joined.length));

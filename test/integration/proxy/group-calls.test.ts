@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
+import { LeaderWaits } from '../../../ts/gateway/leader-waits.js';
 import type { Leaders } from '../../../ts/gateway/leaders.js';
 import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import type { Groups } from '../../../ts/gateway/operations/groups.js';
 import { RemoteShard } from '../../../ts/gateway/proxy/remote-shard.js';
+import type { Failure } from '../../../ts/model/errors.js';
 import type { OperationCall } from '../../../ts/model/group-calls.js';
 import type { TopicId } from '../../../ts/model/ids.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
@@ -66,7 +68,8 @@ test.each([
 
 test('large requests that wait for a coordinator share a memory budget, which does not hold up small ones', () => {
   const waiting: (() => void)[] = [];
-  const groups = { prepare: (done: () => void) => waiting.push(done), routeOf: () => undefined };
+  const prepare = (done: (failure: Failure) => void) => waiting.push(() => done({ error: 'timed-out' }));
+  const groups = { prepare, routeOf: () => undefined };
   const routing = new GroupRouting({} as Leaders, groups as unknown as Groups);
   const errors: string[] = [];
   const fetch = (size: number) => {
@@ -83,4 +86,18 @@ test('large requests that wait for a coordinator share a memory budget, which do
   waiting.shift()?.();
   fetch(1_000_000);
   expect([waiting.length, errors]).toEqual([17, ['overloaded', 'coordinator-not-available']]);
+});
+
+test('a call waits for the offsets topic if another node has just created it', () => {
+  const reads = new LeaderWaits(new Deadlines(new ManualClock()), 1 << 20);
+  const outcomes: unknown[] = [];
+  const leaders = { reads, withLeader: (request: unknown) => outcomes.push(request) };
+  let route: { readonly partition: number } | undefined;
+  const groups = { prepare: (done: () => void) => done(), routeOf: () => route };
+  const routing = new GroupRouting(leaders as unknown as Leaders, groups as unknown as Groups);
+  routing.forward('overview', { groupId: 'g' }, (response) => outcomes.push(response));
+  expect(outcomes).toEqual([]);
+  route = { partition: 3 };
+  reads.wake();
+  expect(outcomes).toEqual([{ topic: '__consumer_offsets', partition: 3 }]);
 });

@@ -4,7 +4,7 @@ import type { ForwardedOperation, GroupCall, ListGroupsCall, OperationCall } fro
 import type { GroupOperations, GroupRejection, GroupResponse, ListedGroup } from '../../model/group-requests.js';
 import { offsetsTopic } from '../../model/internal-topics.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import { isLeaderFailure } from '../leader-waits.js';
+import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { callRemote } from '../remote-calls.js';
 import type { RoutedPartition } from '../routing.js';
@@ -89,10 +89,17 @@ export class GroupRouting {
       this.#largeRequestsSize -= chargedSize;
       done(result);
     };
-    this.#groups.prepare((failure) => {
+    const resume = () => {
       const route = this.#groups.routeOf(call.request.groupId);
-      if (route === undefined) onResult(failed(notAvailable(failure ?? { error: 'unknown-topic' })));
-      else this.#followPartition(route.partition, call, serveHere, onResult);
+      if (route !== undefined) this.#followPartition(route.partition, call, serveHere, onResult);
+      return route !== undefined;
+    };
+    this.#groups.prepare((failure) => {
+      if (resume()) return;
+      // If another node has just created the offsets topic, this one may not know of it yet.
+      const onExpired = () => onResult(failed(notAvailable(failure ?? { error: 'unknown-topic' })));
+      const waiter = { resume, limit: { waitMs: leaderWaitMs, size: 0, onExpired } };
+      if (failure !== undefined || this.#leaders.reads.add(offsetsTopic, waiter) === undefined) onExpired();
     });
   }
 
