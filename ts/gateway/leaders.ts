@@ -28,6 +28,8 @@ export interface LeaderRequest {
   readonly partition: number;
   /** How long the request may wait for a leader. Defaults to `leaderWaitMs`. */
   readonly waitMs?: number;
+  /** For how long after the start of a shutdown the request may still wait. Defaults to 0. */
+  readonly drainWaitMs?: number;
 }
 
 type Done<T> = (result: Result<T, Failure>) => void;
@@ -47,7 +49,7 @@ export class Leaders {
   readonly reads: LeaderWaits;
   readonly clock: Clock;
   readonly #remotes: RemoteRouting;
-  #isDraining = false;
+  #drainingSinceMs = Number.POSITIVE_INFINITY;
 
   constructor({ routing, remotes, deadlines, clock, waitingSizeMax }: LeadersOptions) {
     this.routing = routing;
@@ -58,7 +60,7 @@ export class Leaders {
   }
 
   get isDraining(): boolean {
-    return this.#isDraining;
+    return this.#drainingSinceMs < Number.POSITIVE_INFINITY;
   }
 
   find(name: string, partition: number): Result<RoutedPartition, Failure> {
@@ -91,7 +93,7 @@ export class Leaders {
    * once, possibly before this returns.
    */
   withLeader<T>(request: LeaderRequest, attempt: (routed: RoutedPartition, done: Done<T>) => void, done: Done<T>): void {
-    const { topic, partition, waitMs = leaderWaitMs } = request;
+    const { topic, partition, waitMs = leaderWaitMs, drainWaitMs = 0 } = request;
     const endMs = this.clock.monotonicMs() + waitMs;
     const run = (found: Result<RoutedPartition, Failure>) => (found.ok ? attempt(found.value, onResult) : onResult(found));
     const resume = () => {
@@ -101,8 +103,10 @@ export class Leaders {
       return true;
     };
     const onResult: Done<T> = (result) => {
-      if (!mustWait(result) || this.#isDraining) return done(result);
-      const limit = { waitMs: endMs - this.clock.monotonicMs(), size: 0, onExpired: () => done(result) };
+      if (!mustWait(result)) return done(result);
+      const leftMs = Math.min(endMs, this.#drainingSinceMs + drainWaitMs) - this.clock.monotonicMs();
+      // A shutdown ends every wait early, and this request may have some time left even then.
+      const limit = { waitMs: leftMs, size: 0, onExpired: () => onResult(result) };
       if (limit.waitMs <= 0 || this.reads.add(waitKeyOf(topic, partition), { resume, limit }) === undefined) done(result);
     };
     run(this.find(topic, partition));
@@ -116,7 +120,7 @@ export class Leaders {
 
   /** Called at shutdown. Requests other than writes stop waiting, because a fetch could wait longer than the shutdown does. */
   drain(): void {
-    this.#isDraining = true;
+    this.#drainingSinceMs = Math.min(this.#drainingSinceMs, this.clock.monotonicMs());
     this.reads.expireAll();
   }
 }

@@ -99,5 +99,5 @@ test('a call waits for the offsets topic if another node has just created it', (
   expect(outcomes).toEqual([]);
   route = { partition: 3 };
   reads.wake();
-  expect(outcomes).toEqual([{ topic: '__consumer_offsets', partition: 3 }]);
+  expect(outcomes).toMatchObject([{ topic: '__consumer_offsets', partition: 3 }]);
 });

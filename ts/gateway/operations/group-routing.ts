@@ -20,6 +20,9 @@ const requestSizeMax = 1 << 20;
 const smallRequestSizeMax = 8 << 10;
 const largeRequestsSizeMax = 16 << 20;
 
+/** A stopping node has just handed its coordinators over, and its members' last commits must reach the new ones. */
+const drainWaitMs = 1_000;
+
 const transientErrors: ReadonlySet<string> = new Set<Failure['error']>([
   'not-coordinator',
   'coordinator-not-available',
@@ -131,7 +134,7 @@ export class GroupRouting {
       if (routed.route.shard === remoteShard) callRemote(routed, call, onResponse);
       else serveHere(onResponse);
     };
-    this.#leaders.withLeader({ topic: offsetsTopic, partition }, attempt, (result) => {
+    this.#leaders.withLeader({ topic: offsetsTopic, partition, drainWaitMs }, attempt, (result) => {
       if (result.ok || !isLeaderFailure(result.error)) return done(result);
       done(failed(transient?.error === 'unstable-offset-commit' ? transient : notAvailable(transient ?? result.error)));
     });
