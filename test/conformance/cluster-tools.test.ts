@@ -48,7 +48,7 @@ test('kafka-metadata-quorum describes the voters and their replication', async (
 
 test('kafka-features describes the version of the metadata', async () => {
   expect(await tools.expectSuccess('kafka-features', ['describe'])).toMatch(
-    /^Feature: millrace\.metadata\.version\s+SupportedMinVersion: 1\s+SupportedMaxVersion: (\d+)\s+FinalizedVersionLevel: \1\s/,
+    /^Feature: millrace\.metadata\.version\s+SupportedMinVersion: 1\s+SupportedMaxVersion: (\d+)\s+FinalizedVersionLevel: \1\s/m,
   );
 });
 

@@ -56,7 +56,10 @@ class Group {
   }
 
   async join(library: ClientUnderTest, options: object = { protocol: 'consumer' }): Promise<Driver> {
-    const member = await library.open(bootstrapOf(cluster));
+    return this.add(await library.open(bootstrapOf(cluster)), options);
+  }
+
+  async add(member: Driver, options: object): Promise<Driver> {
     await member.call('join', { member: 'only', group: this.#name, topic: this.#name, sessionMs, ...options });
     this.#members.push(member);
     return member;
@@ -120,6 +123,61 @@ describe.each([
     await first.kill();
     await group.expectShared(third);
   });
+
+  test('a regular expression subscribes to a topic that is created later', { timeout: testMs }, async () => {
+    const topic = `matched-${name}`;
+    const regex = `^m[a-z]+-${name}$`;
+    await Group.create(`${topic}-not`);
+    const group = new Group(topic);
+    const member = await group.join(library, { protocol: 'consumer', regex });
+    await eventually(async () =>
+      expect((await group.described())?.members).toMatchObject([{ subscribedTopicRegex: expect.stringContaining(regex) }]),
+    );
+    await Group.create(topic);
+    await group.expectShared(member);
+    expect((await group.described())?.members).toMatchObject([{ assignment: { topicPartitions: [{ topicName: topic }] } }]);
+  });
+
+  test('static members get ranges in the order of their instance IDs, and keep them across a restart', {
+    timeout: testMs,
+  }, async () => {
+    const group = await Group.create(`static-${name}`);
+    const as = (instance: string) => ({ protocol: 'consumer', remoteAssignor: 'range', instance });
+    const ranges = [partitions.slice(0, 3), partitions.slice(3)];
+    const b = await group.join(library, as('b'));
+    await group.expectShared(b);
+    const a = await group.join(library, as('a'));
+    expect(await group.expectShared(a, b)).toEqual(ranges);
+    const { groupEpoch } = (await group.described()) ?? {};
+
+    const restarted = await library.open(bootstrapOf(cluster));
+    await restarted.call('topics');
+    await leave(a);
+    await group.add(restarted, as('a'));
+    expect(await group.expectShared(restarted, b)).toEqual(ranges);
+    expect(await group.described()).toMatchObject({ assignorName: 'range', groupEpoch });
+    await group.expectNoRepeats();
+    await leave(restarted);
+    await group.expectShared(b);
+  });
+});
+
+test('a consumer fails with a clear error for a bad regex, an unknown assignor or an instance ID in use', {
+  timeout: testMs,
+}, async () => {
+  const group = await Group.create('rejecting');
+  const member = await group.join(java, { protocol: 'consumer', instance: 'taken' });
+  await group.expectShared(member);
+  const before = await group.described();
+  for (const [options, error] of [
+    [{ regex: '(a' }, /InvalidRegularExpression.*missing closing \)/],
+    [{ remoteAssignor: 'unknown' }, /UnsupportedAssignorException.*Supported assignors: /],
+    [{ instance: 'taken' }, /UnreleasedInstanceIdException.*instance ID taken/],
+  ] as const) {
+    await member.call('join', { member: 'rejected', group: 'rejecting', topic: 'rejecting', protocol: 'consumer', ...options });
+    await eventually(() => expect(member.call('member', { member: 'rejected' })).rejects.toThrow(error));
+  }
+  expect(await group.described()).toEqual(before);
 });
 
 test('a classic group migrates while it runs, and back', { timeout: testMs }, async () => {

@@ -6,13 +6,14 @@ import { describeConfigs } from '../../ts/wire/kafka/schema/32-describe-configs.
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
 import { changedConfigs, configValues, shownConfigs } from './differential/configs.js';
-import { groupConfigs, rejectedHeartbeats } from './differential/consumer-groups.js';
+import { groupConfigs, reconciliation, rejectedHeartbeats, staticConsumers } from './differential/consumer-groups.js';
 import { differencesOf } from './differential/facts.js';
 import { coordinatorsReady, members, offsets, staticMembers, unknownMembers } from './differential/groups.js';
 import { knownDifferences } from './differential/known.js';
 import { BrokerProbe } from './differential/probe.js';
 import { addresses, batches, idempotence, topicRules } from './differential/producing.js';
 import { deletedRecords, fetches, fetchSessions, offsetLookups } from './differential/reading.js';
+import { shareMembers, shareOffsets, shareRecords, shareSessions } from './differential/share-groups.js';
 import { creations, deletions, descriptions, growth } from './differential/topics.js';
 import {
   classicTransactions,
@@ -29,13 +30,22 @@ import { installedJars } from './java.js';
 
 removeDirectoriesAfterwards();
 
+/** Kafka computes each assignment at once, as Millrace does, and keeps the state of share groups on its only broker. */
+const kafkaProperties = `group.consumer.assignment.interval.ms=0
+group.share.assignment.interval.ms=0
+share.coordinator.state.topic.num.partitions=1
+share.coordinator.state.topic.replication.factor=1
+share.coordinator.state.topic.min.isr=1
+`;
+
 let node: RunningNode;
 let kafka: KafkaBroker;
 let configNames: readonly string[] = [];
 
 beforeAll(async () => {
   node = await startNode(join(await newDirectory(), 'data'), ['--group-initial-rebalance-delay-ms', '0']);
-  const started = await startKafkaFromJars(await installedJars('../../bench/peers/kafka'), join(await newDirectory(), 'kafka'));
+  const jars = await installedJars('../../bench/peers/kafka');
+  const started = await startKafkaFromJars(jars, join(await newDirectory(), 'kafka'), kafkaProperties);
   if (!isAvailable(started)) throw new Error(started.unavailable);
   kafka = started.value;
   const kafkaProbe = new BrokerProbe(kafka.address);
@@ -54,7 +64,8 @@ const subjects = {
   ...{ addresses, batches, topicRules, idempotence, fetches, fetchSessions, places: offsetLookups, deletedRecords },
   ...{ creations, growth, deletions, descriptions, shownConfigs, changedConfigs },
   configValues: (broker: BrokerProbe) => configValues(broker, configNames),
-  ...{ unknownMembers, members, staticMembers, offsets, rejectedHeartbeats, groupConfigs },
+  ...{ unknownMembers, members, staticMembers, offsets, reconciliation, staticConsumers, rejectedHeartbeats, groupConfigs },
+  ...{ shareMembers, shareRecords, shareSessions, shareOffsets },
   ...{ transactionalIds, classicTransactions, newTransactions, timedOutTransactions, transactionAdministration },
 };
 

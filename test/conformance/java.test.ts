@@ -46,12 +46,15 @@ test('a cooperative rebalance revokes only the partitions that move to the new m
   await java.call('leave', { member: 'stays' });
 });
 
-test('a consumer using the new group protocol gets an error that recommends the classic one', async () => {
+test('a consumer with group.protocol=consumer reads and commits', async () => {
   const { node, client: java } = subject();
-  await createTopic(node.gateway, 'newer');
-  await java.call('join', { member: 'newer', group: 'newer', topic: 'newer', protocol: 'consumer' });
-  const failure = () => java.call('member', { member: 'newer' }).catch(String);
-  await expect.poll(failure, { timeout: 30_000 }).toMatch(/UnsupportedVersionException: .*Set group\.protocol=classic/);
+  const of = { topic: 'newer', partition: 0 };
+  await createTopic(node.gateway, of.topic);
+  await java.call('produce', { ...of, records: [{ timestamp: 1, key: null, value: 'read', headers: [] }] });
+  await java.call('join', { member: 'newer', group: 'newer', topic: of.topic, protocol: 'consumer' });
+  await expect.poll(() => java.call('member', { member: 'newer' }), { timeout: 30_000 }).toMatchObject({ values: ['read'] });
+  await java.call('leave', { member: 'newer' });
+  expect(await java.call('committed', { ...of, group: 'newer' })).toBe(1);
 });
 
 test('anomaly 28: after a broker restart, a consumer validates its position by leader epoch and continues', async () => {

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { metadataVersions } from '../../ts/model/cluster.js';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { createTopic, kcat, kcatRead, newNode } from './kafka-clients.js';
@@ -98,7 +99,10 @@ test('kafka-broker-api-versions, kafka-cluster and kafka-features describe the n
   expect(await tools.expectSuccess('kafka-cluster', ['list-endpoints'])).toMatch(
     /^1 +127\.0\.0\.1 +\d+ +null +unfenced +broker/m,
   );
-  expect(await tools.expectSuccess('kafka-features', ['describe'])).toMatch(/^Feature: millrace\.metadata\.version\s.*\n$/);
+  const features = await tools.expectSuccess('kafka-features', ['describe']);
+  expect(
+    Array.from(features.matchAll(/^Feature: (\S+).*FinalizedVersionLevel: (\d+)/gm), ([, name, level]) => `${name}=${level}`),
+  ).toEqual(['group.version=1', `millrace.metadata.version=${metadataVersions.max}`, 'share.version=1', 'transaction.version=2']);
 });
 
 test('kafka-metadata-quorum shows a quorum of one, and there is nothing to elect or reassign', async () => {

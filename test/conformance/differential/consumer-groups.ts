@@ -1,10 +1,131 @@
+import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
+import { offsetFetch } from '../../../ts/wire/kafka/schema/09-offset-fetch.js';
+import { heartbeat } from '../../../ts/wire/kafka/schema/12-heartbeat.js';
+import { leaveGroup } from '../../../ts/wire/kafka/schema/13-leave-group.js';
+import { describeGroups } from '../../../ts/wire/kafka/schema/15-describe-groups.js';
+import { listGroups } from '../../../ts/wire/kafka/schema/16-list-groups.js';
 import { describeConfigs } from '../../../ts/wire/kafka/schema/32-describe-configs.js';
+import { deleteGroups } from '../../../ts/wire/kafka/schema/42-delete-groups.js';
 import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
+import { offsetDelete } from '../../../ts/wire/kafka/schema/47-offset-delete.js';
 import { consumerGroupHeartbeat } from '../../../ts/wire/kafka/schema/68-consumer-group-heartbeat.js';
 import { consumerGroupDescribe } from '../../../ts/wire/kafka/schema/69-consumer-group-describe.js';
+import { shareGroupHeartbeat } from '../../../ts/wire/kafka/schema/76-share-group-heartbeat.js';
+import { shareGroupDescribe } from '../../../ts/wire/kafka/schema/77-share-group-describe.js';
+import { committing, fetching, lastVersionWithNames } from './groups.js';
 import type { BrokerProbe } from './probe.js';
 
-/** Heartbeats of KIP-848 that must be rejected. Successful ones are not compared, because brokers may count epochs differently. */
+/** Members of a consumer group, whose topic has the same name. They use the range assignor, because its result is predictable. */
+async function newGroup(broker: BrokerProbe, groupId: string) {
+  const topicId = await broker.topic(groupId, 4);
+  const epochs = new Map<string, number>();
+  const beat = async (label: string, memberId: string, more: object = {}) => {
+    const request = { groupId, memberId, memberEpoch: epochs.get(memberId) ?? 0, ...more };
+    const response = await broker.probe(label, consumerGroupHeartbeat, request);
+    if (epochs.size === 0) broker.groupEpoch = response?.memberEpoch ?? 0;
+    if (response?.errorCode === 0) epochs.set(memberId, response.memberEpoch);
+  };
+  const joining = { rebalanceTimeoutMs: 60_000, subscribedTopicNames: [groupId], serverAssignor: 'range', topicPartitions: [] };
+  return {
+    beat,
+    epochOf: (memberId: string) => epochs.get(memberId) ?? 0,
+    join: (label: string, memberId: string, more: object = {}) => beat(label, memberId, { ...joining, memberEpoch: 0, ...more }),
+    owning: (...partitions: readonly number[]) => ({ topicPartitions: [{ topicId, partitions }] }),
+    describe: (label: string) =>
+      broker.probe(label, consumerGroupDescribe, { groupIds: [groupId], includeAuthorizedOperations: true }),
+  };
+}
+
+export async function reconciliation(broker: BrokerProbe): Promise<void> {
+  const groupId = 'reconciled';
+  const { beat, join, owning, describe, epochOf } = await newGroup(broker, groupId);
+  const commit = (label: string, memberId: string, epoch: number, partitionIndex = 0, version = lastVersionWithNames) => {
+    const request = committing(groupId, groupId, { memberId, generationIdOrMemberEpoch: epoch }, { partitionIndex });
+    return broker.probe(label, offsetCommit, request, version);
+  };
+  const fetch = (label: string, memberId: string | null, memberEpoch: number) => {
+    const groups = [{ groupId, memberId, memberEpoch, topics: null }];
+    return broker.probe(label, offsetFetch, { ...fetching(groupId, null), groups }, lastVersionWithNames);
+  };
+  await join('a joins', 'a', { rackId: 'rack' });
+  const firstEpoch = epochOf('a');
+  await beat('a confirms', 'a', owning(0, 1, 2, 3));
+  await beat('no change', 'a');
+  await describe('one member');
+  await join('b joins', 'b');
+  await beat('a must revoke', 'a');
+  await beat('a still owns everything', 'a', owning(0, 1, 2, 3));
+  await beat('b waits', 'b');
+  await describe('during a revocation');
+  await commit('a partition that is being revoked', 'a', firstEpoch, 3);
+  await beat('a has revoked', 'a', owning(0, 1));
+  await beat('the previous epoch with a lost partition', 'a', { ...owning(0, 1, 2), memberEpoch: firstEpoch });
+  await beat('the previous epoch after a lost response', 'a', { ...owning(0, 1), memberEpoch: firstEpoch });
+  await beat('b gets its partitions', 'b');
+  await describe('two members');
+
+  await commit('the previous epoch for a kept partition', 'a', firstEpoch);
+  await commit('the previous epoch for a lost partition', 'a', firstEpoch, 3);
+  await commit('an old version', 'a', epochOf('a'), 0, lastVersionWithNames - 1);
+  for (const request of [commit, fetch]) {
+    await request('the current epoch', 'a', epochOf('a'));
+    await request('an epoch from the future', 'a', 100);
+    await request('an unknown member', 'stranger', epochOf('a'));
+  }
+  await commit('no member', '', -1);
+  await fetch('no member', null, -1);
+  await fetch('the previous epoch', 'a', firstEpoch);
+  await broker.probe('consumer groups', listGroups, { statesFilter: ['stable'], typesFilter: ['consumer'] });
+  await broker.probe('a consumer group with members', deleteGroups, { groupsNames: [groupId] });
+  await probeOtherGroupApis(broker, groupId, 'consumer');
+
+  await join('b joins again', 'b');
+  await beat('b unsubscribes', 'b', { subscribedTopicNames: [], ...owning(2, 3) });
+  await beat('b leaves', 'b', { memberEpoch: -1 });
+  await beat('b leaves again', 'b', { memberEpoch: -1 });
+  await beat('a gets everything back', 'a');
+  await beat('a leaves', 'a', { memberEpoch: -1 });
+  await describe('no members');
+  await commit('no member of an empty group', '', -1);
+  await broker.probe('an empty consumer group', deleteGroups, { groupsNames: [groupId] });
+}
+
+export async function staticConsumers(broker: BrokerProbe): Promise<void> {
+  const { beat, join, describe, epochOf } = await newGroup(broker, 'restarted');
+  const instance = { instanceId: 'instance' };
+  await join('the first process joins', 'first', instance);
+  const memberEpoch = epochOf('first');
+  await beat('it leaves temporarily', 'first', { ...instance, memberEpoch: -2 });
+  await describe('an absent static member');
+  await join('the second process joins', 'second', instance);
+  await beat('the first process is back', 'first', { ...instance, memberEpoch });
+  await beat('the first process leaves', 'first', { ...instance, memberEpoch: -1 });
+  await describe('a replaced static member');
+  const members = ['instance', 'unknown'].map((groupInstanceId) => ({ memberId: '', groupInstanceId }));
+  await broker.probe('an administrator removes it', leaveGroup, { groupId: 'restarted', memberId: '', members });
+  await beat('after its removal', 'second', instance);
+  await describe('a removed static member');
+}
+
+/** Sends requests that are meant for other types of group. The group has members, which subscribe to the topic of its name. */
+export async function probeOtherGroupApis(broker: BrokerProbe, groupId: string, type: 'consumer' | 'share'): Promise<void> {
+  const label = `a ${type} group`;
+  const describing = { groupIds: [groupId], includeAuthorizedOperations: false };
+  const join = { groupId, memberId: 'stranger', memberEpoch: 0, subscribedTopicNames: [groupId] };
+  await broker.probe(label, describeGroups, { groups: [groupId], includeAuthorizedOperations: false });
+  await broker.probe(label, heartbeat, { groupId, memberId: 'stranger', generationId: 1 });
+  await broker.probe(label, offsetDelete, { groupId, topics: [{ name: groupId, partitions: [{ partitionIndex: 0 }] }] });
+  if (type === 'consumer') {
+    await broker.probe(label, shareGroupHeartbeat, join);
+    await broker.probe(label, shareGroupDescribe, describing);
+  } else {
+    await broker.probe(label, consumerGroupHeartbeat, { ...join, rebalanceTimeoutMs: 60_000, topicPartitions: [] });
+    await broker.probe(label, consumerGroupDescribe, describing);
+    await broker.probe(label, offsetCommit, committing(groupId, groupId), lastVersionWithNames);
+    await broker.probe(label, offsetFetch, fetching(groupId, null), lastVersionWithNames);
+  }
+}
+
 export async function rejectedHeartbeats(broker: BrokerProbe): Promise<void> {
   await broker.topic('joined', 2);
   const join = {

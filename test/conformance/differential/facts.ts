@@ -26,12 +26,14 @@ const unsetValues = new Map<string, readonly unknown[]>([
 ]);
 /** Array elements are identified by these fields, because a broker may order them as it likes. */
 const rowKeys = [
-  ...['name', 'topic', 'groupId', 'key', 'resourceType', 'resourceName', 'memberId'],
+  ...['name', 'topic', 'topicName', 'groupId', 'key', 'resourceType', 'resourceName', 'memberId'],
   ...['index', 'partitionIndex', 'partition', 'apiKey', 'batchIndex', 'transactionalId', 'firstOffset'],
 ];
 
 /** Epochs are compared relative to that of a new partition, because Kafka starts at 0 and Millrace counts node starts. */
 const epochs = new Set(['leaderEpoch', 'epoch']);
+/** Likewise for groups. Clients only compare positive epochs with each other. */
+const groupEpochs = new Set(['memberEpoch', 'groupEpoch', 'assignmentEpoch']);
 
 /** Brokers stamp transaction markers with their own clock. */
 const timestamps = new Set(['timestamp', 'lastTimestamp']);
@@ -43,9 +45,11 @@ export interface BrokerChoices {
   readonly names: ReadonlyMap<unknown, string>;
   /** The leader epoch of a new partition. */
   readonly leaderEpoch: number;
+  /** The epoch of a group's first assignment. */
+  readonly groupEpoch: number;
 }
 
-export function factsOf(response: unknown, { names, leaderEpoch }: BrokerChoices): Facts {
+export function factsOf(response: unknown, { names, leaderEpoch, groupEpoch }: BrokerChoices): Facts {
   const facts: Record<string, unknown> = {};
   const collect = (path: string, key: string, value: unknown): void => {
     // Every client treats a null list of aborted transactions as empty.
@@ -53,6 +57,7 @@ export function factsOf(response: unknown, { names, leaderEpoch }: BrokerChoices
     if (value instanceof Uint8Array)
       facts[path] = key === 'records' ? batchesIn(value, leaderEpoch) : Buffer.from(value).toString('hex');
     else if (epochs.has(key) && value !== -1) facts[path] = Number(value) - leaderEpoch;
+    else if (groupEpochs.has(key) && Number(value) > 0) facts[path] = `first + ${Number(value) - groupEpoch}`;
     else if (timestamps.has(key) && Number(value) >= startMs) facts[path] = 'during the test';
     else if (Array.isArray(value) && value.every(isRow)) collectRows(path, value);
     else if (isRow(value)) for (const [name, field] of Object.entries(value)) collect(`${path}.${name}`, name, field);

@@ -19,7 +19,7 @@ type Join = Encodable<typeof joinGroup.request.fields>;
 type Commit = Encodable<typeof offsetCommit.request.fields>;
 
 /** The last OffsetCommit and OffsetFetch version that uses topic names. */
-const lastVersionWithNames = 9;
+export const lastVersionWithNames = 9;
 /** The last JoinGroup version that admits a new member without MEMBER_ID_REQUIRED. */
 const lastVersionWithoutMemberIdRetry = 3;
 /** The last SyncGroup version without protocol type and name. */
@@ -41,12 +41,12 @@ function joining(groupId: string, more: Partial<Join> = {}): Join {
   };
 }
 
-function committing(groupId: string, name: string, more: Partial<Commit> = {}, partition = {}): Commit {
+export function committing(groupId: string, name: string, more: Partial<Commit> = {}, partition = {}): Commit {
   const partitions = [{ partitionIndex: 0, committedOffset: 5, committedMetadata: null, ...partition }];
   return { groupId, memberId: '', topics: [{ name, partitions }], ...more };
 }
 
-function fetching(
+export function fetching(
   groupId: string,
   topics: readonly { name?: string; topicId?: typeof unknownTopicId; partitionIndexes: readonly number[] }[] | null,
 ) {

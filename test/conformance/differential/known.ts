@@ -127,10 +127,6 @@ export const knownDifferences: readonly KnownDifference[] = [
     lines: [/^DescribeTransactions: keyed: rejected /],
   },
   {
-    why: 'Groups have no configs, so there are no authorized operations on them.',
-    lines: [/^DescribeGroups: authorized operations .*authorizedOperations/],
-  },
-  {
     why: 'Until the members agree on a protocol their subscriptions are unknown, so no offset is deleted.',
     lines: [/^OffsetDelete: during a rebalance .topics\[unread\].*errorCode: 86, Kafka 0$/],
   },

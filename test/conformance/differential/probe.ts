@@ -30,6 +30,8 @@ export class BrokerProbe {
 
   /** The leader epoch of the topics created through this object. */
   leaderEpoch = 0;
+  /** The epoch in which the first member of a consumer or share group got its assignment. */
+  groupEpoch = 0;
 
   constructor(address: string) {
     this.#address = address;
@@ -115,7 +117,7 @@ export class BrokerProbe {
     return new Map(
       [...this.#responses].map(([label, response]) => [
         label,
-        factsOf(response, { names: this.#names, leaderEpoch: this.leaderEpoch }),
+        factsOf(response, { names: this.#names, leaderEpoch: this.leaderEpoch, groupEpoch: this.groupEpoch }),
       ]),
     );
   }

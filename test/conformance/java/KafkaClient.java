@@ -25,6 +25,7 @@ import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.consumer.OffsetAndTimestamp;
+import org.apache.kafka.clients.consumer.SubscriptionPattern;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
@@ -300,6 +301,7 @@ public final class KafkaClient {
       Map<String, Object> settings = new HashMap<>(Map.of("group.id", group, "auto.offset.reset", "earliest", "enable.auto.commit", false));
       if (args.has("instance")) settings.put("group.instance.id", args.get("instance").asText());
       if (args.has("assignor")) settings.put("partition.assignment.strategy", args.get("assignor").asText());
+      if (args.has("remoteAssignor")) settings.put("group.remote.assignor", args.get("remoteAssignor").asText());
       if (args.has("protocol")) {
         settings.put("group.protocol", args.get("protocol").asText());
       } else {
@@ -308,7 +310,8 @@ public final class KafkaClient {
       }
       KafkaConsumer<String, String> consumer = consumer(settings);
       Member member = new Member(consumer);
-      consumer.subscribe(List.of(topic), member);
+      if (args.has("regex")) consumer.subscribe(new SubscriptionPattern(args.get("regex").asText()), member);
+      else consumer.subscribe(List.of(topic), member);
       member.thread.setDaemon(true);
       member.thread.start();
       return member;

@@ -155,7 +155,7 @@ def is_fatal(error):
 class Member:
     """A cooperative group member that consumes and commits on its own thread until it leaves."""
 
-    def __init__(self, group, topic, sessionMs, instance=None, protocol="classic"):
+    def __init__(self, group, topic, sessionMs, instance=None, protocol="classic", remoteAssignor=None, regex=None):
         named = {} if instance is None else {"group.instance.id": instance}
         classic = {
             "session.timeout.ms": sessionMs,
@@ -163,8 +163,10 @@ class Member:
             "partition.assignment.strategy": "cooperative-sticky",
         }
         chosen = classic if protocol == "classic" else {"group.protocol": protocol}
+        if remoteAssignor is not None:
+            chosen["group.remote.assignor"] = remoteAssignor
         self.consumer = consumer(**named, **chosen, **{"group.id": group, "auto.offset.reset": "earliest"})
-        self.consumer.subscribe([topic], on_revoke=self.count_revocation)
+        self.consumer.subscribe([regex or topic], on_revoke=self.count_revocation)
         self.assigned = []
         self.values = []
         self.revocations = 0

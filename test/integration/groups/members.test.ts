@@ -121,7 +121,7 @@ test.each([
         memberAssignment: bytes('all'),
       },
     ],
-    authorizedOperations: describe < 3 ? -0x80000000 : 328,
+    authorizedOperations: describe < 3 ? -0x80000000 : 3400,
   });
   expect(described.groups[1]).toMatchObject({ errorCode: describe < 6 ? 0 : 69, groupState: 'Dead', members: [] });
 

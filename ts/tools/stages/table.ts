@@ -103,6 +103,8 @@ const otherClients: readonly Stage[] = [
   conformanceStage('cluster-node', ['cluster-node'], 'kcat'),
   conformanceStage('cluster-python', ['cluster-python'], 'python311'),
   conformanceStage('cluster-go', ['cluster-go'], 'go'),
+  conformanceStage('consumer-protocol', ['consumer-protocol'], 'jvm'),
+  conformanceStage('share-groups', ['share-java'], 'jvm'),
   conformanceStage('mixed-group', ['mixed-group'], 'jvmAndChromium'),
   // Transactions and compaction on three nodes, with nodes and clients killed.
   conformanceStage('transactions-java', ['transactions-java', 'transactions-tools'], 'jvm'),

@@ -283,7 +283,6 @@ func join(args lines.Args) (any, error) {
 	revoked := func(_ context.Context, _ *kgo.Client, gone map[string][]int32) { member.Revoke(gone[args.Topic]) }
 	options := []kgo.Opt{
 		kgo.ConsumerGroup(args.Group),
-		kgo.ConsumeTopics(args.Topic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.SessionTimeout(session),
 		kgo.HeartbeatInterval(session / 10),
@@ -294,6 +293,17 @@ func join(args lines.Args) (any, error) {
 	}
 	if args.Protocol == "consumer" {
 		options = append(options, kgo.ServerSideBalancer())
+	}
+	if args.Regex == "" {
+		options = append(options, kgo.ConsumeTopics(args.Topic))
+	} else {
+		options = append(options, kgo.ConsumeTopics(args.Regex), kgo.ConsumeRegex())
+	}
+	if args.Instance != "" {
+		options = append(options, kgo.InstanceID(args.Instance))
+	}
+	if args.RemoteAssignor == "range" {
+		options = append(options, kgo.Balancers(kgo.RangeBalancer()))
 	}
 	consumer := client(options...)
 	ended := make(chan struct{})

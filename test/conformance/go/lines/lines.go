@@ -24,30 +24,33 @@ type Record struct {
 
 // Args holds the arguments of all commands.
 type Args struct {
-	Topic        string
-	Partition    int32
-	Partitions   int32
-	Records      []Record
-	Codec        string
-	Acks         *int16
-	Idempotent   bool
-	From         string
-	At           int64
-	Time         int64
-	Configs      map[string]*string
-	ValidateOnly bool
-	Name         string
-	Value        string
-	Before       int64
-	Group        string
-	Member       string
-	SessionMs    int
-	Protocol     string
-	ID           string
-	TimeoutMs    int
-	Offset       int64
-	Isolation    string
-	Writes       []Write
+	Topic          string
+	Partition      int32
+	Partitions     int32
+	Records        []Record
+	Codec          string
+	Acks           *int16
+	Idempotent     bool
+	From           string
+	At             int64
+	Time           int64
+	Configs        map[string]*string
+	ValidateOnly   bool
+	Name           string
+	Value          string
+	Before         int64
+	Group          string
+	Member         string
+	SessionMs      int
+	Protocol       string
+	Instance       string
+	Regex          string
+	RemoteAssignor string
+	ID             string
+	TimeoutMs      int
+	Offset         int64
+	Isolation      string
+	Writes         []Write
 }
 
 // Write is a record that a transaction sends.

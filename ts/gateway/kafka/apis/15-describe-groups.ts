@@ -2,18 +2,17 @@ import type { GroupResponse } from '../../../model/group-requests.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { describeGroups } from '../../../wire/kafka/schema/15-describe-groups.js';
 import { mapBounded } from '../../operations/map-bounded.js';
+import { allGroupOperations } from './authorized.js';
 import { distinct } from './distinct.js';
 import { groupCode } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
 const missingIsErrorFrom = 6;
-/** Kafka's authorized-operations bits for READ, DELETE and DESCRIBE. There is no access control yet. */
-const allOperations = (1 << 3) | (1 << 6) | (1 << 8);
 
 export const describeGroupsHandler = apiHandler(describeGroups, ({ operations }, request, respond, version) => {
   const { includeAuthorizedOperations } = request;
   const groups = distinct(request.groups, (groupId) => groupId);
-  const authorized = includeAuthorizedOperations ? { authorizedOperations: allOperations } : {};
+  const authorized = includeAuthorizedOperations ? { authorizedOperations: allGroupOperations } : {};
   mapBounded<string, GroupResponse<'describe'>>(
     groups,
     (groupId, done) => operations.groups.send('describe', { groupId }, done),

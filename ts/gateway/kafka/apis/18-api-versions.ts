@@ -23,20 +23,27 @@ export function apiVersionsHandler(others: readonly ApiHandler[]): ApiHandler {
 
 /** Not Kafka's `metadata.version`, because tools would read its level as a Kafka release. */
 const metadataFeature = 'millrace.metadata.version';
-/** Level 2 tells clients to use the flow of KIP-890. */
-const transactionFeature = { name: 'transaction.version', level: 2 };
+/** Kafka's features, at levels that cannot be changed here. */
+const fixedFeatures = Object.entries({
+  // Consumer groups (KIP-848).
+  'group.version': 1,
+  // Share groups (KIP-932).
+  'share.version': 1,
+  // Level 2 tells clients to use the flow of KIP-890.
+  'transaction.version': 2,
+});
 
 function featuresOf({ metadataVersion }: ClusterView) {
   return {
     supportedFeatures: [
       { name: metadataFeature, minVersion: metadataVersions.min, maxVersion: metadataVersions.max },
-      { name: transactionFeature.name, minVersion: transactionFeature.level, maxVersion: transactionFeature.level },
+      ...fixedFeatures.map(([name, level]) => ({ name, minVersion: level, maxVersion: level })),
     ],
     // Clients keep the features with the highest epoch, and the version only ever increases.
     finalizedFeaturesEpoch: metadataVersion,
     finalizedFeatures: [
       { name: metadataFeature, minVersionLevel: metadataVersion, maxVersionLevel: metadataVersion },
-      { name: transactionFeature.name, minVersionLevel: transactionFeature.level, maxVersionLevel: transactionFeature.level },
+      ...fixedFeatures.map(([name, level]) => ({ name, minVersionLevel: level, maxVersionLevel: level })),
     ],
   };
 }
