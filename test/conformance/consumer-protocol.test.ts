@@ -124,18 +124,22 @@ describe.each([
     await group.expectShared(third);
   });
 
-  test('a regular expression subscribes to a topic that is created later', { timeout: testMs }, async () => {
-    const topic = `matched-${name}`;
-    const regex = `^m[a-z]+-${name}$`;
-    await Group.create(`${topic}-not`);
-    const group = new Group(topic);
+  test('a regular expression subscribes to the matching topics, also to a new one', { timeout: testMs }, async () => {
+    const regex = `^(early|late)-${name}$`;
+    const group = await Group.create(`early-${name}`);
     const member = await group.join(library, { protocol: 'consumer', regex });
-    await eventually(async () =>
-      expect((await group.described())?.members).toMatchObject([{ subscribedTopicRegex: expect.stringContaining(regex) }]),
-    );
-    await Group.create(topic);
     await group.expectShared(member);
-    expect((await group.described())?.members).toMatchObject([{ assignment: { topicPartitions: [{ topicName: topic }] } }]);
+    for (const topic of [`never-${name}`, `late-${name}`]) {
+      await Group.create(topic);
+      await kcat(bootstrapOf(cluster), ['-P', '-t', topic], `${topic}\n`);
+    }
+    await eventually(async () => expect((await stateOf(member)).values).toContain(`late-${name}`));
+    const [described] = (await group.described())?.members ?? [];
+    expect(described).toMatchObject({ subscribedTopicNames: [], subscribedTopicRegex: expect.stringContaining(regex) });
+    expect(described?.assignment.topicPartitions.map(({ topicName }) => topicName).sort()).toEqual([
+      `early-${name}`,
+      `late-${name}`,
+    ]);
   });
 
   test('static members get ranges in the order of their instance IDs, and keep them across a restart', {
@@ -148,6 +152,8 @@ describe.each([
     await group.expectShared(b);
     const a = await group.join(library, as('a'));
     expect(await group.expectShared(a, b)).toEqual(ranges);
+    // franz-go leaves without its instance ID. That is rejected, as in Kafka, so its successor waits for the session timeout.
+    if (library === franzGo) return;
     const { groupEpoch } = (await group.described()) ?? {};
 
     const restarted = await library.open(bootstrapOf(cluster));

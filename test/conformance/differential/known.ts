@@ -21,6 +21,8 @@ export const knownDifferences: readonly KnownDifference[] = [
       /^Produce: an unknown codec .*errorCode: 76, Kafka -1$/,
       /^Produce: a transactional batch without a transaction .*errorCode: 87, Kafka 53$/,
       /^DescribeProducers: .*\[no name!\].*errorCode: 3, Kafka 17$/,
+      /^ShareAcknowledge: offsets that were never delivered .*errorCode: 121, Kafka 42$/,
+      /^ShareFetch: an unknown topic /,
       /^CreateTopics: .*\[__cluster_metadata\]\.errorCode: 17, Kafka 42$/,
       /^CreateTopics: neither partitions nor replicas.*errorCode: 37, Kafka 38$/,
       /^CreateTopics: a million partitions.*errorCode: 37, Kafka 44$/,
@@ -133,5 +135,48 @@ export const knownDifferences: readonly KnownDifference[] = [
   {
     why: 'A negative offset, which kafkajs commits to reset a group, deletes the previous offset and is not stored.',
     lines: [/^(OffsetFetch|DescribeGroups): (after a commit: )?(no|a negative) offset /],
+  },
+  {
+    why: 'Clients treat GROUP_ID_NOT_FOUND as fatal, but a member whose group has been deleted only needs to join again.',
+    lines: [/^(Consumer|Share)GroupHeartbeat: an unknown group .errorCode: 25, Kafka 69$/],
+  },
+  {
+    why: 'A member that has missed a response is sent its assignment again.',
+    lines: [/^ConsumerGroupHeartbeat: the previous epoch after a lost response .assignment/],
+  },
+  {
+    why: 'Every successful response has the heartbeat interval, although a member that has left does not need it.',
+    lines: [/^(Consumer|Share)GroupHeartbeat: \w+ leaves.*heartbeatIntervalMs: 5000, Kafka 0$/],
+  },
+  {
+    why: 'The target assignment is computed when a member leaves. Kafka waits for the next heartbeat, which an empty group never has.',
+    lines: [/^(Consumer|Share)GroupDescribe: (no members|a removed static member) .*\.assignmentEpoch: /],
+  },
+  {
+    why: 'An unknown or unchanged leader and its epoch are -1, as the protocol defines. Kafka leaves these fields at 0.',
+    lines: [
+      /^Share(Fetch|Acknowledge): .*\.currentLeader\.leader(Id|Epoch): -1, Kafka 0$/,
+      /^DescribeShareGroupOffsets: .*\.leaderEpoch: -1, Kafka 0$/,
+    ],
+  },
+  {
+    why: 'An acknowledgement succeeds only if the member holds the record, so a success means that no other member has accepted it.',
+    lines: [/^ShareAcknowledge: an accepted record .*errorCode: 121, Kafka 0$/],
+  },
+  {
+    why: 'Adjacent acquired offsets with the same delivery count are one range, even across batches.',
+    lines: [/^ShareFetch: the rest .*acquiredRecords(\[5\]\.lastOffset: 8, Kafka 5|\[6\]: only Kafka)$/],
+  },
+  {
+    why: 'A share partition has no state before its first fetch. Kafka lists it once it is assigned, with the start offset -1.',
+    lines: [/^DescribeShareGroupOffsets: before the first fetch .*: only Kafka$/],
+  },
+  {
+    why: 'No share group can have an empty ID, and Millrace says so for every request.',
+    lines: [/^DescribeShareGroupOffsets: the group "" .*errorCode: 24, Kafka 0$/],
+  },
+  {
+    why: 'A topic that exists is reported with its ID, even if the group has no offsets in it.',
+    lines: [/^DeleteShareGroupOffsets: the topic never-shared .*topicId: "some"/],
   },
 ];

@@ -1,6 +1,6 @@
 import type { GroupCluster } from '../../model/group-cluster.js';
 import type { DescribedModernGroup, ModernGroupState } from '../../model/group-members.js';
-import { toAssignment, withNames } from './partitions.js';
+import { toAssignment, unionOf, withNames } from './partitions.js';
 import type { ModernState } from './state.js';
 import { assignorOf } from './target.js';
 
@@ -16,11 +16,12 @@ export function stateOf(modern: ModernState): ModernGroupState {
   return 'Stable';
 }
 
+/** A member's assignment includes the partitions that it has been told to give up, until it confirms that. */
 export function describeModern(cluster: GroupCluster, groupId: string, modern: ModernState): DescribedModernGroup {
   const members = Array.from(
     modern.members,
     ([memberId, { instanceId, rackId, clientId, clientHost, topics, regex, classic }]) => {
-      const { memberEpoch, assigned } = modern.currentOf(memberId);
+      const { memberEpoch, assigned, revoking } = modern.currentOf(memberId);
       return {
         memberId,
         instanceId,
@@ -31,7 +32,7 @@ export function describeModern(cluster: GroupCluster, groupId: string, modern: M
         topics,
         regex,
         isClassic: classic !== undefined,
-        assignment: withNames(cluster, toAssignment(assigned)),
+        assignment: withNames(cluster, toAssignment(unionOf(assigned, revoking))),
         targetAssignment: withNames(cluster, modern.targetOf(memberId)),
       };
     },

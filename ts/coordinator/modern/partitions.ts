@@ -28,6 +28,12 @@ export function addPartition(held: Map<TopicId, Map<number, number>>, topicId: T
   held.set(topicId, (held.get(topicId) ?? new Map<number, number>()).set(partition, epoch));
 }
 
+export function unionOf(some: HeldPartitions, others: HeldPartitions): HeldPartitions {
+  const union = new Map(some);
+  for (const [topicId, epochs] of others) union.set(topicId, new Map([...(some.get(topicId) ?? []), ...epochs]));
+  return union;
+}
+
 export function toAssignment(held: HeldPartitions): Assignment {
   return new Map(Array.from(held, ([topicId, epochs]) => [topicId, [...epochs.keys()].sort((a, b) => a - b)]));
 }

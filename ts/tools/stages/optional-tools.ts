@@ -12,6 +12,10 @@ const clusterFaultsProbe = `
 ip link add hub type bridge; nft add table inet probe; mvn --version; javac -version
 python3 -c 'import sys, venv, ensurepip; sys.exit(not (3, 11) <= sys.version_info < (3, 15))'`;
 
+const everyClientProbe = `
+mvn --version; javac -version; kcat -V; cd test/conformance/go; go list -m
+python3 -c 'import sys, venv, ensurepip; sys.exit(not (3, 11) <= sys.version_info < (3, 15))'`;
+
 // The tools that may be missing. A stage that needs one of them is skipped without it, while any other missing tool is a
 // failure. MILLRACE_NO_SKIP=1 (set in .ci/run) forbids skipping, except for the tools listed in MILLRACE_MAY_SKIP, which is
 // meant for privileges that no package can provide.
@@ -43,6 +47,11 @@ export const optionalTools = {
   jvmAndChromium: {
     probe: ['sh', '-c', 'mvn --version && javac -version && "$0" --version', chromiumPath()],
     install: 'apt-get install maven default-jdk-headless chromium',
+  },
+  // The Java, Python and Go clients together.
+  everyClient: {
+    probe: ['sh', '-ec', everyClientProbe],
+    install: 'apt-get install maven default-jdk-headless kcat python3-venv, Python 3.11 to 3.14, Go 1.26 or later',
   },
   // Go modules are downloaded, and they declare the Go version that they need.
   go: {

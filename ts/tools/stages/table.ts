@@ -103,7 +103,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('cluster-node', ['cluster-node'], 'kcat'),
   conformanceStage('cluster-python', ['cluster-python'], 'python311'),
   conformanceStage('cluster-go', ['cluster-go'], 'go'),
-  conformanceStage('consumer-protocol', ['consumer-protocol'], 'jvm'),
+  conformanceStage('consumer-protocol', ['consumer-protocol'], 'everyClient'),
   conformanceStage('share-groups', ['share-java'], 'jvm'),
   conformanceStage('mixed-group', ['mixed-group'], 'jvmAndChromium'),
   // Transactions and compaction on three nodes, with nodes and clients killed.

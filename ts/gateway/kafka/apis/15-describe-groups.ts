@@ -2,7 +2,7 @@ import type { GroupResponse } from '../../../model/group-requests.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { describeGroups } from '../../../wire/kafka/schema/15-describe-groups.js';
 import { mapBounded } from '../../operations/map-bounded.js';
-import { allGroupOperations } from './authorized.js';
+import { withGroupOperations } from './authorized.js';
 import { distinct } from './distinct.js';
 import { groupCode } from './group-codes.js';
 import { apiHandler } from './handler.js';
@@ -10,15 +10,13 @@ import { apiHandler } from './handler.js';
 const missingIsErrorFrom = 6;
 
 export const describeGroupsHandler = apiHandler(describeGroups, ({ operations }, request, respond, version) => {
-  const { includeAuthorizedOperations } = request;
   const groups = distinct(request.groups, (groupId) => groupId);
-  const authorized = includeAuthorizedOperations ? { authorizedOperations: allGroupOperations } : {};
   mapBounded<string, GroupResponse<'describe'>>(
     groups,
     (groupId, done) => operations.groups.send('describe', { groupId }, done),
     (described) =>
       respond({
-        groups: described.map((each, index) => ({ ...groupResponse(groups[index] ?? '', each, version), ...authorized })),
+        groups: described.map((each, index) => withGroupOperations(request, groupResponse(groups[index] ?? '', each, version))),
       }),
   );
 });

@@ -1,6 +1,5 @@
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { consumerGroupHeartbeat } from '../../../wire/kafka/schema/68-consumer-group-heartbeat.js';
-import { formatClientHost, groupErrorOf, orUndefined } from './group-codes.js';
+import { emptyIdError, formatClientHost, groupErrorOf, orUndefined } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
 const ownMemberIdFrom = 1;
@@ -8,8 +7,7 @@ const ownMemberIdFrom = 1;
 export const consumerGroupHeartbeatHandler = apiHandler(consumerGroupHeartbeat, (context, request, respond, version) => {
   const { groupId, memberId, memberEpoch, rebalanceTimeoutMs } = request;
   if (groupId === '' || (memberId === '' && version >= ownMemberIdFrom)) {
-    const errorMessage = `${groupId === '' ? 'GroupId' : 'MemberId'} can't be empty.`;
-    respond({ errorCode: kafkaErrors.INVALID_REQUEST.code, errorMessage });
+    respond(emptyIdError(groupId === '' ? 'GroupId' : 'MemberId'));
     return;
   }
   const heartbeat = {

@@ -2,19 +2,20 @@ import type { DescribedMember, NamedPartitions } from '../../../model/group-memb
 import type { GroupResponse } from '../../../model/group-requests.js';
 import { consumerGroupDescribe } from '../../../wire/kafka/schema/69-consumer-group-describe.js';
 import { mapBounded } from '../../operations/map-bounded.js';
-import { allGroupOperations } from './authorized.js';
+import { withGroupOperations } from './authorized.js';
 import { distinct } from './distinct.js';
 import { groupErrorOf } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
 export const consumerGroupDescribeHandler = apiHandler(consumerGroupDescribe, ({ operations }, request, respond) => {
   const groupIds = distinct(request.groupIds, (groupId) => groupId);
-  const authorized = request.includeAuthorizedOperations ? { authorizedOperations: allGroupOperations } : {};
   mapBounded<string, GroupResponse<'describeModern'>>(
     groupIds,
     (groupId, done) => operations.groups.send('describeModern', { groupId, type: 'consumer' }, done),
     (described) =>
-      respond({ groups: described.map((each, index) => ({ ...groupResponse(groupIds[index] ?? '', each), ...authorized })) }),
+      respond({
+        groups: described.map((each, index) => withGroupOperations(request, groupResponse(groupIds[index] ?? '', each))),
+      }),
   );
 });
 

@@ -1,9 +1,13 @@
 import { shareGroupHeartbeat } from '../../../wire/kafka/schema/76-share-group-heartbeat.js';
-import { formatClientHost, groupErrorOf, orUndefined } from './group-codes.js';
+import { emptyIdError, formatClientHost, groupErrorOf, orUndefined } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
 export const shareGroupHeartbeatHandler = apiHandler(shareGroupHeartbeat, (context, request, respond) => {
   const { groupId, memberId, memberEpoch, rackId, subscribedTopicNames } = request;
+  if (groupId === '') {
+    respond(emptyIdError('GroupId'));
+    return;
+  }
   const client = {
     clientId: context.clientId ?? '',
     clientHost: formatClientHost(context.clientHost),

@@ -1,19 +1,18 @@
 import type { GroupResponse } from '../../../model/group-requests.js';
 import { shareGroupDescribe } from '../../../wire/kafka/schema/77-share-group-describe.js';
 import { mapBounded } from '../../operations/map-bounded.js';
-import { allGroupOperations } from './authorized.js';
+import { withGroupOperations } from './authorized.js';
 import { distinct } from './distinct.js';
 import { groupErrorOf } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
 export const shareGroupDescribeHandler = apiHandler(shareGroupDescribe, ({ operations }, request, respond) => {
   const groupIds = distinct(request.groupIds, (groupId) => groupId);
-  const authorizedOperations = request.includeAuthorizedOperations ? allGroupOperations : undefined;
   mapBounded<string, ReturnType<typeof groupResponse>>(
     groupIds,
     (groupId, done) =>
       operations.groups.send('describeModern', { groupId, type: 'share' }, (each) => done(groupResponse(groupId, each))),
-    (groups) => respond({ groups: groups.map((each) => ({ ...each, authorizedOperations })) }),
+    (groups) => respond({ groups: groups.map((each) => withGroupOperations(request, each)) }),
   );
 });
 

@@ -29,7 +29,15 @@ export const allTopicOperations = all(
   'alterConfigs',
 );
 
-export const allGroupOperations = all('read', 'delete', 'describe', 'describeConfigs', 'alterConfigs');
+const allGroupOperations = all('read', 'delete', 'describe', 'describeConfigs', 'alterConfigs');
+
+/** Adds the field to a described group if the request asks for it. As in Kafka, a group with an error does not have it. */
+export function withGroupOperations<Group extends { readonly errorCode: number }>(
+  { includeAuthorizedOperations }: { readonly includeAuthorizedOperations: boolean },
+  group: Group,
+): Group & { readonly authorizedOperations?: number } {
+  return includeAuthorizedOperations && group.errorCode === 0 ? { ...group, authorizedOperations: allGroupOperations } : group;
+}
 
 export const allClusterOperations = all(
   'create',

@@ -21,6 +21,11 @@ export function groupErrorOf({ error, message }: GroupRejection): Outcome {
   return { errorCode: groupCode(error), errorMessage: message === undefined ? null : messageOf({ error: 'internal', message }) };
 }
 
+/** Heartbeats report an empty ID as an invalid request, whereas the other group APIs have INVALID_GROUP_ID. */
+export function emptyIdError(field: 'GroupId' | 'MemberId'): Outcome {
+  return groupErrorOf({ error: 'invalid-request', message: `${field} can't be empty.` });
+}
+
 /** Reads a topic reference from a request. Versions from `idsFrom` on identify topics by id. */
 export function topicFromRequest(
   { name, topicId }: { readonly name: string; readonly topicId: TopicId },
