@@ -8,7 +8,7 @@ import { ModelServer } from './model-server.js';
 import { wireError } from './model-session.js';
 
 /** A scripted coordinator for one consumer of topic `t`. The test decides every assignment. */
-export class ModelGroup {
+class ModelGroup {
   /** The requests that changed something, such as `commit 0@5` and `ack 2`. */
   readonly log: string[] = [];
   readonly committed = new Map<number, number>();

@@ -5,7 +5,6 @@ import { groupErrors } from '../../model/group-errors.js';
 import { isTopicId } from '../../model/ids.js';
 import type { DeliveredRange } from '../../model/share-records.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../peer/json.js';
-import type { Header } from './protocol.js';
 import { isDeliveredRanges } from './share-calls.js';
 
 interface Checks {
@@ -105,7 +104,7 @@ const methods: Readonly<Record<Exclude<GroupCall['method'], 'groupOperation'>, C
 
 const isRejection = shape({ error: (value) => isText(value) && Object.hasOwn(groupErrors, value), message: optional(isText) });
 
-export function isGroupCall({ method, operation, request }: Header): boolean {
+export function isGroupCall({ method, operation, request }: Readonly<Record<string, unknown>>): boolean {
   const [table, name]: [Readonly<Record<string, Checks>>, unknown] =
     method === 'groupOperation' ? [operations, operation] : [methods, method];
   return isText(name) && Object.hasOwn(table, name) && table[name]?.request(request) === true;

@@ -1,5 +1,3 @@
-import type { GroupOffset } from './transaction/offsets.js';
-
 /**
  * Instrumentation events for tracing and metrics. Event names are stable, but payloads may gain fields. Observers are
  * called synchronously.
@@ -30,7 +28,10 @@ export interface InstrumentationEvents {
   readonly 'consumer.subscribe': { readonly topic: string; readonly partitions: number };
   readonly 'group.join': { readonly group: string; readonly memberId: string };
   readonly 'group.end': { readonly group: string; readonly memberId: string; readonly reason: string };
-  readonly 'group.commit': { readonly group: string; readonly offsets: readonly GroupOffset[] };
+  readonly 'group.commit': {
+    readonly group: string;
+    readonly offsets: readonly { readonly topic: string; readonly partition: number; readonly offset: number }[];
+  };
 }
 
 export type Observer = <Name extends keyof InstrumentationEvents>(name: Name, detail: InstrumentationEvents[Name]) => void;
