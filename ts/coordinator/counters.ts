@@ -1,9 +1,13 @@
 import { type Counter, type Gauge, type MetricsBuffer, MetricsWriter } from '../metrics/buffer.js';
+import { groupTypes } from './metrics.js';
+
+type GroupType = (typeof groupTypes)[number];
+
+export type GroupCounts = Readonly<Record<GroupType, { groups: number; members: number }>>;
 
 /** The metrics of a shard's coordinators, bound to their slots in the metrics buffer. */
 export class CoordinatorCounters {
-  readonly groups: Gauge;
-  readonly members: Gauge;
+  readonly #byType: readonly { readonly type: GroupType; readonly groups: Gauge; readonly members: Gauge }[];
   readonly offline: Gauge;
   readonly commits: Counter;
   readonly rebalances: Counter;
@@ -12,12 +16,22 @@ export class CoordinatorCounters {
 
   constructor(metricsBuffer: MetricsBuffer) {
     const writer = new MetricsWriter(metricsBuffer);
-    this.groups = writer.gauge('groups');
-    this.members = writer.gauge('members');
+    this.#byType = groupTypes.map((type, series) => ({
+      type,
+      groups: writer.gauge('groups', series),
+      members: writer.gauge('members', series),
+    }));
     this.offline = writer.gauge('offline');
     this.commits = writer.counter('commits');
     this.rebalances = writer.counter('rebalances');
     this.loads = writer.counter('loads');
     this.failures = writer.counter('failures');
+  }
+
+  setCounts(counts: GroupCounts): void {
+    for (const { type, groups, members } of this.#byType) {
+      groups.set(counts[type].groups);
+      members.set(counts[type].members);
+    }
   }
 }

@@ -1,9 +1,12 @@
-import { counter, gauge } from '../metrics/definitions.js';
+import { counter, gauge, valuesOf } from '../metrics/definitions.js';
+
+export const groupTypes = ['classic', 'consumer', 'share'] as const;
+const byType = valuesOf('type', groupTypes);
 
 /** Metrics of a shard's group coordinators. */
 export const coordinatorMetrics = {
-  groups: gauge('coordinator_groups', 'none', 'Groups coordinated by this shard. Updated every few seconds.'),
-  members: gauge('coordinator_members', 'none', 'Members of the groups coordinated by this shard.'),
+  groups: gauge('coordinator_groups', 'none', 'Groups coordinated by this shard. Updated every few seconds.', byType),
+  members: gauge('coordinator_members', 'none', 'Members of the groups coordinated by this shard.', byType),
   offline: gauge(
     'coordinator_offline_partitions',
     'none',

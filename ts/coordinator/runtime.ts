@@ -14,7 +14,7 @@ import type { TopicId } from '../model/ids.js';
 import { partitionOfGroup } from '../model/partition-of-group.js';
 import type { Clock, DebugLog, Random } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
-import type { CoordinatorCounters } from './counters.js';
+import type { CoordinatorCounters, GroupCounts } from './counters.js';
 import type { RequestId } from './group/group.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { nameLengthMax } from './group/settings.js';
@@ -101,8 +101,9 @@ export class GroupRuntime implements GroupCoordinator {
     return this.#loader.serving?.groupsCount ?? 0;
   }
 
-  get membersCount(): number {
-    return this.#loader.serving?.membersCount ?? 0;
+  /** See `Serving.addTo`. */
+  addTo(counts: GroupCounts): void {
+    this.#loader.serving?.addTo(counts);
   }
 
   /** See `Serving.commits`. */

@@ -1,11 +1,11 @@
 import type { Failure } from '../model/errors.js';
 import type { GroupCluster } from '../model/group-cluster.js';
-import { memberEpochs } from '../model/group-members.js';
 import type { CoordinatorLog, LogMarker } from '../model/group-ports.js';
 import type { CommittedOffset, GroupRequest, GroupResponse, ListedGroup, ListRequest } from '../model/group-requests.js';
 import type { Clock, ProducerIdentity } from '../model/ports.js';
 import { failed } from '../model/result.js';
-import type { CoordinatorCounters } from './counters.js';
+import { PacedTask, sliceMs } from './cluster/paced-task.js';
+import type { CoordinatorCounters, GroupCounts } from './counters.js';
 import { matchesFilter, toListedGroup } from './group/describe.js';
 import {
   canDiscard,
@@ -16,6 +16,7 @@ import {
   nextDeadline,
   type RequestId,
   restoreGroup,
+  typeOf,
 } from './group/group.js';
 import { responseForMissingGroup } from './group/missing.js';
 import type { DeletedTopic } from './group/offsets.js';
@@ -23,7 +24,7 @@ import { type GroupEvent, step } from './group/step.js';
 import type { Effects, Now } from './group/step-context.js';
 import { Appender, type AppendNumber } from './log/appender.js';
 import { ClockJumpDetector } from './log/clock-jumps.js';
-import { textSize } from './modern/state.js';
+import { heartbeatAdds, joinAdds } from './modern/limits.js';
 import { encodeRecord, type GroupRecord } from './records/record.js';
 import type { Replay } from './replay.js';
 import type { GroupTopic } from './series-selector.js';
@@ -75,6 +76,9 @@ export class Serving {
   readonly #groups = new Map<string, Entry>();
   /** The groups that have pending offsets. */
   readonly #inTransactions = new Set<Entry>();
+  /** The groups that have not seen the latest change of the cluster. */
+  readonly #outdated = new Set<Entry>();
+  readonly #reassignment: PacedTask;
   /** Total memory used by all groups. */
   #size = 0;
   #nextCheckMs = Number.POSITIVE_INFINITY;
@@ -89,6 +93,7 @@ export class Serving {
     const { log, settings, clock } = options;
     this.#options = options;
     this.#jumps = new ClockJumpDetector(this.#now());
+    this.#reassignment = new PacedTask(clock, () => this.#reassign());
     this.#appender = new Appender(log, encodeRecord, settings.appendSizeMax, options.onFailure);
     for (const stored of replay.groups) {
       const group = restoreGroup(stored, clock.monotonicMs());
@@ -104,10 +109,13 @@ export class Serving {
     return this.#groups.size;
   }
 
-  get membersCount(): number {
-    let count = 0;
-    for (const { group } of this.#groups.values()) count += membersCountOf(group);
-    return count;
+  /** Adds this partition's groups and members to the counts. */
+  addTo(counts: GroupCounts): void {
+    for (const { group } of this.#groups.values()) {
+      const ofType = counts[typeOf(group)];
+      ofType.groups += 1;
+      ofType.members += membersCountOf(group);
+    }
   }
 
   /**
@@ -168,6 +176,8 @@ export class Serving {
 
   close(): void {
     this.#stopWatching();
+    this.#reassignment.cancel();
+    this.#outdated.clear();
     this.#appender.close();
     this.#cancelCheck?.();
     this.#cancelSweep?.();
@@ -175,8 +185,28 @@ export class Serving {
     this.#inTransactions.clear();
   }
 
+  /** The cluster drops the result of every regular expression that is not asked for here. */
   #onClusterChange(): void {
-    for (const entry of this.#groups.values()) if (entry.group.sessions.size > 0) this.#step(entry, { kind: 'cluster-changed' });
+    for (const entry of this.#groups.values()) {
+      const { modern } = entry.group.stored;
+      if (modern === undefined || modern.members.size === 0) continue;
+      for (const { regex } of modern.subscriptions) if (regex !== undefined) this.#options.cluster.matching(regex);
+      this.#outdated.add(entry);
+    }
+    this.#reassignment.runSoonest();
+  }
+
+  /** Updates groups for one slice of time. Far above the memory limit, the rest wait for the next sweep. */
+  #reassign(): void {
+    const { clock, settings } = this.#options;
+    const endMs = clock.monotonicMs() + sliceMs;
+    for (const entry of this.#outdated) {
+      if (this.#size > 4 * settings.sizeMax) return;
+      this.#outdated.delete(entry);
+      this.#step(entry, { kind: 'cluster-changed' });
+      if (clock.monotonicMs() >= endMs) break;
+    }
+    if (this.#outdated.size > 0) this.#reassignment.request();
   }
 
   /**
@@ -211,7 +241,7 @@ export class Serving {
     else this.#appendInTransaction(entry, effects, producer, now);
     if (group.stored.pending.count > 0) this.#inTransactions.add(entry);
     else this.#inTransactions.delete(entry);
-    if (canDiscard(group)) this.#forget(group);
+    if (canDiscard(group)) this.#forget(entry);
     else this.#scheduleCheck(nextDeadline(group));
   }
 
@@ -234,7 +264,9 @@ export class Serving {
       this.#appender.after(entry.appended, () => this.#options.onReply(requestId, rejected ?? response));
   }
 
-  #forget(group: Group): void {
+  #forget(entry: Entry): void {
+    const { group } = entry;
+    this.#outdated.delete(entry);
     this.#groups.delete(group.groupId);
     this.#size -= sizeOf(group);
   }
@@ -280,6 +312,7 @@ export class Serving {
         if (jump !== undefined) this.#step(entry, { kind: 'clock-jumped', ...jump });
         this.#step(entry, { kind: 'sweep' });
       }
+      this.#reassignment.runSoonest();
       this.#sweepLater();
     });
   }
@@ -305,10 +338,8 @@ function addsToGroup(request: GroupRequest, group: Group | undefined): boolean {
   if (request.operation === 'openShareState') return group !== undefined && group.stored.shares.get(request) === undefined;
   if (request.operation === 'alterShareOffsets')
     return request.offsets.some((each) => group?.stored.shares.get(each) === undefined) || group === undefined;
-  const members = group?.stored.modern?.members;
-  if (request.operation === 'join') return request.memberId === '' || members?.has(request.memberId) === false;
-  if (request.operation !== 'consumerHeartbeat' && request.operation !== 'shareHeartbeat') return request.operation === 'commit';
-  const member = members?.get(request.memberId);
-  if (member === undefined) return request.memberEpoch === memberEpochs.join;
-  return textSize(request.topics ?? []) > textSize(member.topics);
+  const modern = group?.stored.modern;
+  if (request.operation === 'join') return request.memberId === '' || (modern !== undefined && joinAdds(modern, request));
+  if (request.operation === 'consumerHeartbeat' || request.operation === 'shareHeartbeat') return heartbeatAdds(modern, request);
+  return request.operation === 'commit';
 }

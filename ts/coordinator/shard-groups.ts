@@ -98,16 +98,13 @@ export class ShardGroups implements GroupCoordinator {
 
   /** Updates the gauges. It visits every group, so call it only periodically. */
   updateMetrics(): void {
-    let groups = 0;
-    let members = 0;
+    const counts = { classic: { groups: 0, members: 0 }, consumer: { groups: 0, members: 0 }, share: { groups: 0, members: 0 } };
     let offline = this.#terms.unopenedCount;
     for (const runtime of this.#terms.runtimes) {
-      groups += runtime.groupsCount;
-      members += runtime.membersCount;
+      runtime.addTo(counts);
       if (!runtime.isServing) offline += 1;
     }
-    this.#counters.groups.set(groups);
-    this.#counters.members.set(members);
+    this.#counters.setCounts(counts);
     this.#counters.offline.set(offline);
   }
 

@@ -19,6 +19,7 @@ const { dispatch } = await import(`${dist}gateway/kafka/dispatch.js`);
 const { handlers } = await import(`${dist}gateway/kafka/apis/index.js`);
 const { ProducerSequenceGuard } = await import(`${dist}gateway/operations/sequence-guard.js`);
 const { Reader } = await import(`${dist}wire/kafka/reader.js`);
+const { layoutOf } = await import(`${dist}metrics/definitions.js`);
 const { readBrokerConfig } = await import(`${dist}model/broker-config-reader.js`);
 const { groupConfigSettingsOf } = await import(`${dist}model/group-config.js`);
 const { topicDefaultsOf } = await import(`${dist}model/topic-defaults.js`);
@@ -190,7 +191,7 @@ export class Broker {
   counterTotal(name) {
     let sum = 0;
     for (const { definitions, memory } of this.#metricsBuffers) {
-      const at = Object.keys(definitions).indexOf(name);
+      const at = layoutOf(definitions).starts[name];
       if ('rebalances' in definitions) sum += new Float64Array(memory)[at] ?? 0;
     }
     return sum;

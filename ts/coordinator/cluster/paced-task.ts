@@ -1,5 +1,8 @@
 import type { Clock } from '../../model/ports.js';
 
+/** A run should stop after this long, and request the next. */
+export const sliceMs = 2;
+
 /** The pause after a run, as a multiple of its duration. A task thus takes at most a fifth of its thread's time. */
 const pauseFactor = 4;
 

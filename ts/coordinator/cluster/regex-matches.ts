@@ -1,11 +1,11 @@
 import type { Clock } from '../../model/ports.js';
-import { PacedTask } from './paced-task.js';
+import { PacedTask, sliceMs } from './paced-task.js';
 import { compileTopicRegex } from './topic-regex.js';
 
 export interface RegexLimits {
   /** Maximum number of different expressions. */
   readonly regexesMax: number;
-  /** No new expression is accepted while the results hold this many names in total. */
+  /** No new expression is accepted while the results hold this many names in total. At twice as many, large ones stop growing. */
   readonly matchesMax: number;
 }
 
@@ -20,8 +20,8 @@ interface Entry {
   isUsed: boolean;
 }
 
-/** Matching stops after this long, and continues after a pause. */
-const sliceMs = 2;
+/** Results with fewer names than this are kept up to date however large the others are. */
+const smallCount = 100;
 
 /**
  * Keeps the topic names that match each regular expression up to date. A new topic is tested once per expression. The
@@ -38,6 +38,7 @@ export class RegexMatches {
   readonly #existing = new Set<string>();
   /** Topic names in order of creation, including some deleted ones. */
   #created: string[] = [];
+  /** The names in all `names` and `found` arrays. */
   #matchesCount = 0;
 
   /** `onChange` must lead to a call of `dropUnusedAfter`, but not before it returns. */
@@ -58,7 +59,10 @@ export class RegexMatches {
     const isMostlyDeleted = this.#created.length > 2 * this.#existing.size;
     if (isMostlyDeleted) this.#created = [...this.#existing];
     for (const entry of this.#entries.values()) {
-      if (isMostlyDeleted) Object.assign(entry, { next: 0, found: [] });
+      if (isMostlyDeleted) {
+        this.#matchesCount -= entry.found.splice(0).length;
+        entry.next = 0;
+      }
       this.#queue.add(entry);
     }
     if (this.#queue.size > 0) this.#task.request();
@@ -66,10 +70,11 @@ export class RegexMatches {
 
   /** Returns an error message if the expression is invalid, or new while a limit is reached. */
   check(regex: string): string | undefined {
+    if (this.#entries.has(regex)) return undefined;
     const compiled = compileTopicRegex(regex);
     if (!compiled.ok) return compiled.error;
     const { regexesMax, matchesMax } = this.#limits;
-    if (this.#entries.has(regex) || (this.#entries.size < regexesMax && this.#matchesCount < matchesMax)) return undefined;
+    if (this.#entries.size < regexesMax && this.#matchesCount < matchesMax) return undefined;
     // Some entries may be unused, and then the client's next attempt succeeds.
     this.#onChange();
     return `The coordinator already follows ${this.#entries.size} regular expressions with ${this.#matchesCount} matching topics, which is its limit. Subscribe by name, or use an expression that other members use.`;
@@ -89,8 +94,11 @@ export class RegexMatches {
       if (entry.isUsed) continue;
       this.#entries.delete(entry.regex);
       this.#queue.delete(entry);
-      this.#matchesCount -= entry.names?.length ?? 0;
+      this.#matchesCount -= countOf(entry);
     }
+    for (const entry of this.#entries.values())
+      if (entry.next < this.#created.length && this.#canGrow(entry)) this.#queue.add(entry);
+    if (this.#queue.size > 0) this.#task.request();
   }
 
   close(): void {
@@ -110,31 +118,42 @@ export class RegexMatches {
     for (const entry of this.#queue) {
       this.#queue.delete(entry);
       this.#testNames(entry, endMs);
-      if (entry.next < this.#created.length) this.#queue.add(entry);
-      else this.#publish(entry);
+      if (entry.next === this.#created.length || !this.#canGrow(entry)) this.#publish(entry);
+      else this.#queue.add(entry);
       if (this.#clock.monotonicMs() >= endMs) break;
     }
     if (this.#queue.size > 0) this.#task.request();
   }
 
-  /** Tests at least one name. The compiled expression is not kept, because its cache of states can grow to megabytes. */
+  #canGrow(entry: Entry): boolean {
+    return this.#matchesCount < 2 * this.#limits.matchesMax || countOf(entry) < smallCount;
+  }
+
+  /** Tests at least one name, if it may. The compiled expression is not kept, because its cache of states can grow to megabytes. */
   #testNames(entry: Entry, endMs: number): void {
-    if (entry.next === this.#created.length) return;
+    const hasWork = () => entry.next < this.#created.length && this.#canGrow(entry);
+    if (!hasWork()) return;
     const compiled = compileTopicRegex(entry.regex);
     do {
       const name = this.#created[entry.next++] ?? '';
-      if (compiled.ok && compiled.value(name)) entry.found.push(name);
-    } while (entry.next < this.#created.length && this.#clock.monotonicMs() < endMs);
+      if (!compiled.ok || !compiled.value(name)) continue;
+      entry.found.push(name);
+      this.#matchesCount += 1;
+    } while (hasWork() && this.#clock.monotonicMs() < endMs);
   }
 
   #publish(entry: Entry): void {
     const before = entry.names;
     const all = [...(before ?? []), ...entry.found].sort();
     const names = all.filter((name, index) => name !== all[index - 1] && this.#existing.has(name));
+    this.#matchesCount += names.length - all.length;
     entry.found = [];
     if (before?.length === names.length && names.every((name, index) => name === before[index])) return;
     entry.names = names;
-    this.#matchesCount += names.length - (before?.length ?? 0);
     this.#onChange();
   }
+}
+
+function countOf({ names, found }: Entry): number {
+  return (names?.length ?? 0) + found.length;
 }

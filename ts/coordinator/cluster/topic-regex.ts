@@ -4,6 +4,8 @@ import { failed, ok, type Result } from '../../model/result.js';
 const lengthMax = 1_000;
 /** Compiling, and matching one character, both take time in proportion to the expanded length. */
 const expandedLengthMax = 2_000;
+/** Each class such as `\pL` copies a table of hundreds of ranges. */
+const unicodeClassesMax = 16;
 
 /**
  * Compiles a subscription's regular expression to a test of whole topic names, or returns an error message. The syntax is
@@ -15,6 +17,8 @@ export function compileTopicRegex(regex: string): Result<(name: string) => boole
   const rejected = (why: string) => failed(`SubscribedTopicRegex \`${regex}\` ${why}.`);
   // Folding the case of one wide Unicode range takes many milliseconds.
   if (/[^\0-\x7f]|\\x\{/.test(regex)) return rejected('must not use \\x{…} or characters outside ASCII, which no topic name has');
+  if (regex.split(/\\p/i).length - 1 > unicodeClassesMax)
+    return rejected(`has more than ${unicodeClassesMax} Unicode classes; use ASCII classes such as [a-z]`);
   if (expandedLengthOf(regex) > expandedLengthMax)
     return rejected(`is too large: with its repetitions written out it may exceed ${expandedLengthMax} characters; use * or +`);
   try {

@@ -48,6 +48,8 @@ export interface Group {
   readonly members: Members;
   readonly pending: PendingIds;
   readonly sessions: Map<string, Session>;
+  /** No target assignment is computed before `endMs`. `hasDeferred` says that one is due then. */
+  readonly assignmentPause: { endMs: number; hasDeferred: boolean };
   state: GroupState;
   /** `undefined` if no member has ever joined. */
   protocolType: string | undefined;
@@ -67,6 +69,7 @@ export function newGroup(groupId: string, stored: StoredGroup = new StoredGroup(
     members: new Members(),
     pending: new PendingIds(),
     sessions: new Map(),
+    assignmentPause: { endMs: Number.NEGATIVE_INFINITY, hasDeferred: false },
     state: { name: 'Empty' },
     protocolType: undefined,
     protocolName: undefined,

@@ -89,7 +89,10 @@ function joinKnownMember(context: StepContext, requestId: RequestId, request: Jo
   const member = group.members.validate(request.memberId, request.instanceId);
   if (typeof member === 'string') context.reject(requestId, member, request.memberId);
   else if (changesGeneration(group, member, request)) rejoin(context, requestId, request, member);
-  else context.respond('join', requestId, joinResponseFor(group, member.memberId));
+  else {
+    context.renewSession(member);
+    context.respond('join', requestId, joinResponseFor(group, member.memberId));
+  }
 }
 
 /**

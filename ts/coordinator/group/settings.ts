@@ -17,8 +17,10 @@ export interface GroupSettings {
   readonly membersMax: number;
   /** `group.consumer.max.size`, `group.share.max.size`. */
   readonly modernMembersMax: Readonly<Record<ModernGroupType, number>>;
-  /** Maximum sum of the members' subscribed topics in a consumer group or a share group. It bounds the time of an assignment. */
-  readonly subscriptionsMax: number;
+  /** Bounds the time of an assignment in a consumer group or a share group. See `assignmentCostOf`. */
+  readonly assignmentCostMax: number;
+  /** Sets the pause after an assignment. A step takes about a microsecond, so one group uses about a fifth of its thread. */
+  readonly assignmentStepsPerMs: number;
   /** `group.consumer.migration.policy`: which conversions between classic and consumer groups may happen while they have members. */
   readonly migrationPolicy: 'bidirectional' | 'upgrade' | 'downgrade' | 'disabled';
   /** Maximum total size of the members' metadata and assignments. They are stored as one record, which must fit in a batch. */
@@ -38,7 +40,8 @@ export const groupDefaults: GroupSettings = {
   newMemberTimeoutMs: 300_000,
   membersMax: 5_000,
   modernMembersMax: { consumer: 5_000, share: 200 },
-  subscriptionsMax: 200_000,
+  assignmentCostMax: 200_000,
+  assignmentStepsPerMs: 200,
   migrationPolicy: 'bidirectional',
   groupSizeMax: 1 << 20,
   offsetMetadataMax: 4_096,

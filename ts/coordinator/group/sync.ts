@@ -24,6 +24,7 @@ export function sync(context: StepContext, requestId: RequestId, request: SyncRe
   if (state.name === 'CompletingRebalance') syncCompleting(context, requestId, request, { state, member });
   else if (state.name === 'Stable') {
     state.unsynced.delete(member.memberId);
+    context.renewSession(member);
     respondWithAssignment(context, requestId, member);
   } else context.reject(requestId, 'rebalance-in-progress');
 }
@@ -33,6 +34,8 @@ function validateSync(group: Group, request: SyncRequest): Member | GroupError {
   const member = group.members.validate(request.memberId, request.instanceId);
   if (typeof member === 'string') return member;
   if (request.generationId !== group.generationId) return 'illegal-generation';
+  // A member that joined just before a downgrade names its own first protocol. A mismatch would be fatal to it.
+  if (group.state.name === 'PreparingRebalance') return 'rebalance-in-progress';
   const { protocolType = group.protocolType, protocolName = group.protocolName } = request;
   return protocolType === group.protocolType && protocolName === group.protocolName ? member : 'inconsistent-group-protocol';
 }

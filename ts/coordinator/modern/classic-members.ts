@@ -5,11 +5,12 @@ import { checkJoinParameters, join } from '../group/join.js';
 import { joinParametersOf } from '../group/members.js';
 import type { StepContext } from '../group/step-context.js';
 import { consumerProtocolType, decodeSubscription } from '../records/consumer-protocol.js';
-import { advance, checkLimits, expectStep, identify, putMember, removeMembers, renewSession, sessionOf } from './membership.js';
+import { checkLimits, protocolsMax } from './limits.js';
+import { advance, expectStep, identify, putMember, removeMembers, renewSession, sessionOf } from './membership.js';
 import { classicAssignmentOf, classicMemberOf, downgrade } from './migration.js';
 import { withIds } from './partitions.js';
 import { canAdvance } from './reconcile.js';
-import type { ModernState } from './state.js';
+import { type ModernState, protocolsSize } from './state.js';
 
 // Serves members that use the classic protocol in a consumer group. Each has rebalances of its own and is never the leader:
 // JoinGroup reports its partitions and reconciles it, SyncGroup returns the result, and Heartbeat says when to join again.
@@ -24,7 +25,7 @@ export function joinAsClassic(
   const isNew = request.memberId === '';
   if (error !== undefined) context.reject(requestId, error, request.memberId);
   else if (modern.members.size === 0) {
-    if (isNew) downgrade(context, modern, modern.epoch, []);
+    if (isNew) downgrade(context, modern, []);
     join(context, requestId, request, freshId);
   } else if (isNew && request.instanceId === undefined && request.requiresKnownMemberId)
     context.reject(requestId, 'member-id-required', freshId);
@@ -39,6 +40,7 @@ function checkProtocols({ settings }: StepContext, modern: ModernState, request:
   const { protocolType, protocols } = request;
   if (modern.type === 'share' || protocolType === '' || protocols.length === 0) return 'inconsistent-group-protocol';
   if (modern.members.size === 0) return undefined;
+  if (protocols.length > protocolsMax || protocolsSize(protocols) > settings.groupSizeMax) return 'group-max-size-reached';
   let shared = new Set(protocols.map(({ name }) => name));
   for (const { classic } of modern.members.values())
     if (classic !== undefined) shared = new Set(classic.protocols.map(({ name }) => name).filter((name) => shared.has(name)));

@@ -3,9 +3,9 @@ import { expectStep, removeMembers, renewSession } from './membership.js';
 import { endPoll } from './polls.js';
 import type { Session } from './session.js';
 import type { ModernState } from './state.js';
-import { updateTarget } from './target.js';
+import { adoptPartialTarget, updateTarget } from './target.js';
 
-/** Removes the members whose time is up, ends polls, and computes the next deadline. */
+/** Removes the members whose time is up, catches up on a deferred assignment, ends polls, and computes the next deadline. */
 export function tickModern(context: StepContext, modern: ModernState): void {
   const { group, now } = context;
   const lateIds = (deadlineOf: (session: Session) => number | undefined) =>
@@ -17,6 +17,7 @@ export function tickModern(context: StepContext, modern: ModernState): void {
   const slow = lateIds(({ owed }) => owed?.deadlineMs);
   removeMembers(context, modern, slow, 'rebalance timed out');
   group.wakeAtMs = Infinity;
+  if (group.assignmentPause.hasDeferred) updateTarget(context, modern);
   for (const session of group.sessions.values()) {
     if ((session.poll?.deadlineMs ?? Infinity) <= now.monotonicMs) endPoll(context, session, false);
     const { deadlineMs, owed, poll } = session;
@@ -30,6 +31,7 @@ export function restoreModern(context: StepContext, modern: ModernState): void {
     renewSession(context, modern, memberId);
     if (classic === undefined && modern.currentOf(memberId).state === 'unrevoked') expectStep(context, memberId, 'revoke');
   }
+  if (modern.targetEpoch < modern.epoch) adoptPartialTarget(context, modern);
   const strays = [...modern.storedMemberIds()].filter((memberId) => !modern.members.has(memberId));
   removeMembers(context, modern, strays, 'removed before a crash');
   updateTarget(context, modern);

@@ -1,12 +1,15 @@
 import { type ConsumerHeartbeat, type ModernGroupType, memberEpochs } from '../../model/group-members.js';
 import type { GroupRejection } from '../../model/group-requests.js';
 import { assignors } from '../assignors/assignors.js';
+import { topicNamesMax } from './limits.js';
 
 /** Checks what can be checked without the group. */
 export function checkHeartbeat(type: ModernGroupType, request: ConsumerHeartbeat): GroupRejection | undefined {
   const message = blankFieldOf(type, request) ?? (type === 'share' ? shareProblemOf(request) : consumerProblemOf(request));
   if (message !== undefined) return { error: 'invalid-request', message };
-  const { assignor } = request;
+  const { assignor, topics = [] } = request;
+  if (topics.length > topicNamesMax)
+    return { error: 'invalid-request', message: `SubscribedTopicNames has more than ${topicNamesMax} names.` };
   if (assignor === undefined || assignors.has(assignor)) return undefined;
   const supported = [...assignors.keys()].join(', ');
   return {

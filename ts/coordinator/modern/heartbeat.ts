@@ -6,7 +6,8 @@ import type { StepContext } from '../group/step-context.js';
 import type { MemberMetadata } from '../records/modern-record.js';
 import { ensureModernGroup, modernOf } from './creation.js';
 import { checkHeartbeat } from './heartbeat-checks.js';
-import { advance, type Candidate, checkLimits, expectStep, identify, putMember, removeMembers, sessionOf } from './membership.js';
+import { checkLimits } from './limits.js';
+import { advance, type Candidate, expectStep, identify, putMember, removeMembers, sessionOf } from './membership.js';
 import { haveSamePartitions, holds, noPartitions, toAssignment, withNames } from './partitions.js';
 import type { ModernState } from './state.js';
 import { sortedNames } from './subscriptions.js';
@@ -51,16 +52,15 @@ function join(context: StepContext, type: ModernGroupType, request: ConsumerHear
   const { group } = context;
   const { memberId } = request;
   const classicId = group.members.byInstanceId(request.instanceId)?.memberId;
-  const rejection = checkInstance(group.stored.modern, request);
-  if (rejection !== undefined) return failed(rejection);
   const knownIdIn = (modern: ModernState | undefined) =>
     modern?.members.has(memberId) === true ? memberId : modern?.memberIdOf(request.instanceId);
   const member = metadataOf(request, undefined);
-  const refused =
+  const rejection =
+    checkInstance(group.stored.modern, request) ??
     checkLimits(context, type, { memberId, knownId: knownIdIn(group.stored.modern) ?? classicId, member }) ??
     checkClassicId(context, request) ??
     ensureModernGroup(context, type);
-  if (refused !== undefined) return failed(refused);
+  if (rejection !== undefined) return failed(rejection);
   const modern = modernOf(context);
   return accept(context, modern, request, { memberId, knownId: knownIdIn(modern), member });
 }

@@ -1,16 +1,13 @@
 import { assert } from '../../model/assert.js';
-import type { ModernGroupType } from '../../model/group-members.js';
 import type { GroupRejection } from '../../model/group-requests.js';
-import { membersCountOf } from '../group/group.js';
-import { nameLengthMax, topicLengthMax } from '../group/settings.js';
 import type { StepContext } from '../group/step-context.js';
 import type { MemberMetadata } from '../records/modern-record.js';
 import { noPartitions } from './partitions.js';
 import { endPoll } from './polls.js';
 import { type Report, reconcile } from './reconcile.js';
 import { newSession, type Session } from './session.js';
-import { type ModernState, memberSize } from './state.js';
-import { areSameSubscription, assignable, topicsCountOf, topicsOf } from './subscriptions.js';
+import type { ModernState } from './state.js';
+import { areSameSubscription } from './subscriptions.js';
 import { bumpEpoch, updateTarget } from './target.js';
 
 // Changes to the members of a group, whichever protocol they use.
@@ -21,52 +18,6 @@ export interface Candidate {
   /** The member that it updates or replaces, if any. */
   readonly knownId: string | undefined;
   readonly member: MemberMetadata;
-}
-
-/** Checks the limits on a member and on its group, which need not exist yet. */
-export function checkLimits(context: StepContext, type: ModernGroupType, candidate: Candidate): GroupRejection | undefined {
-  const { group, settings } = context;
-  const { memberId, knownId, member } = candidate;
-  const { instanceId = '', rackId = '', clientId, clientHost, topics } = member;
-  const membersMax = settings.modernMembersMax[type];
-  if (knownId === undefined && membersCountOf(group) >= membersMax)
-    return {
-      error: 'group-max-size-reached',
-      message: `The ${type} group has reached its maximum capacity of ${membersMax} members.`,
-    };
-  if ([memberId, instanceId, rackId, clientId, clientHost].some((name) => name.length > nameLengthMax))
-    return {
-      error: 'invalid-request',
-      message: `A member, instance, rack or client ID is longer than ${nameLengthMax} characters.`,
-    };
-  if (topics.some((name) => name.length > topicLengthMax))
-    return { error: 'invalid-request', message: `A topic name is longer than ${topicLengthMax} characters.` };
-  if (memberSize(memberId, member) > settings.groupSizeMax)
-    return { error: 'invalid-request', message: `The subscription is larger than ${settings.groupSizeMax} bytes.` };
-  return checkSubscription(context, candidate);
-}
-
-function checkSubscription(
-  { group, settings, cluster }: StepContext,
-  { knownId, member }: Candidate,
-): GroupRejection | undefined {
-  const { modern } = group.stored;
-  const before = knownId === undefined ? undefined : modern?.members.get(knownId);
-  if (before !== undefined && areSameSubscription(before, member)) return undefined;
-  const problem = member.regex === undefined ? undefined : cluster.checkRegex(member.regex);
-  if (problem !== undefined) return { error: 'invalid-regular-expression', message: problem };
-  const topics = topicsOf(cluster, member) ?? [];
-  if (assignable(topics, settings).length < topics.length)
-    return {
-      error: 'invalid-request',
-      message: 'The subscribed topics have too many partitions. Divide them among several groups.',
-    };
-  const addedCount = topicsCountOf(cluster, member) - (before === undefined ? 0 : topicsCountOf(cluster, before));
-  let count = addedCount;
-  for (const each of modern?.subscriptions ?? []) count += each.memberIds.size * topicsCountOf(cluster, each);
-  if (addedCount <= 0 || count <= settings.subscriptionsMax) return undefined;
-  const message = `The members of a group can have at most ${settings.subscriptionsMax} topic subscriptions in total.`;
-  return { error: 'group-max-size-reached', message };
 }
 
 /** Adds, updates or replaces a member, renews its session and brings the target assignment up to date. */
@@ -80,7 +31,7 @@ export function putMember(context: StepContext, modern: ModernState, { memberId,
   if (isRebalanced || isReplacement || !haveSameDetails(before, member))
     context.recordModern(modern.type, { part: 'member', memberId, value: member });
   renewSession(context, modern, memberId);
-  if (isRebalanced) updateTarget(context, modern);
+  if (modern.targetEpoch < modern.epoch) updateTarget(context, modern);
 }
 
 function haveSameDetails(some: MemberMetadata, other: MemberMetadata): boolean {

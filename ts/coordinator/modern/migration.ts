@@ -15,10 +15,11 @@ import {
   encodeAssignment,
 } from '../records/consumer-protocol.js';
 import type { HeldPartitions, MemberMetadata } from '../records/modern-record.js';
+import { excessOf } from './limits.js';
 import { renewSession } from './membership.js';
 import { addPartition, holds, noPartitions, toAssignment, withIds, withNames } from './partitions.js';
 import { endPoll } from './polls.js';
-import { initialEpoch, type ModernState, memberSize } from './state.js';
+import { initialEpoch, type ModernState } from './state.js';
 import { sortedNames } from './subscriptions.js';
 
 // Converts between classic groups and consumer groups. A conversion takes many records, and a crash can cut it short. The classic
@@ -42,7 +43,8 @@ export function upgrade(context: StepContext, type: ModernGroupType): GroupRejec
   }
   const memberEpoch = group.generationId;
   const epoch = Math.max(memberEpoch, initialEpoch);
-  context.recordModern(type, { part: 'epoch', value: { epoch, topicsHash: 0 } });
+  // The classic assignment is incomplete during a rebalance, so the target that is made from it starts out of date.
+  context.recordModern(type, { part: 'epoch', value: { epoch: converted.length > 0 ? epoch + 1 : epoch, topicsHash: 0 } });
   context.recordModern(type, { part: 'targetEpoch', value: { epoch, assignedAtMs: now.wallMs } });
   const { modern } = group.stored;
   assert(modern !== undefined, 'a record did not create its group');
@@ -73,7 +75,8 @@ function convertMembers({ group, settings }: StepContext): readonly Converted[] 
     if (subscription === undefined || assignment === undefined) return `the metadata of member ${memberId} is malformed`;
     if ((assignment.userData?.length ?? 0) > 0) return 'the user data of its custom assignor would be lost';
     const member = classicMemberOf(classic, subscription);
-    if (memberSize(memberId, member) > settings.groupSizeMax) return `the metadata of member ${memberId} is too large`;
+    const excess = excessOf(settings, memberId, member);
+    if (excess !== undefined) return `member ${memberId} has ${excess}`;
     converted.push({ memberId, member, assigned: assignment.assigned, owned: subscription.owned });
   }
   return converted;
@@ -136,16 +139,16 @@ function endClassicGroup(context: StepContext): void {
 }
 
 /**
- * Converts a consumer group that has only classic members left. It waits until they all have the same epoch, which becomes the
- * generation. A member with another epoch would lose its partitions without a chance to commit.
+ * Converts a consumer group that has only classic members left. It waits until they have all reached the group's epoch, which
+ * becomes the generation. A member with another epoch would lose its partitions without a chance to commit, and a lower
+ * generation would let the group use an epoch twice.
  */
 export function downgradeIfPossible(context: StepContext, modern: ModernState): void {
   const { settings, now } = context;
   const { classicCount } = modern;
   if (classicCount === 0 || classicCount < modern.members.size || classicCount > settings.membersMax) return;
   if (!['bidirectional', 'downgrade'].includes(settings.migrationPolicy)) return;
-  const [generationId, ...others] = new Set(Array.from(modern.members.keys(), (id) => modern.currentOf(id).memberEpoch));
-  if (generationId === undefined || others.length > 0) return;
+  if ([...modern.members.keys()].some((memberId) => modern.currentOf(memberId).memberEpoch !== modern.epoch)) return;
   const members = new Members();
   for (const [memberId, { instanceId, clientId, clientHost, rebalanceTimeoutMs, classic }] of modern.members) {
     assert(classic !== undefined, 'a member of the consumer protocol was counted as classic');
@@ -153,18 +156,18 @@ export function downgradeIfPossible(context: StepContext, modern: ModernState): 
     const assignment = classicAssignmentOf(context.cluster, modern, memberId);
     members.add({ ...details, assignment, sessionDeadlineMs: now.monotonicMs, isNew: false });
   }
-  if (members.size <= settings.groupSizeMax) downgrade(context, modern, generationId, members);
+  if (members.size <= settings.groupSizeMax) downgrade(context, modern, members);
 }
 
 /** The stored group has no leader, which makes a replay start the rebalance again. */
-export function downgrade(context: StepContext, modern: ModernState, generationId: number, members: Iterable<Member>): void {
+export function downgrade(context: StepContext, modern: ModernState, members: Iterable<Member>): void {
   const { group } = context;
   for (const member of members) {
     group.members.add(member);
     context.renewSession(member);
   }
   const isEmpty = group.members.count === 0;
-  group.generationId = generationId;
+  group.generationId = modern.epoch;
   group.protocolType = consumerProtocolType;
   group.protocolName = isEmpty ? undefined : group.members.chooseProtocol();
   context.transitionTo(isEmpty ? { name: 'Empty' } : { name: 'Stable', unsynced: new Set(), syncDeadlineMs: Infinity });

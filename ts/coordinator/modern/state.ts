@@ -1,4 +1,5 @@
 import type { ModernGroupType } from '../../model/group-members.js';
+import type { GroupProtocol } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Assignment } from '../assignors/assignor.js';
 import type { CurrentAssignment, GroupEpoch, MemberMetadata, ModernChange, TargetEpoch } from '../records/modern-record.js';
@@ -186,8 +187,12 @@ const topicOverhead = 96;
 /** The approximate size of a member's record, counting a character as one byte. */
 export function memberSize(memberId: string, member: MemberMetadata): number {
   const { instanceId = '', rackId = '', regex = '', clientId, clientHost, topics, classic } = member;
-  const protocolsSize = classic?.protocols.reduce((size, { name, metadata }) => size + name.length + metadata.length + 8, 0) ?? 0;
-  return textSize([memberId, instanceId, rackId, regex, clientId, clientHost]) + textSize(topics) + protocolsSize;
+  const namesSize = textSize([memberId, instanceId, rackId, regex, clientId, clientHost]);
+  return namesSize + textSize(topics) + protocolsSize(classic?.protocols ?? []);
+}
+
+export function protocolsSize(protocols: readonly GroupProtocol[]): number {
+  return protocols.reduce((size, { name, metadata }) => size + name.length + metadata.length + 8, 0);
 }
 
 export function textSize(texts: readonly string[]): number {

@@ -5,7 +5,7 @@ import { assignShared } from '../assignors/share.js';
 import { assignUniform } from '../assignors/uniform.js';
 import type { StepContext } from '../group/step-context.js';
 import type { ModernState } from './state.js';
-import { assignable, topicsOf } from './subscriptions.js';
+import { assignable, assignmentCostOf, topicsOf } from './subscriptions.js';
 
 /**
  * Starts a new group epoch. Call it before recording the change that causes it, and `updateTarget` afterwards. A crash in between
@@ -17,43 +17,79 @@ export function bumpEpoch(context: StepContext, modern: ModernState, reason: str
 }
 
 /**
+ * Gives an epoch to the targets that a crash may have left half written. Members reconcile with them until the next assignment,
+ * and only a new epoch fences their commits for the partitions that they give up.
+ */
+export function adoptPartialTarget(context: StepContext, modern: ModernState): void {
+  const value = { epoch: modern.epoch, assignedAtMs: context.now.wallMs };
+  bumpEpoch(context, modern, 'the last target assignment was not completed');
+  context.recordModern(modern.type, { part: 'targetEpoch', value });
+}
+
+/** A shorter pause after an assignment is skipped, so that ordinary groups never wait. */
+const pauseMsMin = 20;
+
+/**
  * Computes the target assignment if the group epoch or the subscribed topics have changed. It waits while a regular expression
- * is being resolved, because after a failover that would otherwise revoke all partitions of the matching topics.
+ * is being resolved, because after a failover that would otherwise revoke all partitions of the matching topics. It also pauses
+ * after a costly assignment, so that a thousand members that join at once share a few assignments.
  */
 export function updateTarget(context: StepContext, modern: ModernState): void {
-  const resolved = Array.from(modern.subscriptions, (each) => ({ ...each, found: topicsOf(context.cluster, each) }));
-  if (resolved.some(({ found }) => found === undefined)) return;
-  const partitionCounts = new Map<TopicId, number>();
-  const subscriptions = resolved.map(({ memberIds, found = [] }) => {
-    const topics = assignable(found, context.settings);
-    if (topics.length < found.length) context.notes.push(`${found.length - topics.length} topics are too many to be assigned`);
-    for (const { topicId, partitionsCount } of topics) partitionCounts.set(topicId, partitionsCount);
-    return { memberIds, topics: topics.map(({ topicId }) => topicId) };
-  });
-  const topicsHash = hashOf(partitionCounts);
+  const { group, cluster, settings, now } = context;
+  const { assignmentPause: pause } = group;
+  pause.hasDeferred = now.monotonicMs < pause.endMs && modern.members.size > 0;
+  if (pause.hasDeferred) {
+    context.deadline(pause.endMs - now.monotonicMs);
+    return;
+  }
+  const subscriptions = Array.from(modern.subscriptions, (each) => ({ ...each, membersCount: each.memberIds.size }));
+  if (subscriptions.some(({ regex }) => regex !== undefined && cluster.matching(regex) === undefined)) return;
+  const cost = assignmentCostOf(cluster, subscriptions);
+  const { members, partitionCounts, topicsHash } = assignorInputOf(context, modern, topicsMaxOf(context, modern, cost));
   if (topicsHash !== modern.topicsHash) {
     if (modern.epoch === modern.targetEpoch) bumpEpoch(context, modern, 'the subscribed topics changed');
     context.recordModern(modern.type, { part: 'epoch', value: { epoch: modern.epoch, topicsHash } });
   }
   if (modern.epoch === modern.targetEpoch) return;
-  const members = subscriptions.flatMap(({ memberIds, topics }) =>
-    Array.from(memberIds, (memberId) => {
-      return { memberId, instanceId: modern.members.get(memberId)?.instanceId, topics, assignment: modern.targetOf(memberId) };
-    }),
-  );
-  assign(context, modern, members, partitionCounts);
-}
-
-function assign(
-  context: StepContext,
-  modern: ModernState,
-  members: readonly AssignorMember[],
-  partitionCounts: ReadonlyMap<TopicId, number>,
-): void {
   const assignor = modern.type === 'share' ? assignShared : (assignors.get(assignorOf(modern)) ?? assignUniform);
   for (const [memberId, value] of assignor(members, partitionCounts))
     if (value !== modern.targetOf(memberId)) context.recordModern(modern.type, { part: 'target', memberId, value });
-  context.recordModern(modern.type, { part: 'targetEpoch', value: { epoch: modern.epoch, assignedAtMs: context.now.wallMs } });
+  context.recordModern(modern.type, { part: 'targetEpoch', value: { epoch: modern.epoch, assignedAtMs: now.wallMs } });
+  const partitionsCount = [...partitionCounts.values()].reduce((sum, count) => sum + count, 0);
+  const steps = Math.min(cost, 2 * settings.assignmentCostMax) + partitionsCount + 8 * members.length;
+  const pauseMs = Math.floor(steps / settings.assignmentStepsPerMs);
+  if (pauseMs >= pauseMsMin) pause.endMs = now.monotonicMs + pauseMs;
+}
+
+/** New topics can make a group far more costly than it was when its members were admitted. Only its first topics then count. */
+function topicsMaxOf({ settings, notes }: StepContext, modern: ModernState, cost: number): number {
+  if (cost <= 2 * settings.assignmentCostMax) return Number.POSITIVE_INFINITY;
+  const topicsMax = Math.ceil(settings.assignmentCostMax / modern.members.size);
+  notes.push(`the subscriptions are too large, so only the first ${topicsMax} topics of each are assigned`);
+  return topicsMax;
+}
+
+function assignorInputOf({ cluster, settings, notes }: StepContext, modern: ModernState, topicsMax: number) {
+  const members: AssignorMember[] = [];
+  const partitionCounts = new Map<TopicId, number>();
+  // Part of the hash, because a regular expression may start to match a topic that another member already subscribes to.
+  let subscribedCount = 0;
+  for (const subscription of modern.subscriptions) {
+    const found = topicsOf(cluster, subscription, topicsMax) ?? [];
+    const kept = assignable(found, settings);
+    if (kept.length < found.length) notes.push(`${found.length - kept.length} topics are too many to be assigned`);
+    for (const { topicId, partitionsCount } of kept) partitionCounts.set(topicId, partitionsCount);
+    subscribedCount += kept.length;
+    const topics = kept.map(({ topicId }) => topicId);
+    for (const memberId of subscription.memberIds)
+      members.push({
+        memberId,
+        instanceId: modern.members.get(memberId)?.instanceId,
+        topics,
+        assignment: modern.targetOf(memberId),
+      });
+  }
+  return { members, partitionCounts, topicsHash: hashOf(partitionCounts, subscribedCount) };
 }
 
 /** The assignor that most members ask for. A tie goes to the first name in alphabetical order. */
@@ -66,8 +102,8 @@ export function assignorOf({ type, members }: ModernState): string {
 }
 
 /** A 52-bit hash that does not depend on the order of the topics: the sum of two multiplicative hashes of each. */
-function hashOf(partitionCounts: ReadonlyMap<TopicId, number>): number {
-  let sum = 0;
+function hashOf(partitionCounts: ReadonlyMap<TopicId, number>, seed: number): number {
+  let sum = seed;
   for (const [topicId, count] of partitionCounts) {
     const text = `${count}/${topicId}`;
     let [low, high] = [0x811c9dc5, 0x9747b28c];

@@ -4,6 +4,7 @@ import type { CommittedOffset } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
 import { offset, offsetMax } from '../../model/offset.js';
 import type { GroupMetadata } from './group-metadata.js';
+import { type ModernChange, memberStates } from './modern-record.js';
 import { decodeRecord, encodeRecord, type GroupRecord } from './record.js';
 
 // The expected bytes were produced by the classes of Kafka 4.3.1.
@@ -168,7 +169,36 @@ const metadata: fc.Arbitrary<GroupMetadata> = fc.record({
   changedAtMs: optional(time),
   members: fc.array(member, { maxLength: 5 }),
 });
+const ofTopic = <T>(value: fc.Arbitrary<T>) => fc.option(value).map((some) => new Map(some === null ? [] : [[topicId, some]]));
+const held = ofTopic(fc.array(fc.tuple(i32, i32)).map((entries) => new Map(entries)));
+const protocols = fc.array(fc.record({ name: text, metadata: anyBytes }), { maxLength: 3 });
+const consumer = fc.record({
+  instanceId: optional(text),
+  rackId: optional(text),
+  clientId: text,
+  clientHost: text,
+  topics: fc.array(text),
+  regex: optional(fc.constant('a.*')),
+  rebalanceTimeoutMs: i32,
+  assignor: optional(text),
+  classic: optional(fc.record({ sessionTimeoutMs: i32, protocols })),
+});
+const current = fc.record({
+  memberEpoch: i32,
+  previousEpoch: i32,
+  state: fc.constantFrom(...memberStates),
+  assigned: held,
+  revoking: held,
+});
+const change: fc.Arbitrary<ModernChange> = fc.oneof(
+  fc.record({ part: fc.constant('epoch'), value: optional(fc.record({ epoch: i32, topicsHash: time })) }),
+  fc.record({ part: fc.constant('targetEpoch'), value: optional(fc.record({ epoch: i32, assignedAtMs: time })) }),
+  fc.record({ part: fc.constant('member'), memberId: text, value: optional(consumer) }),
+  fc.record({ part: fc.constant('target'), memberId: text, value: optional(ofTopic(fc.array(i32))) }),
+  fc.record({ part: fc.constant('current'), memberId: text, value: optional(current) }),
+);
 const record: fc.Arbitrary<GroupRecord> = fc.oneof(
+  change.map((each) => ({ kind: 'modern', groupId, type: 'consumer', ...each }) as const),
   fc.record({ kind: fc.constant('offset' as const), groupId: text, topic: text, partition: i32, committed: optional(committed) }),
   fc.record({ kind: fc.constant('group' as const), groupId: text, metadata: optional(metadata) }),
 );

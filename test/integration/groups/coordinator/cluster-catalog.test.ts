@@ -62,6 +62,7 @@ test.each([
   ['(abc|def)\\Q\\E{1000}', /is too large/],
   ['a{900}b{900}c{900}', /is too large/],
   ['(?i)[B-\\x{1E942}]', /outside ASCII/],
+  ['\\pL\\PN'.repeat(9), /Unicode classes/],
 ])('rejects the expression %#', (regex, message) => {
   expect(catalogOf([]).catalog.checkRegex(regex)).toMatch(message);
 });
@@ -107,4 +108,19 @@ test.each([
   seen.regexes = [];
   settle();
   expect(catalog.checkRegex('b')).toBeUndefined();
+});
+
+test('results stop growing at twice the limit, except small ones, and catch up when there is room', () => {
+  const { catalog, seen, settle } = catalogOf([], new ManualClock(), { regexesMax: 10, matchesMax: 250 });
+  seen.regexes = ['.*', 't.*', 't1'];
+  for (const regex of seen.regexes) catalog.matching(regex);
+  catalog.apply({ changed: Array.from({ length: 400 }, (_, index) => topic(`t${index}`)), removed: [] });
+  const counts = () => {
+    settle();
+    return seen.regexes.map((regex) => catalog.matching(regex)?.length);
+  };
+  expect(counts()).toEqual([400, 100, 1]);
+  seen.regexes.shift();
+  catalog.checkRegex('new');
+  expect(counts()).toEqual([400, 1]);
 });

@@ -3,6 +3,7 @@ import { coordinatorMetrics } from '../../../../ts/coordinator/metrics.js';
 import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
 import { ShardGroups } from '../../../../ts/coordinator/shard-groups.js';
 import { createMetricsBuffer, valuesIn } from '../../../../ts/metrics/buffer.js';
+import { layoutOf } from '../../../../ts/metrics/definitions.js';
 import type { GroupRejection, GroupResponse, ListedGroup } from '../../../../ts/model/group-requests.js';
 import { failed, type Result } from '../../../../ts/model/result.js';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
@@ -43,7 +44,7 @@ function createHarness(handles?: readonly [number, number]) {
     groups.updateMetrics();
     return valuesIn([metricsBuffer], coordinatorMetrics, 'offline');
   };
-  return { groups, logs, lead, offlineCount, clock };
+  return { groups, logs, lead, offlineCount, clock, metricsBuffer };
 }
 
 async function fetched(groups: ShardGroups, groupId: string): Promise<GroupResponse<'fetchOffsets'> | undefined> {
@@ -120,4 +121,18 @@ test('reports committed offsets, including those of empty groups', async () => {
     [inFirst, 'orders', 0, 10, 2, 12],
     [inSecond, 'orders', 0, 20, 2, 22],
   ]);
+});
+
+test('counts groups and members by type', async () => {
+  const { groups, metricsBuffer } = createHarness([5, 6]);
+  await flushMicrotasks();
+  const joining = { memberEpoch: 0, clientId: 'c', clientHost: '/h', topics: ['orders'], rebalanceTimeoutMs: 1_000, owned: [] };
+  for (const memberId of ['1', '2']) groups.send('consumerHeartbeat', { ...joining, groupId: 'a', memberId }, () => undefined);
+  groups.send('shareHeartbeat', { ...joining, groupId: 'c', memberId: '1' }, () => undefined);
+  groups.updateMetrics();
+  const byType = (key: string) =>
+    [...new Float64Array(metricsBuffer.memory).subarray(layoutOf(coordinatorMetrics).starts[key])].slice(0, 3);
+  expect(byType('groups')).toEqual([0, 1, 1]);
+  expect(byType('members')).toEqual([0, 2, 1]);
+  expect(valuesIn([metricsBuffer], coordinatorMetrics, 'rebalances')).toEqual([5]);
 });

@@ -1,0 +1,93 @@
+import { type ConsumerHeartbeat, type ModernGroupType, memberEpochs } from '../../model/group-members.js';
+import type { GroupRejection, JoinRequest } from '../../model/group-requests.js';
+import { membersCountOf } from '../group/group.js';
+import { type GroupSettings, nameLengthMax, topicLengthMax } from '../group/settings.js';
+import type { StepContext } from '../group/step-context.js';
+import type { MemberMetadata } from '../records/modern-record.js';
+import type { Candidate } from './membership.js';
+import { type ModernState, memberSize, protocolsSize, textSize } from './state.js';
+import { areSameSubscription, assignable, assignmentCostOf, topicsCountOf, topicsOf } from './subscriptions.js';
+
+// Limits that keep every record readable, and every step short.
+
+/** The most topics that a member can subscribe to by name. */
+export const topicNamesMax = 20_000;
+/** The most protocols that a classic member of a consumer group can offer. Real clients offer a few. */
+export const protocolsMax = 32;
+/** Epochs have 32 bits. The margin is for the changes that cannot be rejected, such as a member that expires. */
+const epochMax = 2 ** 31 - 2 ** 24;
+
+/** Checks the limits on a member and on its group, which need not exist yet. */
+export function checkLimits(context: StepContext, type: ModernGroupType, candidate: Candidate): GroupRejection | undefined {
+  const { group, settings } = context;
+  const { memberId, knownId, member } = candidate;
+  const membersMax = settings.modernMembersMax[type];
+  if (knownId === undefined && membersCountOf(group) >= membersMax) {
+    const message = `The ${type} group has reached its maximum capacity of ${membersMax} members.`;
+    return { error: 'group-max-size-reached', message };
+  }
+  const excess = excessOf(settings, memberId, member);
+  if (excess !== undefined) return { error: 'invalid-request', message: `The member has ${excess}.` };
+  return checkSubscription(context, candidate);
+}
+
+/** Describes what is too large about a member, if anything. */
+export function excessOf({ groupSizeMax }: GroupSettings, memberId: string, member: MemberMetadata): string | undefined {
+  const { instanceId = '', rackId = '', clientId, clientHost, topics, classic } = member;
+  if ([memberId, instanceId, rackId, clientId, clientHost].some((name) => name.length > nameLengthMax))
+    return `a member, instance, rack or client ID of more than ${nameLengthMax} characters`;
+  if (topics.length > topicNamesMax) return `more than ${topicNamesMax} topic names`;
+  if (topics.some((name) => name.length > topicLengthMax)) return `a topic name of more than ${topicLengthMax} characters`;
+  if ((classic?.protocols.length ?? 0) > protocolsMax) return `more than ${protocolsMax} protocols`;
+  return memberSize(memberId, member) > groupSizeMax ? `a subscription of more than ${groupSizeMax} bytes` : undefined;
+}
+
+function checkSubscription(context: StepContext, candidate: Candidate): GroupRejection | undefined {
+  const { group, settings, cluster } = context;
+  const { knownId, member } = candidate;
+  const { modern } = group.stored;
+  const before = knownId === undefined ? undefined : modern?.members.get(knownId);
+  const isSame = before !== undefined && areSameSubscription(before, member);
+  if (isSame && before.assignor === member.assignor) return undefined;
+  if ((modern?.epoch ?? group.generationId) >= epochMax)
+    return { error: 'invalid-request', message: 'The group has used up its epochs. Delete it, or use another group ID.' };
+  const problem = member.regex === undefined ? undefined : cluster.checkRegex(member.regex);
+  if (problem !== undefined) return { error: 'invalid-regular-expression', message: problem };
+  const topicsCount = topicsCountOf(cluster, member);
+  const topics = topicsOf(cluster, member) ?? [];
+  if (assignable(topics, settings).length < topics.length) {
+    const message = 'The subscribed topics have too many partitions. Divide them among several groups.';
+    return { error: 'invalid-request', message };
+  }
+  if (before !== undefined && topicsCount <= topicsCountOf(cluster, before)) return undefined;
+  if (assignmentCostOf(cluster, subscriptionsWith(modern, member)) <= settings.assignmentCostMax) return undefined;
+  const message = 'The members have too many different subscriptions for this many topics. Let them subscribe alike.';
+  return { error: 'group-max-size-reached', message };
+}
+
+/** The group's subscriptions, with one more member. */
+function subscriptionsWith(modern: ModernState | undefined, member: MemberMetadata) {
+  const all = Array.from(modern?.subscriptions ?? [], (each) => ({ ...each, membersCount: each.memberIds.size }));
+  const same = all.find((each) => areSameSubscription(each, member));
+  if (same === undefined) return [...all, { ...member, membersCount: 1 }];
+  same.membersCount += 1;
+  return all;
+}
+
+/** Whether a heartbeat adds a member or may make one use more memory. */
+export function heartbeatAdds(modern: ModernState | undefined, request: ConsumerHeartbeat): boolean {
+  const member = modern?.members.get(request.memberId);
+  if (member === undefined || request.memberEpoch < 0) return request.memberEpoch === memberEpochs.join;
+  const { topics = [], regex, instanceId = '', rackId = '', clientId } = request;
+  const known = new Set(topics.length === 0 ? [] : member.topics);
+  return (
+    topics.some((name) => !known.has(name)) ||
+    (Boolean(regex) && regex !== member.regex) ||
+    textSize([instanceId, rackId, clientId]) > textSize([member.instanceId ?? '', member.rackId ?? '', member.clientId])
+  );
+}
+
+/** Whether a classic member's join adds a member to a consumer group or makes one use more memory. */
+export function joinAdds({ members }: ModernState, { memberId, protocols }: JoinRequest): boolean {
+  return protocolsSize(protocols) > protocolsSize(members.get(memberId)?.classic?.protocols ?? []);
+}
