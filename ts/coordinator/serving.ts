@@ -46,7 +46,7 @@ export interface ServingOptions {
 
 /** A group's committed offsets for one topic, by partition. */
 export interface CommittedTopic extends GroupTopic {
-  readonly offsets: ReadonlyMap<number, CommittedOffset>;
+  readonly offsets: ReadonlyMap<number, Pick<CommittedOffset, 'topicId' | 'committedAtMs'> & { readonly offset: number }>;
 }
 
 interface Entry {
@@ -120,13 +120,20 @@ export class Serving {
 
   /**
    * Yields the committed offsets of all groups, including empty ones, because a group whose members have all died also
-   * accumulates lag.
+   * accumulates lag. A share group has the offsets from which its lag counts.
    */
   *commits(): Generator<CommittedTopic> {
     for (const { group } of this.#groups.values()) {
       const { groupId, stored } = group;
       const isIdle = !hasMembers(group);
       for (const [topic, offsets] of stored.offsets) yield { group: groupId, topic, isIdle, offsets };
+      for (const [topicId, partitions] of stored.shares.lagOffsets()) {
+        const topic = this.#options.cluster.topicById(topicId)?.name;
+        const offsets = new Map(
+          Array.from(partitions, ([partition, offset]) => [partition, { offset, topicId, committedAtMs: 0 }]),
+        );
+        if (topic !== undefined) yield { group: groupId, topic, isIdle, offsets };
+      }
     }
   }
 
@@ -336,6 +343,8 @@ function epochOf({ stored, generationId }: Group): number {
 
 function addsToGroup(request: GroupRequest, group: Group | undefined): boolean {
   if (request.operation === 'openShareState') return group !== undefined && group.stored.shares.get(request) === undefined;
+  if (request.operation === 'writeShareState')
+    return request.state.unfinished.length > (group?.stored.shares.get(request)?.state?.unfinished.length ?? 0);
   if (request.operation === 'alterShareOffsets')
     return request.offsets.some((each) => group?.stored.shares.get(each) === undefined) || group === undefined;
   const modern = group?.stored.modern;

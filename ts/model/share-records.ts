@@ -92,6 +92,8 @@ export interface ShareHost {
 
 /** Limits on one call. They keep its request and its response within one message between nodes. */
 export const shareLimits = {
+  groupIdLengthMax: 8_000,
+  memberIdLengthMax: 128,
   partitionsMax: 10_000,
   acknowledgementsMax: 10_000,
   recordsMax: 5_000,

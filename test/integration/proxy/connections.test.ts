@@ -1,12 +1,14 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { heartbeatMs, silentHeartbeatsMax } from '../../../ts/gateway/proxy/channel.js';
 import type { Header } from '../../../ts/gateway/proxy/protocol.js';
 import { roleWaitMs } from '../../../ts/gateway/proxy/served-gateway.js';
+import type { TopicId } from '../../../ts/model/ids.js';
 import type { Offset } from '../../../ts/model/offset.js';
 import type { Failure, ShardPort, SubmitStatus } from '../../../ts/model/ports.js';
-import type { Result } from '../../../ts/model/result.js';
+import { failed, ok, type Result } from '../../../ts/model/result.js';
+import type { FetchedShare } from '../../../ts/model/share-records.js';
 import { dialPeer } from '../../../ts/peer/dial.js';
 import { FrameStream } from '../../../ts/peer/frame-stream.js';
 import { MemoryNodes } from '../../support/gateway/memory-nodes.js';
@@ -287,4 +289,94 @@ test('every other method of a shard port works on a remote partition', async () 
   expect(await resultOf((port, done) => port.find(route.handle, 1001, done))).toEqual({ ok: true, value: undefined });
   expect(await resultOf((port, done) => port.producers(route.handle, done))).toEqual({ ok: true, value: [] });
   expect(await resultOf((port, done) => port.raiseLogStart(route.handle, undefined, done))).toEqual({ ok: true, value: 2 });
+});
+
+const shared = { topicId: target.topicId as TopicId, partition: 0 };
+const shareMember = { groupId: 'g', memberId: 'm' };
+const acquisition = { ...shareMember, partitions: [shared], recordsMax: 5, isRecordsMaxStrict: true, sizeMax: 1000 };
+
+test('a malformed share call closes its connection, and reaches no share partition', async () => {
+  nodes = await MemoryNodes.start([2]);
+  const served = vi.spyOn(nodes.node(2).test.gateway.sharePartitions, 'send');
+  const accept = (first: unknown, last: unknown, type = 'accept') => ({ first, last, type });
+  const acknowledging = (...acknowledgements: unknown[]) => ['acknowledge', { ...shareMember, ...shared, acknowledgements }];
+  const malformed = [
+    ['toString', acquisition],
+    ['acquire', null],
+    ['acquire', { ...acquisition, recordsMax: 0 }],
+    ['acquire', { ...acquisition, sizeMax: 2 ** 40 }],
+    ['acquire', { ...acquisition, groupId: 'g'.repeat(8001) }],
+    ['acquire', { ...acquisition, memberId: '\ud800' }],
+    ['acquire', { ...acquisition, partitions: [{ ...shared, partition: 'length' }] }],
+    ['wait', { ...acquisition, waitMs: -1 }],
+    ['wait', { ...acquisition, waitMs: 1, partitions: Array(10_001).fill(shared) }],
+    ['release', { ...shareMember, ...shared, topicId: 't' }],
+    acknowledging(),
+    acknowledging(null),
+    acknowledging(accept(0, 0, 'forget')),
+    acknowledging(accept(0, '1')),
+    acknowledging(accept(-1, 0)),
+    acknowledging(accept(0, 2 ** 60)),
+    acknowledging(accept(0, 2), accept(2, 3)),
+  ];
+  for (const [operation, request] of malformed) {
+    const end = await dial();
+    const heartbeats = setInterval(() => end.stream.send(), 100);
+    end.send(call({ method: 'share', call: { operation, request } }));
+    await end.closed;
+    clearInterval(heartbeats);
+  }
+  expect(served).not.toHaveBeenCalled();
+  const end = await dial();
+  const [operation, request] = acknowledging(accept(0, 2), accept(3, 2 ** 52));
+  end.send(call({ method: 'share', call: { operation, request } }));
+  await poll(() => end.received[1]).toMatchObject({ failure: { error: 'invalid-record-state' } });
+});
+
+const acquired = (first: number, batches: Uint8Array) =>
+  ok({ ranges: [{ first: first as Offset, last: first as Offset, deliveryCount: 2 }], batches });
+
+function fetchShare(): Promise<readonly FetchedShare[]> {
+  const { shares } = nodes.node(1).test.gateway.operations;
+  return new Promise((resolve) => shares.fetch({ ...acquisition, waitMs: 30_000 }, resolve));
+}
+
+test("a share fetch waits at another node, and gets each partition's batches or failure", async () => {
+  nodes = await MemoryNodes.start([2]);
+  const fetched: readonly FetchedShare[] = [
+    { ...shared, result: acquired(3, Uint8Array.of(1, 2)) },
+    { ...shared, partition: 1, result: failed({ error: 'corrupt-log', message: 'damaged' }) },
+    { ...shared, partition: 2, result: acquired(7, Uint8Array.of(3)) },
+  ];
+  const responses = [[], true, fetched];
+  const served = vi.spyOn(nodes.node(2).test.gateway.sharePartitions, 'send');
+  served.mockImplementation((_, done) => done(ok(responses.shift())));
+  expect(await fetchShare()).toEqual(fetched);
+  expect(served.mock.calls.map(([{ operation }]) => operation)).toEqual(['acquire', 'wait', 'acquire']);
+});
+
+test.each<[string, unknown]>([
+  ['no list', true],
+  ['sizes that differ from the batches', [{ ...shared, result: ok({ ranges: [], size: 9 }) }]],
+  ['a negative offset', [{ ...shared, result: ok({ ranges: [{ first: -1, last: 0, deliveryCount: 1 }], size: 1 }) }]],
+  [
+    'an unknown error',
+    [
+      { ...shared, result: failed({ error: 'toString' }) },
+      { ...shared, result: ok({ ranges: [], size: 1 }) },
+    ],
+  ],
+])('a share fetch whose result has %s is repeated on a new connection', async (_, value) => {
+  nodes = await MemoryNodes.start([2]);
+  const leader = nodes.node(2);
+  const fetched = [{ ...shared, result: acquired(0, Uint8Array.of(5)) }];
+  vi.spyOn(leader.test.gateway.sharePartitions, 'send').mockImplementation((_, done) => done(ok(fetched)));
+  const { serve } = leader;
+  leader.serve = (socket) => {
+    leader.serve = serve;
+    const end: RawEnd = new RawEnd(socket, ({ kind, id }) =>
+      kind === 'start' ? end.send({ kind: 'window', window }) : end.send({ kind: 'result', id, value }, Uint8Array.of(1)),
+    );
+  };
+  expect(await fetchShare()).toEqual(fetched);
 });

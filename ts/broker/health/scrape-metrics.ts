@@ -23,7 +23,7 @@ export const collectedMetrics = {
   groupLag: gauge(
     'group_lag_records',
     'none',
-    'Consumer group lag in records, summed over the partitions of a topic for which the group has committed offsets. Reported by the node that coordinates the group, and only if it has an in-sync replica of each of those partitions. Updated every few seconds. Limited to 1000 series, with priority for groups that have members.',
+    'Consumer group lag in records, summed over the partitions of a topic for which the group has committed offsets. For a share group, the records that are not finished. Reported by the node that coordinates the group, and only if it has an in-sync replica of each of those partitions. Updated every few seconds. Limited to 1000 series, with priority for groups that have members.',
   ),
   offlinePartitions: gauge(
     'offline_partitions',

@@ -65,7 +65,18 @@ export function decodeShareState(keyBytes: Uint8Array, value: Uint8Array | undef
   return ok({ ...key, stored: { ...fences, state } });
 }
 
-export function isValidShareState({ nextOffset, unfinished }: ShareState): boolean {
+/** The bytes that each unfinished range adds to a record. */
+export const storedRangeSize = 17;
+
+/** Whether a count fits in the record's 32 signed bits. A message from another node can carry more. */
+export const isStorableCount = (count: number): boolean => count >= 0 && count === (count | 0);
+
+export function isValidShareState({ nextOffset, unfinished, leaderEpoch = 0 }: ShareState): boolean {
   const isInOrder = unfinished.every(({ first, last }, index) => first > (unfinished[index - 1]?.last ?? -1) && last >= first);
-  return isOffset(nextOffset) && isInOrder && (unfinished.at(-1)?.last ?? -1) < nextOffset;
+  const fits = unfinished.every(
+    ({ first, last, deliveryCount }) => isStorableCount(last - first + 1) && isStorableCount(deliveryCount),
+  );
+  return (
+    isOffset(nextOffset) && isStorableCount(leaderEpoch) && isInOrder && fits && (unfinished.at(-1)?.last ?? -1) < nextOffset
+  );
 }

@@ -9,13 +9,14 @@ import { type DescribedShareOffset, type ShareOperations, startOffsetOf } from '
 import { hasMembers, typeOf, wrongType } from '../group/group.js';
 import type { StepContext } from '../group/step-context.js';
 import { ensureModernGroup } from '../modern/creation.js';
-import { isValidShareState, type StoredShare } from '../records/share-state.js';
+import { isStorableCount, isValidShareState, type StoredShare, storedRangeSize } from '../records/share-state.js';
 
 type Operation = keyof ShareOperations;
 type Request<V extends Operation> = ShareOperations[V]['request'];
 export type ShareRequest = Extract<GroupRequest, { readonly operation: Operation }>;
 
 const tooManyPartitions: GroupRejection = { error: 'policy-violation', message: 'The share group has too many partitions.' };
+const tooManyRanges: GroupRejection = { error: 'policy-violation', message: 'The state does not fit in a record.' };
 const notEmpty: GroupRejection = { error: 'non-empty-group', message: 'The group is not empty. Stop its members first.' };
 
 export function handleShareRequest(context: StepContext, request: ShareRequest): GroupResponse {
@@ -43,6 +44,8 @@ export function forgetShareTopics(context: StepContext, topicIds: readonly Topic
 
 function open(context: StepContext, request: Request<'openShareState'>): GroupResponse<'openShareState'> {
   const { leaderEpoch } = request;
+  if (!isStorableCount(leaderEpoch))
+    return failed({ error: 'invalid-request', message: `The leader epoch ${leaderEpoch} is out of range.` });
   const stored = context.group.stored.shares.get(request);
   const rejection = rejectionOfPartitions(context, [request]);
   if (rejection !== undefined) return failed(rejection);
@@ -58,7 +61,8 @@ function write(context: StepContext, request: Request<'writeShareState'>): Group
   const stored = context.group.stored.shares.get(request);
   if (stored?.stateEpoch !== stateEpoch) return failed({ error: 'fenced-state-epoch' });
   if (!isValidShareState(state))
-    return failed({ error: 'invalid-request', message: 'The ranges of the state are out of order.' });
+    return failed({ error: 'invalid-request', message: 'The state has ranges out of order, or a number out of range.' });
+  if (state.unfinished.length * storedRangeSize > context.settings.groupSizeMax) return failed(tooManyRanges);
   if (version > stored.version) store(context, request, { ...stored, version, state });
   return ok(undefined);
 }
@@ -70,7 +74,8 @@ function alterOffsets(
   const isActive = !isOnlyMissing && typeOf(context.group) === 'share' && hasMembers(context.group);
   const rejection = isActive ? notEmpty : (rejectionOfPartitions(context, offsets) ?? ensureModernGroup(context, 'share'));
   if (rejection !== undefined) return failed(rejection);
-  for (const offset of offsets) {
+  // A partition that is listed twice gets one record, with its last offset.
+  for (const offset of new Map(offsets.map((each) => [partitionKeyOf(each), each])).values()) {
     const stored = context.group.stored.shares.get(offset);
     if (isOnlyMissing && stored?.state !== undefined) continue;
     const fences = { leaderEpoch: stored?.leaderEpoch ?? -1, stateEpoch: nextStateEpoch(context, stored), version: 0 };

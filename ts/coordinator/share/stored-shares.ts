@@ -1,4 +1,5 @@
-import { partitionKeyOf, type SharedPartition } from '../../model/share-records.js';
+import type { TopicId } from '../../model/ids.js';
+import { countOf, partitionKeyOf, type SharedPartition } from '../../model/share-records.js';
 import type { ShareStateRecord, StoredShare } from '../records/share-state.js';
 
 /** The durable state of one share group's partitions. Like the rest of a `StoredGroup`, it changes only by records. */
@@ -22,6 +23,20 @@ export class StoredShares {
 
   get(partition: SharedPartition): StoredShare | undefined {
     return this.#records.get(partitionKeyOf(partition))?.stored;
+  }
+
+  /**
+   * The offset from which each partition's lag counts, by topic and partition. Unfinished records are part of the lag, so it
+   * lies that many records below the next offset.
+   */
+  lagOffsets(): ReadonlyMap<TopicId, ReadonlyMap<number, number>> {
+    const topics = new Map<TopicId, Map<number, number>>();
+    for (const { topicId, partition, stored } of this.#records.values()) {
+      if (stored?.state === undefined) continue;
+      const { nextOffset, unfinished } = stored.state;
+      topics.set(topicId, (topics.get(topicId) ?? new Map<number, number>()).set(partition, nextOffset - countOf(unfinished)));
+    }
+    return topics;
   }
 
   apply(record: ShareStateRecord): void {

@@ -11,10 +11,11 @@ import {
   type FetchedShare,
   type ShareCall,
   type SharedPartition,
+  type ShareMember,
   shareLimits,
 } from '../../model/share-records.js';
 import { type Check, isCount, isRecord, isText, listOf, shape } from '../../peer/json.js';
-import { problemOf } from '../share/acknowledgements.js';
+import { acknowledgementsProblem, memberProblem } from '../share/checks.js';
 
 interface FetchedHeader extends SharedPartition {
   readonly result: Result<{ readonly ranges: readonly DeliveredRange[]; readonly size: number }, Failure>;
@@ -28,7 +29,11 @@ const isWithin =
 
 const member = { groupId: isText, memberId: isText };
 const partition = { topicId: (value: unknown) => isText(value) && isTopicId(value), partition: isCount };
-const partitions = { ...member, partitions: listOf(shape(partition)) };
+const isPartitions = listOf(shape(partition));
+const partitions = {
+  ...member,
+  partitions: (value: unknown) => isPartitions(value) && (value as unknown[]).length <= shareLimits.partitionsMax,
+};
 const isTyped = listOf(shape({ type: (value) => acknowledgeTypes.some((type) => type === value) }));
 
 export const isDeliveredRanges = listOf(shape({ first: isCount, last: isCount, deliveryCount: isCount }));
@@ -44,7 +49,7 @@ const requests: Readonly<Record<ShareCall['operation'], Check>> = {
   acknowledge: shape({
     ...member,
     ...partition,
-    acknowledgements: (value) => isTyped(value) && problemOf(value as readonly Acknowledgement[]) === undefined,
+    acknowledgements: (value) => isTyped(value) && acknowledgementsProblem(value as readonly Acknowledgement[]) === undefined,
   }),
   release: shape({ ...member, ...partition }),
 };
@@ -52,7 +57,8 @@ const requests: Readonly<Record<ShareCall['operation'], Check>> = {
 export function isShareCall(call: unknown): boolean {
   if (!isRecord(call)) return false;
   const { operation, request } = call;
-  return isText(operation) && Object.hasOwn(requests, operation) && requests[operation as ShareCall['operation']](request);
+  if (!isText(operation) || !Object.hasOwn(requests, operation)) return false;
+  return requests[operation as ShareCall['operation']](request) && memberProblem(request as ShareMember) === undefined;
 }
 
 export function isShareResult({ operation }: ShareCall, value: unknown, batchesSize: number, isFailure: Check): boolean {

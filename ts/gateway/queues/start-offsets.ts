@@ -9,6 +9,9 @@ import type { Operations } from '../operations/operations.js';
 import type { Start } from '../operations/start.js';
 import { configuredStart } from '../share/durable-state.js';
 
+/** Keeps a request to the coordinator within a message between nodes, also with the longest topic name. */
+const partitionsPerRequestMax = 1_000;
+
 /**
  * Gives a share group a start offset in those of the partitions where it has none. A partition's leader would do that only at the
  * first fetch, and from the group's config. `ready` lists the partitions that now have one, and `failure` says why any others do not.
@@ -22,23 +25,33 @@ export async function ensureStartOffsets(
   const ready: SharedPartition[] = [];
   const config = routing.view.groupConfigOf(groupId);
   const at = start ?? configuredStart(config, clock.wallMs());
-  const failures = await mapBoundedAsync(topics, async ({ topic, topicId, partitions }): Promise<Failure | undefined> => {
-    const listed = await new Promise<Result<ListedOffsets, Failure>>((resolve) =>
-      listOffsets(leaders, { topic, partitions, at, isolation: config.shareIsolationLevel }, resolve),
-    );
-    if (!listed.ok) return listed.error;
-    if (listed.value.topicId !== topicId) return { error: 'stale-topic-id' };
-    const found = listed.value.offsets;
-    const offsets = found.flatMap(({ partition, result }) =>
-      result.ok ? [{ topic, topicId, partition, startOffset: result.value.offset }] : [],
-    );
-    const [unlisted] = found.flatMap(({ result }) => (result.ok ? [] : [result.error]));
-    return new Promise((resolve) =>
-      groupRouting.forward('alterShareOffsets', { groupId, offsets, isOnlyMissing: true }, (stored) => {
-        if (stored.ok) for (const { partition } of offsets) ready.push({ topicId, partition });
-        resolve(stored.ok ? unlisted : groupFailure(stored.error));
-      }),
-    );
-  });
+  const failures = await mapBoundedAsync(
+    topics.flatMap(split),
+    async ({ topic, topicId, partitions }): Promise<Failure | undefined> => {
+      const listed = await new Promise<Result<ListedOffsets, Failure>>((resolve) =>
+        listOffsets(leaders, { topic, partitions, at, isolation: config.shareIsolationLevel }, resolve),
+      );
+      if (!listed.ok) return listed.error;
+      if (listed.value.topicId !== topicId) return { error: 'stale-topic-id' };
+      const found = listed.value.offsets;
+      const offsets = found.flatMap(({ partition, result }) =>
+        result.ok ? [{ topic, topicId, partition, startOffset: result.value.offset }] : [],
+      );
+      const [unlisted] = found.flatMap(({ result }) => (result.ok ? [] : [result.error]));
+      return new Promise((resolve) =>
+        groupRouting.forward('alterShareOffsets', { groupId, offsets, isOnlyMissing: true }, (stored) => {
+          if (stored.ok) for (const { partition } of offsets) ready.push({ topicId, partition });
+          resolve(stored.ok ? unlisted : groupFailure(stored.error));
+        }),
+      );
+    },
+  );
   return { ready, failure: failures.find((failure) => failure !== undefined) };
+}
+
+function split({ partitions, ...topic }: NamedPartitions): readonly NamedPartitions[] {
+  return Array.from({ length: Math.ceil(partitions.length / partitionsPerRequestMax) }, (_, index) => ({
+    ...topic,
+    partitions: partitions.slice(index * partitionsPerRequestMax, (index + 1) * partitionsPerRequestMax),
+  }));
 }

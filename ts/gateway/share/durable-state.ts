@@ -18,6 +18,11 @@ export const fenced: Failure = {
   message: 'the group was reset or the partition has a new leader, so the records may be delivered again',
 };
 
+export const coordinatorFull: Failure = {
+  error: 'limit-exceeded',
+  message: "the group's coordinator has no room for the state of the partition; delete unused groups",
+};
+
 /**
  * A share partition's state at its group's coordinator. One write is in flight at a time, and carries the whole state. All
  * changes that happen meanwhile share the next one.
@@ -123,7 +128,7 @@ function failureOf({ error }: GroupRejection, { groupId }: SharePartitionKey): F
     case 'invalid-group-id':
       return { error: 'group-id-not-found', message: `there is no share group ${groupId.slice(0, 200)}; join it first` };
     case 'policy-violation':
-      return { error: 'limit-exceeded', message: 'the coordinator has no room for more share partitions; delete unused groups' };
+      return coordinatorFull;
     default:
       return { error: 'coordinator-not-available' };
   }

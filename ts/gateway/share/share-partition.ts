@@ -7,8 +7,9 @@ import type { Deadlines } from '../deadlines.js';
 import { visibleEndOf } from '../isolation.js';
 import type { RoutedPartition } from '../routing.js';
 import type { TailFollower, Tails } from '../tails.js';
+import { Admissions, type AdmissionsTotal } from './admissions.js';
 import { Alarm } from './alarm.js';
-import { DurableState, fenced, type StateStore } from './durable-state.js';
+import { coordinatorFull, DurableState, fenced, type StateStore } from './durable-state.js';
 import { LogReader } from './log-reader.js';
 import { Waiters } from './waiters.js';
 import { type CountRecords, InFlightWindow, type Lock } from './window.js';
@@ -34,8 +35,6 @@ interface Acquirer {
 /** How often a share partition confirms its state epoch, or closes if no member has used it. */
 export const reviewIntervalMs = 10_000;
 const retryDelayMs = 500;
-/** The members that a share partition remembers. Beyond that, all of them are admitted again. */
-const membersMax = 10_000;
 
 export function notHeld(offset: number): Failure {
   const message = `the member does not hold offset ${offset}: its lock has expired, or the partition has a new leader`;
@@ -45,9 +44,6 @@ export function notHeld(offset: number): Failure {
 /**
  * One partition as consumed by one share group, for one leader epoch and one state epoch. It connects the in-flight window to
  * the log, the coordinator and the clock. Runs on the thread of the shard that leads the partition.
- *
- * The coordinator does not announce that a group was reset or deleted. Both need an empty group, so a member that this share
- * partition has not seen is admitted only after a write has confirmed the state epoch.
  */
 export class SharePartition implements TailFollower {
   readonly waiters: Waiters;
@@ -61,7 +57,7 @@ export class SharePartition implements TailFollower {
   readonly #reader: LogReader;
   readonly #lockAlarm: Alarm;
   readonly #reviewAlarm: Alarm;
-  readonly #members = new Map<string, { isAdmitted: boolean; isActive: boolean }>();
+  readonly #members: Admissions;
   /** Members acquire in turn, because concurrent reads would all return the same batches. */
   readonly #acquirers: Acquirer[] = [];
   /** Absent until the state has been loaded, and after the close. */
@@ -70,14 +66,21 @@ export class SharePartition implements TailFollower {
   #isReading = false;
   #isClosed = false;
 
-  constructor(groupId: string, routed: RoutedPartition, ports: SharePartitionPorts, onClosed: () => void) {
+  constructor(
+    groupId: string,
+    routed: RoutedPartition,
+    ports: SharePartitionPorts,
+    total: AdmissionsTotal,
+    onClosed: () => void,
+  ) {
     this.#groupId = groupId;
     this.#routed = routed;
     this.#ports = ports;
     this.#onClosed = onClosed;
+    this.#members = new Admissions(total);
     this.#durable = new DurableState(ports.store, groupId, routed);
     this.#reader = new LogReader(routed, ports.copy);
-    this.waiters = new Waiters(ports.deadlines, (memberId) => this.#isAdmitted(memberId) && this.#firstAvailable() !== undefined);
+    this.waiters = new Waiters(ports.deadlines, (memberId) => this.#hasRecordsFor(memberId));
     this.#lockAlarm = new Alarm(ports.deadlines, () => this.#expireLocks());
     this.#reviewAlarm = new Alarm(ports.deadlines, () => this.#review());
   }
@@ -96,7 +99,7 @@ export class SharePartition implements TailFollower {
       if (!state.ok) return this.close(state.error);
       this.#window = new InFlightWindow(state.value, this.#ports.count);
       this.#reviewAlarm.set(reviewIntervalMs);
-      this.#admit([...this.#members.keys()]);
+      this.#admit(this.#members.memberIds);
     });
   }
 
@@ -104,17 +107,14 @@ export class SharePartition implements TailFollower {
     this.#wakeNext();
   }
 
+  knows(memberId: string): boolean {
+    return this.#members.has(memberId);
+  }
+
   /** Whether `acquire` would return records or a failure. Starts to admit the member if it is new. */
   isReadyFor(memberId: string): boolean {
-    if (this.#isClosed) return true;
-    const member = this.#members.get(memberId);
-    if (member !== undefined) member.isActive = true;
-    else {
-      if (this.#members.size >= membersMax) this.#members.clear();
-      this.#members.set(memberId, { isAdmitted: false, isActive: true });
-      this.#admit([memberId]);
-    }
-    return this.#isClosed || (this.#isAdmitted(memberId) && this.#firstAvailable() !== undefined);
+    if (!this.#isClosed && this.#members.touch(memberId)) this.#admit([memberId]);
+    return this.#isClosed || this.#hasRecordsFor(memberId);
   }
 
   /** The result is `undefined` if no record is available to the member now. */
@@ -140,7 +140,7 @@ export class SharePartition implements TailFollower {
 
   /** Makes all of the member's records available to others. */
   release(memberId: string, done: Done<undefined>): void {
-    this.#members.delete(memberId);
+    this.#members.remove(memberId);
     const version = this.#window?.version;
     this.#window?.release(memberId, this.#config);
     if (this.#window?.version !== version) this.#onChanged(done);
@@ -152,6 +152,7 @@ export class SharePartition implements TailFollower {
     this.#isClosed = true;
     this.failure = failure;
     this.#window = undefined;
+    this.#members.clear();
     this.#lockAlarm.cancel();
     this.#reviewAlarm.cancel();
     this.#ports.tails.unfollow(this.#routed, this);
@@ -177,15 +178,15 @@ export class SharePartition implements TailFollower {
     return { memberId, endMs: this.#ports.clock.monotonicMs() + this.#config.shareRecordLockDurationMs };
   }
 
-  #isAdmitted(memberId: string): boolean {
-    return this.#members.get(memberId)?.isAdmitted === true;
+  #hasRecordsFor(memberId: string): boolean {
+    return this.#members.isAdmitted(memberId) && this.#firstAvailable() !== undefined;
   }
 
   /** The first write also makes the start offset durable before any record is delivered. */
   #admit(memberIds: readonly string[]): void {
-    const members = memberIds.flatMap((memberId) => this.#members.get(memberId) ?? []);
+    const admit = this.#members.prepare(memberIds);
     this.#write((written) => {
-      if (written.ok) for (const member of members) member.isAdmitted = true;
+      if (written.ok) admit();
       else if (!this.#isClosed) this.#reviewAlarm.set(retryDelayMs);
       this.#wakeNext();
     });
@@ -243,6 +244,8 @@ export class SharePartition implements TailFollower {
     if (this.#window === undefined) return;
     this.#durable.write(this.#window, (written) => {
       if (!written.ok && written.error === fenced) this.close(undefined);
+      // A window that cannot be stored would go on growing, so the next one starts from the last state that was.
+      if (!written.ok && written.error === coordinatorFull) this.close(coordinatorFull);
       done(written);
     });
   }
@@ -264,18 +267,15 @@ export class SharePartition implements TailFollower {
   }
 
   #review(): void {
-    const waiting = new Set(this.waiters.memberIds);
-    for (const [memberId, member] of this.#members) {
-      if (member.isActive || waiting.has(memberId)) member.isActive = false;
-      else this.#members.delete(memberId);
-    }
+    for (const memberId of this.waiters.memberIds) this.#members.touch(memberId);
+    this.#members.removeIdle();
     const isStored = this.#window?.version === this.#durable.storedVersion;
-    if (this.#members.size === 0 && isStored && this.#window?.nextLockEndMs === Number.POSITIVE_INFINITY) {
+    if (this.#members.memberIds.length === 0 && isStored && this.#window?.nextLockEndMs === Number.POSITIVE_INFINITY) {
       this.close(undefined);
       return;
     }
     this.#reviewAlarm.set(reviewIntervalMs);
     // This repeats a write that has failed, and wakes members after a change of the group's configs.
-    this.#admit([...this.#members.keys()]);
+    this.#admit(this.#members.memberIds);
   }
 }

@@ -8,8 +8,11 @@ import {
   type ShareCalls,
   type SharedPartition,
   type ShareHost,
+  type ShareMember,
+  shareLimits,
 } from '../../model/share-records.js';
-import type { Routing } from '../routing.js';
+import type { RoutedPartition, Routing } from '../routing.js';
+import type { AdmissionsTotal } from './admissions.js';
 import { Alarm } from './alarm.js';
 import { notHeld, SharePartition, type SharePartitionPorts } from './share-partition.js';
 
@@ -17,12 +20,23 @@ export interface SharePartitionsPorts extends SharePartitionPorts {
   readonly routing: Routing;
   /** The shard on this thread. */
   readonly shard: number;
+  readonly limits?: HostLimits;
+}
+
+/** Beyond these limits, fetches that would add to them get no records and keep retrying. */
+export interface HostLimits {
+  readonly partitionsMax: number;
+  /** Members, counted once for each share partition that they use. */
+  readonly membersMax: number;
+  /** Waiting members, in units of `costOfWait`. A wait can outlive its fetch. */
+  readonly waitsCostMax: number;
 }
 
 type Done<T> = (result: Result<T, Failure>) => void;
 type Request<V extends keyof ShareCalls> = ShareCalls[V]['request'];
 
-const sharePartitionsMax = 100_000;
+const defaultLimits: HostLimits = { partitionsMax: 100_000, membersMax: 250_000, waitsCostMax: 500_000 };
+const overloaded = failed<Failure>({ error: 'overloaded' });
 /** The most failures in one response. The next one reports others, because every fetch starts at another partition. */
 const failuresMax = 100;
 /** How long a share partition that could not be opened reports why, before the next attempt. */
@@ -36,17 +50,23 @@ const renewDisabled: Failure = {
 /** The share partitions of the shard on this thread. Each is opened by its first fetch. Serves the gateways of all nodes. */
 export class SharePartitions implements ShareHost {
   readonly #ports: SharePartitionsPorts;
-  readonly #partitions = new Map<string, SharePartition>();
+  readonly #limits: HostLimits;
+  /** By group ID and then by `partitionKeyOf`, so that a long ID is not copied into every key. */
+  readonly #groups = new Map<string, Map<string, SharePartition>>();
+  readonly #members: AdmissionsTotal = { count: 0 };
   /** Ends the wait of each waiting member. */
   readonly #waits = new Map<string, (isReady: boolean) => void>();
+  #count = 0;
+  #waitsCost = 0;
   #isClosed = false;
 
   constructor(ports: SharePartitionsPorts) {
     this.#ports = ports;
+    this.#limits = ports.limits ?? defaultLimits;
   }
 
   get count(): number {
-    return this.#partitions.size;
+    return this.#count;
   }
 
   send(call: ShareCall, done: Done<unknown>): void {
@@ -59,7 +79,7 @@ export class SharePartitions implements ShareHost {
 
   close(): void {
     this.#isClosed = true;
-    for (const partition of [...this.#partitions.values()]) partition.close(undefined);
+    for (const group of this.#groups.values()) for (const partition of group.values()) partition.close(undefined);
   }
 
   /** Acquires from one partition after the other, until a limit is reached. */
@@ -70,7 +90,7 @@ export class SharePartitions implements ShareHost {
       if (fetched.length < failuresMax) fetched.push({ ...key, result: failed(failure) });
     };
     for (const key of partitions) {
-      const found = this.#open(groupId, key);
+      const found = this.#open({ groupId, memberId }, key);
       if (!found.ok) fail(key, found.error);
       else if (found.value.isReadyFor(memberId)) ready.push({ key, partition: found.value });
     }
@@ -99,9 +119,14 @@ export class SharePartitions implements ShareHost {
   #wait({ groupId, memberId, partitions: keys, waitMs }: Request<'wait'>, done: Done<boolean>): void {
     const waitKey = `${groupId.length} ${groupId}${memberId}`;
     this.#waits.get(waitKey)?.(false);
+    const cost = costOfWait(groupId, keys);
+    if (this.#waitsCost + cost > this.#limits.waitsCostMax) {
+      done(overloaded);
+      return;
+    }
     const partitions: SharePartition[] = [];
     for (const key of keys) {
-      const found = this.#open(groupId, key);
+      const found = this.#open({ groupId, memberId }, key);
       if (!found.ok || found.value.isReadyFor(memberId)) {
         done(ok(true));
         return;
@@ -111,6 +136,7 @@ export class SharePartitions implements ShareHost {
     const end = (isReady: boolean) => {
       if (this.#waits.get(waitKey) !== end) return;
       this.#waits.delete(waitKey);
+      this.#waitsCost -= cost;
       timeout.cancel();
       for (const { waiters } of partitions) waiters.remove(waiter);
       done(ok(isReady));
@@ -118,12 +144,13 @@ export class SharePartitions implements ShareHost {
     const waiter = { memberId, wake: () => end(true) };
     const timeout = new Alarm(this.#ports.deadlines, () => end(false));
     this.#waits.set(waitKey, end);
+    this.#waitsCost += cost;
     for (const { waiters } of partitions) waiters.add(waiter);
-    timeout.set(waitMs);
+    timeout.set(Math.min(waitMs, shareLimits.waitMsMax));
   }
 
   #acknowledge({ groupId, memberId, acknowledgements, ...key }: Request<'acknowledge'>, done: Done<undefined>): void {
-    const partition = this.#partitions.get(keyOf(groupId, key));
+    const partition = this.#find(groupId, key);
     const renews = acknowledgements.some(({ type }) => type === 'renew');
     if (renews && !this.#ports.configOf(groupId).shareRenewAcknowledgeEnable) done(failed(renewDisabled));
     else if (partition === undefined) done(failed(notHeld(acknowledgements[0]?.first ?? 0)));
@@ -131,14 +158,18 @@ export class SharePartitions implements ShareHost {
   }
 
   #release({ groupId, memberId, ...key }: Request<'release'>, done: Done<undefined>): void {
-    const partition = this.#partitions.get(keyOf(groupId, key));
+    const partition = this.#find(groupId, key);
     if (partition === undefined) done(ok(undefined));
     else partition.release(memberId, done);
   }
 
-  #open(groupId: string, shared: SharedPartition): Result<SharePartition, Failure> {
-    const key = keyOf(groupId, shared);
-    const existing = this.#partitions.get(key);
+  #find(groupId: string, shared: SharedPartition): SharePartition | undefined {
+    return this.#groups.get(groupId)?.get(partitionKeyOf(shared));
+  }
+
+  #open({ groupId, memberId }: ShareMember, shared: SharedPartition): Result<SharePartition, Failure> {
+    const existing = this.#find(groupId, shared);
+    if (this.#members.count >= this.#limits.membersMax && existing?.knows(memberId) !== true) return overloaded;
     if (existing !== undefined) return ok(existing);
     const { routing, shard } = this.#ports;
     const topic = routing.view.topicById(shared.topicId);
@@ -146,19 +177,28 @@ export class SharePartitions implements ShareHost {
     // The caller's view may be ahead of this thread's.
     if (found === undefined || (found.ok && found.value.route.shard !== shard)) return failed({ error: 'leader-not-available' });
     if (!found.ok) return found;
-    if (this.#partitions.size >= sharePartitionsMax) return failed({ error: 'overloaded' });
-    const partition: SharePartition = new SharePartition(groupId, found.value, this.#ports, () => this.#remove(key, partition));
-    this.#partitions.set(key, partition);
-    partition.start();
-    return ok(partition);
+    return this.#count < this.#limits.partitionsMax ? ok(this.#add(groupId, partitionKeyOf(shared), found.value)) : overloaded;
   }
 
-  #remove(key: string, { failure }: SharePartition): void {
-    if (failure === undefined || this.#isClosed) this.#partitions.delete(key);
-    else this.#ports.deadlines.add(reopenDelayMs, { onDeadline: () => void this.#partitions.delete(key) });
+  #add(groupId: string, key: string, routed: RoutedPartition): SharePartition {
+    const group = this.#groups.get(groupId) ?? new Map<string, SharePartition>();
+    const remove = () => {
+      this.#count -= 1;
+      group.delete(key);
+      if (group.size === 0) this.#groups.delete(groupId);
+    };
+    const partition: SharePartition = new SharePartition(groupId, routed, this.#ports, this.#members, () => {
+      if (partition.failure === undefined || this.#isClosed) remove();
+      else this.#ports.deadlines.add(reopenDelayMs, { onDeadline: remove });
+    });
+    this.#count += 1;
+    this.#groups.set(groupId, group.set(key, partition));
+    partition.start();
+    return partition;
   }
 }
 
-function keyOf(groupId: string, partition: SharedPartition): string {
-  return `${partitionKeyOf(partition)} ${groupId}`;
+/** One unit is about 100 bytes. */
+function costOfWait(groupId: string, partitions: readonly SharedPartition[]): number {
+  return 5 + Math.ceil(groupId.length / 25) + partitions.length;
 }

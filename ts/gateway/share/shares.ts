@@ -16,7 +16,7 @@ import { mapBounded } from '../operations/map-bounded.js';
 import { callRemote } from '../remote-calls.js';
 import type { RoutedPartition } from '../routing.js';
 import type { ShardCalls } from '../shard-calls.js';
-import { problemOf } from './acknowledgements.js';
+import { acknowledgementsProblem } from './checks.js';
 import { type HostedPartitions, ShareFetch, type ShareFetchPorts } from './share-fetch.js';
 
 export interface SharesPorts {
@@ -32,7 +32,8 @@ const unknownTopicId: Failure = { error: 'stale-topic-id', message: 'there is no
 
 /**
  * Acquires and acknowledges records for the members of share groups. Every callback may be called synchronously. Acquiring
- * needs an existing share group, but neither it nor acknowledging depends on the member's assignment.
+ * needs an existing share group, but neither it nor acknowledging depends on the member's assignment. The caller checks
+ * the IDs with `memberProblem`.
  */
 export class Shares {
   readonly #ports: SharesPorts;
@@ -70,7 +71,7 @@ export class Shares {
     mapBounded<PartitionAcknowledgements, Failure | undefined>(
       partitions,
       ({ topicId, partition, acknowledgements }, onDone) => {
-        const message = problemOf(acknowledgements);
+        const message = acknowledgementsProblem(acknowledgements);
         if (message !== undefined) return onDone({ error: 'invalid-request', message });
         const request = { groupId, memberId, topicId, partition, acknowledgements };
         this.#send({ operation: 'acknowledge', request }, (result) => onDone(result.ok ? undefined : result.error));

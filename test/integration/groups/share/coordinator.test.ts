@@ -79,6 +79,56 @@ test('a group has a limited number of partitions', async () => {
   expect(await ask(harness, 'openShareState', { ...keyOf(1), leaderEpoch: 1 })).toBe('policy-violation');
 });
 
+test('numbers and states that a record cannot hold are rejected, and nothing is written', async () => {
+  const harness = await withTopic(loadedHarness({ group: { ...groupDefaults, groupSizeMax: 1000 } }));
+  await ask(harness, 'alterShareOffsets', { groupId, offsets: [startAt(0, 5)] });
+  const opened = await ask(harness, 'openShareState', { ...keyOf(0), leaderEpoch: 1 });
+  const stateEpoch = typeof opened === 'string' ? 0 : opened.stateEpoch;
+  const { appends } = harness.log;
+  const range = (first: number, last: number, deliveryCount = 1) => ({ first: offset(first), last: offset(last), deliveryCount });
+  const write = (state: Partial<ShareState>) =>
+    ask(harness, 'writeShareState', {
+      ...keyOf(0),
+      stateEpoch,
+      version: 1,
+      state: { nextOffset: offset(2 ** 40), unfinished: [], ...state },
+    });
+  expect(await ask(harness, 'openShareState', { ...keyOf(0), leaderEpoch: 2 ** 31 })).toBe('invalid-request');
+  expect(await write({ leaderEpoch: 2 ** 31 })).toBe('invalid-request');
+  const invalid = [
+    [range(0, 2 ** 31)],
+    [range(0, 0, 2 ** 31)],
+    [range(1, 0)],
+    [range(0, 2), range(2, 3)],
+    [range(2 ** 40, 2 ** 40)],
+  ];
+  for (const unfinished of invalid) expect(await write({ unfinished })).toBe('invalid-request');
+  expect(await write({ unfinished: Array.from({ length: 100 }, (_, at) => range(2 * at, 2 * at)) })).toBe('policy-violation');
+  expect([harness.log.appends, await progressOf(harness)]).toEqual([appends, [[0, 5, 0]]]);
+});
+
+test('a reset that repeats a partition writes one record, with the last offset', async () => {
+  const harness = await withTopic();
+  await ask(harness, 'alterShareOffsets', { groupId, offsets: [] });
+  const { length } = harness.log.records;
+  await ask(harness, 'alterShareOffsets', { groupId, offsets: [1, 2, 3].map((start) => startAt(0, start)) });
+  expect([harness.log.records.length - length, await progressOf(harness)]).toEqual([1, [[0, 3, 0]]]);
+});
+
+test('the lag of a share group counts from its next offset, plus its unfinished records', async () => {
+  const harness = await withTopic();
+  await ask(harness, 'alterShareOffsets', { groupId, offsets: [startAt(1, 5)] });
+  const opened = await ask(harness, 'openShareState', { ...keyOf(0), leaderEpoch: 1 });
+  const reported = () =>
+    [...harness.runtime.commits()].flatMap(({ group, topic, offsets }) =>
+      Array.from(offsets, ([partition, { offset }]) => `${group} ${topic}-${partition} ${offset}`),
+    );
+  expect(reported()).toEqual(['queue t-1 5']);
+  const stateEpoch = typeof opened === 'string' ? 0 : opened.stateEpoch;
+  await ask(harness, 'writeShareState', { ...keyOf(0), stateEpoch, version: 1, state: stateAt(10) });
+  expect(reported()).toEqual(['queue t-1 5', 'queue t-0 12']);
+});
+
 interface ModelPartition {
   readonly leaderEpoch: number;
   /** The index of the open call whose caller may write. */

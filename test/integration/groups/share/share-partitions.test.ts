@@ -238,3 +238,53 @@ describe('a new leader', () => {
     expect(deliveriesIn(waiting.value ?? [])).toEqual(['not-leader']);
   });
 });
+
+describe('limits', () => {
+  const roomy = { partitionsMax: 100, membersMax: 100, waitsCostMax: 1000 };
+
+  test.for([
+    ['members', { membersMax: 1 }, { groupId }],
+    ['share partitions', { partitionsMax: 1 }, { groupId: 'other' }],
+  ] as const)('at the limit of %s, a newcomer gets nothing until an idle member is forgotten', async ([, limit, newcomer]) => {
+    const world = await worldWith(['abc'], {}, 1, { host: { ...roomy, ...limit } });
+    await world.ask('alterShareOffsets', { groupId: 'other', offsets: [] });
+    expect(await world.fetch('one', { recordsMax: 1 })).toEqual(['a/1']);
+    expect(await world.fetch('two', newcomer)).toEqual([]);
+    expect(await world.fetch('one', { recordsMax: 1 })).toEqual(['b/1']);
+    await world.acknowledge('one', 0, 1, 'accept');
+    await world.advance(3 * reviewIntervalMs, 1000);
+    expect(await world.fetch('two', newcomer)).toContain('c/1');
+  });
+
+  test('abandoned waits are limited, and a fetch beyond the limit polls instead', async () => {
+    const world = await worldWith([], {}, 1, { host: { ...roomy, waitsCostMax: 20 } });
+    const outcomes: unknown[] = [];
+    const wait = (memberId: string) => {
+      const request = { groupId, memberId, partitions: [{ topicId: world.leader.topicId, partition: 0 }], waitMs: 2 ** 52 };
+      world.leader.host.send({ operation: 'wait', request }, (each) => outcomes.push(each.ok ? each.value : each.error.error));
+    };
+    for (const memberId of 'abc') wait(memberId);
+    await world.advance(31_000, 1000);
+    for (const memberId of 'de') wait(memberId);
+    expect(outcomes).toEqual(['overloaded', false, false]);
+    const polling = world.startFetch('one');
+    await world.settle();
+    append(world, 'a');
+    await world.advance(200, 10);
+    expect(deliveriesIn(polling.value ?? [])).toEqual(['a/1']);
+  });
+
+  test('a full coordinator rejects a state that grows, and the leader returns to the stored one', async () => {
+    const world = await worldWith(['a'.repeat(400)], {}, 1, { coordinator: { sizeMax: 2000 } });
+    await world.fetch('one', { recordsMax: 400 });
+    let [at, outcome]: [number, string | undefined] = [-1, 'ok'];
+    while (outcome === 'ok' && at < 399) {
+      at += 2;
+      outcome = await world.acknowledge('one', at, at, 'accept');
+    }
+    expect(outcome).toBe('limit-exceeded');
+    await world.advance(300, 20);
+    expect(await world.fetch('one', { recordsMax: 400 })).toHaveLength(400 - (at - 1) / 2);
+    expect(await world.acknowledge('one', 0, 0, 'accept')).toBe('ok');
+  });
+});

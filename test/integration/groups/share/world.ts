@@ -1,8 +1,9 @@
+import type { CoordinatorSettings } from '../../../../ts/coordinator/settings.js';
 import { Deadlines } from '../../../../ts/gateway/deadlines.js';
 import { Routing } from '../../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../../ts/gateway/shard-calls.js';
 import type { StateStore } from '../../../../ts/gateway/share/durable-state.js';
-import { SharePartitions } from '../../../../ts/gateway/share/share-partitions.js';
+import { type HostLimits, SharePartitions } from '../../../../ts/gateway/share/share-partitions.js';
 import { Shares } from '../../../../ts/gateway/share/shares.js';
 import { Tails } from '../../../../ts/gateway/tails.js';
 import { defaultGroupConfig, type GroupConfig } from '../../../../ts/model/group-config.js';
@@ -37,7 +38,7 @@ export class Leader {
   readonly shares: Shares;
   readonly topicId: TopicId;
 
-  constructor(world: World, leaderEpoch: number) {
+  constructor(world: World, leaderEpoch: number, limits?: HostLimits) {
     const { clock } = world.coordinator;
     this.topicId = this.cluster.add('t', world.partitionsCount).topicId;
     for (let partition = 0; partition < world.partitionsCount; partition++) {
@@ -58,6 +59,7 @@ export class Leader {
       copy: (target, at, source) => target.set(source, at),
       count: () => undefined,
       configOf: () => world.config,
+      ...(limits && { limits }),
     });
     this.shares = new Shares({ leaders, deadlines, hosts: [this.host] }, false);
   }
@@ -68,8 +70,13 @@ export interface Later<T> {
   value?: T;
 }
 
+export interface Limits {
+  readonly host?: HostLimits;
+  readonly coordinator?: Partial<CoordinatorSettings>;
+}
+
 export class World {
-  readonly coordinator = new Harness();
+  readonly coordinator: Harness;
   readonly partitionsCount: number;
   config: GroupConfig;
   /** All leaders that there have been. Former ones keep running, as if they were cut off. */
@@ -90,16 +97,17 @@ export class World {
     },
   };
 
-  private constructor(config: Partial<GroupConfig>, partitionsCount: number) {
+  private constructor(config: Partial<GroupConfig>, partitionsCount: number, limits: Limits) {
+    this.coordinator = new Harness(limits.coordinator);
     this.config = { ...defaultGroupConfig, shareAutoOffsetReset: { kind: 'earliest' }, ...config };
     this.partitionsCount = partitionsCount;
-    this.leaders.push(new Leader(this, 1));
+    this.leaders.push(new Leader(this, 1, limits.host));
     this.coordinator.cluster.setTopic('t', partitionsCount, this.leader.topicId);
   }
 
   /** The share group exists, and has no members. */
-  static async start(config: Partial<GroupConfig> = {}, partitionsCount = 1): Promise<World> {
-    const world = new World(config, partitionsCount);
+  static async start(config: Partial<GroupConfig> = {}, partitionsCount = 1, limits: Limits = {}): Promise<World> {
+    const world = new World(config, partitionsCount, limits);
     await world.settle();
     await world.ask('alterShareOffsets', { groupId, offsets: [] });
     return world;

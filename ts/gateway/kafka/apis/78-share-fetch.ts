@@ -7,7 +7,6 @@ import {
   type Acknowledged,
   acknowledge,
   byTopic,
-  invalidMember,
   invalidRequest,
   memberOf,
   partitionsIn,
@@ -24,17 +23,19 @@ export const shareFetchHandler = apiHandler(shareFetch, (context, request, respo
   const start = (): (() => void) | undefined => {
     const { shareSessionEpoch: epoch, forgottenTopicsData } = request;
     const member = memberOf(request);
-    if (member === undefined) return void respond(invalidMember);
+    if (!member.ok) return void respond(invalidRequest(member.error));
     const added = partitionsIn(request);
     if (epoch === shareSessionEpochs.open && added.some(({ batches }) => batches.length > 0))
       return void respond(invalidRequest('A request that opens a share session cannot acknowledge records.'));
     const forgotten = forgottenTopicsData.flatMap(({ topicId, partitions }) =>
       partitions.map((partition) => ({ topicId, partition })),
     );
-    const session = context.shareSessions.resolve(member, epoch, { added, forgotten });
+    const session = context.shareSessions.resolve(member.value, epoch, { added, forgotten });
     if (!session.ok) return void respond(sessionError(session.error));
     return acknowledgeAndFetch(context, session.value, request, (acknowledged, fetched) => {
-      const acquisitionLockTimeoutMs = context.operations.routing.view.groupConfigOf(member.groupId).shareRecordLockDurationMs;
+      const acquisitionLockTimeoutMs = context.operations.routing.view.groupConfigOf(
+        member.value.groupId,
+      ).shareRecordLockDurationMs;
       respond({ errorCode: 0, acquisitionLockTimeoutMs, ...byTopic(context, partitionResponses(acknowledged, fetched)) });
     });
   };

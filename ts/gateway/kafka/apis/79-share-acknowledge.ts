@@ -1,16 +1,18 @@
 import { shareAcknowledge } from '../../../wire/kafka/schema/79-share-acknowledge.js';
 import { shareSessionEpochs } from '../share-sessions.js';
 import { apiHandler } from './handler.js';
-import { acknowledge, byTopic, invalidMember, memberOf, sessionError, shareErrorOf } from './share-requests.js';
+import { acknowledge, byTopic, invalidRequest, memberOf, sessionError, shareErrorOf } from './share-requests.js';
 
 export const shareAcknowledgeHandler = apiHandler(shareAcknowledge, (context, request, respond) => {
   const start = () => {
     const member = memberOf(request);
-    if (member === undefined) return respond(invalidMember);
-    const session = context.shareSessions.resolve(member, request.shareSessionEpoch);
+    if (!member.ok) return respond(invalidRequest(member.error));
+    const session = context.shareSessions.resolve(member.value, request.shareSessionEpoch);
     if (!session.ok) return respond(sessionError(session.error));
-    acknowledge(context, member, request, (outcomes) => {
-      const acquisitionLockTimeoutMs = context.operations.routing.view.groupConfigOf(member.groupId).shareRecordLockDurationMs;
+    acknowledge(context, member.value, request, (outcomes) => {
+      const acquisitionLockTimeoutMs = context.operations.routing.view.groupConfigOf(
+        member.value.groupId,
+      ).shareRecordLockDurationMs;
       const partitions = outcomes.map((each) => [each, shareErrorOf(each.failure)] as const);
       const finish = () => respond({ errorCode: 0, acquisitionLockTimeoutMs, ...byTopic(context, partitions) });
       if (request.shareSessionEpoch === shareSessionEpochs.close) session.value.end(finish);

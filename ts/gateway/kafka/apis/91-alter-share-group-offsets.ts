@@ -1,4 +1,4 @@
-import { isOffset } from '../../../model/offset.js';
+import { isOffset, offsetMax } from '../../../model/offset.js';
 import type { ShareOffset } from '../../../model/share-requests.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { alterShareGroupOffsets } from '../../../wire/kafka/schema/91-alter-share-group-offsets.js';
@@ -15,7 +15,8 @@ export const alterShareGroupOffsetsHandler = apiHandler(
       const add = (partition: number, startOffset: number): Outcome => {
         if (topic?.partitions[partition] === undefined)
           return outcomeOf({ error: topic === undefined ? 'unknown-topic' : 'unknown-partition' });
-        if (!isOffset(startOffset))
+        // The decoder clamps larger values to `offsetMax`.
+        if (!isOffset(startOffset) || startOffset === offsetMax)
           return outcomeOf({ error: 'invalid-request', message: `the start offset ${startOffset} is invalid` });
         offsets.push({ topic: topicName, topicId: topic.topicId, partition, startOffset });
         return succeeded;

@@ -14,6 +14,7 @@ import {
 } from '../../../model/share-records.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { acknowledgedTopics } from '../../../wire/kafka/schema/78-share-fetch.js';
+import { memberProblem } from '../../share/checks.js';
 import { consumerCodeOf, messageOf, type RequestContext } from './handler.js';
 import { LeaderHints } from './leadership.js';
 import { type Outcome, succeeded } from './outcome.js';
@@ -31,12 +32,8 @@ export interface Acknowledged extends SharedPartition {
   readonly failure: Failure | undefined;
 }
 
-/** The longest IDs that a coordinator accepts. */
-const idLengthMax = 8_000;
 const noLeader = { leaderId: -1, leaderEpoch: -1 };
 const noPartitions = { responses: [], nodeEndpoints: [] } as const;
-
-export const invalidMember = invalidRequest(`The group ID and the member ID must have 1 to ${idLengthMax} characters.`);
 
 export function invalidRequest(errorMessage: string) {
   return { errorCode: kafkaErrors.INVALID_REQUEST.code, errorMessage, ...noPartitions };
@@ -46,15 +43,24 @@ export function sessionError(errorCode: number) {
   return { errorCode, ...noPartitions };
 }
 
-export function memberOf({ groupId, memberId }: ShareRequest): ShareMember | undefined {
-  const isId = (id: string | null): id is string => id !== null && id !== '' && id.length <= idLengthMax;
-  return isId(groupId) && isId(memberId) ? { groupId, memberId } : undefined;
+export function memberOf({ groupId, memberId }: ShareRequest): Result<ShareMember, string> {
+  const member = { groupId: groupId ?? '', memberId: memberId ?? '' };
+  const problem = memberProblem(member);
+  return problem === undefined ? ok(member) : failed(problem);
 }
 
+/** Joins the entries of a partition that is listed twice, because the response has one outcome for it. */
 export function partitionsIn({ topics }: ShareRequest) {
-  return topics.flatMap(({ topicId, partitions }) =>
-    partitions.map(({ partitionIndex: partition, acknowledgementBatches: batches }) => ({ topicId, partition, batches })),
-  );
+  const all = new Map<string, SharedPartition & { readonly batches: Batch[] }>();
+  for (const { topicId, partitions } of topics) {
+    for (const { partitionIndex: partition, acknowledgementBatches } of partitions) {
+      const key = partitionKeyOf({ topicId, partition });
+      const entry = all.get(key) ?? { topicId, partition, batches: [] };
+      for (const batch of acknowledgementBatches) entry.batches.push(batch);
+      all.set(key, entry);
+    }
+  }
+  return [...all.values()];
 }
 
 /** Applies a request's acknowledgements, and returns the outcome of each partition that has any. */

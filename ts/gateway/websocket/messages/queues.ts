@@ -1,14 +1,23 @@
 import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
 import type { Offset } from '../../../model/offset.js';
-import { acknowledgeTypes, type PartitionAcknowledgements, shareLimits } from '../../../model/share-records.js';
+import { acknowledgeTypes, type PartitionAcknowledgements, type ShareMember, shareLimits } from '../../../model/share-records.js';
+import { memberProblem } from '../../share/checks.js';
 import { wireError } from './failure.js';
 import { clientHostOf } from './group-members.js';
-import type { MessageHandler } from './handler.js';
+import type { MessageContext, MessageHandler } from './handler.js';
 import { startOf } from './starts.js';
 
 const rangesMax = 1_000;
 
+/** Fails the request if the IDs are invalid, and returns whether it has. */
+function rejectsMember(context: MessageContext, requestId: number, member: ShareMember): boolean {
+  const message = memberProblem(member);
+  if (message !== undefined) context.fail(requestId, { error: 'invalid-request', message });
+  return message !== undefined;
+}
+
 export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, { groupId, memberId, topics, start: wireStart }) => {
+  if (rejectsMember(context, requestId, { groupId, memberId })) return;
   const start = startOf(wireStart);
   if (!start.ok) return context.fail(requestId, start.error);
   if (topics.length === 0) return context.fail(requestId, { error: 'invalid-request', message: 'a member needs topics' });
@@ -17,7 +26,7 @@ export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, { gro
   const join = {
     groupId,
     memberId,
-    topics,
+    topics: [...new Set(topics)],
     start: start.value,
     clientId: context.client ?? '',
     clientHost: clientHostOf(context),
@@ -50,6 +59,7 @@ export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberI
 };
 
 export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, { groupId, memberId, ranges }) => {
+  if (rejectsMember(context, requestId, { groupId, memberId })) return;
   if (ranges.length > rangesMax)
     return context.fail(requestId, { error: 'limit-exceeded', message: `a request may contain at most ${rangesMax} ranges` });
   const partitions: PartitionAcknowledgements[] = [];
@@ -71,6 +81,7 @@ export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, {
 };
 
 export const leaveQueue: MessageHandler<'leaveQueue'> = (context, requestId, { groupId, memberId }) => {
+  if (rejectsMember(context, requestId, { groupId, memberId })) return;
   void context.queues
     .leave({ groupId, memberId })
     .then((failure) =>
