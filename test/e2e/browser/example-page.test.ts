@@ -11,7 +11,7 @@ import { killAll, startNode } from '../../support/node-process.mjs';
 import { smallInternalTopics } from '../../support/transactions.js';
 import { launch } from './chromium.js';
 
-// Tests examples/page, served by a web server other than the node.
+// Tests examples/page, served by a web server other than the node, and the SDK inside such a page.
 
 const pageAt = (url = '') =>
   new URL(`../../../examples/page/${url.startsWith('/dashboard') ? 'dashboard' : 'index'}.html`, import.meta.url);
@@ -97,5 +97,34 @@ test('the dashboard shows the latest committed value of each key, live and acros
   await page.reload();
   await status('live');
   await expectRows('apples\t2');
+  await client.close();
+});
+
+test('two tabs work on a queue, and the job of a closed tab goes to the other before its lock expires', async () => {
+  const node = await startNode(join(data, 'd'), ['--origins', origin, '--group-share-record-lock-duration-ms', '600000', ...smallInternalTopics]);
+  const client = await connect(node.gateway);
+  await client.admin.createTopic('jobs', { partitions: 1 });
+  const producer = client.producer({ compression: 'gzip' });
+  await Promise.all([...'abc'].map((value) => producer.send({ topic: 'jobs', value })));
+  const openWorker = async () => {
+    const page = await (await browser.newContext()).newPage();
+    await page.goto(`${origin}/?gateway=${node.gateway}`);
+    await page.evaluate(`(async () => {
+      const { connect, text } = await import('${node.url}/sdk.js');
+      const options = { group: 'tabs', topics: ['jobs'], from: 'beginning', valueDeserializer: text.deserialize };
+      const jobs = (await connect('${node.gateway}')).queue(options)[Symbol.asyncIterator]();
+      window.take = async (method) => {
+        const { value: job } = await jobs.next();
+        await job[method]();
+        return job.value + '/' + job.deliveryCount;
+      };
+    })()`);
+    return { page, take: (method: string) => page.evaluate(`take('${method}')`) };
+  };
+  const [ann, ben] = await Promise.all([openWorker(), openWorker()]);
+  expect([await ann.take('renew'), await ben.take('release'), await ben.take('reject'), await ben.take('acknowledge')]).toEqual(['a/1', 'b/1', 'b/2', 'c/1']);
+  await ann.page.close();
+  expect(await ben.take('acknowledge')).toBe('a/2');
+  expect((await client.admin.describeGroup('tabs')).partitions).toMatchObject([{ offset: 3, lag: 0 }]);
   await client.close();
 });

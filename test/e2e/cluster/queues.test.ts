@@ -1,8 +1,15 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, type QueueOptions, type QueueRecord, text } from '../../../ts/sdk/node/index.js';
 import { commandsAt } from '../../support/cli/command.js';
-import { ProcessCluster } from '../../support/cluster-process.mjs';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
+import { errorNameOf } from '../../../ts/wire/proto/enums.js';
+import type { AcknowledgedRange, ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
+import type { Draft } from '../../../ts/wire/proto/messages.js';
+import type { ProcessCluster } from '../../support/cluster-process.mjs';
+import { CompactedPartition, eagerCleaner, eagerCompaction, updates } from '../../support/compacted-topic.js';
+import { openClient, outcomeOf } from '../../support/groups/websocket-member.js';
+import { KafkaCluster } from '../../support/kafka/cluster.js';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { smallInternalTopics } from '../../support/transactions.js';
 
@@ -10,6 +17,7 @@ import { smallInternalTopics } from '../../support/transactions.js';
 
 removeDirectoriesAfterwards();
 
+let kafka: KafkaCluster;
 let cluster: ProcessCluster;
 let client: Client;
 const clients: Client[] = [];
@@ -24,9 +32,8 @@ async function connectTo(...nodeIds: number[]): Promise<Client> {
 }
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start(await newDirectory(), {
-    options: [...smallInternalTopics, '--group-share-record-lock-duration-ms', '3000'],
-  });
+  kafka = await KafkaCluster.start([...smallInternalTopics, ...eagerCleaner, '--group-share-min-record-lock-duration-ms', '100']);
+  cluster = kafka.processes;
   client = await connectTo(1);
 }, 60_000);
 
@@ -50,6 +57,24 @@ function queueOf(member: Client, name: string, options: Partial<QueueOptions<Uin
 
 async function next(queue: AsyncIterable<Job>): Promise<Job> {
   return (await queue[Symbol.asyncIterator]().next()).value ?? expect.unreachable();
+}
+
+async function configure(resourceName: string, name: string, value: string): Promise<void> {
+  const resources = [{ resourceType: 32, resourceName, configs: [{ name, configOperation: 0, value }] }];
+  const { responses } = await kafka.request(1, incrementalAlterConfigs, { resources, validateOnly: false });
+  expect(responses).toMatchObject([{ errorCode: 0 }]);
+  await kafka.untilMetadataApplied();
+}
+
+/** Processes records until the group has no lag, and returns their values. */
+async function drain(name: string, prefetch: number): Promise<readonly unknown[]> {
+  const seen: unknown[] = [];
+  const queue = queueOf(client, name, { prefetch, onError: (error) => seen.push(error) });
+  const running = queue.run({ eachMessage: ({ value }) => seen.push(value) });
+  await queue.ready();
+  await expect.poll(() => lagsOf(name), patience).toEqual([0]);
+  await Promise.all([queue.close(), running]);
+  return seen;
 }
 
 async function lagsOf(groupId: string) {
@@ -120,6 +145,115 @@ test("a closed connection releases its member's records, which can then no longe
   await expect(job.acknowledge()).rejects.toMatchObject({ code: 'invalid-record-state' });
 });
 
+test('a record whose lock expires goes to another member, and its first member can neither settle it nor use its prefetched ones', async () => {
+  await Promise.all([fill('expired', ['a', 'b']), configure('expired', 'share.record.lock.duration.ms', '200')]);
+  const errors: unknown[] = [];
+  const slow = queueOf(client, 'expired', { prefetch: 2, onError: (error) => errors.push(error) });
+  const late = await next(slow);
+  await configure('expired', 'share.record.lock.duration.ms', '60000');
+  const other = queueOf(await connectTo(2), 'expired');
+  const jobs = [await next(other), await next(other)];
+  expect(jobs).toMatchObject(['a', 'b'].map((value) => ({ value, deliveryCount: 2 })));
+  await expect(late.renew()).rejects.toMatchObject({ code: 'invalid-record-state' });
+  await expect(late.acknowledge()).rejects.toMatchObject({ code: 'invalid-record-state' });
+  await Promise.all(jobs.map((job) => job.acknowledge()));
+  await fill('expired', ['c']);
+  expect([await next(slow), errors.length]).toMatchObject([{ value: 'c' }, 2]);
+  await Promise.all([slow.close(), other.close()]);
+});
+
+test('a queue gets the records that compaction has left, and the gaps between them leave no lag', async () => {
+  await client.admin.createTopic('compacted', { partitions: 1, configs: eagerCompaction });
+  const partition = new CompactedPartition('compacted');
+  await partition.write(client, updates(60, 25), { compression: 'gzip', maxBatchSize: 1024 });
+  await partition.untilCompacted(client);
+  const offsets = partition.latest.map(({ offset }) => offset);
+  expect(offsets.length).toBeLessThan(partition.end - (offsets[0] ?? 0));
+  expect(await drain('compacted', 3)).toEqual(partition.latest.map(({ value }) => value));
+});
+
+test('a read_committed group skips aborted transactions, and by default a group gets them without their markers', async () => {
+  await fill('aborted', []);
+  const producer = client.producer({ transactionalId: 'aborted' });
+  for (const value of ['x', 'a', 'y']) {
+    const ended = producer.transaction(async (tx) => {
+      await tx.send({ topic: 'aborted', value });
+      if (value !== 'a') throw new Error('abort');
+    });
+    await (value === 'a' ? ended : expect(ended).rejects.toThrow('abort'));
+  }
+  await expect.poll(async () => (await client.admin.describeTopic('aborted')).usage[0]?.highWatermark, patience).toBe(6);
+  expect(await drain('aborted', 1)).toEqual(['x', 'a', 'y']);
+  await client.admin.deleteGroup('aborted');
+  await configure('aborted', 'share.isolation.level', 'read_committed');
+  expect(await drain('aborted', 1)).toEqual(['a']);
+});
+
+test('an operator lists a queue, and resets and deletes it once it has no members', async () => {
+  await fill('admin', ['a', 'b', 'c']);
+  const { admin } = await connectTo(2);
+  const queue = queueOf(client, 'admin');
+  await next(queue);
+  await (await next(queue)).acknowledge();
+  expect(await admin.listGroups()).toContainEqual({ groupId: 'admin', type: 'share', state: 'Stable' });
+  expect((await admin.describeGroup('admin')).partitions).toMatchObject([{ offset: 0, highWatermark: 3, lag: 2 }]);
+  for (const change of [() => admin.resetGroupOffsets('admin', { to: 'latest' }), () => admin.deleteGroup('admin')])
+    await expect(change()).rejects.toMatchObject({ code: 'non-empty-group' });
+  await queue.close();
+  await admin.resetGroupOffsets('admin', { to: { offset: 1 } });
+  expect(await drain('admin', 1)).toEqual(['b', 'c']);
+  await admin.deleteGroup('admin');
+  await expect(admin.describeGroup('admin')).rejects.toMatchObject({ code: 'group-id-not-found' });
+  expect(await drain('admin', 1)).toEqual(['a', 'b', 'c']);
+});
+
+test('invalid requests through any node get an error, and change nothing', async () => {
+  await fill('hostile', ['a', 'b']);
+  const sockets = await Promise.all(cluster.gateways.map(openClient));
+  const owner = sockets[0] ?? expect.unreachable();
+  const member = { groupId: 'hostile', memberId: 'm' };
+  const join = { ...member, topics: ['hostile', 'hostile'], start: { beginning: {} } };
+  const [uint32Max, offsetMax] = [2 ** 32 - 1, Number.MAX_SAFE_INTEGER];
+  expect(outcomeOf(await owner.request({ joinQueue: join }))).toBe('joinQueue');
+  const acquired = await owner.request({ acquire: { memberId: 'm', maxRecords: uint32Max, maxWaitMs: uint32Max } });
+  const { topicId, ranges } = (acquired.body === 'acquire' && acquired.acquire.partitions[0]) || expect.unreachable();
+  expect(ranges).toMatchObject([{ first: 0, last: 1 }]);
+  const range = { topicId, partition: 0, first: 0, last: 1, type: 1 };
+  const accept = (...all: Draft<AcknowledgedRange>[]) => ({ acknowledge: { ...member, ranges: all.map((each) => ({ ...range, ...each })) } });
+  const huge = 'x'.repeat(3 << 20);
+  const ids = [{ groupId: '' }, { groupId: huge }, { groupId: '\ud800' }, { memberId: '' }, { memberId: huge }];
+  const cases: (readonly [Draft<ClientMessage>, string])[] = [
+    ...ids.flatMap((id) => [
+      [{ joinQueue: { ...join, memberId: 'new', ...id } }, 'invalid-request'] as const,
+      [{ acknowledge: { ...member, ranges: [range], ...id } }, 'invalid-request'] as const,
+      [{ leaveQueue: { ...member, ...id } }, 'invalid-request'] as const,
+    ]),
+    [{ joinQueue: { ...join, memberId: 'new', topics: [] } }, 'invalid-request'],
+    [{ joinQueue: { ...join, memberId: 'new', topics: ['t'.repeat(250)] } }, 'invalid-request'],
+    [{ joinQueue: { ...join, memberId: 'new', topics: [huge] } }, 'limit-exceeded'],
+    [{ joinQueue: { ...join, memberId: 'new', start: { offset: 1 } } }, 'invalid-request'],
+    [{ acquire: { memberId: 'unknown' } }, 'unknown-member-id'],
+    [accept({ type: uint32Max }), 'invalid-request'],
+    [accept({ topicId: new Uint8Array(15) }), 'invalid-request'],
+    [accept({ topicId: new Uint8Array(16) }), 'stale-topic-id'],
+    [accept({ partition: uint32Max }), 'unknown-partition'],
+    [accept({ first: 2 }), 'invalid-request'],
+    [accept({ last: offsetMax }), 'invalid-record-state'],
+    [accept(...Array(1001).fill({})), 'limit-exceeded'],
+  ];
+  const send = async (socket: typeof owner, request: Draft<ClientMessage>) => {
+    const response = await socket.request(request);
+    if (response.body !== 'acknowledge') return outcomeOf(response);
+    return response.acknowledge.results.map(({ error }) => (error ? errorNameOf(error.code) : 'ok')).join();
+  };
+  for (const socket of sockets)
+    expect(await Promise.all(cases.map(([request]) => send(socket, request)))).toEqual(cases.map(([, error]) => error));
+  expect(await send(owner, { joinQueue: join })).toBe('invalid-request');
+  expect(await client.admin.describeGroup('hostile')).toMatchObject({ members: [{ memberId: 'm' }], partitions: [{ lag: 2 }] });
+  expect(await send(owner, accept({ last: 0 }, {}, { last: 0 }, { first: 1 }))).toBe('ok,invalid-record-state,invalid-record-state,ok');
+  for (const socket of sockets) socket.close();
+});
+
 test('a queue cannot use the id of a consumer group', async () => {
   await fill('taken', []);
   await client.admin.resetGroupOffsets('taken', { to: 'earliest', topics: [{ topic: 'taken' }] });
@@ -157,7 +291,7 @@ test('the group commands show a group, refuse to change it while it is active, a
 });
 
 test("when a member's node is killed, every record is processed, and none again after its acknowledgement", async () => {
-  await fill('killed', numbers(60), 3);
+  await Promise.all([fill('killed', numbers(60), 3), configure('killed', 'share.record.lock.duration.ms', '1500')]);
   const queue = queueOf(await connectTo(3, 2), 'killed');
   const [acknowledged, processed, repeated] = [new Set<unknown>(), new Set<unknown>(), [] as unknown[]];
   const running = queue.run({

@@ -213,6 +213,18 @@ test('a second copy of the group example continues where the first stopped', asy
   await client.close();
 });
 
+test('the queue example retries the order that fails, and a second copy repeats nothing', async () => {
+  const client = await connect(node.gateway);
+  await placeOrders(client, 2);
+  await runUntil('queue.mjs', /(labelled.*\n){2}/, 'SIGINT');
+  await client.producer().send({ topic: 'shop-orders', value: '{"number":2}' });
+  const { child, ended, waitForOutput } = start(process.execPath, 'queue.mjs');
+  await waitForOutput(/labelled order 2/);
+  child.kill('SIGINT');
+  expect(await ended).toEqual({ status: 0, output: 'Error: the printer jammed on order 2\nlabelled order 2, attempt 2\n' });
+  await client.close();
+});
+
 test('the typed example prints its reading', async () => {
   // Strips the types, as Node 22.18 does. They are checked with the rest of the repository.
   const { code } = transformSync(readFileSync(join(folder, 'typed.ts'), 'utf8'), { loader: 'ts', format: 'esm' });

@@ -1,0 +1,29 @@
+// Prints a shipping label for each order, as one worker of a queue. Start it several times: each order goes to one copy.
+//
+// Usage: node queue.mjs. Stop a copy with Ctrl-C or kill -9, and the others get the orders that it had not finished.
+import { setTimeout } from 'node:timers/promises';
+import { connect, json } from '@millrace/client';
+
+const client = await connect(process.env['GATEWAY'] ?? '127.0.0.1:9080');
+await client.admin.ensureTopic('shop-orders');
+
+const orders = client.queue({
+  group: 'labels',
+  topics: ['shop-orders'],
+  from: 'beginning', // only for a partition that the group has never read
+  valueDeserializer: /** @type {typeof json.deserialize<{ number: number }>} */ (json.deserialize),
+  onError: (error) => console.log(String(error)),
+});
+// Closing finishes the orders in progress, and gives the rest back.
+process.once('SIGINT', () => orders.close());
+
+await orders.run({
+  concurrency: 4,
+  // Returning acknowledges the order. Throwing releases it for another attempt, five in all by default.
+  async eachMessage({ value, deliveryCount }) {
+    await setTimeout(10); // the work
+    if (value.number % 5 === 2 && deliveryCount === 1) throw new Error(`the printer jammed on order ${value.number}`);
+    console.log(`labelled order ${value.number}, attempt ${deliveryCount}`);
+  },
+});
+await client.close();

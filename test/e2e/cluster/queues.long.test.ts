@@ -1,0 +1,98 @@
+import { setTimeout } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type Client, connect, text } from '../../../ts/sdk/node/index.js';
+import { ProcessCluster } from '../../support/cluster-process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { metricsOf } from '../../support/metrics.js';
+import { killAll } from '../../support/node-process.mjs';
+import { smallInternalTopics } from '../../support/transactions.js';
+
+removeDirectoriesAfterwards();
+
+let cluster: ProcessCluster;
+let client: Client;
+const clients: Client[] = [];
+const patience = { timeout: 60_000, interval: 20 };
+
+async function connectTo(gateways: readonly string[]): Promise<Client> {
+  const connected = await connect(gateways, { reconnect: { maxMs: 200 } });
+  clients.push(connected);
+  return connected;
+}
+
+beforeAll(async () => {
+  const queues = ['--group-share-record-lock-duration-ms', '4000', '--group-share-delivery-count-limit', '10'];
+  cluster = await ProcessCluster.start(await newDirectory(), { options: [...smallInternalTopics, ...queues] });
+  client = await connectTo(cluster.gateways);
+}, 60_000);
+
+afterAll(async () => {
+  await Promise.all(clients.map((each) => each.destroy()));
+  killAll();
+});
+
+const queueOf = (member: Client, name: string) =>
+  member.queue({ group: name, topics: [name], from: 'beginning', prefetch: 3, valueDeserializer: text.deserialize });
+
+test('/metrics reports the unfinished records of a queue as its lag', async () => {
+  await client.admin.createTopic('lagging', { partitions: 1 });
+  const producer = client.producer();
+  await Promise.all([...'abcde'].map((value) => producer.send({ topic: 'lagging', value })));
+  const queue = queueOf(client, 'lagging');
+  for await (const job of queue) {
+    if (job.value !== 'a') await job.acknowledge();
+    if (job.value === 'c') break;
+  }
+  await queue.close();
+  const { coordinatorId } = await client.admin.describeGroup('lagging');
+  const series = 'millrace_group_lag_records{group="lagging",topic="lagging"}';
+  await expect.poll(async () => (await metricsOf(cluster.node(coordinatorId).url)).get(series), patience).toBe(3);
+}, 90_000);
+
+test.for(['SIGTERM', 'SIGKILL'] as const)(
+  'while each node gets %s in turn, every record is processed, and none after its acknowledgement has succeeded',
+  { timeout: 200_000 },
+  async (signal) => {
+    await client.admin.createTopic(signal, { partitions: 2 });
+    const [processed, acknowledged, violations] = [new Set<unknown>(), new Set<unknown>(), [] as string[]];
+    const { gateways } = cluster;
+    const members = await Promise.all(gateways.map((_, at) => connectTo([...gateways.slice(at), ...gateways.slice(0, at)])));
+    const queues = members.map((member) => queueOf(member, signal));
+    const runs = queues.map((queue) =>
+      queue.run({
+        concurrency: 4,
+        eachMessage: async (job) => {
+          if (acknowledged.has(job.value)) violations.push(`${job.value} was delivered after it had been acknowledged`);
+          await setTimeout(5);
+          if (job.value?.endsWith('0') && job.deliveryCount === 1) return job.release();
+          processed.add(job.value);
+          await job.acknowledge();
+          if (acknowledged.has(job.value)) violations.push(`${job.value} was acknowledged twice`);
+          acknowledged.add(job.value);
+        },
+      }),
+    );
+    const producer = client.producer();
+    let writtenCount = 0;
+    /** Writes more records, and returns while the members are in the middle of them. */
+    const progress = async () => {
+      const before = acknowledged.size;
+      const send = () => producer.send({ topic: signal, partition: writtenCount % 2, value: String(writtenCount++) });
+      await Promise.all(Array.from({ length: 300 }, send));
+      await expect.poll(() => acknowledged.size, patience).toBeGreaterThan(before + 50);
+    };
+    const inSyncCounts = async (topic: string) =>
+      new Set((await client.admin.describeTopic(topic)).partitions.map(({ inSyncReplicas }) => inSyncReplicas.length));
+    for (const nodeId of cluster.nodeIds) {
+      await progress();
+      await cluster.node(nodeId).kill(signal);
+      await progress();
+      await cluster.start(nodeId);
+      for (const topic of [signal, '__consumer_offsets']) await expect.poll(() => inSyncCounts(topic), patience).toEqual(new Set([3]));
+    }
+    const lags = async () => (await client.admin.describeGroup(signal)).partitions.map(({ lag }) => lag);
+    await expect.poll(lags, patience).toEqual([0, 0]);
+    await Promise.all([...queues.map((queue) => queue.close()), ...runs]);
+    expect([processed.size, violations]).toEqual([writtenCount, []]);
+  },
+);
