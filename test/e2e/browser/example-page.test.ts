@@ -101,7 +101,13 @@ test('the dashboard shows the latest committed value of each key, live and acros
 });
 
 test('two tabs work on a queue, and the job of a closed tab goes to the other before its lock expires', async () => {
-  const node = await startNode(join(data, 'd'), ['--origins', origin, '--group-share-record-lock-duration-ms', '600000', ...smallInternalTopics]);
+  const node = await startNode(join(data, 'd'), [
+    '--origins',
+    origin,
+    '--group-share-record-lock-duration-ms',
+    '600000',
+    ...smallInternalTopics,
+  ]);
   const client = await connect(node.gateway);
   await client.admin.createTopic('jobs', { partitions: 1 });
   const producer = client.producer({ compression: 'gzip' });
@@ -122,7 +128,12 @@ test('two tabs work on a queue, and the job of a closed tab goes to the other be
     return { page, take: (method: string) => page.evaluate(`take('${method}')`) };
   };
   const [ann, ben] = await Promise.all([openWorker(), openWorker()]);
-  expect([await ann.take('renew'), await ben.take('release'), await ben.take('reject'), await ben.take('acknowledge')]).toEqual(['a/1', 'b/1', 'b/2', 'c/1']);
+  expect([await ann.take('renew'), await ben.take('release'), await ben.take('reject'), await ben.take('acknowledge')]).toEqual([
+    'a/1',
+    'b/1',
+    'b/2',
+    'c/1',
+  ]);
   await ann.page.close();
   expect(await ben.take('acknowledge')).toBe('a/2');
   expect((await client.admin.describeGroup('tabs')).partitions).toMatchObject([{ offset: 3, lag: 0 }]);

@@ -88,7 +88,8 @@ test.for(['SIGTERM', 'SIGKILL'] as const)(
       await cluster.node(nodeId).kill(signal);
       await progress();
       await cluster.start(nodeId);
-      for (const topic of [signal, '__consumer_offsets']) await expect.poll(() => inSyncCounts(topic), patience).toEqual(new Set([3]));
+      for (const topic of [signal, '__consumer_offsets'])
+        await expect.poll(() => inSyncCounts(topic), patience).toEqual(new Set([3]));
     }
     const lags = async () => (await client.admin.describeGroup(signal)).partitions.map(({ lag }) => lag);
     await expect.poll(lags, patience).toEqual([0, 0]);

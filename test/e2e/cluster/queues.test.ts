@@ -1,15 +1,15 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, type QueueOptions, type QueueRecord, text } from '../../../ts/sdk/node/index.js';
-import { commandsAt } from '../../support/cli/command.js';
 import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
 import { errorNameOf } from '../../../ts/wire/proto/enums.js';
 import type { AcknowledgedRange, ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
 import type { Draft } from '../../../ts/wire/proto/messages.js';
+import { commandsAt } from '../../support/cli/command.js';
 import type { ProcessCluster } from '../../support/cluster-process.mjs';
 import { CompactedPartition, eagerCleaner, eagerCompaction, updates } from '../../support/compacted-topic.js';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { openClient, outcomeOf } from '../../support/groups/websocket-member.js';
 import { KafkaCluster } from '../../support/kafka/cluster.js';
-import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { smallInternalTopics } from '../../support/transactions.js';
 
@@ -219,7 +219,9 @@ test('invalid requests through any node get an error, and change nothing', async
   const { topicId, ranges } = (acquired.body === 'acquire' && acquired.acquire.partitions[0]) || expect.unreachable();
   expect(ranges).toMatchObject([{ first: 0, last: 1 }]);
   const range = { topicId, partition: 0, first: 0, last: 1, type: 1 };
-  const accept = (...all: Draft<AcknowledgedRange>[]) => ({ acknowledge: { ...member, ranges: all.map((each) => ({ ...range, ...each })) } });
+  const accept = (...all: Draft<AcknowledgedRange>[]) => ({
+    acknowledge: { ...member, ranges: all.map((each) => ({ ...range, ...each })) },
+  });
   const huge = 'x'.repeat(3 << 20);
   const ids = [{ groupId: '' }, { groupId: huge }, { groupId: '\ud800' }, { memberId: '' }, { memberId: huge }];
   const cases: (readonly [Draft<ClientMessage>, string])[] = [
@@ -250,7 +252,9 @@ test('invalid requests through any node get an error, and change nothing', async
     expect(await Promise.all(cases.map(([request]) => send(socket, request)))).toEqual(cases.map(([, error]) => error));
   expect(await send(owner, { joinQueue: join })).toBe('invalid-request');
   expect(await client.admin.describeGroup('hostile')).toMatchObject({ members: [{ memberId: 'm' }], partitions: [{ lag: 2 }] });
-  expect(await send(owner, accept({ last: 0 }, {}, { last: 0 }, { first: 1 }))).toBe('ok,invalid-record-state,invalid-record-state,ok');
+  expect(await send(owner, accept({ last: 0 }, {}, { last: 0 }, { first: 1 }))).toBe(
+    'ok,invalid-record-state,invalid-record-state,ok',
+  );
   for (const socket of sockets) socket.close();
 });
 

@@ -133,18 +133,44 @@ test('malformed acknowledgements, IDs and offsets get an error and change nothin
   const session = await queue.open('one');
   const extreme = { maxRecords: 2 ** 31 - 1, maxBytes: -1, maxWaitMs: 2 ** 31 - 1 };
   expect(await session.deliveries(extreme)).toEqual(['a/1', 'b/1', 'c/1']);
-  const batch = (firstOffset: number, lastOffset: number, ...acknowledgeTypes: number[]) => ({ firstOffset, lastOffset, acknowledgeTypes });
-  const listing = (...acknowledgementBatches: ReturnType<typeof batch>[]) => ({ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] });
-  for (const batches of [[batch(-1, 0, 1)], [batch(1, 0, 1)], [batch(0, 0)], [batch(0, 2, 1, 1)], [batch(0, 0, 5)], [batch(0, 0, -1)], [batch(0, 1, 1), batch(1, 2, 1)]])
+  const batch = (firstOffset: number, lastOffset: number, ...acknowledgeTypes: number[]) => ({
+    firstOffset,
+    lastOffset,
+    acknowledgeTypes,
+  });
+  const listing = (...acknowledgementBatches: ReturnType<typeof batch>[]) => ({
+    topicId,
+    partitions: [{ partitionIndex: 0, acknowledgementBatches }],
+  });
+  for (const batches of [
+    [batch(-1, 0, 1)],
+    [batch(1, 0, 1)],
+    [batch(0, 0)],
+    [batch(0, 2, 1, 1)],
+    [batch(0, 0, 5)],
+    [batch(0, 0, -1)],
+    [batch(0, 1, 1), batch(1, 2, 1)],
+  ])
     expect(await session.acknowledge([listing(...batches)])).toBe('INVALID_REQUEST');
   expect(await session.acknowledge([listing(batch(0, 0, 1)), listing(batch(0, 0, 1))])).toBe('INVALID_REQUEST');
   expect(await session.acknowledge([listing(batch(0, Number.MAX_SAFE_INTEGER, 1))])).toBe('INVALID_RECORD_STATE');
   expect(await session.acknowledge(acknowledging(topicId, 0, ['accept'], -1))).toBe('UNKNOWN_TOPIC_OR_PARTITION');
   for (const id of [{ groupId: 'g'.repeat(8001) }, { memberId: 'm'.repeat(129) }])
     expect(await session.deliveries({ ...id, shareSessionEpoch: 0 })).toEqual(['INVALID_REQUEST']);
-  const partitions = [[0, -1], [0, Number.MAX_SAFE_INTEGER], [-1, 0]].map(([partitionIndex = 0, startOffset = 0]) => ({ partitionIndex, startOffset }));
-  const altered = await cluster.request(coordinator, alterShareGroupOffsets, { groupId: name, topics: [{ topicName: name, partitions }] });
-  expect(altered.responses[0]?.partitions.map(({ errorCode }) => errorName(errorCode))).toEqual(['INVALID_REQUEST', 'INVALID_REQUEST', 'UNKNOWN_TOPIC_OR_PARTITION']);
+  const partitions = [
+    [0, -1],
+    [0, Number.MAX_SAFE_INTEGER],
+    [-1, 0],
+  ].map(([partitionIndex = 0, startOffset = 0]) => ({ partitionIndex, startOffset }));
+  const altered = await cluster.request(coordinator, alterShareGroupOffsets, {
+    groupId: name,
+    topics: [{ topicName: name, partitions }],
+  });
+  expect(altered.responses[0]?.partitions.map(({ errorCode }) => errorName(errorCode))).toEqual([
+    'INVALID_REQUEST',
+    'INVALID_REQUEST',
+    'UNKNOWN_TOPIC_OR_PARTITION',
+  ]);
   expect(await queue.offsets()).toEqual([{ startOffset: 0, lag: 3 }]);
   expect(await session.acknowledge([listing(batch(0, 0, 1)), listing(batch(1, 2, 1))])).toBe('NONE');
   expect(await queue.offsets()).toEqual([{ startOffset: 3, lag: 0 }]);

@@ -161,6 +161,7 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: kind('release'), member }) },
   { weight: 2, arbitrary: fc.record({ kind: kind('time'), ms: small(1, 8) }) },
   { weight: 1, arbitrary: fc.record({ kind: kind('failover') }) },
+  { weight: 2, arbitrary: fc.record({ kind: kind('compact'), pick: fc.nat() }) },
 );
 const scenario = fc.record({
   rules: fc.record({ shareDeliveryCountLimit: small(2, 4), sharePartitionMaxRecordLocks: small(3, 15) }),
@@ -210,6 +211,10 @@ test('the window agrees with a model of single records, and its version changes 
         nowMs += each.ms;
         window.expire(nowMs, rules);
         for (const record of model.records) if (record.lock !== undefined && record.lock.endMs <= nowMs) model.unlock(record);
+      } else if (each.kind === 'compact') {
+        // Removes a batch that has been delivered, whose records may be locked. The last batch always stays.
+        const delivered = log.slice(0, -1).filter(({ first }) => first < model.records.length);
+        if (delivered.length > 0) log.splice(each.pick % delivered.length, 1);
       } else if (each.kind === 'failover') {
         window = new InFlightWindow(window.state, count);
         model.records = model.durable;
