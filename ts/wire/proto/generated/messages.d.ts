@@ -976,7 +976,7 @@ export interface JoinQueueRequest {
   readonly start: StartAt | null;
 }
 
-/** The group has a start offset in each of the member's partitions, so no later record is skipped. */
+/** The group has a start offset in each of the member's partitions that has a leader, so no later record there is skipped. */
 export interface JoinQueueResponse {}
 
 /** Waits for records and locks them. Only the connection that joined can send it, one at a time per member. After UNKNOWN_MEMBER_ID, the client leaves and joins again. */
