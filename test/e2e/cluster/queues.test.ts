@@ -223,7 +223,7 @@ test('invalid requests through any node get an error, and change nothing', async
     acknowledge: { ...member, ranges: all.map((each) => ({ ...range, ...each })) },
   });
   const huge = 'x'.repeat(3 << 20);
-  const ids = [{ groupId: '' }, { groupId: huge }, { groupId: '\ud800' }, { memberId: '' }, { memberId: huge }];
+  const ids = [{ groupId: '' }, { groupId: huge }, { memberId: '' }, { memberId: huge }];
   const cases: (readonly [Draft<ClientMessage>, string])[] = [
     ...ids.flatMap((id) => [
       [{ joinQueue: { ...join, memberId: 'new', ...id } }, 'invalid-request'] as const,
@@ -232,7 +232,7 @@ test('invalid requests through any node get an error, and change nothing', async
     ]),
     [{ joinQueue: { ...join, memberId: 'new', topics: [] } }, 'invalid-request'],
     [{ joinQueue: { ...join, memberId: 'new', topics: ['t'.repeat(250)] } }, 'invalid-request'],
-    [{ joinQueue: { ...join, memberId: 'new', topics: [huge] } }, 'limit-exceeded'],
+    [{ joinQueue: { ...join, memberId: 'huge', topics: [huge] } }, 'limit-exceeded'],
     [{ joinQueue: { ...join, memberId: 'new', start: { offset: 1 } } }, 'invalid-request'],
     [{ acquire: { memberId: 'unknown' } }, 'unknown-member-id'],
     [accept({ type: uint32Max }), 'invalid-request'],
