@@ -7,6 +7,9 @@ import type { StaticFiles } from '../gateway/http/ports.js';
 // This path works from both ts/broker and dist/broker, as each is two levels below the root.
 const dist = fileURLToPath(new URL('../../dist', import.meta.url));
 
+/** The browser SDK, and the codecs that it loads from its own directory on first use. */
+const sdkFiles = /^\/(sdk(-\w+)?\.js|zstd\.wasm)$/;
+
 type Found = ReturnType<StaticFiles['find']>;
 
 /** Serves the built console and browser SDK. There are few files, so each is read on first request and then cached. */
@@ -24,7 +27,7 @@ export class ProgramFiles implements StaticFiles {
 }
 
 function read(path: string): Found {
-  const file = path === '/sdk.js' ? join(dist, 'sdk', 'browser', 'sdk.js') : join(dist, 'console', path);
+  const file = sdkFiles.test(path) ? join(dist, 'sdk', 'browser', path) : join(dist, 'console', path);
   try {
     const bytes = readFileSync(file);
     return { bytes, etag: `"${createHash('sha256').update(bytes).digest('base64url').slice(0, 22)}"` };

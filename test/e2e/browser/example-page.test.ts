@@ -110,32 +110,39 @@ test('two tabs work on a queue, and the job of a closed tab goes to the other be
   ]);
   const client = await connect(node.gateway);
   await client.admin.createTopic('jobs', { partitions: 1 });
-  const producer = client.producer({ compression: 'gzip' });
-  await Promise.all([...'abc'].map((value) => producer.send({ topic: 'jobs', value })));
+  // The SDK fetches each codec from the node.
+  const codecs = ['gzip', 'snappy', 'lz4', 'zstd'] as const;
+  for (const compression of codecs)
+    await client.producer({ compression }).send({ topic: 'jobs', value: compression.padEnd(1000) });
   const openWorker = async () => {
     const page = await (await browser.newContext()).newPage();
     await page.goto(`${origin}/?gateway=${node.gateway}`);
     await page.evaluate(`(async () => {
       const { connect, text } = await import('${node.url}/sdk.js');
       const options = { group: 'tabs', topics: ['jobs'], from: 'beginning', valueDeserializer: text.deserialize };
-      const jobs = (await connect('${node.gateway}')).queue(options)[Symbol.asyncIterator]();
+      window.queue = (await connect('${node.gateway}')).queue(options);
       window.take = async (method) => {
-        const { value: job } = await jobs.next();
+        const { value: job } = await queue[Symbol.asyncIterator]().next();
         await job[method]();
-        return job.value + '/' + job.deliveryCount;
+        return job.value.trim() + '/' + job.deliveryCount;
       };
     })()`);
     return { page, take: (method: string) => page.evaluate(`take('${method}')`) };
   };
   const [ann, ben] = await Promise.all([openWorker(), openWorker()]);
   expect([await ann.take('renew'), await ben.take('release'), await ben.take('reject'), await ben.take('acknowledge')]).toEqual([
-    'a/1',
-    'b/1',
-    'b/2',
-    'c/1',
+    'gzip/1',
+    'snappy/1',
+    'snappy/2',
+    'lz4/1',
   ]);
+  // A tab that cannot load a codec stops at the first record, and gives it back.
+  const offline = await openWorker();
+  await offline.page.route('**/sdk-zstd.js', (route) => route.abort());
+  await expect(offline.page.evaluate('queue.run({ eachMessage() {} })')).rejects.toThrow('sdk-zstd.js');
+  expect(await ben.take('acknowledge')).toBe('zstd/2');
   await ann.page.close();
-  expect(await ben.take('acknowledge')).toBe('a/2');
-  expect((await client.admin.describeGroup('tabs')).partitions).toMatchObject([{ offset: 3, lag: 0 }]);
+  expect(await ben.take('acknowledge')).toBe('gzip/2');
+  expect((await client.admin.describeGroup('tabs')).partitions).toMatchObject([{ offset: 4, lag: 0 }]);
   await client.close();
 });

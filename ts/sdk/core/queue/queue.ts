@@ -7,7 +7,7 @@ import { type ConsumerRecord, deserializeRecord } from '../consumer/batch.js';
 import { startAt } from '../consumer/start.js';
 import type { Context } from '../context.js';
 import { deferred } from '../deferred.js';
-import { fromWireError, invalidArgument } from '../errors.js';
+import { fromWireError, invalidArgument, MillraceError } from '../errors.js';
 import { runShape } from '../group/options.js';
 import { defaultDeserializer } from '../serde.js';
 import { Acknowledgements, type Lock } from './acknowledgements.js';
@@ -81,7 +81,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     return iterator;
   }
 
-  /** Calls `eachMessage` for every record until the queue is closed. Rejects only if the queue cannot be read at all. */
+  /** Calls `eachMessage` for every record until the queue is closed. If it cannot be read at all, closes it and rejects. */
   async run(options: QueueRunOptions<Key, Value>): Promise<void> {
     checkOptions('run', options, runShape);
     const length = checkRange('concurrency', options.concurrency ?? 1, 1, recordsMax);
@@ -102,8 +102,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
         this.#handlers.delete(handler);
       }
     };
-    await Promise.all(Array.from({ length }, work));
-    await this.#closing;
+    await Promise.all(Array.from({ length }, work)).finally(() => this.close());
   }
 
   /**
@@ -177,7 +176,10 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#isAcquiring = false;
   }
 
-  /** Records that cannot be read stay locked, so that their deliveries are not used up in an instant. */
+  /**
+   * Records that cannot be read stay locked, so that their deliveries are not used up in an instant. Throws if a codec cannot be
+   * loaded, because the queue would otherwise take every record to its delivery limit.
+   */
   async #buffer(acquired: AcquiredPartition, lock: Lock, lockedUntil: number): Promise<void> {
     const { topic, partition, error } = acquired;
     try {
@@ -186,6 +188,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
       for (const [first, last] of gaps) void this.#acknowledgements.add(lock, first, last, 'gap');
       for (const each of records) this.#buffered.push({ ...each, topic, lock, lockedUntil });
     } catch (failure) {
+      if (!(failure instanceof MillraceError)) throw failure;
       this.#report(failure);
     }
   }
