@@ -63,24 +63,30 @@ test("the console shows a topic's replicas, points to the other nodes when its o
   await page.getByRole('link', { name: 'Partitions', exact: true }).click();
   const partitions = page.getByRole('table', { name: 'Partitions' });
   await expect.poll(() => column(partitions, 'Follower lag'), patience).toEqual(['0', '0', '0']);
-  expect(await column(partitions, 'In sync')).toEqual([0, 1, 2].map(() => expect.stringMatching(/^\d, \d$/)));
+  const inSync = await column(partitions, 'In sync');
+  expect(inSync).toEqual([0, 1, 2].map(() => expect.stringMatching(/^\d, \d$/)));
+  // The followers' placement depends on the random topic ID, so a node has between one and three replicas.
+  const replicasOn = (nodeId: number) => inSync.filter((nodeIds) => nodeIds.includes(String(nodeId))).length;
 
   await page.getByRole('link', { name: 'Cluster', exact: true }).click();
   const health = page.getByRole('status', { name: 'Cluster health' });
   const nodes = page.getByRole('table', { name: 'Nodes' });
-  await expect.poll(() => column(nodes, 'Replicas'), patience).toEqual(['2', '2', '2']);
+  await expect.poll(() => column(nodes, 'Replicas'), patience).toEqual(cluster.nodeIds.map(replicasOn).map(String));
   expect([...(await column(nodes, 'Quorum'))].sort()).toEqual(['Controller', 'Voter', 'Voter']);
   expect(await health.textContent()).toBe('Healthy');
 
+  const lostCount = replicasOn(1);
   await cluster.node(1).kill('SIGKILL');
   await page
     .getByRole('alert')
     .getByRole('link', { name: cluster.node(2).gateway })
     .click();
   await connected(page).waitFor();
-  await expect.poll(() => health.textContent(), patience).toBe('2 partitions rejecting writes');
+  await expect
+    .poll(() => health.textContent(), patience)
+    .toBe(`${lostCount} partition${lostCount === 1 ? '' : 's'} rejecting writes`);
   expect(await column(nodes, 'State')).toEqual([expect.stringMatching(/^Fenced/), 'Active', 'Active']);
   const unhealthy = page.getByRole('table', { name: 'Unhealthy partitions' });
-  expect(await column(unhealthy, 'Health')).toEqual(['Below minimum ISR', 'Below minimum ISR']);
+  expect(await column(unhealthy, 'Health')).toEqual(Array(lostCount).fill('Below minimum ISR'));
   expect(problems).toEqual([]);
 });
