@@ -34,6 +34,12 @@ afterAll(async () => {
 const queueOf = (member: Client, name: string) =>
   member.queue({ group: name, topics: [name], from: 'beginning', prefetch: 3, valueDeserializer: text.deserialize });
 
+async function untilInSync(name: string): Promise<void> {
+  const counts = async (topic: string) =>
+    new Set((await client.admin.describeTopic(topic)).partitions.map(({ inSyncReplicas }) => inSyncReplicas.length));
+  for (const topic of [name, '__consumer_offsets']) await expect.poll(() => counts(topic), patience).toEqual(new Set([3]));
+}
+
 test('/metrics reports the unfinished records of a queue as its lag', async () => {
   await client.admin.createTopic('lagging', { partitions: 1 });
   const producer = client.producer();
@@ -47,6 +53,24 @@ test('/metrics reports the unfinished records of a queue as its lag', async () =
   const { coordinatorId } = await client.admin.describeGroup('lagging');
   const series = 'millrace_group_lag_records{group="lagging",topic="lagging"}';
   await expect.poll(async () => (await metricsOf(cluster.node(coordinatorId).url)).get(series), patience).toBe(3);
+}, 90_000);
+
+test('a member keeps its record when its node shuts down, and acknowledges it through another', async () => {
+  const { partitions } = await client.admin.createTopic('kept', { partitions: 1 });
+  await client.producer().send({ topic: 'kept', value: 'job' });
+  const [nodeId = 0, otherId = 0] = cluster.nodeIds.filter((each) => each !== partitions[0]?.replicas[0]);
+  const member = await connectTo([nodeId, otherId].map((each) => cluster.addressesOf(each).gateway));
+  const queue = queueOf(member, 'kept');
+  for await (const job of queue) {
+    const stopped = cluster.node(nodeId).kill('SIGTERM');
+    // Renewing fails if the record has been released.
+    while (!(await Promise.race([stopped.then(() => true), setTimeout(100, false)]))) await job.renew();
+    await job.acknowledge();
+    break;
+  }
+  await queue.close();
+  await cluster.start(nodeId);
+  await untilInSync('kept');
 }, 90_000);
 
 test.for(['SIGTERM', 'SIGKILL'] as const)(
@@ -81,15 +105,12 @@ test.for(['SIGTERM', 'SIGKILL'] as const)(
       await Promise.all(Array.from({ length: 300 }, send));
       await expect.poll(() => acknowledged.size, patience).toBeGreaterThan(before + 50);
     };
-    const inSyncCounts = async (topic: string) =>
-      new Set((await client.admin.describeTopic(topic)).partitions.map(({ inSyncReplicas }) => inSyncReplicas.length));
     for (const nodeId of cluster.nodeIds) {
       await progress();
       await cluster.node(nodeId).kill(signal);
       await progress();
       await cluster.start(nodeId);
-      for (const topic of [signal, '__consumer_offsets'])
-        await expect.poll(() => inSyncCounts(topic), patience).toEqual(new Set([3]));
+      await untilInSync(signal);
     }
     const lags = async () => (await client.admin.describeGroup(signal)).partitions.map(({ lag }) => lag);
     await expect.poll(lags, patience).toEqual([0, 0]);

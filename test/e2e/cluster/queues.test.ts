@@ -13,7 +13,7 @@ import { KafkaCluster } from '../../support/kafka/cluster.js';
 import { killAll } from '../../support/node-process.mjs';
 import { smallInternalTopics } from '../../support/transactions.js';
 
-// Each test has a topic and a group of the same name. The last one kills a node.
+// Each test has a topic and a group of the same name. queues.long.test.ts stops and kills nodes.
 
 removeDirectoriesAfterwards();
 
@@ -292,24 +292,4 @@ test('the group commands show a group, refuse to change it while it is active, a
   expect(await lagsOf('cli')).toEqual([3]);
   expect(await cli.out(['group', 'reset', 'cli', '--topic', 'cli:0', '--to', '3', '--execute'])).toMatch(/\nreset 1 offset\n$/);
   expect(await lagsOf('cli')).toEqual([1]);
-});
-
-test("when a member's node is killed, every record is processed, and none again after its acknowledgement", async () => {
-  await Promise.all([fill('killed', numbers(60), 3), configure('killed', 'share.record.lock.duration.ms', '1500')]);
-  const queue = queueOf(await connectTo(3, 2), 'killed');
-  const [acknowledged, processed, repeated] = [new Set<unknown>(), new Set<unknown>(), [] as unknown[]];
-  const running = queue.run({
-    concurrency: 2,
-    eachMessage: async (job) => {
-      if (acknowledged.has(job.value)) repeated.push(job.value);
-      const isNew = !processed.has(job.value);
-      if (processed.add(job.value).size === 20 && isNew) await cluster.node(3).kill('SIGKILL');
-      await job.acknowledge();
-      acknowledged.add(job.value);
-    },
-  });
-  // Records that were on their way through the killed node return only when their locks expire.
-  await expect.poll(() => processed.size, patience).toBe(60);
-  await Promise.all([queue.close(), running]);
-  expect(repeated).toEqual([]);
 });

@@ -70,7 +70,7 @@ export interface Later<T> {
   value?: T;
 }
 
-export interface Limits {
+interface Limits {
   readonly host?: HostLimits;
   readonly coordinator?: Partial<CoordinatorSettings>;
 }
