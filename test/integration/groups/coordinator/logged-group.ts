@@ -93,10 +93,11 @@ export class LoggedGroup {
     this.apply({ kind: 'marker', producerId, isCommit });
   }
 
+  /** Like the real timer, it leaves some time between ticks, because a timeout of 0 can be due again at once. */
   advance(ms: number): void {
     const endMs = this.nowMs + ms;
-    while (nextDeadline(this.group) <= endMs) {
-      this.nowMs = Math.max(this.nowMs, nextDeadline(this.group));
+    while (this.nowMs < endMs && nextDeadline(this.group) <= endMs) {
+      this.nowMs = Math.min(Math.max(this.nowMs + 20, nextDeadline(this.group)), endMs);
       this.apply({ kind: 'tick' });
     }
     this.nowMs = endMs;
