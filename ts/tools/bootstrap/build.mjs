@@ -132,6 +132,9 @@ async function buildTypescript(lock) {
     mkdirSync(dirname(output), { recursive: true });
     copyFileSync(source, output);
   }
+  // A missing output would make every later command compile again.
+  const missing = outputs.find((output) => !existsSync(output));
+  if (missing !== undefined) throw new Error(`${missing} was not compiled: config/tsconfig.build.json excludes its source`);
   await buildProgram();
   removeStale(dist, new Set([...outputs, cliMain]), [consoleOutput, ...packages, programFolder]);
   chmodSync(cliMain, 0o755);
