@@ -220,6 +220,8 @@ export interface Failure {
   readonly retry?: Retry;
   /** Index of the offending record in the batch, if known. All other records would have been accepted. */
   readonly recordIndex?: number;
+  /** For a sequence error, the epoch of the leader whose log was checked. */
+  readonly leaderEpoch?: number;
 }
 
 /** Returns whether and how the client may retry. */

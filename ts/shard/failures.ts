@@ -134,7 +134,8 @@ export function failureOfRejection(rejection: RejectionReason, offlineReason: st
   const isOffline = code === 'offline' || code === 'unconfirmed';
   const message = isOffline ? offlineReason : messages[code]?.(...details);
   const error = errorOf(rejection);
-  return message === undefined ? { error } : { error, message };
+  const failure = message === undefined ? { error } : { error, message };
+  return code === 'out-of-order-sequence' ? { ...failure, leaderEpoch: details[2] } : failure;
 }
 
 const storeErrors: Readonly<Record<StoreFailure['code'], ErrorName>> = {

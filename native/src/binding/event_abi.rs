@@ -223,7 +223,9 @@ pub(super) fn rejection(error: &AppendError) -> Details {
     match *error {
         AppendError::Batch(ref error) => batch_rejection(error),
         AppendError::Records(ref error) => records_rejection(error),
-        AppendError::OutOfOrderSequence { expected, got } => ("out-of-order-sequence", pair(f64::from(expected), f64::from(got))),
+        AppendError::OutOfOrderSequence { expected, got, leader_epoch } => {
+            ("out-of-order-sequence", [expected, got, leader_epoch].map(f64::from))
+        }
         AppendError::StaleProducerEpoch { current, got } => ("stale-producer-epoch", pair(f64::from(current), f64::from(got))),
         AppendError::NoTransaction => ("no-transaction", [0.0; 3]),
         AppendError::TransactionOpen { first } => ("transaction-open", pair(first.0 as f64, 0.0)),

@@ -504,7 +504,7 @@ fn plan(
                 let is_known = !has_sequence || state.producers.contains(header.producer_id);
                 let missing = if is_known { None } else { state.rejected_first_batches.missing_before(&header, now_ms) };
                 if let Some(expected) = missing {
-                    return rejected(AppendError::OutOfOrderSequence { expected, got: header.base_sequence });
+                    return rejected(AppendError::OutOfOrderSequence { expected, got: header.base_sequence, leader_epoch });
                 }
             }
             SequenceCheck::Duplicate { base_offset, last_offset, timestamp } => {
@@ -521,7 +521,7 @@ fn plan(
                 }));
             }
             SequenceCheck::OutOfOrderSequence { expected, got } => {
-                return rejected(AppendError::OutOfOrderSequence { expected, got })
+                return rejected(AppendError::OutOfOrderSequence { expected, got, leader_epoch })
             }
             SequenceCheck::StaleEpoch { current, got } => return rejected(AppendError::StaleProducerEpoch { current, got }),
         }

@@ -99,6 +99,8 @@ pub enum AppendError {
     OutOfOrderSequence {
         expected: i32,
         got: i32,
+        /// Lets the producer see that a deposed leader, which lacks its successor's batches, has judged the sequence.
+        leader_epoch: i32,
     },
     StaleProducerEpoch {
         current: i16,

@@ -195,7 +195,7 @@ function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
 
 function isFailure(value: unknown): boolean {
   if (!isRecord(value)) return false;
-  const { error, message = '', retry = 'never', recordIndex = 0 } = value;
+  const { error, message = '', retry = 'never', recordIndex = 0, leaderEpoch = 0 } = value;
   const isRetry = retry === 'never' || retry === 'later' || retry === 'reconnect' || retry === 'refresh';
-  return isText(error) && Object.hasOwn(errors, error) && isText(message) && isRetry && isCount(recordIndex);
+  return isText(error) && Object.hasOwn(errors, error) && isText(message) && isRetry && [recordIndex, leaderEpoch].every(isCount);
 }

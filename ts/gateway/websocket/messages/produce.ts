@@ -45,7 +45,7 @@ export const produce: MessageHandler<'produce'> = (context, requestId, body) => 
 export type AppendResult = Result<Omit<StoredBatch, 'next'> | undefined, Failure>;
 
 export function wireResult(result: AppendResult): Draft<WireResult> {
-  if (!result.ok) return { error: wireError(result.error) };
+  if (!result.ok) return { error: wireError(result.error), leaderEpoch: result.error.leaderEpoch ?? 0 };
   if (result.value === undefined) return {};
   const { base, leaderEpoch, logStart, timestampMs, durability, isDuplicate, isLogAppendTime } = result.value;
   return {

@@ -9,8 +9,8 @@ export type Outcome =
   | { readonly kind: 'retry'; readonly isMaybeStored: boolean; readonly error: MillraceError }
   /** The batch must not be retried. */
   | { readonly kind: 'rejected'; readonly isMaybeStored: boolean; readonly error: MillraceError }
-  /** The log expected a different sequence number from this producer. Nothing was stored. */
-  | { readonly kind: 'sequence-gap'; readonly error: MillraceError }
+  /** The leader of `leaderEpoch` expected a different sequence number from this producer. Nothing was stored. */
+  | { readonly kind: 'sequence-gap'; readonly error: MillraceError; readonly leaderEpoch?: number }
   /** The log does not know this producer id. Nothing was stored. */
   | { readonly kind: 'unknown-producer'; readonly error: MillraceError };
 
@@ -89,7 +89,9 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
 };
 
 export function outcomeOf(result: ProduceResult): Outcome {
-  return result.error === null ? { kind: 'stored', result } : outcomeOfError(fromWireError(result.error));
+  if (result.error === null) return { kind: 'stored', result };
+  const outcome = outcomeOfError(fromWireError(result.error));
+  return outcome.kind === 'sequence-gap' ? { ...outcome, leaderEpoch: result.leaderEpoch } : outcome;
 }
 
 /** Classifies the error of one batch or of a whole request. */

@@ -110,6 +110,19 @@ test('after a retriable error, resends all batches in order with their original 
   ]);
 });
 
+test.each([
+  [6, 'is ignored, because that leader has been deposed', [], [[1, 2]]],
+  [7, 'means that the log has lost the producer', [[1, 'delivery-uncertain']], []],
+])('after an ack in leader epoch 7, a sequence error of epoch %i %s', (leaderEpoch, _, failures, resent) => {
+  const sender = createEstablishedSender(2);
+  sender.handleResponse(takeNext(sender), { kind: 'stored', result: { leaderEpoch: 7 } as ProduceResult }, 0);
+  takeNext(sender);
+  sender.handleConnectionLost();
+  const error = errorForName('out-of-order-sequence');
+  expect(codes(sender.handleResponse(takeNext(sender), { kind: 'sequence-gap', error, leaderEpoch }, 0))).toEqual(failures);
+  expect(numbers(takeAll(sender))).toEqual(resent);
+});
+
 test('a permanently rejected batch leaves no sequence gap', () => {
   const sender = createEstablishedSender(3);
   const [a, b, c] = takeAll(sender) as [Entry<Numbered>, Entry<Numbered>, Entry<Numbered>];

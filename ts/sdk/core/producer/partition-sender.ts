@@ -89,6 +89,8 @@ export class PartitionSender<Batch extends SentBatch> {
   #nextOrdinal = 0;
   /** Whether the log has acknowledged a batch under the current producer id, and since the last change of leader. */
   #isKnownToLog = false;
+  /** The leader epoch of the last batch that was stored under the current producer id. */
+  #storedLeaderEpoch = 0;
   #isRecovering = false;
   #recoveryAction: RecoveryAction = 'none';
   /** The error that caused the most recent retry. */
@@ -133,6 +135,7 @@ export class PartitionSender<Batch extends SentBatch> {
     this.#identity = identity;
     this.#nextSequence = 0;
     this.#isKnownToLog = false;
+    this.#storedLeaderEpoch = 0;
   }
 
   push(batch: Batch): void {
@@ -271,6 +274,8 @@ export class PartitionSender<Batch extends SentBatch> {
         if (this.#wouldReorder(entry)) return this.#failOvertaken(entry);
         // An earlier batch failed. Retry that one first, then this one.
         if (index > 0 || entry.followsRejected) return [];
+        // A deposed leader that has not noticed yet lacks the batches that its successor has stored.
+        if (outcome.leaderEpoch !== undefined && outcome.leaderEpoch < this.#storedLeaderEpoch) return [];
         return this.#handleLostProducerState(entry, outcome.error);
       case 'unknown-producer':
         if (this.#wouldReorder(entry)) return this.#failOvertaken(entry);
@@ -284,6 +289,7 @@ export class PartitionSender<Batch extends SentBatch> {
     const before = this.#entries.slice(0, index);
     this.#remove(entry);
     this.#isKnownToLog = true;
+    this.#storedLeaderEpoch = result?.leaderEpoch ?? this.#storedLeaderEpoch;
     this.#consecutiveIdentities = 0;
     const settled = before.flatMap((other) => [...this.#markOvertaken(other)]);
     return [...settled, { batch: entry.batch, result }];

@@ -59,14 +59,14 @@ fn last_five_batches_are_deduplicated_and_older_ones_are_out_of_order() {
     let mut fixture = with_six_batches(1);
     let resent: Vec<Ack> = (1..6).map(|sequence| fixture.append(id(1), &sequenced(sequence as u64, sequence))).collect();
     assert_eq!(bases(&resent), vec![2, 3, 4, 5, 6]);
-    assert_eq!(fixture.expect_rejection(id(1), &sequenced(0, 0)), AppendError::OutOfOrderSequence { expected: 6, got: 0 });
+    assert_eq!(fixture.expect_rejection(id(1), &sequenced(0, 0)), fixture.sequence_error(id(1), 6, 0));
     assert_eq!(fixture.contents(id(1)), vec![100, 0, 1, 2, 3, 4, 5]);
 }
 
 #[test]
 fn rejects_a_sequence_gap_or_stale_epoch_without_changing_state() {
     let mut fixture = with_six_batches(1);
-    assert_eq!(fixture.expect_rejection(id(1), &sequenced(7, 7)), AppendError::OutOfOrderSequence { expected: 6, got: 7 });
+    assert_eq!(fixture.expect_rejection(id(1), &sequenced(7, 7)), fixture.sequence_error(id(1), 6, 7));
     assert_eq!(fixture.append(id(1), &sequenced(6, 6)).base, Offset(7));
     let stale = builder_of(8, 50).producer(7, 1, 0).finish();
     fixture.append(id(1), &stale);
@@ -94,11 +94,7 @@ fn producer_state_survives_every_kind_of_restart() {
         restart(&mut fixture);
         let resent: Vec<Ack> = (1..6).map(|sequence| fixture.append(id(1), &sequenced(sequence as u64, sequence))).collect();
         assert_eq!(bases(&resent), vec![2, 3, 4, 5, 6], "after {name}");
-        assert_eq!(
-            fixture.expect_rejection(id(1), &sequenced(9, 9)),
-            AppendError::OutOfOrderSequence { expected: 6, got: 9 },
-            "after {name}"
-        );
+        assert_eq!(fixture.expect_rejection(id(1), &sequenced(9, 9)), fixture.sequence_error(id(1), 6, 9), "after {name}");
         assert_eq!(fixture.append(id(1), &sequenced(6, 6)).base, Offset(7), "after {name}");
         assert_eq!(fixture.contents(id(1)), vec![100, 0, 1, 2, 3, 4, 5, 6], "after {name}");
     }
@@ -126,7 +122,7 @@ fn truncation_removes_only_the_producer_state_of_truncated_batches() {
             Offset(4),
             "a batch below the truncation point is still a duplicate"
         );
-        assert_eq!(fixture.expect_rejection(id(1), &sequenced(5, 5)), AppendError::OutOfOrderSequence { expected: 4, got: 5 });
+        assert_eq!(fixture.expect_rejection(id(1), &sequenced(5, 5)), fixture.sequence_error(id(1), 4, 5));
         assert_eq!(fixture.append(id(1), &sequenced(44, 4)).base, Offset(5), "the truncated sequence can be reused");
         fixture.reopen_after_power_loss(6);
         assert_eq!(fixture.append(id(1), &sequenced(44, 4)).base, Offset(5));

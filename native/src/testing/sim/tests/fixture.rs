@@ -211,6 +211,11 @@ impl Fixture {
         }
     }
 
+    /// The error that the partition's current leader gives for a gap in the sequence numbers.
+    pub fn sequence_error(&mut self, id: PartitionId, expected: i32, got: i32) -> AppendError {
+        AppendError::OutOfOrderSequence { expected, got, leader_epoch: self.partition(id).leader_epoch() }
+    }
+
     /// Submits an append that must be rejected and returns its error.
     pub fn expect_rejection(&mut self, id: PartitionId, bytes: &[u8]) -> AppendError {
         let request_id = self.submit(id, bytes);

@@ -147,7 +147,7 @@ fn truncation_and_its_recovery_read_a_bounded_part_of_the_log_and_keep_the_produ
         assert_eq!(elect(&mut fixture, 5), (0..COUNT - 5).collect::<Vec<_>>());
         let next = (COUNT - 5) as i32;
         let gap = fixture.expect_rejection(id(1), &sequenced(0, next + 1));
-        assert_eq!(gap, AppendError::OutOfOrderSequence { expected: next, got: next + 1 });
+        assert_eq!(gap, fixture.sequence_error(id(1), next, next + 1));
         assert_eq!(fixture.append(id(1), &sequenced(0, next - 5)).base, Offset(COUNT - 10));
     }
 }
@@ -165,7 +165,7 @@ fn late_retry_of_a_batch_that_the_previous_leader_stored_is_a_duplicate() {
     let retry = fixture.append(id(1), &sequenced(0, 1));
     assert_eq!((retry.base, retry.is_duplicate), (Offset(1), true));
     // No client has more than five batches in flight to one leader.
-    assert_eq!(fixture.expect_rejection(id(1), &sequenced(0, 3)), AppendError::OutOfOrderSequence { expected: 12, got: 3 });
+    assert_eq!(fixture.expect_rejection(id(1), &sequenced(0, 3)), fixture.sequence_error(id(1), 12, 3));
 }
 
 #[test]

@@ -48,7 +48,7 @@ fn append_on_a_full_disk_is_rejected_before_it_gets_an_offset() {
     }
     assert_eq!((fixture.partition(id(1)).end, fixture.offline), (Offset(0), None));
     fixture.disk.set_capacity(None);
-    let missing = AppendError::OutOfOrderSequence { expected: 0, got: 1 };
+    let missing = fixture.sequence_error(id(1), 0, 1);
     assert_eq!(
         fixture.expect_rejection(id(1), &sequenced(2, 1)),
         missing,

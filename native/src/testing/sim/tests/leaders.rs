@@ -26,7 +26,7 @@ fn partition_without_a_role_accepts_and_serves_nothing() {
     assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(0) }), Response::Failed(StoreError::NotLeader));
     fixture.assign(&role(1, 1));
     let overtaking = fixture.expect_rejection(id(1), &sequenced(1, 1));
-    assert_eq!(overtaking, AppendError::OutOfOrderSequence { expected: 0, got: 1 });
+    assert_eq!(overtaking, fixture.sequence_error(id(1), 0, 1));
 }
 
 #[test]

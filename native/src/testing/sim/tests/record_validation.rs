@@ -63,7 +63,7 @@ fn rejected_batch_leaves_the_producer_sequence_unchanged_and_is_never_a_duplicat
     for sequence in [0, 1, 5] {
         assert!(matches!(fixture.expect_rejection(id(1), &garbage(&sequenced(9, sequence))), AppendError::Records(_)));
     }
-    assert_eq!(fixture.expect_rejection(id(1), &sequenced(2, 2)), AppendError::OutOfOrderSequence { expected: 1, got: 2 });
+    assert_eq!(fixture.expect_rejection(id(1), &sequenced(2, 2)), fixture.sequence_error(id(1), 1, 2));
     assert!(!fixture.append(id(1), &sequenced(1, 1)).is_duplicate);
     assert_eq!(fixture.contents(id(1)), [0, 1]);
 }

@@ -151,7 +151,7 @@ fn a_late_strict_marker_neither_ends_nor_disturbs_the_next_transaction() {
     let (guard, commit) = (fixture.guard((1, 1)), marker((1, 1), COMMIT, 0));
     assert_eq!([(); 2].map(|()| fixture.send(&commit, StrictMarker)), [Ok(1), Ok(2)]);
     assert!(fixture.confirm((1, 1), guard));
-    assert_eq!(fixture.send(&data((1, 1), 1), Leader), Err(AppendError::OutOfOrderSequence { expected: 0, got: 1 }));
+    assert_eq!(fixture.send(&data((1, 1), 1), Leader), Err(fixture.sequence_error(id(1), 0, 1)));
     assert_eq!(fixture.send(&data((1, 1), 0), Leader), Ok(3));
     assert_eq!(fixture.send(&commit, StrictMarker), Err(AppendError::LateMarker { producer_epoch: 1 }));
     assert_eq!(fixture.send(&marker((1, 2), ABORT, 0), StrictMarker), Ok(4));
@@ -196,7 +196,7 @@ fn a_batch_cannot_overtake_the_first_one_of_its_producer_whose_verification_fail
     fixture.begin((1, 0), 0).unwrap();
     let guard = fixture.begin((1, 0), 1).unwrap().unwrap();
     assert!(fixture.confirm((1, 0), guard));
-    assert_eq!(fixture.send(&data((1, 0), 1), Leader), Err(AppendError::OutOfOrderSequence { expected: 0, got: 1 }));
+    assert_eq!(fixture.send(&data((1, 0), 1), Leader), Err(fixture.sequence_error(id(1), 0, 1)));
     assert_eq!([0, 1].map(|sequence| fixture.send(&data((1, 0), sequence), Leader)), [Ok(0), Ok(1)]);
 }
 
