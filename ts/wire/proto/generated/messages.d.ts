@@ -482,6 +482,7 @@ export interface ProduceResult {
   /** Absent if the batch was stored. */
   readonly error: Error | null;
   readonly baseOffset: number;
+  /** Also set with an out-of-order sequence. If it is below the epoch of the producer's last stored batch, the error comes from a deposed leader, and the batch should be sent again unchanged. */
   readonly leaderEpoch: number;
   readonly logStartOffset: number;
   /** Milliseconds since the Unix epoch. Set if the topic uses LogAppendTime. */
