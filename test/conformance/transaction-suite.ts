@@ -168,11 +168,11 @@ export function testTransactions(library: TransactorUnderTest): void {
       }
       await expect.poll(() => load.history.countOf('committed'), pollOptions).toBeGreaterThan(100);
       await load.finish(client, cluster.processes.kafkaAddresses);
+      // Each transaction writes up to three records to the compacted topic. The cleaner may not have had its turn yet.
+      await expect.poll(() => load.readTable(client), pollOptions).toBeLessThan(2.5 * load.history.countOf('committed'));
     } finally {
       await Promise.all([load.end(), client.close()]);
     }
     expect(violations.slice(0, 10)).toEqual([]);
-    // Each transaction writes up to three records to the compacted topic.
-    expect(load.tableRecordsCount).toBeLessThan(2.5 * load.history.countOf('committed'));
   }, 400_000);
 }

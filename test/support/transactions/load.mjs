@@ -26,8 +26,6 @@ export class TransactionLoad {
   #log;
   /** The final read. @type {import('./history.mjs').Logs} */
   #logs = [];
-  /** How many committed records of the compacted topic the final read returned. */
-  tableRecordsCount = 0;
 
   /** @param {import('./history.mjs').OnViolation} onViolation @param {(text: string) => void} log */
   constructor(onViolation, log) {
@@ -79,9 +77,17 @@ export class TransactionLoad {
     await this.#await('stuck', () => this.#workloads.map(({ reader }) => this.history.findUnread(reader, logs)).find(Boolean));
     await this.end();
     this.history.checkLogs(logs);
+    await this.readTable(client);
+  }
+
+  /**
+   * Reads and checks the compacted topic once the load has ended. Returns the number of committed records.
+   * @param {Client} client
+   */
+  async readTable(client) {
     const records = (await readCommitted(client, table)).flat();
-    this.tableRecordsCount = records.length;
     this.checkTable('the final read', records);
+    return records.length;
   }
 
   /**
