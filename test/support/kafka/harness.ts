@@ -61,6 +61,8 @@ interface HarnessThread {
   readonly watch: ClusterWatch;
   readonly gateway: GatewayWiring;
   readonly shardSubsystems: readonly ShardSubsystem[];
+  /** Held so that it is not garbage-collected, because native code refers to it only by ID. */
+  readonly doorbell: object;
 }
 
 /**
@@ -133,7 +135,7 @@ export class KafkaHarness implements Peer {
       },
     );
     const { commands } = controlPlane;
-    this.thread = { config: config.value, memory, clock, duty, watch, gateway, shardSubsystems };
+    this.thread = { config: config.value, memory, clock, duty, watch, gateway, shardSubsystems, doorbell };
     const limits = { ...defaultSettings.limits, batchSizeMax };
     const routing = new Routing(
       watch,
