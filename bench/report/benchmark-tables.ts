@@ -85,15 +85,6 @@ export const tables: readonly Table[] = [
     },
   },
   {
-    title: "Compaction, against Apache Kafka's cleaner",
-    description: 'Megabytes of log cleaned per CPU-second and per second. A higher ratio is better.',
-    columns: {
-      ...{ 'MB per CPU-s': 'ours_mb_per_cpu_s', 'Kafka: MB per CPU-s': 'kafka_mb_per_cpu_s', Ratio: 'efficiency_ratio' },
-      ...{ 'MB/s': 'ours_mb_per_s', 'Kafka: MB/s': 'kafka_mb_per_s', 'Memory growth, MiB': 'ours_grown_mib' },
-    },
-    rows: { 'compaction/100 B': '100 B', 'compaction/100 B zstd': '100 B, zstd' },
-  },
-  {
     title: 'Other workloads',
     description: 'The ratio is that of the two medians. Lower is better, except for rates.',
     rows: {
