@@ -34,7 +34,7 @@ export function poolsOf(members: readonly AssignorMember[], partitionCounts: Rea
   return [...pools.values()].sort((a, b) => a.subscribers.size - b.subscribers.size);
 }
 
-/** Where a topic's partitions are in its pool. */
+/** A topic's partitions are the `count` consecutive entries of `pool` that start at index `first`. */
 interface Place {
   readonly pool: Pool;
   readonly first: number;

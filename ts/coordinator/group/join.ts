@@ -28,7 +28,7 @@ function dropRejected(context: StepContext, { memberId, instanceId }: JoinReques
   if (isAwaited || pending.take(memberId)) completeIfAllJoined(context);
 }
 
-/** The checks that do not depend on the group. */
+/** Validates a JoinGroup request's session timeout and name lengths, which needs no group state. */
 export function checkJoinParameters(settings: GroupSettings, request: JoinRequest): GroupError | undefined {
   const { sessionTimeoutMs } = request;
   if (sessionTimeoutMs < settings.sessionTimeoutMsMin || sessionTimeoutMs > settings.sessionTimeoutMsMax)

@@ -15,7 +15,7 @@ import type { ModernState } from './state.js';
 //
 // A step that has nothing to wait for is skipped. Members of a share group may have the same partition, and skip both.
 
-/** What a member says about itself in a request. */
+/** The state that a member reports in a request to the coordinator. */
 export interface Report {
   readonly memberEpoch: number;
   /** `undefined` if it has not changed. */

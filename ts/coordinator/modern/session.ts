@@ -1,4 +1,4 @@
-/** What the coordinator keeps about a member only in memory. A replay gives each member a new one. Times are monotonic. */
+/** A member's in-memory state. It is not stored, so replaying the log creates it anew. Times are monotonic. */
 export interface Session {
   deadlineMs: number;
   /** The step of a rebalance that the member owes. Only classic members join and sync. */

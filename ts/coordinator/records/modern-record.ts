@@ -3,7 +3,7 @@ import type { GroupProtocol } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Assignment } from '../assignors/assignor.js';
 
-/** What a member has told the coordinator about itself. */
+/** The metadata that a member has sent to the coordinator. */
 export interface MemberMetadata {
   readonly instanceId: string | undefined;
   readonly rackId: string | undefined;

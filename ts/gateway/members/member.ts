@@ -64,7 +64,7 @@ export class Member {
   #unconfirmed: OnConfirmed[] = [];
   /** The one call whose response matters. A heartbeat replaces a long poll. */
   #call: { readonly kind: 'heartbeat' | 'poll' } | undefined;
-  /** What to do once the join has completed, if the client went away before. */
+  /** The action to take after the join completes, if the client disconnected during the join. */
   #afterJoin: (() => void) | undefined;
   #lastHeardMs: number;
   #heartbeatDueAtMs = never;

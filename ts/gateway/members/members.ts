@@ -5,7 +5,7 @@ import { type Join, Member, type MemberEvent, type MemberPorts, notMember, type 
 
 const memberIdLengthMax = 64;
 
-/** What the group members of all connections of one gateway share. */
+/** Holds the dependencies, limits and count of the WebSocket group members on one gateway. */
 export class Members {
   readonly ports: Pick<MemberPorts, 'groupRouting' | 'deadlines' | 'clock'>;
   readonly limits: { readonly perConnectionMax: number; readonly totalMax: number };

@@ -1,7 +1,7 @@
 import type { NamedPartitions, TopicPartitions } from '../../model/group-members.js';
 import type { TopicId } from '../../model/ids.js';
 
-/** What a member's client is told whenever its partitions or epoch change. */
+/** The update that is pushed to a client when its member's partitions or epoch change. */
 export interface MemberAssignment {
   readonly memberEpoch: number;
   /** Counts the member's assignments, from 1. */

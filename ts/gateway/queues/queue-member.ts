@@ -38,7 +38,7 @@ export class QueueMember {
   readonly #used = new Map<string, SharedPartition>();
   #joining: Promise<unknown> | undefined;
   #fetch: { readonly done: Promise<unknown>; stop(): void } | undefined;
-  /** Set once the coordinator has removed the member, or it has begun to leave. */
+  /** True once this member has started to leave its share group, or the coordinator has removed it. */
   #hasEnded = false;
   #leaving: Promise<Failure | undefined> | undefined;
 

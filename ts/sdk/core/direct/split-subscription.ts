@@ -5,7 +5,7 @@ import type { Connection } from '../connection/connection.js';
 import { connectionLost, ProtocolError } from '../errors.js';
 import { CreditPool } from './credit-pool.js';
 
-/** What a subscription needs of a connection. */
+/** The connection methods that a subscription uses. */
 export type Channel = Pick<Connection, 'request' | 'post'>;
 
 /** A subscribe request as the consumer sends it. */

@@ -15,7 +15,7 @@ const yieldIntervalMs = 100;
 
 /** Hands a member's records to the application's loop or handlers, and tracks when they are finished. */
 export class Deliveries {
-  /** What was delivered last, until it is finished. */
+  /** The record or batch that the application is processing. Cleared when it has finished. */
   current: Work | undefined;
   /** Set by `run`. */
   concurrency: number | undefined;

@@ -9,7 +9,7 @@ import type { OffsetLookup } from './offset-lookup.js';
 import type { GroupSettings } from './options.js';
 import { type Commit, keyOf, OwnedPartition } from './owned-partition.js';
 
-/** What a membership needs from the consumer that outlives it. */
+/** Callbacks into the group consumer, which continues to exist after a membership ends. */
 export interface OwnershipHost {
   readonly context: Context;
   readonly settings: GroupSettings;

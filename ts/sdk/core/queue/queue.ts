@@ -22,7 +22,7 @@ interface Buffered extends Readonly<AcquiredRecords['records'][number]> {
   readonly lockedUntil: number;
 }
 
-/** The server's limit on the records of one request. */
+/** The broker returns at most this many records per share fetch. */
 const recordsMax = 5_000;
 
 /**
