@@ -28,7 +28,7 @@ function dropRejected(context: StepContext, { memberId, instanceId }: JoinReques
   if (isAwaited || pending.take(memberId)) completeIfAllJoined(context);
 }
 
-/** The checks that do not depend on the group. */
+/** Validates a JoinGroup request's session timeout and name lengths, which needs no group state. */
 export function checkJoinParameters(settings: GroupSettings, request: JoinRequest): GroupError | undefined {
   const { sessionTimeoutMs } = request;
   if (sessionTimeoutMs < settings.sessionTimeoutMsMin || sessionTimeoutMs > settings.sessionTimeoutMsMax)
@@ -89,7 +89,10 @@ function joinKnownMember(context: StepContext, requestId: RequestId, request: Jo
   const member = group.members.validate(request.memberId, request.instanceId);
   if (typeof member === 'string') context.reject(requestId, member, request.memberId);
   else if (changesGeneration(group, member, request)) rejoin(context, requestId, request, member);
-  else context.respond('join', requestId, joinResponseFor(group, member.memberId));
+  else {
+    context.renewSession(member);
+    context.respond('join', requestId, joinResponseFor(group, member.memberId));
+  }
 }
 
 /**

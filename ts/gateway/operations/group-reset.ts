@@ -25,7 +25,7 @@ export async function resetOffsets(
   const isNew = !overview.ok && overview.error.error === 'group-id-not-found' && reset.topics !== undefined;
   if (!overview.ok && !isNew) return overview;
   if (overview.ok && overview.value.members.length > 0) {
-    const message = `the group '${groupId}' is active; stop its members (${overview.value.members.length}) before resetting it`;
+    const message = `the group '${groupId}' is active; stop its members before resetting it`;
     return failed({ error: 'non-empty-group', message });
   }
   const group = { groupId, type: overview.ok ? overview.value.type : 'consumer' } as const;
@@ -37,6 +37,8 @@ export async function resetOffsets(
     return failed({ error: 'invalid-request', message: `the group '${groupId}' has no offsets; name the topics to reset` });
   const denial = access.checkAll(selection.map(({ topic }) => actions.consume(topic)));
   if (denial !== undefined) return failed(denial);
+  const unknown = reset.topics?.find(({ topic }) => ports.routing.topic(topic) === undefined);
+  if (unknown !== undefined) return failed(notReset(unknown.topic, { error: 'unknown-topic' }));
   const current = new Map(progress.value.map((each) => [keyOf(each), each.offset]));
   const planned = await mapBoundedAsync([...mergeSelections(selection)], ([topic, partitions]) =>
     planTopic(ports, topic, [...(partitions ?? [])], reset.to, current),

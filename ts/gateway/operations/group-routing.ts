@@ -4,7 +4,7 @@ import type { ForwardedOperation, GroupCall, ListGroupsCall, OperationCall } fro
 import type { GroupOperations, GroupRejection, GroupResponse, ListedGroup } from '../../model/group-requests.js';
 import { offsetsTopic } from '../../model/internal-topics.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import { isLeaderFailure } from '../leader-waits.js';
+import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { callRemote } from '../remote-calls.js';
 import type { RoutedPartition } from '../routing.js';
@@ -16,6 +16,12 @@ type Done<T> = (result: Result<T, Failure>) => void;
 
 /** The most JSON in one request, so that it fits in a message between nodes. */
 const requestSizeMax = 1 << 20;
+/** Requests up to this size are bounded by the limits on their number. Larger ones share a memory budget. */
+const smallRequestSizeMax = 8 << 10;
+const largeRequestsSizeMax = 16 << 20;
+
+/** A stopping node has just handed its coordinators over, and its members' last commits must reach the new ones. */
+const drainWaitMs = 1_000;
 
 const transientErrors: ReadonlySet<string> = new Set<Failure['error']>([
   'not-coordinator',
@@ -24,6 +30,11 @@ const transientErrors: ReadonlySet<string> = new Set<Failure['error']>([
   'unstable-offset-commit',
 ]);
 
+const tooLarge: Failure = {
+  error: 'limit-exceeded',
+  message: `the request takes more than ${requestSizeMax} bytes; use fewer topics at a time`,
+};
+const busy: Failure = { error: 'overloaded', message: 'too many large group requests are in flight; retry shortly' };
 const isolated: Failure = { error: 'coordinator-not-available', message: 'its node is cut off from the cluster' };
 
 /**
@@ -34,6 +45,8 @@ const isolated: Failure = { error: 'coordinator-not-available', message: 'its no
 export class GroupRouting {
   readonly #leaders: Leaders;
   readonly #groups: Groups;
+  /** Bytes of JSON in the large requests that have no response yet. */
+  #largeRequestsSize = 0;
 
   constructor(leaders: Leaders, groups: Groups) {
     this.#leaders = leaders;
@@ -68,15 +81,28 @@ export class GroupRouting {
 
   /** Sends a call to the node that coordinates its group. `serveHere` makes an attempt if that is this node. */
   follow<T>(call: Exclude<GroupCall, ListGroupsCall>, serveHere: (done: Done<T>) => void, done: Done<T>): void {
-    if (Buffer.byteLength(JSON.stringify(call.request)) > requestSizeMax) {
-      const message = `the request takes more than ${requestSizeMax} bytes; use fewer topics at a time`;
-      done(failed({ error: 'limit-exceeded', message }));
+    const size = Buffer.byteLength(JSON.stringify(call.request));
+    const chargedSize = size > smallRequestSizeMax ? size : 0;
+    if (size > requestSizeMax || this.#largeRequestsSize + chargedSize > largeRequestsSizeMax) {
+      done(failed(size > requestSizeMax ? tooLarge : busy));
       return;
     }
-    this.#groups.prepare((failure) => {
+    this.#largeRequestsSize += chargedSize;
+    const onResult: Done<T> = (result) => {
+      this.#largeRequestsSize -= chargedSize;
+      done(result);
+    };
+    const resume = () => {
       const route = this.#groups.routeOf(call.request.groupId);
-      if (route === undefined) done(failed(notAvailable(failure ?? { error: 'unknown-topic' })));
-      else this.#followPartition(route.partition, call, serveHere, done);
+      if (route !== undefined) this.#followPartition(route.partition, call, serveHere, onResult);
+      return route !== undefined;
+    };
+    this.#groups.prepare((failure) => {
+      if (resume()) return;
+      // If another node has just created the offsets topic, this one may not know of it yet.
+      const onExpired = () => onResult(failed(notAvailable(failure ?? { error: 'unknown-topic' })));
+      const waiter = { resume, limit: { waitMs: leaderWaitMs, size: 0, onExpired } };
+      if (failure !== undefined || this.#leaders.reads.add(offsetsTopic, waiter) === undefined) onExpired();
     });
   }
 
@@ -108,7 +134,7 @@ export class GroupRouting {
       if (routed.route.shard === remoteShard) callRemote(routed, call, onResponse);
       else serveHere(onResponse);
     };
-    this.#leaders.withLeader({ topic: offsetsTopic, partition }, attempt, (result) => {
+    this.#leaders.withLeader({ topic: offsetsTopic, partition, drainWaitMs }, attempt, (result) => {
       if (result.ok || !isLeaderFailure(result.error)) return done(result);
       done(failed(transient?.error === 'unstable-offset-commit' ? transient : notAvailable(transient ?? result.error)));
     });

@@ -1,4 +1,4 @@
-import { isOffset } from '../../../model/offset.js';
+import { isOffset, offsetMax } from '../../../model/offset.js';
 import { actions } from '../../../model/security/actions.js';
 import type { ShareOffset } from '../../../model/share-requests.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
@@ -18,7 +18,8 @@ export const alterShareGroupOffsetsHandler = apiHandler(
         if (denial !== undefined) return outcomeOf(denial);
         if (topic?.partitions[partition] === undefined)
           return outcomeOf({ error: topic === undefined ? 'unknown-topic' : 'unknown-partition' });
-        if (!isOffset(startOffset))
+        // The decoder clamps larger values to `offsetMax`.
+        if (!isOffset(startOffset) || startOffset === offsetMax)
           return outcomeOf({ error: 'invalid-request', message: `the start offset ${startOffset} is invalid` });
         offsets.push({ topic: topicName, topicId: topic.topicId, partition, startOffset });
         return succeeded;

@@ -540,6 +540,7 @@ export interface ProduceResult {
   /** Absent if the batch was stored. */
   readonly error: Error | null;
   readonly baseOffset: number;
+  /** Also set with an out-of-order sequence. If it is below the epoch of the producer's last stored batch, the error comes from a deposed leader, and the batch should be sent again unchanged. */
   readonly leaderEpoch: number;
   readonly logStartOffset: number;
   /** Milliseconds since the Unix epoch. Set if the topic uses LogAppendTime. */
@@ -1091,7 +1092,7 @@ export interface JoinQueueRequest {
   readonly start: StartAt | null;
 }
 
-/** The group has a start offset in each of the member's partitions, so no later record is skipped. */
+/** The group has a start offset in each of the member's partitions that has a leader, so no later record there is skipped. */
 export interface JoinQueueResponse {}
 
 /** Waits for records and locks them. Only the connection that joined can send it, one at a time per member. After UNKNOWN_MEMBER_ID, the client leaves and joins again. */
