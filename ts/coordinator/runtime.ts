@@ -185,11 +185,12 @@ export class GroupRuntime implements GroupCoordinator {
   }
 
   #serve(replay: Replay): Serving {
-    const { log, cluster, clock, settings, counters, debug } = this.#options;
+    const { log, isReplicated, cluster, clock, settings, counters, debug } = this.#options;
     counters.loads.add();
     return new Serving(
       {
         log,
+        isReplicated,
         cluster,
         clock,
         settings,

@@ -25,13 +25,15 @@ import type { Effects, Now } from './group/step-context.js';
 import { Appender, type AppendNumber } from './log/appender.js';
 import { ClockJumpDetector } from './log/clock-jumps.js';
 import { heartbeatAdds, joinAdds } from './modern/limits.js';
-import { encodeRecord, type GroupRecord } from './records/record.js';
+import { encodeRecord, type GroupRecord, noOpRecord } from './records/record.js';
 import type { Replay } from './replay.js';
 import type { GroupTopic } from './series-selector.js';
 import type { CoordinatorSettings } from './settings.js';
 
 export interface ServingOptions {
   readonly log: CoordinatorLog;
+  /** Whether the partition has other replicas, one of which may have taken over unnoticed. */
+  readonly isReplicated: boolean;
   readonly cluster: GroupCluster;
   readonly clock: Clock;
   readonly settings: CoordinatorSettings;
@@ -142,8 +144,20 @@ export class Serving {
       this.#options.onReply(requestId, failed({ error: 'policy-violation' }));
       return;
     }
-    const entry = this.#groups.get(request.groupId) ?? this.#entryFor(requestId, request);
+    const existing = this.#groups.get(request.groupId);
+    if (request.operation === 'fetchOffsets' && request.requiresStable === true) this.#confirmLeadership(existing);
+    const entry = existing ?? this.#entryFor(requestId, request);
     if (entry !== undefined) this.#step(entry, { kind: 'request', requestId, request, freshId });
+  }
+
+  /**
+   * Makes the next response wait for a new append, which succeeds only if this node still leads the partition. A coordinator
+   * that was replaced while frozen or cut off would otherwise return old offsets, and a consumer would process records twice.
+   */
+  #confirmLeadership(entry: Entry | undefined): void {
+    if (!this.#options.isReplicated) return;
+    const appended = this.#appender.append([noOpRecord], this.#options.clock.wallMs());
+    if (entry !== undefined) entry.appended = appended;
   }
 
   /**

@@ -16,7 +16,7 @@ const unused = () => {
   throw new Error('unexpected call');
 };
 
-function createHarness() {
+function createHarness(isReplicated = false) {
   const clock = new ManualClock();
   let end = 0;
   const log: CoordinatorLog = {
@@ -33,6 +33,7 @@ function createHarness() {
     {
       cluster: new FakeGroupCluster(),
       log,
+      isReplicated,
       clock,
       settings: { ...coordinatorDefaults, group: { ...coordinatorDefaults.group, initialRebalanceDelayMs: 0 } },
       counters: new CoordinatorCounters(createMetricsBuffer(coordinatorMetrics)),
@@ -47,7 +48,7 @@ function createHarness() {
     clock.advance(50);
     return responses.at(-1);
   };
-  return { clock, serving, send };
+  return { clock, serving, send, responses };
 }
 
 test('after a thread stall, pending heartbeats are processed before members are expired', () => {
@@ -77,4 +78,23 @@ test('after a thread stall, pending heartbeats are processed before members are 
   expect(send({ operation: 'heartbeat', ...member })).toMatchObject({ ok: true });
   clock.advance(12_000);
   expect(send({ operation: 'heartbeat', ...member })).toMatchObject({ ok: false });
+});
+
+test.each([
+  ['a stable offset fetch from a replicated partition waits for an append', true, true, 0],
+  ['a fetch that accepts unstable offsets is answered from memory', true, false, 1],
+  ['a partition with one replica cannot have another leader, so a stable fetch is answered from memory', false, true, 1],
+])('%s', (_name, isReplicated, requiresStable, immediateCount) => {
+  const { clock, serving, send, responses } = createHarness(isReplicated);
+  const topics = [{ topic: 'orders', partitions: [{ partition: 0, offset: 5, leaderEpoch: -1, metadata: '' }] }];
+  expect(
+    send({ operation: 'commit', groupId: 'existing', memberId: '', generationId: -1, supportsGroupIdNotFound: true, topics }),
+  ).toMatchObject({ ok: true });
+  for (const groupId of ['existing', 'missing']) {
+    responses.length = 0;
+    serving.request(0, { operation: 'fetchOffsets', groupId, topics: undefined, requiresStable }, '');
+    expect(responses).toHaveLength(immediateCount);
+    clock.advance(50);
+    expect(responses).toMatchObject([{ ok: true }]);
+  }
 });

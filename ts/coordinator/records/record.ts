@@ -32,6 +32,9 @@ export interface MetadataRecord {
 
 export type GroupRecord = OffsetRecord | MetadataRecord | ModernRecord | ShareStateRecord;
 
+/** Changes nothing, because it deletes the offset of a topic that cannot exist. Compaction removes it. */
+export const noOpRecord: OffsetRecord = { kind: 'offset', groupId: '', topic: '', partition: 0, committed: undefined };
+
 /** Kafka's OffsetCommitKey. */
 const offsetKey = new VersionedCodec('offset key', { group: string, topic: string, partition: int32 }, { last: 1 });
 const offsetKeyWritten = 1;

@@ -1,0 +1,40 @@
+import { afterAll, expect, test } from 'vitest';
+import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
+import { offsetFetch } from '../../../ts/wire/kafka/schema/09-offset-fetch.js';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';
+import { errorName } from '../../support/kafka/transactions.js';
+import { killAll } from '../../support/node-process.mjs';
+
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+test('a coordinator that was replaced while frozen does not return its outdated offsets as stable', async () => {
+  const cluster = await KafkaCluster.start(['--offsets-topic-num-partitions', '3']);
+  await cluster.createTopic('orders', [2, 3]);
+  const groupId = await cluster.groupCoordinatedBy(1, 'group');
+  const signal = (nodeIds: readonly number[], name: NodeJS.Signals) => {
+    for (const nodeId of nodeIds) process.kill(cluster.processes.node(nodeId).pid, name);
+  };
+  const commit = async (nodeId: number, committedOffset: number) => {
+    const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: '' }] }];
+    const response = await cluster.request(nodeId, offsetCommit, { groupId, generationIdOrMemberEpoch: -1, topics }, 9);
+    expect(response.topics[0]?.partitions[0]?.errorCode).toBe(0);
+  };
+  await eventually(() => commit(1, 10));
+
+  signal([1], 'SIGSTOP');
+  await eventually(async () => {
+    const successor = await cluster.coordinatorOf(groupId, 2);
+    expect([2, 3]).toContain(successor);
+    await commit(successor ?? 0, 20);
+  });
+  // With the other nodes frozen, node 1 cannot learn that it was replaced.
+  signal([2, 3], 'SIGSTOP');
+  signal([1], 'SIGCONT');
+
+  const request = { groupId, topics: [{ name: 'orders', partitionIndexes: [0] }], requireStable: true };
+  const { errorCode, topics } = await cluster.request(1, offsetFetch, request, 7);
+  expect(topics[0]?.partitions[0]?.committedOffset).not.toBe(10);
+  expect(['NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE']).toContain(errorName(errorCode));
+});
