@@ -18,7 +18,12 @@ test('a coordinator that was replaced while frozen does not return its outdated 
   };
   const commit = async (nodeId: number, committedOffset: number) => {
     const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: '' }] }];
-    const response = await cluster.request(nodeId, offsetCommit, { groupId, generationIdOrMemberEpoch: -1, topics }, 9);
+    const response = await cluster.request(
+      nodeId,
+      offsetCommit,
+      { groupId, memberId: '', generationIdOrMemberEpoch: -1, topics },
+      9,
+    );
     expect(response.topics[0]?.partitions[0]?.errorCode).toBe(0);
   };
   await eventually(() => commit(1, 10));

@@ -28,7 +28,7 @@ export interface CallerPorts {
   readonly authenticator: Authenticator;
 }
 
-export const loginRequired: Failure = {
+const loginRequired: Failure = {
   error: 'authentication-failed',
   message: 'this cluster requires a login; give a username and password, a token or a client certificate',
 };
