@@ -102,3 +102,23 @@ groups:
         for: 15m
         labels: { severity: ticket }
         annotations: { summary: "A compacted partition cannot be compacted and keeps growing. The node's log gives the reason." }
+      - alert: MillraceCertificateExpiresSoon
+        expr: >-
+          millrace_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          or millrace_peer_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: ticket }
+        annotations: { summary: "A certificate of this node expires within two weeks. See millrace certificate renew." }
+      - alert: MillraceCertificateReloadFailed
+        expr: millrace_tls_reload_failed > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations: { summary: "The TLS files are unusable, so the node would not start again. Its log gives the reason." }
+      - alert: MillraceFailedLogins
+        expr: sum by (instance) (increase(millrace_gateway_logins_total{outcome=~"failed|throttled"}[5m])) > 50
+        for: 5m
+        labels: { severity: ticket }
+        annotations: { summary: "More than ten logins a minute are failing. The topic __audit_log has the addresses." }
+      - alert: MillraceAuditEventsDropped
+        expr: sum by (instance) (increase(millrace_gateway_audit_events_dropped_total[15m])) > 0
+        labels: { severity: ticket }
+        annotations: { summary: "The audit log is incomplete: there were too many events, or its topic cannot be written." }

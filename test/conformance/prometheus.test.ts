@@ -80,14 +80,26 @@ test('Prometheus scrapes a node and evaluates every alert rule, and only Millrac
   expect(down.filter(({ state }) => state !== 'inactive').map(({ name }) => name)).toEqual(['MillraceDown']);
 });
 
-test('the stall alert fires for a stalled thread or journal write, but not for an idle one', async () => {
+const series = (name: string, values: string) => ({ series: `millrace_${name}`, values });
+
+const firing = (name: string, labels: string) => ({
+  labels: `ALERTS{alertname="${name}", alertstate="firing", ${labels}}`,
+  value: 1,
+});
+
+/** Runs one of promtool's rule tests against the example rules. */
+async function expectRulesToPass(ruleTest: object): Promise<void> {
   const file = join(await newDirectory(), 'rules.json');
-  const series = (name: string, values: string) => ({ series: `millrace_${name}`, values });
-  const alert = (label: string) => ({
-    labels: `ALERTS{alertname="MillraceStalled", alertstate="firing", severity="page", ${label}}`,
-    value: 1,
-  });
-  const stallTest = {
+  await writeFile(
+    file,
+    JSON.stringify({ rule_files: [join(root, 'examples/alerts.yml')], evaluation_interval: '15s', tests: [ruleTest] }),
+  );
+  expect(execFileSync('promtool', ['test', 'rules', file], { encoding: 'utf8' })).toContain('SUCCESS');
+}
+
+test('the stall alert fires for a stalled thread or journal write, but not for an idle one', async () => {
+  const alert = (label: string) => firing('MillraceStalled', `severity="page", ${label}`);
+  await expectRulesToPass({
     interval: '15s',
     input_series: [
       series('thread_wakeups_total{thread="0"}', '0+3x40'),
@@ -103,12 +115,43 @@ test('the stall alert fires for a stalled thread or journal write, but not for a
       { expr: 'ALERTS', eval_time: '5m', exp_samples: [] },
       { expr: 'ALERTS', eval_time: '9m', exp_samples: [alert('thread="1"'), alert('shard="1"')] },
     ],
-  };
-  await writeFile(
-    file,
-    JSON.stringify({ rule_files: [join(root, 'examples/alerts.yml')], evaluation_interval: '15s', tests: [stallTest] }),
-  );
-  expect(execFileSync('promtool', ['test', 'rules', file], { encoding: 'utf8' })).toContain('SUCCESS');
+  });
+});
+
+test('the security alerts fire for either certificate, lasting login failures and lost audit events, and not for a typo', async () => {
+  const alert = (name: string, instance: string) => firing(`Millrace${name}`, `severity="ticket", instance="${instance}"`);
+  // The test's clock starts at 0.
+  const inDays = (days: number) => `${days * 86_400}x20`;
+  await expectRulesToPass({
+    interval: '1m',
+    input_series: [
+      series('tls_certificate_expiry_timestamp_seconds{instance="a"}', inDays(13)),
+      series('tls_certificate_expiry_timestamp_seconds{instance="b"}', inDays(15)),
+      series('peer_tls_certificate_expiry_timestamp_seconds{instance="b"}', inDays(13)),
+      series('tls_certificate_expiry_timestamp_seconds{instance="c"}', inDays(15)),
+      series('tls_reload_failed{instance="a"}', '1x20'),
+      series('tls_reload_failed{instance="c"}', '0x13 1x7'),
+      series('gateway_logins_total{instance="a", outcome="failed"}', '0+6x20'),
+      series('gateway_logins_total{instance="a", outcome="throttled"}', '0+6x20'),
+      series('gateway_logins_total{instance="c", outcome="failed"}', '0+1x20'),
+      series('gateway_logins_total{instance="c", outcome="succeeded"}', '0+1000x20'),
+      series('gateway_audit_events_dropped_total{instance="a"}', '0x10 3x10'),
+      series('gateway_audit_events_dropped_total{instance="c"}', '3x20'),
+    ],
+    promql_expr_test: [
+      {
+        expr: 'ALERTS{alertstate="firing"}',
+        eval_time: '15m',
+        exp_samples: [
+          alert('CertificateExpiresSoon', 'a'),
+          alert('CertificateExpiresSoon', 'b'),
+          alert('CertificateReloadFailed', 'a'),
+          alert('FailedLogins', 'a'),
+          alert('AuditEventsDropped', 'a'),
+        ],
+      },
+    ],
+  });
 });
 
 test('promtool finds no problems in the names or format of the metrics', async () => {

@@ -30,6 +30,28 @@ export const documentedPathsExist: Rule = function* (tree) {
   }
 };
 
+/**
+ * Checks the tests that documents cite as evidence. A citation is a file in backticks, followed by the start of one or more
+ * test names in double quotes. `documentedPathsExist` reports a missing file.
+ */
+export const citedTestsExist: Rule = function* (tree) {
+  for (const [path, content] of tree) {
+    if (!path.endsWith('.md') || path.startsWith('docs/decisions/')) continue;
+    for (const [, file = '', names = ''] of content.matchAll(/`([\w./-]+\.(?:ts|rs))`((?:,? "[^"]+")+)/g)) {
+      const source = tree.get(file);
+      if (source === undefined) continue;
+      const declared = [...source.matchAll(file.endsWith('.rs') ? rustTestName : vitestName)].map(([, name = '']) => name);
+      for (const [, cited = ''] of names.matchAll(/"([^"]+)"/g)) {
+        if (!declared.some((name) => name.startsWith(cited))) yield { path, text: `${file} has no test named "${cited}…"` };
+      }
+    }
+  }
+};
+
+const rustTestName = /#\[test\]\s*fn (\w+)/g;
+/** The first argument of `test(`, or of the call after `test.each(…)` and the like, with the rest of its line. */
+const vitestName = /(?:\btest(?:\.concurrent)?|\))\(\s*['"`](.*)/g;
+
 function foldersOf(tree: Tree): ReadonlySet<string> {
   const folders = new Set<string>();
   for (const path of tree.keys()) {

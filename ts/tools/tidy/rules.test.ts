@@ -132,6 +132,15 @@ const cases: Readonly<Record<string, Case>> = {
     violations: { 'ts/x.ts': `// see ${gone}`, 'docs/x.md': `see [it](${gone})`, 'native/src/x.rs': `//! ${gone} rule 4` },
     allowed: { 'docs/STYLE.md': '', 'README.md': '', 'ts/y.ts': '// STYLE.md, README.md and notes.md' },
   },
+  citedTestsExist: {
+    rule: repositoryRules.citedTestsExist,
+    violations: {},
+    allowed: {
+      'docs/a.md': '`test/a.test.ts` "a stranger is", "with %s"; `native/src/a.rs` "a_frame"',
+      'test/a.test.ts': "test('a stranger is denied', f);\ntest.each([1])(\n  'with %s it fails', f);",
+      'native/src/a.rs': '#[test]\nfn a_frame_is_bounded() {}',
+    },
+  },
   lockNamesNoRegistry: {
     rule: repositoryRules.lockNamesNoRegistry,
     violations: { 'package-lock.json': '      "resolved": "https://registry.example/a.tgz",' },
@@ -156,6 +165,18 @@ for (const [name, { rule, violations, allowed }] of Object.entries(cases)) {
     expect([...rule(tree(allowed))]).toEqual([]);
   });
 }
+
+test('citedTestsExist reports each name that no test has, even if a comment or a helper has it', () => {
+  const files = {
+    'docs/a.md': '`test/a.test.ts` "kept", "removed"; `native/src/a.rs` "helper"',
+    'test/a.test.ts': "test('kept', f);\n// 'removed'",
+    'native/src/a.rs': 'fn helper() {}',
+  };
+  expect([...repositoryRules.citedTestsExist(tree(files))].map(({ text }) => text)).toEqual([
+    'test/a.test.ts has no test named "removed…"',
+    'native/src/a.rs has no test named "helper…"',
+  ]);
+});
 
 test('every tidy rule has a test case', () => {
   const rules = [typescriptRules, rustRules, repositoryRules].flatMap((module) => Object.keys(module));
