@@ -278,8 +278,8 @@ export function testClient({ open, codecs, errors, lacks = [] }: ClientUnderTest
       await expect.poll(() => assigned(client, 'stays'), pollOptions).toBe(2);
       await expect.poll(() => assigned(client, 'leaves'), pollOptions).toBe(2);
       for (const partition of [0, 1, 2, 3]) await send('shared', partition, `shared ${partition}`);
-      await expect.poll(async () => (await values(client, 'stays')).length, pollOptions).toBe(2);
-      await expect.poll(async () => (await values(client, 'leaves')).length, pollOptions).toBe(2);
+      await expect.poll(() => values(client, 'stays'), pollOptions).toHaveLength(2);
+      await expect.poll(() => values(client, 'leaves'), pollOptions).toHaveLength(2);
       await client.call('leave', { member: 'leaves' });
       await expect.poll(() => assigned(client, 'stays'), pollOptions).toBe(4);
       await join(other, 'dies', 'two', 'shared');
