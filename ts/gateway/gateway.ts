@@ -49,6 +49,7 @@ import { Groups } from './operations/groups.js';
 import { MissingTopics } from './operations/missing-topics.js';
 import type { Operations } from './operations/operations.js';
 import { Produce } from './operations/produce.js';
+import { ProducerOwners } from './operations/producer-owners.js';
 import { Quotas } from './operations/quotas.js';
 import { Transactions } from './operations/transactions.js';
 import { VerificationQueues } from './operations/verification-queues.js';
@@ -417,7 +418,8 @@ export class Gateway implements Deadline {
     const deadlines = this.#deadlines;
     const leaders = this.#leaders;
     const { batchSizeMax } = limits;
-    const transactions = new Transactions({ leaders, commands, coordinators: this.#ports.transactionCoordinators });
+    const owners = this.#settings.authorization === undefined ? undefined : new ProducerOwners();
+    const transactions = new Transactions({ leaders, commands, coordinators: this.#ports.transactionCoordinators }, owners);
     const verifications = new VerificationQueues(transactions.verifier, this.#settings.waitingSizeMax);
     const produce = new Produce({ leaders, verifications, missing, node, deadlines, batchSizeMax, clock, recordWork, count });
     const groups = new Groups({ routing, commands, coordinators });

@@ -88,6 +88,10 @@ impl ProducePolicy {
             return false;
         }
         let Ok(header) = BatchHeader::parse(batch.copy_to(&mut [0; HEADER_SIZE])) else { return false };
+        // The fast path serves only requests without a transactional ID. TypeScript rejects their transactional batches.
+        if header.attributes.is_transactional() {
+            return false;
+        }
         if self.compression.is_some_and(|wanted| wanted != header.attributes.compression_id()) {
             return false;
         }
@@ -98,6 +102,7 @@ impl ProducePolicy {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocol::records::batch::Attributes;
     use crate::protocol::records::build::{BatchBuilder, NewRecord};
 
     fn policy(id: u8, name: &str) -> TopicPolicy {
@@ -147,5 +152,21 @@ mod tests {
         assert!(!smaller.accepts(batch, at(10_000)) && !policy(5).accepts(batch.slice(0..20), at(10_000)));
         let with_codec = |compression| ProducePolicy { compression: Some(compression), ..policy(5) };
         assert!(with_codec(0).accepts(batch, at(10_000)) && !with_codec(4).accepts(batch, at(10_000)));
+    }
+
+    #[test]
+    fn transactional_batches_take_the_slow_path() {
+        let policy = ProducePolicy {
+            batch_size_max: usize::MAX,
+            timestamp_after_max_ms: i64::MAX,
+            is_log_append_time: false,
+            is_replicated: false,
+            compression: None,
+        };
+        let accepted = [0, Attributes::TRANSACTIONAL].map(|bits| {
+            let batch = BatchBuilder::new().producer(1, 0, 0).attributes(bits).record(&NewRecord::default()).finish();
+            policy.accepts(Masked::unmasked(&batch), Now { monotonic_ms: 0, wall_ms: 0 })
+        });
+        assert_eq!(accepted, [true, false]);
     }
 }

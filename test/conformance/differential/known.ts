@@ -19,7 +19,6 @@ export const knownDifferences: readonly KnownDifference[] = [
       /^Produce: (a partial header|a truncated batch) .*errorCode: 2, Kafka 87$/,
       /^Produce: (garbage records|invalid gzip data) .*errorCode: 87, Kafka -1$/,
       /^Produce: an unknown codec .*errorCode: 76, Kafka -1$/,
-      /^Produce: a transactional batch without a transaction .*errorCode: 87, Kafka 53$/,
       /^DescribeProducers: .*\[no name!\].*errorCode: 3, Kafka 17$/,
       /^ShareAcknowledge: offsets that were never delivered .*errorCode: 121, Kafka 42$/,
       /^ShareFetch: an unknown topic /,

@@ -145,10 +145,10 @@ test.each<readonly [string, () => Uint8Array | null, CodeName, string]>([
     'producers are not allowed to set the timestamp type to LogAppendTime',
   ],
   [
-    'a transactional batch without a producer',
-    () => attributes(1 << 4),
-    'INVALID_RECORD',
-    'a transactional batch must have a producer id',
+    'a transactional batch without a transactional ID',
+    transactional,
+    'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
+    'a request with a transactional batch must have a transactional ID',
   ],
   ['an unknown codec', () => attributes(6), 'UNSUPPORTED_COMPRESSION_TYPE', 'the batch has an unknown compression type: 6'],
   [
@@ -178,6 +178,15 @@ test.each<readonly [string, () => Uint8Array | null, CodeName, string]>([
   expect(await produceBatch('refusing', batch())).toMatchObject(rejected(name, message));
   // The rejection does not affect the next batch.
   expect(await produceBatch('refusing', batchOf(['good']))).toMatchObject({ errorCode: 0 });
+});
+
+test('rejects a transactional batch without a producer', async () => {
+  await ensure('refusing');
+  const topicData = [{ name: 'refusing', partitionData: [{ index: 0, records: attributes(1 << 4) }] }];
+  const { responses } = await harness.request(produce, 9, { transactionalId: 'x', acks: -1, timeoutMs: 10_000, topicData });
+  expect(responses[0]?.partitionResponses[0]).toMatchObject(
+    rejected('INVALID_RECORD', 'a transactional batch must have a producer id'),
+  );
 });
 
 /** Sets configs on an existing topic. */
@@ -288,7 +297,7 @@ test.each(versionsOf(produce))(
     const twice = (name: CodeName) => [kafkaErrors[name].code, kafkaErrors[name].code];
     for (const acks of [2, -2]) expect(await codes({ acks })).toEqual(twice('INVALID_REQUIRED_ACKS'));
     for (const acks of [1, -1]) expect(await codes({ acks, transactionalId: 'x' })).toEqual(twice('INVALID_TXN_STATE'));
-    expect(await codes({ acks: -1 })).toEqual(twice('INVALID_TXN_STATE'));
+    expect(await codes({ acks: -1 })).toEqual(twice('TRANSACTIONAL_ID_AUTHORIZATION_FAILED'));
     expect(await fetched('unasked')).toHaveLength(0);
   },
 );

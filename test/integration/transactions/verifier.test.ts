@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import { ProducerOwners } from '../../../ts/gateway/operations/producer-owners.js';
 import { Verifier } from '../../../ts/gateway/operations/verifier.js';
 import type { TransactionVersion } from '../../../ts/model/ports.js';
 import { failed, ok } from '../../../ts/model/result.js';
@@ -10,14 +11,14 @@ import type { Done } from '../../support/transactions/world.js';
 const producer = { producerId: 1, producerEpoch: 0 };
 const abortMarker = { ...producer, coordinatorEpoch: 5, isCommit: false, transactionVersion: 0 };
 
-function setUp(transactionVersion: TransactionVersion) {
+function setUp(transactionVersion: TransactionVersion, owners?: ProducerOwners) {
   const calls: { readonly call: TransactionCall; readonly done: Done }[] = [];
   const outcomes: string[] = [];
-  const verifier = new Verifier((call, done) => void calls.push({ call, done }));
-  const verify = (partition: number, model = new ModelPartition()) =>
+  const verifier = new Verifier((call, done) => void calls.push({ call, done }), owners);
+  const verify = (partition: number, model = new ModelPartition(), transactionalId = 'id') =>
     verifier.verify(
       routeTo(partition, (action, reply) => reply(action(model))),
-      { transactionalId: 'id', transactionVersion, ...producer },
+      { transactionalId, transactionVersion, ...producer },
       0,
       (result) => outcomes.push(result.ok ? 'ok' : result.error.error),
     );
@@ -50,4 +51,29 @@ test('adds the partitions of one tick with one call', async () => {
   expect(calls).toMatchObject([{ call: { operation: 'add', request: { partitions: [{ partition: 0 }, { partition: 1 }] } } }]);
   calls[0]?.done(ok(undefined));
   expect(outcomes).toEqual(['ok', 'ok']);
+});
+
+test('with security on, an open transaction spares the coordinator only for the known owner of the producer ID', () => {
+  const model = new ModelPartition();
+  const first = setUp(0, new ProducerOwners());
+  first.verify(0, model);
+  first.calls[0]?.done(ok({ coordinatorEpoch: 5 }));
+  first.verify(0, model);
+  expect([first.calls.length, first.outcomes]).toEqual([1, ['ok', 'ok']]);
+  // Another thread, or the next leader.
+  const { calls, outcomes, verify } = setUp(2, new ProducerOwners());
+  verify(0, model);
+  calls[0]?.done(ok({ coordinatorEpoch: 5 }));
+  verify(0, model);
+  verify(0, model, 'other');
+  calls[1]?.done(failed({ error: 'invalid-producer-id-mapping' }));
+  expect(calls.map(({ call }) => call.operation)).toEqual(['verify', 'verify']);
+  expect(outcomes).toEqual(['ok', 'ok', 'invalid-producer-id-mapping']);
+});
+
+test('the owners of producer IDs are forgotten when their memory is used up', () => {
+  const owners = new ProducerOwners(1000);
+  const producers = [1, 2, 3].map((producerId) => ({ producerId, transactionalId: 'x'.repeat(200) }));
+  for (const each of producers) owners.add(each);
+  expect(producers.map((each) => owners.has(each))).toEqual([false, false, true]);
 });

@@ -144,7 +144,7 @@ export function kafkaCases(resources: Resources): readonly KafkaCase[] {
   );
 }
 
-function batchOf(value: string, options: BatchOptions = {}): Uint8Array {
+export function batchOf(value: string, options: BatchOptions = {}): Uint8Array {
   const plan = new BatchPlan([{ timestamp: Date.now(), key: null, value: Buffer.from(value) }]);
   const bytes = new Uint8Array(plan.size);
   plan.write(bytes, crc32c, options);

@@ -10,7 +10,8 @@ import type {
   TransactionContext,
 } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import { BatchHeader } from '../../wire/records/header.js';
+import { attributeBits, isTransactionalBatch } from '../../wire/records/header.js';
+import { layout } from '../../wire/records/layout.js';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadline, Deadlines } from '../deadlines.js';
 import { leaderWaitMs } from '../leader-waits.js';
@@ -48,7 +49,10 @@ export interface ProduceRequest {
    * there is none, and are stored with acks=all. `acks` only decides whether the response waits for that.
    */
   readonly forwards?: boolean;
-  /** The transaction of the request's transactional batches. They are verified first, and always stored with acks=all. */
+  /**
+   * The transaction of the request's transactional batches. They are verified first, and always stored with acks=all. Without
+   * it, a request that has such a batch is rejected as a whole.
+   */
   readonly transaction?: TransactionContext | undefined;
   /**
    * Identifies the connection, whose batches then keep their order while one of them is being verified. Otherwise only those
@@ -125,6 +129,11 @@ const notSent: Failure = {
 };
 const timedOut: Failure = { error: 'timed-out', message: 'the batch may or may not have been stored' };
 const internalTopic: Failure = { error: 'invalid-topic', message: 'cannot append to an internal topic' };
+/** Kafka responds with this error even if it has no authorizer. */
+const noTransactionalId: Failure = {
+  error: 'transactional-id-authorization-failed',
+  message: 'a request with a transactional batch must have a transactional ID',
+};
 const noBytes = new Uint8Array(0);
 const noBatch: Failure = { error: 'invalid-batch', message: 'the record batch is empty' };
 const durabilityUnavailable: Failure = { error: 'durability-unavailable' };
@@ -153,9 +162,14 @@ class PendingProduce implements Deadline {
   }
 
   start(): void {
-    const { entries } = this.#request;
+    const { entries, transaction } = this.#request;
     if (entries.length === 0) {
       this.#done([]);
+      return;
+    }
+    // The store would add the batch to its producer's open transaction, although no transactional ID has been authorized.
+    if (transaction === undefined && entries.some(({ batch }) => isTransactionalBatch(batch))) {
+      for (const index of entries.keys()) this.#complete(index, failed(noTransactionalId));
       return;
     }
     for (let index = 0; index < entries.length; index++) this.#startEntry(index, entries[index] as ProduceEntry);
@@ -358,12 +372,16 @@ class PendingProduce implements Deadline {
   }
 }
 
-/** `producer` is `undefined` if there is nothing to verify. The store rejects a malformed batch, or an unverified producer. */
+/**
+ * `producer` is `undefined` if there is nothing to verify, because the store rejects the batch or it is not transactional. This
+ * does not use `BatchHeader.parse`, which rejects some batches that the store accepts. Those would skip their verification.
+ */
 function transactionalFieldsOf(batch: Uint8Array) {
-  const parsed = BatchHeader.parse(batch);
-  if (!parsed.ok || !parsed.value.isTransactional || parsed.value.isControl) return { producer: undefined, baseSequence: -1 };
-  const { producerEpoch, baseSequence } = parsed.value;
-  const producerId = Number(parsed.value.producerId);
+  const view = new DataView(batch.buffer, batch.byteOffset, batch.byteLength);
+  if (!isTransactionalBatch(batch) || (view.getInt16(layout.attributes) & attributeBits.control) !== 0)
+    return { producer: undefined, baseSequence: -1 };
+  const producerId = Number(view.getBigInt64(layout.producerId));
+  const [producerEpoch, baseSequence] = [view.getInt16(layout.producerEpoch), view.getInt32(layout.baseSequence)];
   const isValid = Number.isSafeInteger(producerId) && producerId >= 0 && producerEpoch >= 0 && baseSequence >= 0;
   return { producer: isValid ? { producerId, producerEpoch } : undefined, baseSequence };
 }

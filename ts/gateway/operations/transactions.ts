@@ -16,6 +16,7 @@ import type { Leaders } from '../leaders.js';
 import type { RoutedPartition } from '../routing.js';
 import { mapBounded } from './map-bounded.js';
 import { concatResults, listOpen, writeMarker } from './partition-transactions.js';
+import type { ProducerOwners } from './producer-owners.js';
 import { TransactionRouting, type TransactionRoutingOptions } from './transaction-routing.js';
 import { type Claim, Verifier } from './verifier.js';
 
@@ -28,9 +29,10 @@ export class Transactions {
   readonly verifier: Verifier;
   readonly #leaders: Leaders;
 
-  constructor(options: TransactionRoutingOptions) {
+  /** `owners` is `undefined` if security is off. */
+  constructor(options: TransactionRoutingOptions, owners?: ProducerOwners) {
     this.coordinators = new TransactionRouting(options);
-    this.verifier = new Verifier((call, done) => this.coordinators.forward(call, done));
+    this.verifier = new Verifier((call, done) => this.coordinators.forward(call, done), owners);
     this.#leaders = options.leaders;
   }
 

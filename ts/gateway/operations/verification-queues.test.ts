@@ -11,15 +11,15 @@ function setUp(sizeMax = 10_000) {
   const verifying: ((result: Result<undefined, Failure>) => void)[] = [];
   const released: string[] = [];
   const queues = new VerificationQueues({ verify: (_routed, _claim, _sequence, done) => void verifying.push(done) }, sizeMax);
-  const add = (value: number, producerEpoch: number | undefined, source = 1) => {
+  const add = (value: number, producerEpoch: number | undefined, transactionalId = 'id') => {
     const claim =
       producerEpoch === undefined
         ? undefined
-        : ({ transactionalId: 'id', transactionVersion: 2, producerId: 1, producerEpoch } as const);
+        : ({ transactionalId, transactionVersion: 2, producerId: 1, producerEpoch } as const);
     const batch = Uint8Array.of(value);
     const release = (failure: Failure | undefined, copy: Uint8Array) =>
       void released.push(`${copy[0]} ${failure?.error ?? 'ok'}`);
-    const handle = queues.add(source, { routed, claim, baseSequence: value, batch, release });
+    const handle = queues.add(1, { routed, claim, baseSequence: value, batch, release });
     batch.fill(0);
     return handle;
   };
@@ -50,4 +50,13 @@ test('a cancelled batch is never released, and frees its memory', async () => {
   add(4, 0);
   await answer(ok(undefined));
   expect(released).toEqual(['2 ok', '4 ok']);
+});
+
+test('a batch with another transactional ID does not share the verification of its producer ID', async () => {
+  const { released, add, answer } = setUp();
+  add(1, 0);
+  add(2, 0, 'other');
+  await answer(ok(undefined));
+  await answer(failed({ error: 'invalid-producer-id-mapping' }));
+  expect(released).toEqual(['1 ok', '2 invalid-producer-id-mapping']);
 });

@@ -97,5 +97,7 @@ function keyOf({ route }: RoutedPartition): string {
 }
 
 function needsSameVerification({ claim: one }: Entry, { claim: other }: Entry): boolean {
-  return one?.producerId === other?.producerId && one?.producerEpoch === other?.producerEpoch;
+  const isSameProducer = one?.producerId === other?.producerId && one?.producerEpoch === other?.producerEpoch;
+  // A queue can hold the batches of several clients, and one of them may be using the other's producer ID.
+  return isSameProducer && one?.transactionalId === other?.transactionalId;
 }

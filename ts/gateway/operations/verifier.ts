@@ -4,6 +4,7 @@ import { failed, ok, type Result } from '../../model/result.js';
 import type { AddedPartition, TransactionCall } from '../../model/transactions.js';
 import type { RoutedPartition } from '../routing.js';
 import { callLocal } from './partition-transactions.js';
+import type { ProducerOwners } from './producer-owners.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;
 
@@ -34,14 +35,20 @@ const voided: Failure = {
  *
  * Without the guard, the transaction could end between steps 2 and 3. The write would then follow its own marker and open a
  * transaction that no coordinator knows, which would hold back committed readers forever.
+ *
+ * A partition knows only producer IDs, whereas ACLs name transactional IDs. With security on, an open transaction therefore ends
+ * the verification only if the claim's transactional ID is known to own the producer ID. Otherwise the coordinator is asked.
  */
 export class Verifier {
   readonly #forward: (call: TransactionCall, done: Done<unknown>) => void;
   /** The additions of this tick, by claim. One record then adds all partitions of a produce request. */
   readonly #additions = new Map<string, Addition>();
+  readonly #owners: ProducerOwners | undefined;
 
-  constructor(forward: (call: TransactionCall, done: Done<unknown>) => void) {
+  /** `owners` is `undefined` if security is off. */
+  constructor(forward: (call: TransactionCall, done: Done<unknown>) => void, owners?: ProducerOwners) {
     this.#forward = forward;
+    this.#owners = owners;
   }
 
   /** `baseSequence` is that of the waiting batch, or -1. `done` may be called synchronously. */
@@ -56,6 +63,7 @@ export class Verifier {
     const onGuard = (guard: number) =>
       this.#askCoordinator(routed, claim, (asked) => {
         if (!asked.ok) return done(asked);
+        this.#owners?.add(claim);
         const coordinatorEpoch = asked.value?.coordinatorEpoch;
         callLocal(
           calls,
@@ -68,10 +76,22 @@ export class Verifier {
       (port, reply) => port.beginVerification(route.handle, producer, baseSequence, reply),
       (begun) => {
         if (!begun.ok) done(begun);
-        else if (begun.value === 'open') done(ok(undefined));
+        else if (begun.value === 'open') this.#checkOwner(routed, claim, done);
         else onGuard(begun.value);
       },
     );
+  }
+
+  #checkOwner(routed: RoutedPartition, claim: Claim, done: Done<undefined>): void {
+    if (this.#owners === undefined || this.#owners.has(claim)) {
+      done(ok(undefined));
+      return;
+    }
+    // The partition has been added already, and the classic flow's call changes nothing.
+    this.#askCoordinator(routed, { ...claim, transactionVersion: 0 }, (asked) => {
+      if (asked.ok) this.#owners?.add(claim);
+      done(asked.ok ? ok(undefined) : asked);
+    });
   }
 
   #askCoordinator({ topic, route }: RoutedPartition, claim: Claim, done: Done<{ coordinatorEpoch: number } | undefined>): void {

@@ -127,6 +127,12 @@ export function compressionOf(batch: Uint8Array): CompressionName | undefined {
   return compressions[(batch[layout.attributes + 1] ?? 7) & 7];
 }
 
+/** Reads the transactional flag from unvalidated bytes. */
+export function isTransactionalBatch(batch: Uint8Array): boolean {
+  const isFlagSet = ((batch[layout.attributes + 1] ?? 0) & attributeBits.transactional) !== 0;
+  return isFlagSet && batch[layout.magic] === magic && batch.length >= layout.headerSize;
+}
+
 /** The records section of a complete batch, which is the part that is compressed. */
 export function recordsOf(batch: Uint8Array, header: BatchHeader): Uint8Array {
   return batch.subarray(layout.headerSize, header.size);
