@@ -23,6 +23,7 @@ import { ViewWatch } from './cluster-watch.js';
 import { exitOnFailure } from './fault.js';
 import { limitMetrics } from './health/bottleneck.js';
 import { clusterMetrics } from './health/cluster-metrics.js';
+import { leaseExpired } from './health/metadata-lease.js';
 import { healthMetrics, offlinePartitionCount, processMetrics, topicMetrics } from './health/scrape-metrics.js';
 import { chooseHttpServer } from './http-library.js';
 import { KafkaListener } from './kafka-listener.js';
@@ -83,6 +84,8 @@ export class GatewaySubsystem {
   readonly #links: ReturnType<typeof openGatewayLinks>;
   readonly #kafka: KafkaListener | undefined;
   readonly #webSockets: WebSocketListener | undefined;
+  readonly #clock: SystemClock;
+  #leaseEndMs = Number.POSITIVE_INFINITY;
   #health: NodeHealth = {
     isReady: false,
     reasons: ['starting'],
@@ -101,6 +104,7 @@ export class GatewaySubsystem {
     // Every gateway thread makes the same choice, so only the first one logs it.
     if (wiring.gateway === 0) log.info({}, http.value.message);
     this.#log = log;
+    this.#clock = clock;
     this.#settings = settings;
     this.watch = new ViewWatch(facts);
     this.commands = new RemoteCommands(sendCommand);
@@ -145,6 +149,7 @@ export class GatewaySubsystem {
         this.watch,
         () => this.#health,
         () => clock.monotonicMs() - startedMs,
+        () => (clock.monotonicMs() < this.#leaseEndMs ? undefined : leaseExpired),
         options.metricsBuffers,
       ),
       clock,
@@ -214,6 +219,7 @@ export class GatewaySubsystem {
 
   setHealth(health: NodeHealth): void {
     this.#health = health;
+    this.#leaseEndMs = this.#clock.monotonicMs() + (health.leaseRemainingMs ?? Number.POSITIVE_INFINITY);
     this.#gateway.onHealthChanged();
     this.#log.setLevel(health.logLevel);
   }
@@ -239,12 +245,14 @@ function nodeView(
   watch: ClusterWatch,
   health: () => NodeHealth,
   uptimeMs: () => number,
+  clientRejection: () => typeof leaseExpired | undefined,
   metricsBuffers: readonly MetricsBuffer[],
 ): NodeView {
   return {
     version,
     uptimeMs,
-    notReadyReasons: () => health().reasons,
+    notReadyReasons: () => (clientRejection() === undefined ? health().reasons : [...health().reasons, leaseExpired.message]),
+    clientRejection,
     produceRejection: () => {
       const rejection = health().produceRejection;
       return rejection !== undefined && watch.view.nodes.length > 1 ? withFailover(rejection) : rejection;

@@ -17,6 +17,7 @@ import type { Clock, ConnectionUsage, Failure } from '../model/ports.js';
 import { formatAddress } from '../model/quantities.js';
 import type { ReplicaLogEnd } from '../model/replication.js';
 import { failed, ok, type Result } from '../model/result.js';
+import { unsecuredStartError } from '../model/security/node-policies.js';
 import type { InitialUser } from '../model/security/users.js';
 import { startingResponse } from '../model/starting-response.js';
 import { createConnectionLimiter } from '../native/connection-limiter.js';
@@ -36,6 +37,7 @@ import { DiskWatch } from './health/disk-watch.js';
 import { GroupLags } from './health/group-lags.js';
 import { LogDeduplicator } from './health/log-dedup.js';
 import { MachineWatch } from './health/machine-watch.js';
+import { leaseExpired, MetadataLease } from './health/metadata-lease.js';
 import { HealthMonitor } from './health/node-health.js';
 import { ShardFailures } from './health/shard-failures.js';
 import { StallDetector } from './health/stall-detector.js';
@@ -115,6 +117,8 @@ export class Node {
   readonly #tls: NodeTls;
   #addresses: NodeAddresses | undefined;
   readonly #health: HealthMonitor;
+  /** Runs only on a secured node that can have peers. */
+  readonly #lease: MetadataLease;
   readonly #shardFailures: ShardFailures;
   /** Deduplicates log messages about failing requests that clients keep retrying. */
   readonly #logDedup: LogDeduplicator;
@@ -229,9 +233,26 @@ export class Node {
     });
     const groupLags = new GroupLags(config['node-id'], (topic) => this.#controlPlane.image.byName.get(topic));
     const broadcast = (health: NodeHealth) => {
-      for (const thread of this.#threads) thread.setHealth(health);
+      for (const thread of this.#threads) thread.setHealth({ ...health, leaseRemainingMs: this.#lease.remainingMs });
     };
+    this.#lease = this.#createLease(config['security.max.isolation.ms'], clock);
     this.#health = new HealthMonitor({ log, threadsCount: workers.length, groupLags, broadcast }, config['log-level']);
+  }
+
+  #createLease(durationMs: number, clock: Clock): MetadataLease {
+    return new MetadataLease(durationMs, {
+      clock,
+      commitIndex: async () => {
+        const quorum = await this.#controlPlane.commands.describeQuorum();
+        return quorum.ok ? quorum.value.commitIndex : undefined;
+      },
+      appliedIndex: () => this.#controlPlane.appliedIndex,
+      onRenewed: () => this.#health.broadcast(),
+      onExpiryChanged: (isExpired) => {
+        if (isExpired) this.#log.error({ durationMs }, leaseExpired.message);
+        else this.#log.info('this node has caught up with the controller, and serves clients again');
+      },
+    });
   }
 
   /**
@@ -293,6 +314,11 @@ export class Node {
       if (!listening.ok) return failed({ reason: 'failed', message: listening.error });
     }
     const isReady = await (peer === undefined ? ready : Promise.race([ready, stopping]));
+    // A ready node has the registrations of all founders, whatever their order was.
+    const isSecurityOmitted = isReady === true && !config['security.enable'] && !config['security.turn.off'];
+    const refusal = isSecurityOmitted ? unsecuredStartError(this.#controlPlane.image.security) : undefined;
+    if (refusal !== undefined) return failed({ reason: 'wrongUsage', message: refusal });
+    if (isReady === true && config['security.enable'] && peer !== undefined) this.#lease.start();
     const stored = await storeInitialUsers(isReady === true ? initialUsers : [], this.#controlPlane.commands, stopping);
     if (!stored.ok) return stored;
     await releasePorts(peer === undefined ? claims : claims.slice(0, -1));
@@ -420,6 +446,7 @@ export class Node {
     this.#tls.peers?.stop();
     this.#disk.stop();
     this.#machine.stop();
+    this.#lease.stop();
     this.#stallDetector.stop();
     const cleanerStopped = this.#cleaner.stop();
     this.#health.drain();

@@ -5,6 +5,10 @@ import { exposures } from '../model/exposure.js';
 /** The ways around logins and ACLs that a starting node should log. */
 export function securityWarnings(config: BrokerConfig): readonly string[] {
   const warnings = exposures(config).map((exposure) => `running with --insecure: ${exposure}`);
+  if (config['security.turn.off'])
+    warnings.push(
+      'security.turn.off lets this node start unsecured in a secured cluster; remove it once all nodes have restarted',
+    );
   if (!config['security.enable']) return warnings;
   if (config.peer !== undefined && config['peer.ssl.certificate.location'] === undefined)
     warnings.push('any process that can reach the peer port can bypass logins and ACLs; set peer.ssl.certificate.location');

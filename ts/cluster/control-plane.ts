@@ -171,6 +171,11 @@ export class ControlPlane {
     return this.#replica.image;
   }
 
+  /** The index of the last metadata entry that has been sent to the gateways. */
+  get appliedIndex(): number {
+    return this.#replica.raft.appliedIndex;
+  }
+
   /** What this node is waiting for, if it is not ready because of other nodes. */
   get obstacle(): string | undefined {
     const isWaiting = this.#phase === 'joining' || this.#phase === 'opened';
@@ -291,6 +296,7 @@ export class ControlPlane {
       else this.#publications.publish(delta);
     } else if (this.#registration.node !== undefined) {
       this.#phase = 'opening';
+      this.#log.logPolicyDifferences(delta.after);
       this.#publisher.start(delta.after, () => {
         if (this.#phase === 'opening') this.#phase = 'opened';
         this.#review();

@@ -10,6 +10,7 @@ import type {
   ConnectionUsage,
   CopyInto,
   DebugLog,
+  Failure,
   HeldChunk,
   NodeCommands,
   NodeView,
@@ -357,12 +358,19 @@ export class Gateway implements Deadline {
   /** Periodic sweep: closes idle and stalled connections and updates the metrics. */
   onDeadline(): void {
     const nowMs = this.#ports.clock.monotonicMs();
+    const rejection = this.#ports.node.clientRejection();
+    if (rejection !== undefined) this.#closeClients(rejection);
     for (const connection of [...this.#connections]) connection.onTime(nowMs);
     this.#listener.onTime?.(nowMs);
     this.kafkaServer?.closeStalled();
     this.#tails.sweep();
     this.#metricsSampler.sample();
     if (!this.#isClosed) this.#deadlines.add(sweepMs, this);
+  }
+
+  #closeClients(failure: Failure): void {
+    for (const connection of [...this.#connections]) connection.onSessionEnded(failure);
+    this.kafkaServer?.endSessions(failure.message ?? failure.error);
   }
 
   #sampleMetricsNow(): void {

@@ -1,4 +1,5 @@
 import type { GatewayProtocol, KafkaProtocol, ListenerAddress } from '../model/listeners.js';
+import type { NodePolicy } from '../model/security/node-policies.js';
 import type { ClientAuth } from '../model/tls-config.js';
 import { defaultLoginSettings, type LoginSettings } from '../security/settings.js';
 import type { FetchSessionsLimits } from './kafka/fetch-sessions.js';
@@ -63,7 +64,7 @@ export interface KafkaSettings {
 /** Settings for WebSockets on native sockets. */
 export interface WebSocketSettings {
   readonly tls: TlsSettings | undefined;
-  /** The native sockets only terminate TLS, and relay WebSocket connections to uWebSockets.js like HTTP connections. */
+  /** The native sockets only end TLS and limit input before the login, and relay WebSocket connections to uWebSockets.js like HTTP connections. */
   readonly relaysWebSockets: boolean;
   /** Size of the receive buffer pool, in bytes. */
   readonly poolSize: number;
@@ -72,11 +73,7 @@ export interface WebSocketSettings {
   readonly socketBuffers: SocketBuffers;
 }
 
-export interface AuthorizationSettings {
-  /** Principal names. */
-  readonly superUsers: readonly string[];
-  readonly allowsEveryoneWithoutAcl: boolean;
-}
+export type AuthorizationSettings = NodePolicy;
 
 export interface GatewaySettings {
   readonly login: LoginSettings;

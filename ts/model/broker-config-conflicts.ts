@@ -18,6 +18,8 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
   const superUser = parseSuperUsers(config['super.users']).find((name) => !/^User:./.test(name));
   if (superUser !== undefined)
     return `super.users contains ${superUser}; write each as User:NAME, and separate them with semicolons`;
+  if (config['security.enable'] && config['security.turn.off'])
+    return 'security.turn.off and security.enable exclude each other; remove one of them';
   if (config['group.min.session.timeout.ms'] > config['group.max.session.timeout.ms'])
     return 'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms';
   const [exposure] = config.insecure ? [] : exposures(config);

@@ -13,6 +13,7 @@ import {
 import { logLevels } from './log-level.js';
 import { peerTlsSettings } from './peer-tls-config.js';
 import type { Address } from './quantities.js';
+import { authorizationSettings } from './security/authorization-config.js';
 import { loginSettings } from './security/login-config.js';
 import { auditSettings, quotaSettings } from './security/quota-config.js';
 import { tlsSettings } from './tls-config.js';
@@ -238,21 +239,7 @@ export const brokerSettings = {
     default: false,
     help: 'Allow non-loopback addresses without TLS and access control. Any host that reaches such a port may be able to read, write and delete all data. See millrace init for a secured node.',
   },
-  'security.enable': {
-    kind: 'flag',
-    default: false,
-    help: 'Authorize every request. A request is denied unless an ACL allows it or it comes from a super user. Clients that have not logged in are User:ANONYMOUS. Give every node the same value.',
-  },
-  'super.users': {
-    kind: 'text',
-    value: 'User:NAME;…',
-    help: 'Principals that may do everything, whatever the ACLs say, separated by semicolons. Give every node the same list.',
-  },
-  'allow.everyone.if.no.acl.found': {
-    kind: 'flag',
-    default: false,
-    help: 'Allow every principal, including User:ANONYMOUS, to do everything with a resource that no ACL applies to. This includes the cluster, and with it changing ACLs.',
-  },
+  ...authorizationSettings,
   'log-level': {
     kind: 'choice',
     choices: logLevels,

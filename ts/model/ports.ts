@@ -594,6 +594,8 @@ export interface NodeView {
   notReadyReasons(): readonly string[];
   /** Why appends are currently rejected (the disk is full or has failed), or `undefined` if they are accepted. */
   produceRejection(): Failure | undefined;
+  /** Why the node currently serves no client at all: its users and ACLs may be too old. `undefined` if it serves them. */
+  clientRejection(): Failure | undefined;
   /**
    * Counts the partitions that are offline although the node is ready, separately for user topics and for group
    * coordinators.

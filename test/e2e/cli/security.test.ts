@@ -116,6 +116,14 @@ test('a web server that is not a gateway gets no credentials', async () => {
   expect(seen).toEqual([undefined]);
 });
 
+test('a secret that would leave the machine without TLS gets a warning', async () => {
+  // Nothing listens on port 1, and 0.0.0.0 is this machine without being a loopback address.
+  await expect(run('topic list --bootstrap http://0.0.0.0:1')).rejects.toThrow('the password is sent to 0.0.0.0:1 without TLS');
+  await expect(run('user create carol --bootstrap http://0.0.0.0:1')).rejects.toThrow('the new password is sent to');
+  for (const address of ['http://127.0.0.1:1', 'https://0.0.0.0:1'])
+    await expect(run(`topic list --bootstrap ${address}`)).rejects.toThrow(/^(?!.*is sent to)/s);
+});
+
 test('on a terminal, both passwords are asked for and not echoed', async () => {
   // util-linux's script runs the command on a pseudo-terminal.
   const line = `"${process.execPath}" "${join(root, 'dist/cli/main.js')}" user set-password bob`;

@@ -96,6 +96,7 @@ class Harness implements Socket {
       version: '0',
       uptimeMs: () => 1.5,
       produceRejection: () => undefined,
+      clientRejection: () => undefined,
       notReadyReasons: () => [],
       offlineCounts: () => ({ partitions: 0, coordinators: 0 }),
       dataSize: () => 0,

@@ -193,6 +193,7 @@ export class TestGateway {
           version: '0.0.0-test',
           uptimeMs: () => performance.now(),
           produceRejection: () => this.rejection,
+          clientRejection: () => undefined,
           offlineCounts: () => ({ partitions: 2, coordinators: 1 }),
           notReadyReasons: () => this.reasons,
           dataSize: () => 7,

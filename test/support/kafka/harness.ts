@@ -155,6 +155,7 @@ export class KafkaHarness implements Peer {
       uptimeMs: () => 1,
       notReadyReasons: () => [],
       produceRejection: () => this.rejection,
+      clientRejection: () => undefined,
       offlineCounts: () => ({ partitions: 0, coordinators: 0 }),
       dataSize: () => 0,
       diskFree: () => 5,

@@ -11,6 +11,7 @@ import { tcpControlNetwork } from '../peer-network.js';
 import { version } from '../version.js';
 import { auditTopicSettings } from './audit-settings.js';
 import { offsetsTopicSettings } from './group-settings.js';
+import { nodePolicyOf } from './node-policy.js';
 import { transactionsTopicSettings } from './transaction-settings.js';
 
 /** The control plane's options that follow from the settings and the data directory. `config` has the bound addresses. */
@@ -34,6 +35,7 @@ export function controlPlaneOptions(
       gateway: gateways.map(formatListener).join(','),
       kafka: (config['kafka-advertised'] ?? config.kafka).map(formatListener),
       topicDefaults: topicDefaultsOf(config),
+      security: config['security.turn.off'] ? 'off' : nodePolicyOf(config),
     },
     settings: {
       offsetsTopic: offsetsTopicSettings(config),

@@ -2,12 +2,12 @@ import { defaultSettings, type GatewaySettings } from '../../gateway/settings.js
 import type { BrokerConfig } from '../../model/broker-config.js';
 import { type ListenerAddress, usesTls } from '../../model/listeners.js';
 import { formatAddress } from '../../model/quantities.js';
-import { parseSuperUsers } from '../../model/security/principal.js';
 import { clientAuthOf } from '../../model/tls-config.js';
 import { createSharedTable } from '../../ring/shared-table.js';
 import { createFailureMemory } from '../../security/failure-limiter.js';
 import { loginSettingsOf } from '../../security/settings.js';
 import type { MemoryPlan } from './memory.js';
+import { nodePolicyOf } from './node-policy.js';
 
 /** Maximum number of partitions in a fast path fetch. Must match `native/src/fast_path/fetch.rs`. */
 const fastPathPartitionsMax = 32;
@@ -32,7 +32,9 @@ export function gatewaySettings(
       ? { credentialsId, handshakeMs: config['ssl-handshake-timeout-ms'] }
       : undefined;
   const relaysWebSockets = config['websocket-implementation'] === 'library';
-  const usesNativeSockets = !relaysWebSockets || config.gateway.some(({ protocol }) => usesTls(protocol));
+  // The library can neither end TLS nor limit what a client sends before its login.
+  const usesNativeSockets =
+    !relaysWebSockets || config['security.enable'] || config.gateway.some(({ protocol }) => usesTls(protocol));
   const socketBuffers = { receive: config['socket.receive.buffer.bytes'], send: config['socket.send.buffer.bytes'] };
   const webSockets = {
     poolSize: memory.messagesPoolSize,
@@ -45,9 +47,7 @@ export function gatewaySettings(
   return {
     ...defaultSettings,
     ...(usesNativeSockets ? { webSockets } : {}),
-    authorization: config['security.enable']
-      ? { superUsers: parseSuperUsers(config['super.users']), allowsEveryoneWithoutAcl: config['allow.everyone.if.no.acl.found'] }
-      : undefined,
+    authorization: nodePolicyOf(config),
     login: { ...loginSettingsOf(config), failureMemory: createFailureMemory() },
     quotas: {
       windowMs: config['quota.window.size.seconds'] * 1000,

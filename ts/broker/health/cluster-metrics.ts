@@ -3,6 +3,7 @@ import type { Collected } from '../../metrics/registry.js';
 import { noNode } from '../../model/cluster.js';
 import { countPartitions } from '../../model/cluster-status.js';
 import type { ClusterView } from '../../model/ports.js';
+import { policyDifferences } from '../../model/security/node-policies.js';
 
 // Metrics computed from the cluster view on each scrape. As in Kafka, a partition's leader reports its replication state, so
 // those metrics add up over the nodes. Every node reports the `cluster_` metrics for the whole cluster.
@@ -19,6 +20,11 @@ export const clusterMetricDefinitions = {
     'cluster_preferred_leader_imbalance',
     'none',
     'Partitions in the whole cluster whose preferred leader is in sync but does not lead. See millrace cluster elect-leaders.',
+  ),
+  securityDiffers: gauge(
+    'cluster_security_settings_differ',
+    'none',
+    '1 if the nodes differ in security.enable, super.users or allow.everyone.if.no.acl.found. The log says how.',
   ),
   isController: gauge('active_controller', 'none', '1 if this node is the controller. The sum over all nodes should be 1.'),
   knowsController: gauge(
@@ -46,6 +52,10 @@ export function clusterMetrics(view: ClusterView): readonly Collected[] {
   const metrics = clusterMetricDefinitions;
   const all = countPartitions(view);
   const led = countPartitions(view, ({ leader }) => leader === nodeId);
+  const differences = policyDifferences(
+    view.security.tables,
+    nodes.map((node) => node.nodeId),
+  );
   const single = (metric: Metric, value: number) => ({ metric, samples: [{ labels: {}, value }] });
   const byState = metrics.nodes.series.map((labels) => {
     return { labels, value: nodes.filter(({ state }) => state === labels['state']).length };
@@ -54,6 +64,7 @@ export function clusterMetrics(view: ClusterView): readonly Collected[] {
     { metric: metrics.nodes, samples: byState },
     single(metrics.offline, all.offline),
     single(metrics.notOnPreferredLeader, all.notOnPreferredLeader),
+    single(metrics.securityDiffers, Number(differences.length > 0)),
     single(metrics.isController, Number(controllerId === nodeId)),
     single(metrics.knowsController, Number(controllerId !== noNode)),
     single(metrics.leaders, led.partitions),

@@ -33,6 +33,8 @@ export interface NodeHealth {
   readonly peerTls?: TlsStatus;
   /** Connections to the peer port that were rejected since the node started. Absent if there are none. */
   readonly rejectedPeersCount?: number;
+  /** How much longer the node may serve clients (../health/metadata-lease.ts). Absent if there is no limit. */
+  readonly leaseRemainingMs?: number | undefined;
 }
 
 export interface TlsStatus {

@@ -1,5 +1,5 @@
 import type { ExitReason } from '../../model/exit-codes.js';
-import { formatAddress } from '../../model/quantities.js';
+import { formatAddress, isLoopback } from '../../model/quantities.js';
 import { type Client, connect, MillraceError } from '../../sdk/node/index.js';
 import type { Terminal } from '../command.js';
 import { bootstrapAddresses, type ClientOptions, type GatewayAddress } from './bootstrap.js';
@@ -34,6 +34,7 @@ export async function withGateway(
 ): Promise<ExitReason> {
   const bootstrap = bootstrapAddresses(options);
   const auth = await credentialsOf(options, terminal);
+  if (auth !== undefined) warnOfClearText(options, terminal, 'token' in auth ? 'the token' : 'the password');
   const addresses = bootstrap.map((address): GatewayAddress => ({ ...address, auth }));
   const found = await findGateway(addresses, (address) => terminal.error(isolationWarning(address)));
   if (!('host' in found)) {
@@ -47,6 +48,15 @@ export async function withGateway(
   } catch (error) {
     return reportError(error, terminal);
   }
+}
+
+/** Warns if `secret` is about to leave this machine unencrypted. */
+export function warnOfClearText(options: ClientOptions, terminal: Terminal, secret: string): void {
+  const exposed = bootstrapAddresses(options).filter(({ host, ssl }) => ssl === undefined && !isLoopback(host));
+  if (exposed.length === 0) return;
+  terminal.error(
+    `millrace: warning: ${secret} is sent to ${exposed.map(formatAddress).join(', ')} without TLS, so the network can read it; use an https:// address\n`,
+  );
 }
 
 /** Like `withGateway`, for a command about a single node. Says which node it uses if there is a choice. */

@@ -1,6 +1,6 @@
 import { newPassword, newPasswordOption, userPositional } from '../access/new-password.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
-import { withClient } from '../client/client-session.js';
+import { warnOfClearText, withClient } from '../client/client-session.js';
 import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
@@ -9,6 +9,7 @@ export const command = defineCommand({
   positionals: [userPositional],
   options: { ...newPasswordOption, ...jsonOption, ...clientOptions },
   run({ options, positionals: [name = ''] }, terminal) {
+    warnOfClearText(options, terminal, 'the new password');
     return withClient(options, terminal, async ({ admin }) => {
       await admin.createUser(name, await newPassword(name, options['new-password-file'], terminal));
       terminal.out(

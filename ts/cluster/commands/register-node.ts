@@ -2,6 +2,7 @@ import { nodeIdMax } from '../../model/broker-config.js';
 import type { ClusterNode } from '../../model/cluster.js';
 import type { Failure } from '../../model/errors.js';
 import { failed, ok } from '../../model/result.js';
+import { encodeNodePolicy, type NodePolicy } from '../../model/security/node-policies.js';
 import type { TopicDefaults } from '../../model/topic-config.js';
 import { clusterTopicDefaults, topicDefaultsError } from '../../model/topic-defaults.js';
 import { type Image, lastBrokerEpoch, type NodeImage, type SettingValues } from '../metadata/image.js';
@@ -9,6 +10,7 @@ import { epochMax } from '../metadata/partition-state.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { areSameValues, type Decision } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
+import { securityEntry, securityVersionFailure } from './security-entries.js';
 import { mergeStaticSettings, reconcileSettings } from './topic-defaults.js';
 
 /** What a starting node tells the controller. Plain JSON data. */
@@ -19,6 +21,8 @@ export interface NodeRegistration
   readonly freshClusterId: string;
   /** The topic defaults in the node's own settings. */
   readonly topicDefaults: TopicDefaults;
+  /** `off` removes the node's recorded policy. Without a value the record stays, and keeps unsecured nodes from starting. */
+  readonly security?: NodePolicy | 'off' | undefined;
 }
 
 /**
@@ -46,12 +50,19 @@ export function registerNode(image: Image, registration: NodeRegistration): Deci
     ...(version > image.metadataVersion ? [{ type: 'metadata-version-set', version } as const] : []),
     ...(hasNewDefaults ? [{ type: 'topic-defaults-set', staticSettings, dynamicSettings } as const] : []),
     ...reconcileSettings(image, topicDefaults),
+    ...recordPolicy({ ...image, metadataVersion: Math.max(version, image.metadataVersion) }, registration),
   ];
   return ok({ records, response: { brokerEpoch: node.brokerEpoch } });
 }
 
+function recordPolicy(image: Image, { nodeId, security }: NodeRegistration): readonly MetadataRecord[] {
+  if (security === undefined || securityVersionFailure(image) !== undefined) return [];
+  const value = security === 'off' ? undefined : encodeNodePolicy(security);
+  return image.security.nodes.get(String(nodeId)) === value ? [] : [securityEntry('nodes', String(nodeId), value)];
+}
+
 function nodeImageOf(registration: NodeRegistration, brokerEpoch: number): NodeImage {
-  const { freshClusterId: _, topicDefaults, rack, peer, ...rest } = registration;
+  const { freshClusterId: _, security: __, topicDefaults, rack, peer, ...rest } = registration;
   const given = Object.values(topicDefaults).flatMap((topicDefault) => topicDefault.given);
   const settings: SettingValues = Object.fromEntries(given.map(({ name, value }) => [name, value]));
   return { ...rest, rack: rack || undefined, peer: peer || undefined, brokerEpoch, state: 'active', settings };

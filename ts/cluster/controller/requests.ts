@@ -81,6 +81,7 @@ const oneOf =
     values.includes(value as string);
 const isUserUpdate = shape({ name: isText, kind: oneOf(['create', 'replace', 'merge']), credentials: isRecord });
 const isUserDeletion = shape({ name: isText, kind: oneOf(['delete']), mechanism: optional(oneOf(scramMechanisms)) });
+const isNodePolicy = shape({ superUsers: listOf(isText), allowsEveryoneWithoutAcl: isBoolean });
 const nodeRun = { nodeId: isCount, brokerEpoch: isCount };
 const partitionName = { topicId: isId, partition: isCount };
 
@@ -183,6 +184,7 @@ const decisions = {
       gateway: isText,
       kafka: listOf(isText),
       topicDefaults: recordOf(shape({ given: listOf(shape({ name: isText, value: isText })) })),
+      security: optional((value) => value === 'off' || isNodePolicy(value)),
     },
     registerNode,
   ),

@@ -1,4 +1,6 @@
 import { noNode } from '../../model/cluster.js';
+import { policyDifferences } from '../../model/security/node-policies.js';
+import type { Image } from '../metadata/image.js';
 import type { Delta } from '../metadata/reducer.js';
 import type { ControlLinks } from '../quorum/links.js';
 import { partitionChangeLines } from './partition-change-lines.js';
@@ -27,6 +29,7 @@ export class ClusterLog {
   #failureCodes: ReadonlyMap<string, string> = new Map();
   #quorumEpoch = 0;
   #ticks = 0;
+  #policyDifferences: readonly string[] = [];
   #ticksWithoutController = 0;
 
   constructor(events: ClusterLogEvents) {
@@ -48,6 +51,19 @@ export class ClusterLog {
   onDelta(delta: Delta): void {
     if (delta.before.nodes !== delta.after.nodes) this.#logNodeChanges(delta);
     for (const line of partitionChangeLines(delta)) this.#events.onLog(line);
+    if (delta.before.nodes !== delta.after.nodes) this.logPolicyDifferences(delta.after);
+  }
+
+  logPolicyDifferences({ nodes, security }: Image): void {
+    const differences = policyDifferences(
+      security,
+      [...nodes.keys()].sort((a, b) => a - b),
+    );
+    for (const difference of differences) {
+      const text = `${difference}; give all nodes the same security settings`;
+      if (!this.#policyDifferences.includes(difference)) this.#events.onLog({ level: 'warn', fields: {}, text });
+    }
+    this.#policyDifferences = differences;
   }
 
   #logNodeChanges({ before, after }: Delta): void {

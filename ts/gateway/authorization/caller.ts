@@ -6,6 +6,7 @@
 
 import type { Failure } from '../../model/errors.js';
 import type { ClientCertificate } from '../../model/listeners.js';
+import type { NodeView } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { aclOperations, resourceTypes } from '../../model/security/acl.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
@@ -26,6 +27,7 @@ export type CallerResult = Result<Caller, Failure>;
 export interface CallerPorts {
   readonly authorizer: Authorizer;
   readonly authenticator: Authenticator;
+  readonly node: Pick<NodeView, 'clientRejection'>;
 }
 
 const loginRequired: Failure = {
@@ -33,7 +35,13 @@ const loginRequired: Failure = {
   message: 'this cluster requires a login; give a username and password, a token or a client certificate',
 };
 
-export async function callerWith({ authenticator }: CallerPorts, client: LoginClient, given: Credentials): Promise<CallerResult> {
+export async function callerWith(
+  { authenticator, node }: CallerPorts,
+  client: LoginClient,
+  given: Credentials,
+): Promise<CallerResult> {
+  const rejection = node.clientRejection();
+  if (rejection !== undefined) return failed(rejection);
   return callerOf(
     await ('token' in given
       ? authenticator.token(client, given.token)
@@ -42,12 +50,14 @@ export async function callerWith({ authenticator }: CallerPorts, client: LoginCl
 }
 
 export function callerWithoutCredentials(
-  { authorizer, authenticator }: CallerPorts,
+  { authorizer, authenticator, node }: CallerPorts,
   client: LoginClient,
   certificate: ClientCertificate | undefined,
 ): CallerResult {
   const principal = anonymous(client.host);
   if (!authorizer.isEnabled) return ok({ principal });
+  const rejection = node.clientRejection();
+  if (rejection !== undefined) return failed(rejection);
   if (certificate !== undefined) return callerOf(authenticator.certificate(client, certificate));
   return hasAnyPermission(authorizer, principal) ? ok({ principal }) : failed(loginRequired);
 }

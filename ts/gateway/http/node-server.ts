@@ -43,7 +43,7 @@ export class NodeHttpServer implements HttpServer {
       // The relay writes the header at once, so it arrives whole.
       socket.once('readable', () => {
         const header = socket.read(relayHeaderSize) as Buffer | null;
-        const transport = header === null ? undefined : clients.find(tokenIn(header));
+        const transport = header === null ? undefined : clients.find(tokenIn(header))?.transport;
         if (transport === undefined) return void socket.destroy();
         this.#transports.set(socket, transport);
         for (const listener of httpListeners) listener.call(this.#server, socket);

@@ -18,14 +18,20 @@ export function tokenIn(header: Uint8Array): Uint8Array {
   return header.subarray(headerStart.length, headerStart.length + tokenSize);
 }
 
+export interface RelayedClient {
+  readonly transport: ClientTransport;
+  /** Limits how many more bytes the relay takes from the client. */
+  readonly input: { limit(size: number): void; lift(): void };
+}
+
 /** The clients of one thread's relayed connections. */
 export class RelayedClients {
-  readonly #byToken = new Map<string, ClientTransport>();
+  readonly #byToken = new Map<string, RelayedClient>();
 
   /** Returns the header that starts the client's relayed connection. Pass it to `remove` when that connection closes. */
-  add(transport: ClientTransport): Uint8Array {
+  add(client: RelayedClient): Uint8Array {
     const header = Buffer.concat([headerStart, randomBytes(tokenSize)], relayHeaderSize);
-    this.#byToken.set(keyOf(tokenIn(header)), transport);
+    this.#byToken.set(keyOf(tokenIn(header)), client);
     return header;
   }
 
@@ -33,7 +39,7 @@ export class RelayedClients {
     this.#byToken.delete(keyOf(tokenIn(header)));
   }
 
-  find(token: Uint8Array): ClientTransport | undefined {
+  find(token: Uint8Array): RelayedClient | undefined {
     return this.#byToken.get(keyOf(token));
   }
 }

@@ -297,7 +297,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const index = this.#ports.listeners.slice(0, listener).filter((earlier) => earlier.protocol === protocol).length;
     const transport = transportOf(net, number, usesTls(protocol));
     count.opened();
-    if (transport === undefined) {
+    // Clients retry after a closed connection, but treat a failed login or a denial as final.
+    if (transport === undefined || operations.node.clientRejection() !== undefined) {
       net.abort(number);
       return;
     }
@@ -361,12 +362,19 @@ export class KafkaServer implements NetEvents, TrafficSource {
           this.fastPath?.admit(number);
           this.#countLogin(number);
         },
-        onEnd: (cause, reason) => {
-          this.#connections.get(number)?.context.grants.revoke();
-          this.#abort(number, cause, reason);
-        },
+        onEnd: (cause, reason) => this.#endSession(number, cause, reason),
       },
     );
+  }
+
+  #endSession(number: number, cause: BrokerCloseReason, reason: string): void {
+    this.#connections.get(number)?.context.grants.revoke();
+    this.#abort(number, cause, reason);
+  }
+
+  /** Closes every connection, without completing its requests. */
+  endSessions(reason: string): void {
+    for (const number of this.#connections.keys()) this.#endSession(number, 'session-ended', reason);
   }
 
   frame(number: number, bufferId: number, memory: Uint8Array, position: number, size: number): void {

@@ -449,6 +449,7 @@ const terminateCodes: ReadonlySet<number> = new Set([
   closeCodeOf('limit-exceeded'),
   closeCodeOf('idle'),
   closeCodeOf('session-ended'),
+  closeCodeOf('no-controller'),
 ]);
 
 const decodeErrorMessages = {

@@ -13,7 +13,7 @@ import {
 } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
 
-type IdentityPorts = Pick<Operations, 'authorizer' | 'authenticator' | 'clock'>;
+type IdentityPorts = Pick<Operations, 'authorizer' | 'authenticator' | 'node' | 'clock'>;
 
 export interface IdentityEvents {
   /** The ACLs have changed, so everything that the connection has running must be checked again. */

@@ -29,7 +29,7 @@ export interface WebSocketListenerPorts {
   readonly listeners: readonly GatewayListenerSettings[];
   /** A larger message closes its connection without an error message, and no memory is allocated for it. */
   readonly messageSizeMax: number;
-  /** The same limit for a client that has not logged in. `undefined` if security is off. Only native sockets can enforce it. */
+  /** The same limit for a client that has not logged in. `undefined` if security is off. */
   readonly helloSizeMax?: number | undefined;
   /**
    * Transport idle timeout for a connection that neither sends nor reads. It also applies to one that does not read its

@@ -4,7 +4,7 @@ import type { ClientTransport } from '../../model/listeners.js';
 import type { CopyInto } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type Frame, frameOf } from '../frame.js';
-import type { RelayedClients } from '../http/relayed-clients.js';
+import type { RelayedClient, RelayedClients } from '../http/relayed-clients.js';
 import { HttpDispatcher, socketErrorMessage } from '../http/server.js';
 import { UwsExchange } from '../http/uws-exchange.js';
 import type { Socket } from './connection.js';
@@ -28,8 +28,11 @@ import {
 // - `maxBackpressure: 0` drops nothing.
 // - Closing the app while a socket is inside a callback is safe only after the callbacks of all sockets have run.
 
+/** `input` is absent if the client is connected to the library directly. */
+type Client = Pick<RelayedClient, 'transport'> & Partial<RelayedClient>;
+
 interface UserData {
-  readonly transport: ClientTransport;
+  readonly client: Client;
   socket: UwsSocket | undefined;
 }
 
@@ -47,8 +50,12 @@ class UwsSocket implements Socket {
 
   constructor(ws: uws.WebSocket<UserData>, sendState: SendState) {
     this.#ws = ws;
-    this.transport = ws.getUserData().transport;
+    this.transport = ws.getUserData().client.transport;
     this.#sendState = sendState;
+  }
+
+  onLogin(): void {
+    this.#ws?.getUserData().client.input?.lift();
   }
 
   onClosed(): void {
@@ -101,9 +108,9 @@ class UwsSocket implements Socket {
 }
 
 /** Returns `undefined` if the client has reset the connection, after which the kernel no longer reports its address. */
-function directTransportOf(response: uws.HttpResponse): ClientTransport | undefined {
+function directClientOf(response: uws.HttpResponse): Client | undefined {
   const bytes = Buffer.from(response.getRemoteAddress());
-  return bytes.length === 0 ? undefined : { host: formatIp(bytes), isTls: false, certificate: undefined };
+  return bytes.length === 0 ? undefined : { transport: { host: formatIp(bytes), isTls: false, certificate: undefined } };
 }
 
 /** Writes an address as the native sockets do. The library's own text has every IPv6 digit, also for IPv4 clients. */
@@ -152,18 +159,18 @@ export class UwsServer implements WebSocketListener {
     this.#app = library.App();
     if (servesWebSockets) this.#acceptWebSockets();
     this.#app.any('/*', (response, request) =>
-      this.#withClient(response, (transport) => this.#http.dispatch(new UwsExchange(response, request, transport))),
+      this.#withClient(response, ({ transport }) => this.#http.dispatch(new UwsExchange(response, request, transport))),
     );
   }
 
   /** Finds out which client has sent a request, or closes its connection. */
-  #withClient(response: uws.HttpResponse, serve: (transport: ClientTransport) => void): void {
+  #withClient(response: uws.HttpResponse, serve: (client: Client) => void): void {
     this.#guard(() => {
-      const transport = this.#relay
+      const client = this.#relay
         ? this.#relay.clients.find(new Uint8Array(response.getProxiedRemoteAddress()))
-        : directTransportOf(response);
-      if (transport === undefined) response.close();
-      else serve(transport);
+        : directClientOf(response);
+      if (client === undefined) response.close();
+      else serve(client);
     });
   }
 
@@ -176,7 +183,7 @@ export class UwsServer implements WebSocketListener {
       sendPingsAutomatically: false,
       compression: this.#library.DISABLED,
       upgrade: (response, request, context) =>
-        this.#withClient(response, (transport) => this.#upgrade(response, request, context, transport)),
+        this.#withClient(response, (client) => this.#upgrade(response, request, context, client)),
       open: (ws) => this.#guard(() => this.#open(ws)),
       message: (ws, bytes, isBinary) =>
         this.#guard(() => ws.getUserData().socket?.events?.onMessage(new Uint8Array(bytes), isBinary)),
@@ -250,12 +257,8 @@ export class UwsServer implements WebSocketListener {
     }
   }
 
-  #upgrade(
-    response: uws.HttpResponse,
-    request: uws.HttpRequest,
-    context: uws.us_socket_context_t,
-    transport: ClientTransport,
-  ): void {
+  #upgrade(response: uws.HttpResponse, request: uws.HttpRequest, context: uws.us_socket_context_t, client: Client): void {
+    const { transport } = client;
     if (this.#http.isDraining) {
       this.#http.dispatch(new UwsExchange(response, request, transport));
       return;
@@ -267,7 +270,11 @@ export class UwsServer implements WebSocketListener {
     }
     const key = request.getHeader('sec-websocket-key');
     const extensions = request.getHeader('sec-websocket-extensions');
-    response.upgrade<UserData>({ transport, socket: undefined }, key, subprotocol, extensions, context);
+    // The library buffers a whole message before it delivers it, and has one size limit for all connections. Twice the size leaves
+    // room for framing, and gives a slightly oversized Hello its error. A larger one waits for the login timeout.
+    const { helloSizeMax } = this.#ports;
+    if (helloSizeMax !== undefined) client.input?.limit(2 * helloSizeMax);
+    response.upgrade<UserData>({ client, socket: undefined }, key, subprotocol, extensions, context);
   }
 
   #reject(response: uws.HttpResponse, { status, by, reason }: UpgradeRejection, address: string): void {

@@ -6,6 +6,7 @@ import type { Clock, ConnectionLimiter } from '../../../model/ports.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
 import type { Rejection } from '../listener.js';
 import { tooManyHttpConnections } from './handshake.js';
+import { LimitedInput } from './limited-input.js';
 
 /** Linux's O_PATH, which Node does not export. It opens a file only as a reference, without read or write access. */
 const pathOnly = 0o10000000;
@@ -69,7 +70,7 @@ export class Relay {
     const server = connect({ path: `/proc/self/fd/${this.#socketFd}`, allowHalfOpen: true });
     const pair: Pair = { client, server, transferred: 0, sinceMs: undefined };
     this.#pairs.add(pair);
-    const header = this.#ports.clients.add(transport);
+    const header = this.#ports.clients.add({ transport, input: new LimitedInput(client, server) });
     const destroyBoth = () => {
       client.destroy();
       server.destroy();
@@ -86,7 +87,6 @@ export class Relay {
     server.on('error', destroyBoth);
     server.once('close', () => client.end(() => client.destroy()));
     server.write(Buffer.concat([header, ...received]));
-    client.pipe(server);
     server.pipe(client);
   }
 

@@ -46,7 +46,7 @@ export interface NativeWebSocketServerOptions extends WebSocketSockets {
   readonly http: HttpServer;
   /** Shared with the backend HTTP server. */
   readonly relayedClients: RelayedClients;
-  /** Set if the backend serves WebSockets too. This server then only terminates TLS, and relays every connection. */
+  /** Set if the backend serves WebSockets too. This server then relays every connection. */
   readonly webSocketBackend: WebSocketListener | undefined;
   /** Memory budget for messages too large for the receive pool. Fragmented messages have a separate budget of the same size. */
   readonly oversizeMemoryMax: number;

@@ -1,0 +1,12 @@
+import type { BrokerConfig } from '../../model/broker-config.js';
+import type { NodePolicy } from '../../model/security/node-policies.js';
+import { parseSuperUsers } from '../../model/security/principal.js';
+
+/** Returns `undefined` if security is off. */
+export function nodePolicyOf(config: BrokerConfig): NodePolicy | undefined {
+  if (!config['security.enable']) return undefined;
+  return {
+    superUsers: parseSuperUsers(config['super.users']),
+    allowsEveryoneWithoutAcl: config['allow.everyone.if.no.acl.found'],
+  };
+}
