@@ -3,20 +3,26 @@ import type { ComponentChildren } from 'preact';
 import { messageOf } from '../live/loaded.js';
 
 interface SubmitFormProps {
+  /** The label of the submit button. */
   readonly action: string;
+  /** Its label during a submission. Default: `action`. */
+  readonly busyAction?: string;
   readonly isDangerous?: boolean;
+  readonly isDisabled?: boolean;
   /** Gets the value of each named control. If it rejects, the form shows the error. */
   onSubmit(field: (name: string) => string): Promise<void>;
   readonly onCancel?: () => void;
   readonly children: ComponentChildren;
 }
 
-/** A form whose controls keep their own values, with its buttons and the error of its last submission. */
-export function SubmitForm({ action, isDangerous = false, onSubmit, onCancel, children }: SubmitFormProps) {
+/** A form with its buttons and the error of its last submission. */
+export function SubmitForm(props: SubmitFormProps) {
+  const { action, busyAction = action, isDangerous = false, isDisabled = false, onSubmit, onCancel, children } = props;
   const failure = useSignal('');
   const isBusy = useSignal(false);
   const submit = async (data: FormData) => {
     isBusy.value = true;
+    failure.value = '';
     failure.value = await onSubmit((name) => String(data.get(name) ?? '')).then(() => '', messageOf);
     isBusy.value = false;
   };
@@ -26,7 +32,7 @@ export function SubmitForm({ action, isDangerous = false, onSubmit, onCancel, ch
       method="post"
       onSubmit={(event) => {
         event.preventDefault();
-        void submit(new FormData(event.currentTarget));
+        if (!isDisabled) void submit(new FormData(event.currentTarget));
       }}
     >
       {children}
@@ -41,8 +47,8 @@ export function SubmitForm({ action, isDangerous = false, onSubmit, onCancel, ch
             Cancel
           </button>
         )}
-        <button type="submit" class={isDangerous ? 'danger' : 'main'} disabled={isBusy.value}>
-          {action}
+        <button type="submit" class={isDangerous ? 'danger' : 'main'} disabled={isDisabled || isBusy.value}>
+          {isBusy.value ? busyAction : action}
         </button>
       </div>
     </form>

@@ -2,10 +2,9 @@ import { useSignal } from '@preact/signals';
 import type { Client, GroupReset, GroupStatus, OffsetChange } from '../../sdk/browser/index.js';
 import { count } from '../format/numbers.js';
 import { parseResetTarget, type ResetKind } from '../forms/reset-target.js';
-import { messageOf } from '../live/loaded.js';
-import { Dialog } from '../parts/dialog.js';
 import { Field } from '../parts/field.js';
 import { Headings } from '../parts/headings.js';
+import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 
 const kinds: Readonly<Record<ResetKind, { readonly name: string; readonly field?: string; readonly hint?: string }>> = {
@@ -29,8 +28,6 @@ export function ResetOffsets({ client, status: { groupId, partitions }, onReset 
   const form = useSignal({ kind: 'earliest' as ResetKind, text: '', topic: '' });
   const preview = useSignal<{ readonly reset: GroupReset; readonly changes: readonly OffsetChange[] } | undefined>(undefined);
   const problem = useSignal<string | undefined>(undefined);
-  const failure = useSignal('');
-  const isBusy = useSignal(false);
   const { kind, text, topic } = form.value;
   const { field, hint = '' } = kinds[kind];
 
@@ -59,65 +56,39 @@ export function ResetOffsets({ client, status: { groupId, partitions }, onReset 
     onReset();
   };
 
-  const submit = async () => {
-    isBusy.value = true;
-    failure.value = '';
-    try {
-      await (preview.value === undefined ? showPreview() : execute(preview.value.reset));
-    } catch (error) {
-      failure.value = messageOf(error);
-    }
-    isBusy.value = false;
-  };
-
   return (
-    <Dialog title={`Reset the offsets of ${groupId}`} onClose={() => app.close()}>
-      <form
-        onSubmit={(event) => {
-          event.preventDefault();
-          void submit();
-        }}
-      >
-        <div class="pair">
-          <Field label="Topic">
-            <select value={topic} onChange={(event) => edit({ topic: event.currentTarget.value })}>
-              <option value="">All topics</option>
-              {[...new Set(partitions.map((each) => each.topic))].map((name) => (
-                <option key={name}>{name}</option>
-              ))}
-            </select>
-          </Field>
-          <Field label="Reset to">
-            <select value={kind} onChange={(event) => edit({ kind: event.currentTarget.value as ResetKind, text: '' })}>
-              {Object.entries(kinds).map(([value, { name }]) => (
-                <option key={value} value={value}>
-                  {name}
-                </option>
-              ))}
-            </select>
-          </Field>
-        </div>
-        {field !== undefined && (
-          <Field label={field} hint={hint} problem={problem.value}>
-            <input type="text" autocomplete="off" value={text} onInput={(event) => edit({ text: event.currentTarget.value })} />
-          </Field>
-        )}
-        {preview.value && <Changes changes={preview.value.changes} />}
-        {failure.value !== '' && (
-          <p class="failure" role="alert">
-            {failure.value}
-          </p>
-        )}
-        <div class="actions">
-          <button type="button" onClick={() => app.close()}>
-            Cancel
-          </button>
-          <button type="submit" class={preview.value ? 'danger' : 'main'} disabled={isBusy.value}>
-            {preview.value ? 'Reset' : 'Preview'}
-          </button>
-        </div>
-      </form>
-    </Dialog>
+    <ActionDialog
+      title={`Reset the offsets of ${groupId}`}
+      action={preview.value ? 'Reset' : 'Preview'}
+      isDangerous={preview.value !== undefined}
+      onSubmit={() => (preview.value === undefined ? showPreview() : execute(preview.value.reset))}
+    >
+      <div class="pair">
+        <Field label="Topic">
+          <select value={topic} onChange={(event) => edit({ topic: event.currentTarget.value })}>
+            <option value="">All topics</option>
+            {[...new Set(partitions.map((each) => each.topic))].map((name) => (
+              <option key={name}>{name}</option>
+            ))}
+          </select>
+        </Field>
+        <Field label="Reset to">
+          <select value={kind} onChange={(event) => edit({ kind: event.currentTarget.value as ResetKind, text: '' })}>
+            {Object.entries(kinds).map(([value, { name }]) => (
+              <option key={value} value={value}>
+                {name}
+              </option>
+            ))}
+          </select>
+        </Field>
+      </div>
+      {field !== undefined && (
+        <Field label={field} hint={hint} problem={problem.value}>
+          <input type="text" autocomplete="off" value={text} onInput={(event) => edit({ text: event.currentTarget.value })} />
+        </Field>
+      )}
+      {preview.value && <Changes changes={preview.value.changes} />}
+    </ActionDialog>
   );
 }
 
