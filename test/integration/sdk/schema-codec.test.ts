@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decode, encode, type Field } from '../../../ts/sdk/browser/schema-codec.js';
-import { clientSchema } from '../../../ts/tools/bootstrap/client-schema.mjs';
+import { decode, encode, type Field, unpackSchema } from '../../../ts/sdk/browser/schema-codec.js';
+import { clientSchema, packSchema } from '../../../ts/tools/bootstrap/client-schema.mjs';
 import {
   decodeClientMessage,
   decodeServerMessage,
@@ -68,4 +68,8 @@ test('both decoders read the same from a response, whole or cut short', () => {
   // A pong whose time is 2^56, and then one with an unknown field of each wire type.
   isSame(Uint8Array.of(0x22, 10, 8, ...Array(8).fill(0x80), 1));
   isSame(Uint8Array.of(0x22, 21, 0x78, 1, 0x79, ...Array(8).fill(1), 0x7a, 1, 1, 0x7d, 1, 1, 1, 1, 8, 5));
+});
+
+test('the packed schema in the bundle unpacks to the same table', () => {
+  expect(unpackSchema(JSON.parse(JSON.stringify(packSchema(schema))))).toEqual(schema);
 });

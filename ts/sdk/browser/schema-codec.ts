@@ -16,6 +16,26 @@ export type Field = readonly [number: number, name: string, type: FieldType, lab
 /** The fields of each message. */
 export type Schema = readonly (readonly Field[])[];
 
+/**
+ * A field as the bundle stores it. Its number, and the index of its message type, are left out if they are one more than the last,
+ * as most are. That makes the compressed table about a fifth smaller.
+ */
+export type PackedField = readonly [name: string, type: FieldType | '', label?: string, number?: number];
+
+/** The inverse of `packSchema` in ts/tools/bootstrap/client-schema.mjs. */
+export function unpackSchema(packed: readonly (readonly PackedField[])[]): Schema {
+  // Messages 0 and 1 are the roots.
+  let lastType = 1;
+  return packed.map((fields) => {
+    let lastNumber = 0;
+    return fields.map(([name, type, label = '', number = lastNumber + 1]): Field => {
+      lastNumber = number;
+      const fullType = type === '' ? ++lastType : type;
+      return label === '' ? [number, name, fullType] : [number, name, fullType, label];
+    });
+  });
+}
+
 type Message = Record<string, unknown>;
 
 const encoder = new TextEncoder();

@@ -1,4 +1,4 @@
-import { copyFileSync, existsSync } from 'node:fs';
+import { copyFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { codecReplacements } from './client-schema.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
@@ -43,6 +43,20 @@ const schemaCodec = {
   },
 };
 
+/**
+ * Removes Kafka's error codes from the table of errors. Only the broker reads them.
+ * @type {import('esbuild').Plugin}
+ */
+const withoutKafkaCodes = {
+  name: 'without-kafka-codes',
+  setup(build) {
+    build.onLoad({ filter: /model\/errors\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll(/\bkafka: -?\d+,/g, ''),
+      loader: 'ts',
+    }));
+  },
+};
+
 /** Builds the browser SDK: `sdk.js`, one file per codec, and the WebAssembly module that the zstd codec fetches. */
 export async function buildBundle() {
   const stamp = inputs();
@@ -61,7 +75,7 @@ export async function buildBundle() {
   await esbuild.build({
     ...options,
     entryPoints: { sdk: join(root, 'ts', 'sdk', 'browser', 'index.ts') },
-    plugins: [externalCodecs, schemaCodec],
+    plugins: [externalCodecs, schemaCodec, withoutKafkaCodes],
   });
   await esbuild.build({
     ...options,

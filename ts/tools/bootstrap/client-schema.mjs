@@ -43,12 +43,29 @@ export async function clientSchema() {
   return { schema, enums };
 }
 
+/**
+ * Converts the schema to the form that `unpackSchema` reads.
+ * @param {readonly (readonly Field[])[]} schema
+ * @returns {import('../../sdk/browser/schema-codec.js').PackedField[][]}
+ */
+export function packSchema(schema) {
+  let lastType = 1;
+  return schema.map((fields) =>
+    fields.map(([number, name, fullType, label = ''], index) => {
+      const type = fullType === lastType + 1 ? '' : fullType;
+      if (type === '') lastType++;
+      if (number !== (fields[index - 1]?.[0] ?? 0) + 1) return [name, type, label, number];
+      return label === '' ? [name, type] : [name, type, label];
+    }),
+  );
+}
+
 /** The modules that take the place of protobufjs and the generated protocol code in sdk.js and in the console. */
 export async function codecReplacements() {
   const { schema, enums } = await clientSchema();
   const codec = `
-    import { decode, encode } from '../../sdk/browser/schema-codec.js';
-    const schema = ${JSON.stringify(schema)};
+    import { decode, encode, unpackSchema } from '../../sdk/browser/schema-codec.js';
+    const schema = unpackSchema(${JSON.stringify(packSchema(schema))});
     export const encodeClientMessage = (message) => encode(schema, 0, message);
     export const decodeServerMessage = (bytes) => decode(schema, 1, bytes);`;
   return [
