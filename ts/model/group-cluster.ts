@@ -7,7 +7,7 @@ export interface TopicSummary {
   readonly partitionsCount: number;
 }
 
-/** What a group coordinator knows about the cluster: its topics and the configs of its groups. */
+/** A group coordinator's view of the cluster: its topics and the configs of its groups. */
 export interface GroupCluster {
   /** Increases whenever one of the results below may have changed. It is local to one thread, so it must not be stored. */
   readonly version: number;

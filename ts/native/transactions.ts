@@ -5,7 +5,7 @@ import { failed, ok, type Result } from '../model/result.js';
 import type { BindingStore } from './generated/addon.js';
 import { decodeRejectionReason, type RejectionReason } from './log-events.js';
 
-/** What a committed read may return. */
+/** The limits on the records that a `read_committed` read may return. */
 export interface CommittedRange {
   /** The read must end at this offset. */
   readonly until: number;

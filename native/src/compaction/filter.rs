@@ -1,10 +1,12 @@
-//! The second step of a pass: decides for each batch, in log order, what remains of it.
+//! The second step of a compaction pass. It visits the batches in log order, and keeps, rewrites or removes each of them, using
+//! the results of `survey.rs`.
 //!
-//! - A record goes if it is aborted, has no key, or its key has a later record.
-//! - A tombstone, and a marker whose transaction has no records left, go in two steps (KIP-534). One pass stamps the batch with
-//!   a delete horizon, `delete.retention.ms` ahead. A later pass removes them once that time has come, provided that every
-//!   replica has them. A consumer that has read what they cancel thus has that long to reach them.
-//! - A batch without records goes, unless producer state or replication needs its header.
+//! - A record is removed if its transaction was aborted, if it has no key, or if a later record has the same key.
+//! - Tombstones are removed in two passes (KIP-534), and so are transaction markers whose transactions have no records left. The
+//!   first pass writes a delete horizon into the batch header: the current time plus `delete.retention.ms`. A later pass removes
+//!   them once the horizon has passed and every replica has them. A consumer that has read a deleted or aborted record therefore
+//!   has `delete.retention.ms` to reach its tombstone or marker.
+//! - A batch with no records left is removed, unless its header is needed to rebuild producer state or for replication.
 
 use super::input::Batch;
 use super::key_map::KeyHash;
@@ -18,7 +20,8 @@ use crate::storage::cleaning::{CleaningPlan, PendingRemoval};
 use crate::storage::types::Offset;
 use std::collections::HashSet;
 
-/// Timestamp deltas are relative to the horizon. This limit keeps their zigzag encoding exact in a JavaScript number.
+/// The delete horizon replaces a batch's first timestamp, so the records' timestamp deltas are relative to it. This limit keeps
+/// their zigzag encoding small enough for a JavaScript number to hold exactly.
 const HORIZON_MAX_MS: i64 = 1 << 51;
 
 pub enum Filtered<'a> {
@@ -31,8 +34,9 @@ pub struct Filter<'a> {
     rules: Rules<'a>,
     reader: RecordReader,
     rewriter: BatchRewriter,
-    /// Base offsets of the producers' last batches.
+    /// The base offset of each producer's last batch. Its header is kept, because it holds the producer's sequence number.
     last_batches: HashSet<i64>,
+    /// The leader epoch of the previous batch.
     leader_epoch: Option<i32>,
     batch_size_max: usize,
     pub removed_records: u64,
@@ -64,10 +68,11 @@ impl<'a> Filter<'a> {
         &self.rules.deletions
     }
 
-    /// `is_last` says that the pass may end after this batch. Its header then stays, so that followers learn the offset.
+    /// Filters one batch. `is_last` is true if the pass may end after this batch. Its header is then kept even without records,
+    /// so that followers learn at which offset the compacted range ends.
     pub fn apply(&mut self, batch: &Batch<'_>, is_last: bool) -> Result<Filtered<'_>, CleanError> {
         let header = &batch.header;
-        // Followers derive their leader epoch history from the batches.
+        // The header of each leader epoch's first batch is kept, because followers build their epoch history from the batches.
         let starts_epoch = self.leader_epoch.replace(header.leader_epoch) != Some(header.leader_epoch);
         if header.base_offset >= self.rules.survey.offsets.end {
             return Ok(Filtered::Unchanged);
@@ -94,21 +99,22 @@ impl<'a> Filter<'a> {
     }
 }
 
-/// The rules for records.
+/// Decides which records of a batch are kept.
 struct Rules<'a> {
     survey: &'a Survey,
     aborted: &'a Aborted,
     log_start: i64,
-    /// The survey's number for the next surveyed record.
+    /// The next record's index in the survey's bitmaps. Records are counted here in the same order as in the survey.
     number: u32,
     unfinished: Unfinished,
     deletions: Deletions,
-    /// For each record of the current batch, whether it stays.
+    /// For each record of the current batch, whether it is kept.
     kept: Vec<bool>,
 }
 
 impl Rules<'_> {
-    /// Returns `None` if the batch stays as it is, and otherwise how many records stay. Those are then in `rewriter`.
+    /// Returns `None` if the batch needs no change. Otherwise returns the number of records to keep, and leaves those records in
+    /// `rewriter`.
     fn select(
         &mut self,
         batch: &Batch<'_>,
@@ -141,7 +147,7 @@ impl Rules<'_> {
         } else {
             self.decide_records(header, records.clone())?
         };
-        // A batch that the survey left midway gets its horizon from the pass that completes it.
+        // If the survey ended in the middle of this batch, the pass that surveys the rest of it sets the horizon.
         let needs_horizon =
             has_deletion && !header.attributes.has_delete_horizon() && header.next_offset() <= self.survey.offsets.end;
         if !needs_horizon && self.kept.iter().all(|is_kept| *is_kept) {
@@ -157,7 +163,8 @@ impl Rules<'_> {
         Ok(Some(self.kept.iter().filter(|is_kept| **is_kept).count()))
     }
 
-    /// Whether the whole batch stays or goes, if the survey's bits settle that.
+    /// Decides from the survey's bitmaps alone, without decompressing the batch. Returns `Some(true)` to keep all of its records,
+    /// `Some(false)` to remove them all, and `None` if they must be examined one by one.
     fn decide_unopened(&mut self, header: &BatchHeader) -> Option<bool> {
         let Survey { offsets, obsolete, tombstones, .. } = self.survey;
         if header.base_offset < offsets.start || header.next_offset() > offsets.end {
@@ -172,7 +179,7 @@ impl Rules<'_> {
         })
     }
 
-    /// Fills `kept`. Returns whether a tombstone stays.
+    /// Decides for each record whether it is kept, and stores that in `kept`. Returns true if a kept record is a tombstone.
     fn decide_records(&mut self, header: &BatchHeader, mut records: StoredRecords<'_>) -> Result<bool, RecordError> {
         let Survey { offsets, keys, .. } = self.survey;
         let mut has_tombstone = false;
@@ -194,7 +201,8 @@ impl Rules<'_> {
         }
     }
 
-    /// `hash` is needed only for records before the surveyed ones.
+    /// A record before the surveyed range is obsolete if the survey saw its key, so it needs `hash`. A record inside the range is
+    /// looked up in the bitmap, which advances `number`.
     #[inline]
     fn is_obsolete(&mut self, offset: i64, hash: Option<KeyHash>) -> bool {
         if offset < self.survey.offsets.start {
@@ -205,16 +213,19 @@ impl Rules<'_> {
     }
 }
 
-/// Decides when tombstones and markers go, and when the log needs another pass for those that stay.
+/// Decides when tombstones and transaction markers are removed, and when the log needs another pass for those that are kept.
 pub struct Deletions {
     now_ms: i64,
     new_horizon_ms: i64,
     /// Every replica has the log below this offset.
     replicated_below: i64,
-    /// Earlier passes removed what the tombstones and markers below this offset cancel. A horizon does not prove that, because
-    /// a follower can receive a batch that its leader has stamped.
+    /// The first offset that no earlier pass has compacted. Only a tombstone or marker below it may be removed, because only then
+    /// are the records that it deletes or aborts known to be gone. An expired horizon does not prove that: a follower can receive
+    /// a batch whose horizon its leader has already set.
     first_dirty: i64,
+    /// The offset after the last tombstone or marker that this pass has removed.
     pub removed_below: Offset,
+    /// The first tombstone or marker that was kept, and the earliest time at which another pass could remove one.
     pub next_removal: Option<PendingRemoval>,
 }
 
@@ -230,7 +241,7 @@ impl Deletions {
         }
     }
 
-    /// Whether the tombstone or marker at `offset` stays.
+    /// Returns true if the tombstone or marker at `offset` is kept. With `may_go` false, it is kept whatever its horizon.
     fn keeps(&mut self, header: &BatchHeader, offset: i64, may_go: bool) -> bool {
         let horizon_ms = header.attributes.has_delete_horizon().then_some(header.first_timestamp);
         let has_expired = horizon_ms.is_some_and(|horizon_ms| horizon_ms <= self.now_ms);
@@ -241,7 +252,7 @@ impl Deletions {
         let at_ms = horizon_ms.unwrap_or(self.new_horizon_ms);
         match &mut self.next_removal {
             None => self.next_removal = Some(PendingRemoval { offset: Offset(offset as u64), at_ms }),
-            // An early horizon that waits for a replica must not count. It would make the log due for passes that remove nothing.
+            // Ignore the horizon of a batch that some replica lacks. It would schedule passes that cannot remove anything.
             Some(next) if offset < self.replicated_below => next.at_ms = next.at_ms.min(at_ms),
             Some(_) => {}
         }

@@ -1,8 +1,9 @@
-//! The first step of a pass: reads the dirty part of the log and finds the last record of each key.
+//! The first step of a compaction pass. It reads the dirty (not yet compacted) part of the log and finds the last record of each
+//! key, as Kafka's cleaner does when it builds its offset map. `filter.rs` is the second step.
 //!
-//! Records are numbered in the order in which they are surveyed, which unlike offsets leaves no gaps. Two bits per number say
-//! whether the record is obsolete and whether it is a tombstone. The second step therefore hashes no dirty key again, and it
-//! drops or copies most batches without decompressing them.
+//! Each surveyed record gets a number: 0, 1, 2 and so on. Unlike offsets these have no gaps, so they can index two bitmaps, which
+//! say whether the record is obsolete and whether it is a tombstone. The second step reads the bitmaps instead of hashing the keys
+//! again, and can drop or copy most batches without decompressing them.
 
 use super::input::{Batch, Disk, ReadBuffers, SegmentReader};
 use super::key_map::{KeyHash, KeyMap};
@@ -13,24 +14,30 @@ use crate::protocol::records::rewrite::RecordReader;
 use crate::storage::cleaning::CleaningPlan;
 use std::ops::Range;
 
-/// The part of the memory that goes to the bits. With 128 MiB, a pass takes up to 67 million records and 4.4 million keys.
+/// The two bitmaps get 1/8 of the cleaner's memory, and the key map gets the rest. With 128 MiB, one pass can cover up to
+/// 67 million records and 4.4 million distinct keys.
 const BITS_SHARE: usize = 8;
 /// How many keys are hashed before the first is looked up, so that their cache misses overlap.
 pub const LOOKAHEAD: usize = 16;
 
 pub struct Survey {
-    /// The offsets that were surveyed. Either end can lie inside a batch.
+    /// The range of offsets that was surveyed. It may start or end in the middle of a batch.
     pub offsets: Range<i64>,
+    /// Maps the hash of each key to the number of its last record.
     pub keys: KeyMap,
-    /// Records that have no key, or whose key has a later record.
+    /// By record number: set if the record has no key, or if a later record has the same key.
     pub obsolete: Bits,
+    /// By record number: set if the record's value is null.
     pub tombstones: Bits,
+    /// The number of records surveyed so far, which is also the next record's number.
     count: u32,
+    /// The capacity of the bitmaps.
     count_max: u32,
 }
 
 impl Survey {
-    /// Surveys from `start` until the plan ends, the list of aborted transactions ends, or the memory is used up.
+    /// Surveys the log from the offset `start`. It stops at the end of the plan's segments, at the offset up to which aborted
+    /// transactions are known, or when the key map or the bitmaps are full.
     pub async fn run(
         disk: &mut Disk<'_>,
         buffers: &mut ReadBuffers,
@@ -71,7 +78,7 @@ impl Survey {
         Self { offsets, keys, obsolete: Bits::new(count_max), tombstones: Bits::new(count_max), count: 0, count_max }
     }
 
-    /// Returns the offset of the first record that did not fit, if any.
+    /// Adds a batch's records. If the survey becomes full, returns the offset of the first record that was not added.
     fn add(&mut self, batch: &Batch<'_>, reader: &mut RecordReader) -> Result<Option<i64>, RecordError> {
         let mut records = reader.open(batch.bytes)?;
         let mut hashed = [(0, None, false); LOOKAHEAD];
@@ -91,6 +98,7 @@ impl Survey {
         }
     }
 
+    /// Adds one record, and marks the previous record of its key as obsolete. Returns false if the survey is full.
     #[inline]
     fn add_record(&mut self, hash: Option<KeyHash>, has_value: bool) -> bool {
         let number = self.count;
@@ -109,6 +117,7 @@ impl Survey {
     }
 }
 
+/// A bitmap of fixed size.
 pub struct Bits(Vec<u64>);
 
 impl Bits {

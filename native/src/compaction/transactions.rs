@@ -1,4 +1,4 @@
-//! What the cleaner knows about transactions. Every transaction with records in a plan has ended, because a plan stops at the
+//! Tracks aborted and unfinished transactions for the cleaner. Every transaction with records in a plan has ended, because a plan stops at the
 //! last stable offset.
 
 use crate::protocol::records::batch::BatchHeader;
@@ -36,7 +36,7 @@ impl Aborted {
     }
 }
 
-/// What is left of a transaction's records when the pass reaches its marker.
+/// Says whether any of a transaction's records are left when the pass reaches its marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Remains {
     Nothing,

@@ -29,7 +29,7 @@ interface Converted {
   readonly memberId: string;
   readonly member: MemberMetadata;
   readonly assigned: ClassicPartitions;
-  /** What the member held when it last joined. A cooperative member may still be giving up a part of that. */
+  /** The partitions that the member owned when it last joined. A cooperative member may still be giving up some of them. */
   readonly owned: ClassicPartitions;
 }
 

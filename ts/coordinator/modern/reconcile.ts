@@ -4,25 +4,29 @@ import type { CurrentAssignment } from '../records/modern-record.js';
 import { addPartition, holds, holdsAny, noPartitions } from './partitions.js';
 import type { ModernState } from './state.js';
 
-// Moves one member towards its target assignment. In a consumer group a partition is assigned only while no other member holds
-// it, and a member reaches the target's epoch only after it has given up everything outside its target:
+// Moves one member of a "modern" group (a KIP-848 consumer group or a share group) towards its target assignment.
 //
-// ```
-//            must give up partitions                confirms that                the other members have too
-//   stable ──────────────────────────► unrevoked ─────────────────► unreleased ───────────────────────────► stable
-//   (epoch 4)                          (epoch 4)                    (epoch 5)                               (epoch 5)
-// ```
+// In a consumer group, a partition must never have two owners. When the target changes, say from epoch 4 to epoch 5, a member
+// therefore goes through these states, which are named after Kafka's UNREVOKED_PARTITIONS and UNRELEASED_PARTITIONS:
 //
-// A step that has nothing to wait for is skipped. Members of a share group may have the same partition, and skip both.
+//   1. stable      It owns its old target, at epoch 4.
+//   2. unrevoked   It has been told to give up the partitions outside its new target, and has not confirmed that yet. It stays
+//                  at epoch 4.
+//   3. unreleased  It has confirmed, and is at epoch 5. Other members still own some partitions of its new target. It gets each
+//                  of those once their owner has given it up.
+//   4. stable      It owns its new target, at epoch 5.
+//
+// A member skips a state in which it has nothing to wait for. Members of a share group may own the same partition, so they
+// always skip states 2 and 3.
 
 /** The state that a member reports in a request to the coordinator. */
 export interface Report {
   readonly memberEpoch: number;
-  /** `undefined` if it has not changed. */
+  /** The partitions that the member owns, or `undefined` if they have not changed since its last request. */
   readonly owned: readonly TopicPartitions[] | undefined;
 }
 
-/** Whether the member can move on without first giving up a partition. */
+/** Whether the member's assignment or epoch can change now, without waiting for it to confirm a revocation. */
 export function canAdvance(modern: ModernState, memberId: string): boolean {
   const { state, memberEpoch, assigned } = modern.currentOf(memberId);
   if (state === 'unrevoked') return false;

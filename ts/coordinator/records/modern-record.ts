@@ -25,7 +25,7 @@ export type HeldPartitions = ReadonlyMap<TopicId, ReadonlyMap<number, number>>;
 /** In the order of Kafka's codes. `unreleased` means that another member still holds a part of this member's target. */
 export const memberStates = ['stable', 'unrevoked', 'unreleased'] as const;
 
-/** How far a member has come towards its target assignment. */
+/** A member's progress towards its target assignment. modern/reconcile.ts explains the states. */
 export interface CurrentAssignment {
   readonly memberEpoch: number;
   /** The epoch that the member still has if it missed the response with `memberEpoch`. */

@@ -1,10 +1,17 @@
 // One member of a consumer group whose client is connected over WebSocket. The coordinator sees an ordinary KIP-848 member.
 //
-//   joining ──► active ──► ended ──► leaving
+//                              the client leaves or closes its connection
+//                          ┌───────────────────────────────────────────────┐
+//           the join       │     the member is          the client is      ▼
+//           succeeds       │     removed                known to stop
+//   joining ────────► active ───────────────► ended ─────────────────► leaving
 //
-// While the member is active, it has either one heartbeat or one long poll at the coordinator. An ended member confirms no
-// more heartbeats, but its client may not know that yet. The partitions are therefore released only on evidence that the
-// client has stopped: it acknowledges, leaves or closes its connection, or its lease runs out.
+//   joining  The first heartbeat is in flight. If it fails, the member moves on to `leaving`.
+//   active   Exactly one heartbeat or long poll is in flight to the coordinator, or a retry is scheduled.
+//   ended    This node has removed the member, because of a timeout, a lost permission or an error from the coordinator. The
+//            client may not know that yet and may still be processing records, so the member keeps its partitions.
+//   leaving  The client has left or closed its connection, or its lease has run out. Only now is the coordinator asked to
+//            give the partitions to other members.
 
 import type { Failure } from '../../model/errors.js';
 import { type ConsumerHeartbeat, type HeartbeatResult, memberEpochs, type NamedPartitions } from '../../model/group-members.js';
@@ -64,11 +71,11 @@ export class Member {
   #timing: Pick<HeartbeatResult, 'sessionTimeoutMs' | 'heartbeatIntervalMs'> = { sessionTimeoutMs: 0, heartbeatIntervalMs: 0 };
   /** The client's requests that await confirmation, oldest first. Only a heartbeat that was sent after one confirms it. */
   #unconfirmed: OnConfirmed[] = [];
-  /** The one call whose response matters. A heartbeat replaces a long poll. */
+  /** The latest call to the coordinator. The responses to earlier ones are ignored, so a heartbeat can replace a long poll. */
   #call: { readonly kind: 'heartbeat' | 'poll' } | undefined;
   /** The action to take after the join completes, if the client disconnected during the join. */
   #afterJoin: (() => void) | undefined;
-  #lastHeardMs: number;
+  #lastHeartbeatMs: number;
   #heartbeatDueAtMs = never;
   #retryAtMs = never;
   #timer: (Deadline & { tick: number }) | undefined;
@@ -76,7 +83,7 @@ export class Member {
   constructor(join: Join, ports: MemberPorts) {
     this.#join = join;
     this.#ports = ports;
-    this.#lastHeardMs = ports.clock.monotonicMs();
+    this.#lastHeartbeatMs = ports.clock.monotonicMs();
   }
 
   get groupId(): string {
@@ -96,8 +103,8 @@ export class Member {
       done(failed(rejection));
       return;
     }
-    this.#lastHeardMs = this.#ports.clock.monotonicMs();
-    this.#heartbeatDueAtMs = this.#lastHeardMs + this.#timing.heartbeatIntervalMs;
+    this.#lastHeartbeatMs = this.#ports.clock.monotonicMs();
+    this.#heartbeatDueAtMs = this.#lastHeartbeatMs + this.#timing.heartbeatIntervalMs;
     this.#ownership.acknowledge(acknowledgedSequence);
     this.#unconfirmed.push(done);
     if (this.#call?.kind !== 'heartbeat') this.#sendHeartbeat();
@@ -127,16 +134,16 @@ export class Member {
   revoke(denialOf: (join: Join) => Failure | undefined): void {
     if (this.#phase === 'joining') this.#defer(() => this.revoke(denialOf));
     const denial = this.#phase === 'active' ? denialOf(this.#join) : undefined;
-    if (denial !== undefined) this.#endWith(denial);
+    if (denial !== undefined) this.#endAndNotify(denial);
   }
 
   #onTimer(): void {
     const nowMs = this.#ports.clock.monotonicMs();
     if (nowMs >= this.#expiresAtMs) {
-      this.#end(`the client sent no heartbeat for ${this.#timing.sessionTimeoutMs} ms`);
+      this.#expire(`the client sent no heartbeat for ${this.#timing.sessionTimeoutMs} ms`);
       this.leave(false);
     } else if (nowMs >= this.#revokeByMs) {
-      this.#end(`the client did not give up its revoked partitions within ${this.#join.rebalanceTimeoutMs} ms`);
+      this.#expire(`the client did not give up its revoked partitions within ${this.#join.rebalanceTimeoutMs} ms`);
     } else if (nowMs >= this.#heartbeatDueAtMs) {
       this.#heartbeatDueAtMs = nowMs + this.#timing.heartbeatIntervalMs;
       this.#ports.onEvent({ kind: 'heartbeat-due' });
@@ -146,7 +153,7 @@ export class Member {
   }
 
   get #expiresAtMs(): number {
-    return this.#lastHeardMs + this.#timing.sessionTimeoutMs;
+    return this.#lastHeartbeatMs + this.#timing.sessionTimeoutMs;
   }
 
   get #revokeByMs(): number {
@@ -168,7 +175,7 @@ export class Member {
   }
 
   /** Always sends a full request, which is also the right one after a lost response or a change of coordinator. */
-  #sendHeartbeat(isPrompted = false): void {
+  #sendHeartbeat(pollReportedChange = false): void {
     const confirmedCount = this.#unconfirmed.length;
     const { latest, owned } = this.#ownership;
     const memberEpoch = this.#phase === 'joining' ? memberEpochs.join : latest.memberEpoch;
@@ -180,18 +187,18 @@ export class Member {
       if (this.#call !== call) return;
       this.#call = undefined;
       if (this.#phase === 'joining') this.#onJoined(response);
-      else if (response.ok) this.#onConfirmed(response.value, confirmedCount, isPrompted);
+      else if (response.ok) this.#onConfirmed(response.value, confirmedCount, pollReportedChange);
       else if (response.error.error === 'coordinator-not-available') this.#retryLater();
-      else this.#endWith(groupFailure(response.error));
+      else this.#endAndNotify(groupFailure(response.error));
     });
   }
 
   #onJoined(response: GroupResponse<'consumerHeartbeat'>): void {
     if (response.ok) {
       this.#phase = 'active';
-      this.#heartbeatDueAtMs = this.#lastHeardMs + intervalOf(response.value);
+      this.#heartbeatDueAtMs = this.#lastHeartbeatMs + intervalOf(response.value);
       // The first join may have waited for the offsets topic to be created.
-      this.#lastHeardMs = this.#ports.clock.monotonicMs();
+      this.#lastHeartbeatMs = this.#ports.clock.monotonicMs();
       this.#onConfirmed(response.value, 1, false);
     } else {
       const failure = groupFailure(response.error);
@@ -204,7 +211,7 @@ export class Member {
     this.#afterJoin = undefined;
   }
 
-  #onConfirmed(result: HeartbeatResult, confirmedCount: number, isPrompted: boolean): void {
+  #onConfirmed(result: HeartbeatResult, confirmedCount: number, pollReportedChange: boolean): void {
     const { memberEpoch, sessionTimeoutMs, assignment = this.#ownership.latest.topics } = result;
     this.#timing = { sessionTimeoutMs, heartbeatIntervalMs: intervalOf(result) };
     const isChanged = this.#ownership.update(memberEpoch, this.#ports.visiblePartOf(assignment), this.#ports.clock.monotonicMs());
@@ -213,8 +220,8 @@ export class Member {
     // Sending to the client may have closed its connection.
     if (this.#phase !== 'active') return;
     if (this.#unconfirmed.length > 0) this.#sendHeartbeat();
-    // A poll that reports a change which heartbeats do not show must not keep this thread in a loop.
-    else if (isPrompted && !isChanged) this.#retryLater();
+    // If the heartbeat did not show the change that the poll reported, another poll would return at once, in a busy loop.
+    else if (pollReportedChange && !isChanged) this.#retryLater();
     else this.#poll();
     this.#schedule();
   }
@@ -238,11 +245,13 @@ export class Member {
     this.#schedule();
   }
 
-  #end(reason: string): void {
-    this.#endWith({ error: 'unknown-member-id', message: `the member was removed from the group: ${reason}` });
+  /** Ends a member whose client has missed a deadline. */
+  #expire(reason: string): void {
+    this.#endAndNotify({ error: 'unknown-member-id', message: `the member was removed from the group: ${reason}` });
   }
 
-  #endWith(failure: Failure): void {
+  /** Moves an active member to `ended`, and sends its client the reason. */
+  #endAndNotify(failure: Failure): void {
     if (this.#phase !== 'active') return;
     this.#enter('ended', failure);
     this.#ports.onEvent({ kind: 'ended', failure });

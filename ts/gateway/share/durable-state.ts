@@ -98,7 +98,7 @@ function findInitialState(routed: RoutedPartition, config: GroupConfig, wallMs: 
   );
 }
 
-/** Where a group starts in a partition for which it has no state. */
+/** Returns a group's start position in a partition for which it has no state, from `share.auto.offset.reset`. */
 export function configuredStart({ shareAutoOffsetReset: reset }: GroupConfig, wallMs: number): Start {
   if (reset.kind === 'by_duration') return { at: 'timestamp', timestampMs: Math.max(0, wallMs - reset.durationMs) };
   return { at: reset.kind === 'earliest' ? 'beginning' : 'end' };

@@ -126,7 +126,7 @@ class Model {
     record.isFinished = record.deliveryCount >= this.rules.shareDeliveryCountLimit;
   }
 
-  /** What a new leader would continue from. */
+  /** The state from which a new leader would continue. */
   get durable(): ModelRecord[] {
     return this.records.map((each) => ({ ...each, deliveryCount: each.deliveryCount - (each.lock ? 1 : 0), lock: undefined }));
   }

@@ -3,7 +3,7 @@ import type { Offset } from '../../model/offset.js';
 import { type Acknowledgement, type AcquireLimits, countOf, type DeliveredRange } from '../../model/share-records.js';
 import type { ShareState } from '../../model/share-requests.js';
 
-/** What can happen to a record. `discarded` comes in addition to `released` or `expired`, at the delivery limit. */
+/** The events that the metrics count. A record at its delivery limit counts as `discarded`, and also as `released` or `expired`. */
 export const recordEvents = ['acquired', 'accepted', 'rejected', 'released', 'expired', 'discarded'] as const;
 export type CountRecords = (event: (typeof recordEvents)[number], count: number) => void;
 
@@ -44,9 +44,13 @@ const unfinishedMax = 10_000;
 /**
  * The records of one share partition that are in flight: a pure state machine over ranges of offsets.
  *
- *   offsets   … 17 │ 18 19 │ 20 21 22 │ 23 │ 24 25 │ 26 …
- *          finished│ locked│ finished │ available  │ never delivered
- *                    ▲ start offset                  ▲ nextOffset
+ *   offsets │ … 17     │ 18 19  │ 20 21 22 │ 23 24 25  │ 26 …
+ *   state   │ finished │ locked │ finished │ available │ never delivered
+ *                        ▲                               ▲
+ *                        start offset                    nextOffset
+ *
+ * A member holds a locked record. An available record was released or its lock expired, and waits for another delivery. A finished
+ * record was accepted or rejected, or has reached its delivery limit. The start offset is that of the oldest unfinished record.
  *
  * Only unfinished records are kept, and `sharePartitionMaxRecordLocks` bounds their number. A slow record therefore does not
  * hold up the ones after it.

@@ -35,7 +35,7 @@ export interface RuleContext {
   readonly partitionsSizeMax: number;
 }
 
-/** What to do with a request. `next` is the state to store, if it changes. */
+/** The coordinator's decision about a request. `next` is the state to store, if it changes. */
 export type Outcome<T> =
   | { readonly kind: 'respond'; readonly response: Result<T, Failure>; readonly next?: Transaction }
   /** Apply the request again once the markers are written. */
@@ -62,7 +62,7 @@ function grant(next: Transaction): Outcome<ProducerIdentity> {
 }
 
 /** The rejection for a producer that is not the current one. */
-function rejectStranger(transaction: Transaction | undefined, { producerId }: ProducerIdentity): Outcome<never> {
+function rejectOtherProducer(transaction: Transaction | undefined, { producerId }: ProducerIdentity): Outcome<never> {
   if (transaction === undefined || producerId === none) return unknownProducer;
   const known = [transaction.producerId, transaction.previousProducerId, transaction.nextProducerId];
   return known.includes(producerId) ? fenced : unknownProducer;
@@ -102,7 +102,7 @@ export function add(
   request: TransactionRequest<'add'>,
   { wallMs, partitionsSizeMax }: RuleContext,
 ): Outcome<undefined> {
-  if (transaction === undefined || !isCurrent(transaction, request)) return rejectStranger(transaction, request);
+  if (transaction === undefined || !isCurrent(transaction, request)) return rejectOtherProducer(transaction, request);
   if (isPrepared(transaction)) return wait;
   const partitions = withPartitions(transaction.partitions, request.partitions);
   const size = sizeOfPartitions(partitions);
@@ -123,7 +123,7 @@ export function add(
 
 /** Never waits: a write that arrives while its transaction is ending must not slip into the next one. */
 export function verify(transaction: Transaction | undefined, request: TransactionRequest<'verify'>): Outcome<undefined> {
-  if (transaction === undefined || !isCurrent(transaction, request)) return rejectStranger(transaction, request);
+  if (transaction === undefined || !isCurrent(transaction, request)) return rejectOtherProducer(transaction, request);
   if (isPrepared(transaction)) return reject({ error: 'concurrent-transactions' });
   if (hasPartition(transaction.partitions, request)) return respond(undefined);
   return reject({ error: 'transaction-abortable', message: 'Partition was not added to the transaction' });
@@ -136,7 +136,7 @@ export function end(
 ): Outcome<ProducerIdentity> {
   if (transaction === undefined) return unknownProducer;
   if (request.transactionVersion === 2) return endWithNewEpoch(transaction, request, context);
-  if (!isCurrent(transaction, request)) return rejectStranger(transaction, request);
+  if (!isCurrent(transaction, request)) return rejectOtherProducer(transaction, request);
   if (transaction.state === 'Ongoing') return grant(prepare(transaction, request.isCommit, context.wallMs));
   return hasOutcome(transaction, request.isCommit) ? respond(identityOf(transaction)) : invalidState(transaction, request);
 }
@@ -149,7 +149,7 @@ function endWithNewEpoch(
 ): Outcome<ProducerIdentity> {
   if (isPredecessor(transaction, request) && transaction.state !== 'Empty')
     return endAgain(transaction, request, freshProducerId);
-  if (!isCurrent(transaction, request)) return rejectStranger(transaction, request);
+  if (!isCurrent(transaction, request)) return rejectOtherProducer(transaction, request);
   if (isPrepared(transaction)) return wait;
   // A producer cannot know whether a failed write started a transaction, so it may abort one that never began.
   if (isIdle(transaction) && request.isCommit) return invalidState(transaction, request);

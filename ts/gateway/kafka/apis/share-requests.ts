@@ -1,4 +1,4 @@
-// What ShareFetch and ShareAcknowledge have in common: the member, acknowledgements, and responses by partition.
+// Code shared by ShareFetch and ShareAcknowledge: it reads the member and the acknowledgements, and builds responses by partition.
 
 import type { TopicId } from '../../../model/ids.js';
 import type { Offset } from '../../../model/offset.js';

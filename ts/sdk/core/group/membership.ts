@@ -1,7 +1,6 @@
 import { timerMsMax } from '../arguments.js';
 import { backoffMs } from '../backoff.js';
 import { type MillraceError, toMillraceError } from '../errors.js';
-import type { Member } from './member.js';
 import { Ownership, type OwnershipHost } from './ownership.js';
 
 /** How long a static member waits for the session of its predecessor to expire. It exceeds the longest session timeout. */
@@ -13,6 +12,10 @@ export class Membership {
   current: Ownership | undefined;
   readonly #host: OwnershipHost;
   #isClosed = false;
+  /** Failures since the last membership that lasted for a while. They set the backoff. */
+  #failuresCount = 0;
+  /** The time since which every join has failed because another process holds this `groupInstanceId`. */
+  #instanceInUseSince: number | undefined;
   #cancelWait: () => void = () => undefined;
 
   constructor(host: OwnershipHost) {
@@ -28,31 +31,41 @@ export class Membership {
   }
 
   async #run(): Promise<void> {
-    const { connection, clock, retryBackoff, random } = this.#host.context;
-    /** A member that the group may still know. */
-    let previous: Member | undefined;
-    let unreleasedSince: number | undefined;
-    for (let failuresCount = 0; ; failuresCount++) {
-      if (failuresCount > 1) await this.#wait(backoffMs(retryBackoff, failuresCount - 2, random));
+    const { connection, retryBackoff, random } = this.#host.context;
+    while (!this.#isClosed) {
+      // The first attempt after a failure is immediate.
+      if (this.#failuresCount > 1) await this.#wait(backoffMs(retryBackoff, this.#failuresCount - 2, random));
       await connection.opened(timerMsMax);
-      let failure = await previous?.leave().then(() => undefined, toMillraceError);
+      // The group may still count the previous member, which would keep its partitions until its session expires.
+      const leaveFailure = await this.current?.member.leave().then(() => undefined, toMillraceError);
       if (this.#isClosed) return;
-      if (failure === undefined) {
-        const startedAt = clock.monotonicMs();
-        this.current = new Ownership(this.#host);
-        previous = this.current.member;
-        failure = await previous.ended;
-        if (previous.hasJoined && clock.monotonicMs() - startedAt > retryBackoff.maxMs) failuresCount = 0;
-      }
-      if (this.#isClosed) {
-        if (failure.code !== 'closed') previous?.leave().catch(() => undefined);
-        return;
-      }
-      unreleasedSince = failure.code === 'unreleased-instance-id' ? (unreleasedSince ?? clock.monotonicMs()) : undefined;
-      if (isFinal(failure) || clock.monotonicMs() - (unreleasedSince ?? Number.POSITIVE_INFINITY) > instanceWaitMsMax)
-        throw failure;
-      if (failure.code !== 'closed') this.#host.onError(failure);
+      this.#handleFailure(leaveFailure ?? (await this.#joinAndAwaitEnd()));
     }
+  }
+
+  /** Joins as a new member, and resolves with the reason when that membership ends. */
+  async #joinAndAwaitEnd(): Promise<MillraceError> {
+    const { clock, retryBackoff } = this.#host.context;
+    const startedAt = clock.monotonicMs();
+    this.current = new Ownership(this.#host);
+    const { member } = this.current;
+    const reason = await member.ended;
+    const wasStable = member.hasJoined && clock.monotonicMs() - startedAt > retryBackoff.maxMs;
+    if (wasStable) this.#failuresCount = 0;
+    // An error has cut `close` short, so the group has not been told yet.
+    if (this.#isClosed && reason.code !== 'closed') member.leave().catch(() => undefined);
+    return reason;
+  }
+
+  /** Throws the error if joining again cannot help. Otherwise reports it. */
+  #handleFailure(error: MillraceError): void {
+    if (this.#isClosed) return;
+    const now = this.#host.context.clock.monotonicMs();
+    this.#failuresCount++;
+    this.#instanceInUseSince = error.code === 'unreleased-instance-id' ? (this.#instanceInUseSince ?? now) : undefined;
+    const hasWaitedTooLong = now - (this.#instanceInUseSince ?? now) > instanceWaitMsMax;
+    if (isFinal(error) || hasWaitedTooLong) throw error;
+    if (error.code !== 'closed') this.#host.onError(error);
   }
 
   #wait(delayMs: number): Promise<void> {
