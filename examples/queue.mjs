@@ -12,7 +12,9 @@ const orders = client.queue({
   topics: ['shop-orders'],
   from: 'beginning', // only for a partition that the group has never read
   valueDeserializer: /** @type {typeof json.deserialize<{ number: number }>} */ (json.deserialize),
+  // With onError, the queue continues after a failed order. Without it, run() rejects.
   onError: (error) => console.log(String(error)),
+  retryDelayMs: 100,
 });
 // Closing finishes the orders in progress, and gives the rest back.
 process.once('SIGINT', () => orders.close());

@@ -22,6 +22,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'table', load: () => import('./commands/table.js') },
   { commandName: 'group list', load: () => import('./commands/group-list.js') },
   { commandName: 'group describe', load: () => import('./commands/group-describe.js') },
+  { commandName: 'group alter', load: () => import('./commands/group-alter.js') },
   { commandName: 'group reset', load: () => import('./commands/group-reset.js') },
   { commandName: 'group delete', load: () => import('./commands/group-delete.js') },
   { commandName: 'txn list', load: () => import('./commands/txn-list.js') },

@@ -89,7 +89,7 @@ export const errors = {
     code: 45,
     kafka: 47,
     retry: 'never',
-    text: 'the producer was fenced by a newer producer with the same ID',
+    text: 'the producer was fenced: a newer producer has the same ID, or an operator aborted its transaction',
   },
   'duplicate-sequence': {
     code: 46,

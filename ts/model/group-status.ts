@@ -45,6 +45,14 @@ export interface GroupStatus extends GroupSummary {
   readonly partitions: readonly GroupPartitionStatus[];
 }
 
+export interface GroupConfigStatus {
+  readonly name: string;
+  /** The value in effect. */
+  readonly value: string;
+  /** `group` if it is set on the group, and `node` if it comes from a broker setting. */
+  readonly source: 'default' | 'node' | 'group';
+}
+
 /** `timestamp` is in milliseconds since the Unix epoch. A negative `shift` moves back. */
 export type ResetTarget =
   | 'earliest'

@@ -22,6 +22,7 @@ const withNode = [
   'produce',
   'consume',
   'table',
+  'group alter',
   'group reset',
   'group list',
   'group describe',

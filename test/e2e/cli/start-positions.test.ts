@@ -22,6 +22,7 @@ beforeAll(async () => {
 
 test.concurrent.each([
   ['beginning', 0],
+  ['earliest', 0],
   ['0', 0],
   ['4', 4],
   ['10', 10],
@@ -33,6 +34,7 @@ test.concurrent.each([
   ['@0', 0],
   ['@2124-01-01T00:00:00Z', 10],
   ['end', 10],
+  ['latest', 10],
   ['-3', 7],
   ['-100', 0],
   ['-0', 10],

@@ -115,13 +115,50 @@ test('a released record returns with a higher delivery count, and an acknowledge
 test('a handler that throws gets the record up to the delivery limit, and its errors are reported', async () => {
   await fill('poison', ['bad']);
   const [counts, errors]: [number[], unknown[]] = [[], []];
-  const queue = queueOf(client, 'poison', { onError: (error) => errors.push(error) });
+  const queue = queueOf(client, 'poison', { retryDelayMs: 1, onError: (error) => errors.push(error) });
   const eachMessage = ({ deliveryCount }: Job) => Promise.reject(counts.push(deliveryCount));
   const running = queue.run({ eachMessage });
   await queue.ready();
   await expect.poll(() => lagsOf('poison'), patience).toEqual([0]);
   await Promise.all([queue.close(), running]);
   expect([counts, errors.length]).toEqual([[1, 2, 3, 4, 5], 5]);
+});
+
+test('without onError, a handler that throws rejects run, and its record goes to the next member', async () => {
+  await fill('failing', ['bad']);
+  await expect(queueOf(client, 'failing').run({ concurrency: 2, eachMessage: () => JSON.parse('') })).rejects.toThrow(
+    SyntaxError,
+  );
+  const queue = queueOf(client, 'failing');
+  expect(await next(queue)).toMatchObject({ value: 'bad', deliveryCount: 2 });
+  await queue.close();
+});
+
+test('group configs are set through the CLI, REST and the SDK before the group exists, and an invalid change is rejected whole', async () => {
+  await fill('configured', ['before']);
+  const cli = commandsAt(cluster.addressesOf(1).gateway);
+  const [reset, limit, isolation] = ['share.auto.offset.reset', 'share.delivery.count.limit', 'share.isolation.level'];
+  const url = `http://${cluster.addressesOf(2).gateway}/api/v1/groups/configured/configs`;
+  const patch = async (body: object) =>
+    (await fetch(url, { method: 'PATCH', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) })).status;
+  await client.admin.alterGroupConfigs('configured', { [isolation]: 'read_committed' });
+  expect(await patch({ set: { [limit]: 3 }, reset: [isolation] })).toBe(200);
+  expect(await cli.out(['group', 'alter', 'configured', '--config', `${reset}=earliest`])).toBe(`altered configured: ${reset}\n`);
+  const invalid = [{ set: { [limit]: 4, [isolation]: 'x' } }, { reset: [limit, 'typo'] }, { set: [] }, { configs: {} }];
+  expect(await Promise.all([...invalid, { set: { [limit]: 5 }, validateOnly: true }].map(patch))).toEqual([
+    400, 400, 400, 400, 200,
+  ]);
+  await expect(client.admin.alterGroupConfigs('configured', { [limit]: '99' })).rejects.toMatchObject({ code: 'invalid-config' });
+  await kafka.untilMetadataApplied();
+  const configs = await client.admin.describeGroupConfigs('configured');
+  expect(configs).toContainEqual({ name: isolation, value: 'read_uncommitted', source: 'default' });
+  expect(await (await fetch(url)).json()).toEqual({ configs });
+  const table = `\nconfig +value\n${reset} +earliest\n${limit} +3\n$`;
+  expect(await cli.out(['group', 'describe', 'configured'])).toMatch(new RegExp(`^group configured does not exist.*\n${table}`));
+  const queue = client.queue({ group: 'configured', topics: ['configured'], valueDeserializer: text.deserialize });
+  expect(await next(queue)).toMatchObject({ value: 'before' });
+  expect(await cli.out(['group', 'describe', 'configured'])).toMatch(new RegExp(`^share group configured[^]*${table}`));
+  await queue.close();
 });
 
 test('by default a new group starts at the end, as of ready()', async () => {
@@ -142,7 +179,7 @@ test("a closed connection releases its member's records, which can then no longe
   const job = await next(queue);
   expect(job).toMatchObject({ value: 'job', deliveryCount: 2 });
   await queue.close();
-  await expect(job.acknowledge()).rejects.toMatchObject({ code: 'invalid-record-state' });
+  await expect(job.acknowledge()).rejects.toMatchObject({ code: 'closed' });
 });
 
 test('a record whose lock expires goes to another member, and its first member can neither settle it nor use its prefetched ones', async () => {
@@ -261,7 +298,11 @@ test('invalid requests through any node get an error, and change nothing', async
 test('a queue cannot use the id of a consumer group', async () => {
   await fill('taken', []);
   await client.admin.resetGroupOffsets('taken', { to: 'earliest', topics: [{ topic: 'taken' }] });
-  await expect(next(queueOf(client, 'taken'))).rejects.toMatchObject({ name: 'GroupError' });
+  await expect(next(queueOf(client, 'taken'))).rejects.toMatchObject({
+    name: 'GroupError',
+    code: 'inconsistent-group-protocol',
+    message: expect.stringContaining("'taken' is the ID of a consumer group"),
+  });
 });
 
 test('the group commands show a group, refuse to change it while it is active, and reset it only with --execute', async () => {

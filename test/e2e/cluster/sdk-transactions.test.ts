@@ -115,12 +115,16 @@ test('the commands and REST show what an open transaction holds back, and abort 
   });
   expect(await rest('transactions')).toMatchObject({ body: { transactions: [status] } });
   expect(await rest('transactions/slow')).toMatchObject({ body: status });
-  expect(await rest('transactions/nobody')).toMatchObject({ status: 404 });
+  expect(await rest('transactions/nope')).toMatchObject({ status: 404 });
+  for (const method of ['describeTransaction', 'abortTransaction'] as const)
+    await expect(client.admin[method]('nope')).rejects.toThrow("the transactional ID 'nope' does not exist");
   expect(await rest('topics/c/partitions/1/records')).toMatchObject({ body: { records: [{ offset: 0 }] } });
 
   expect(await cli.out(['txn', 'abort', 'slow'])).toBe('aborted the transaction of slow, and fenced its producer\n');
   expect(await valuesOf('c')).toEqual(['before', 'behind']);
-  await expect(held.commit()).rejects.toBeInstanceOf(ProducerFencedError);
+  const fenced = held.commit();
+  await expect(fenced).rejects.toBeInstanceOf(ProducerFencedError);
+  await expect(fenced).rejects.toThrow('or an operator aborted its transaction');
   expect(await rest('transactions/abort', { transactionalId: 'slow' })).toMatchObject({ body: { isAborted: false } });
   expect(await client.admin.listTransactions()).toEqual([]);
   expect((await client.admin.listTransactions({ includeIdle: true })).map(({ transactionalId }) => transactionalId)).toContain(

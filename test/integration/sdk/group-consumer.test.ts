@@ -55,6 +55,19 @@ describe('commit points (anomaly 30)', () => {
     expect(group.log).toEqual(['commit 0@1', 'revoked 0', 'leave 1']);
   });
 
+  test('commit() works while a close waits for the current record, and rejects afterwards', async () => {
+    const { group, consumer, append, next } = await joinModelGroup({ autoCommit: false }, { closeTimeoutMs: 3_600_000 });
+    await append(0, 'abc');
+    group.assign(0);
+    await next();
+    const closed = consumer.close();
+    await consumer.commit();
+    expect([await next(), await closed]).toEqual(['done', undefined]);
+    for (const offsets of [undefined, [{ topic: 't', partition: 0, offset: 2 }]])
+      await expect(consumer.commit(offsets)).rejects.toMatchObject({ name: 'ClosedError', code: 'closed' });
+    expect(group.log).toEqual(['commit 0@1', 'revoked 0', 'leave 1']);
+  });
+
   test('commits that are requested while one is in flight are merged, and a given offset survives the close', async () => {
     const { group, consumer, append, next } = await joinModelGroup();
     await append(0, 'abcdef');
@@ -328,6 +341,23 @@ describe('the end of a membership', () => {
     await expect(next()).rejects.toMatchObject({ code: 'fenced-instance-id' });
     await expect(consumer.ready()).rejects.toMatchObject({ code: 'fenced-instance-id' });
     expect(group.joins.length).toBe(1);
+  });
+
+  test('a topic that is still missing after 15 s ends the loop, unlike one that was created meanwhile', async () => {
+    const { server, group, consumer, next, skipped, settle } = await joinModelGroup({ topics: ['t', 'late', 'typo', /other/] });
+    group.assign();
+    await settle();
+    expect(consumer.memberId).toBeDefined();
+    server.create('late', 1);
+    skipped.monotonicMs += 15_000;
+    await expect(next()).rejects.toMatchObject({ name: 'UnknownTopicError', reason: "topic 'typo' does not exist" });
+    expect(group.log).toEqual(['leave 1']);
+  });
+
+  test('run on a consumer without a group says what is missing', async () => {
+    const { client } = await joinModelGroup();
+    const plain = client.consumer({ topics: ['t'] });
+    await expect(async () => Object(plain).run({ eachMessage: () => undefined })).rejects.toThrow(/run: .* needs .*group/);
   });
 
   test('client.close lets a handler finish and produce, and destroy does not wait for one', async () => {

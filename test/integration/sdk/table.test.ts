@@ -228,3 +228,11 @@ test('ready rejects if the topic is missing, is deleted, or the table is closed'
   expect(table.status).toBe('closed');
   await expect(table.ready()).rejects.toMatchObject({ code: 'topic-deleted' });
 });
+
+test('a table fails if its topic has records but none with a key', async () => {
+  const { append, open } = await setUp();
+  append(null, 'a');
+  const { table } = open();
+  await expect(table.ready()).rejects.toMatchObject({ code: 'invalid-argument', message: expect.stringContaining('has a key') });
+  expect(table.status).toBe('closed');
+});

@@ -17,3 +17,14 @@ export function parseRecord(option: string, texts: readonly string[]): Readonly<
   }
   return Object.fromEntries(pairs);
 }
+
+/** Combines `--config k=v` and `--delete-config k`. A deleted config has the value null. */
+export function parseConfigChanges(
+  texts: readonly string[],
+  deleted: readonly string[],
+): Readonly<Record<string, string | null>> {
+  const set = parseRecord('config', texts);
+  const conflict = deleted.find((key) => Object.hasOwn(set, key));
+  if (conflict !== undefined) throw new UsageError(`${conflict} cannot be both set and deleted`);
+  return { ...set, ...Object.fromEntries(deleted.map((key) => [key, null])) };
+}

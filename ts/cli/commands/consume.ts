@@ -18,7 +18,7 @@ const options = {
     short: 'f',
     value: 'POSITION',
     default: 'end',
-    help: 'where to start: beginning, end (new records only), an offset, -N (the last N records of each partition), or a time as @MILLISECONDS or @ISO8601',
+    help: 'where to start: beginning (or earliest), end (or latest: new records only), an offset, -N (the last N records of each partition), or a time as @MILLISECONDS or @ISO8601',
   },
   partition: { kind: 'count', short: 'p', value: 'N', help: 'read only this partition (default: all)' },
   max: { kind: 'count', short: 'n', value: 'N', help: 'exit after N records' },

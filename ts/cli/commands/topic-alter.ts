@@ -1,6 +1,6 @@
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
-import { parseRecord } from '../client/pairs.js';
+import { parseConfigChanges } from '../client/pairs.js';
 import { withTopicSuggestion } from '../client/topics.js';
 import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
@@ -29,11 +29,8 @@ export const command = defineCommand({
     ...clientOptions,
   },
   run({ options, positionals: [name = ''] }, terminal) {
-    const { partitions, 'delete-config': reset } = options;
-    const set = parseRecord('config', options.config);
-    const conflict = reset.find((key) => Object.hasOwn(set, key));
-    if (conflict !== undefined) throw new UsageError(`${conflict} cannot be both set and deleted`);
-    const changes = { ...set, ...Object.fromEntries(reset.map((key) => [key, null])) };
+    const { partitions } = options;
+    const changes = parseConfigChanges(options.config, options['delete-config']);
     const changed = Object.keys(changes);
     if (changed.length === 0 && partitions === undefined) {
       throw new UsageError('nothing to change: pass --config k=v, --delete-config k or --partitions N');

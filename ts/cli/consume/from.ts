@@ -9,7 +9,8 @@ export type From = StartPosition | { readonly last: number };
 
 /** Parses the value of `--from`. */
 export function parseFrom(text: string): From {
-  if (text === 'beginning' || text === 'end') return text;
+  if (text === 'beginning' || text === 'earliest') return 'beginning';
+  if (text === 'end' || text === 'latest') return 'end';
   const offset = parseCount(text);
   if (offset !== undefined) return { offset };
   const last = text.startsWith('-') ? parseCount(text.slice(1)) : undefined;

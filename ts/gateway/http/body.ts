@@ -1,3 +1,4 @@
+import type { ConfigChange } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { HttpRequest } from './message.js';
 
@@ -44,6 +45,13 @@ export function stringMap(value: unknown): Readonly<Record<string, string>> | un
   const isText = (each: unknown) => ['string', 'boolean'].includes(typeof each) || isExact(each);
   if (!entries.every(([, each]) => isText(each))) return undefined;
   return Object.fromEntries(entries.map(([name, each]) => [name, String(each)]));
+}
+
+/** Parses the fields `set` and `reset` of a request that changes configs. Returns an error message on failure. */
+export function configChangeOf({ set: given, reset = [] }: Fields): Result<ConfigChange, string> {
+  const set = stringMap(given ?? {});
+  if (set !== undefined && Array.isArray(reset) && reset.every((name) => typeof name === 'string')) return ok({ set, reset });
+  return failed('set must be an object with string values, and reset an array of config names');
 }
 
 function isExact(value: unknown): boolean {

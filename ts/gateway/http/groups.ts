@@ -2,9 +2,9 @@ import type { GroupReset, PartitionSelection, ResetTarget } from '../../model/gr
 import { failed, ok, type Result } from '../../model/result.js';
 import { actions } from '../../model/security/actions.js';
 import { visibleGroup, visibleGroups, withoutTopicNames } from '../authorization/web-rules.js';
-import { deleteGroup, describeGroup, listGroups } from '../operations/group-admin.js';
+import { alterGroupConfigs, deleteGroup, describeGroup, groupConfigsOf, listGroups } from '../operations/group-admin.js';
 import { resetOffsets } from '../operations/group-reset.js';
-import { isFields, isFlag, isNonNegativeInteger, jsonBody, unknownField } from './body.js';
+import { configChangeOf, isFields, isFlag, isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import type { HttpRequest } from './message.js';
 import { badRequest, failure, json } from './responses.js';
 import type { Parameter, Route } from './route.js';
@@ -122,6 +122,51 @@ const reset: Route = {
   },
 };
 
+const getConfigs: Route = {
+  method: 'GET',
+  path: '/api/v1/groups/{group}/configs',
+  summary: "List a group's configs with their values in effect. The group need not exist",
+  access: ({ group = '' }) => [actions.describeGroupConfigs(group)],
+  parameters: [groupParameter],
+  replies: {
+    200: {
+      description: 'Every group config',
+      schema: objectOf({
+        configs: arrayOf(objectOf({ name: string, value: string, source: { enum: ['default', 'node', 'group'] } })),
+      }),
+    },
+  },
+  handle: async ({ operations }, _, { group = '' }) => json(200, { configs: groupConfigsOf(operations, group) }),
+};
+
+const alterConfigs: Route = {
+  method: 'PATCH',
+  path: '/api/v1/groups/{group}/configs',
+  summary: "Change a group's configs. The group need not exist",
+  access: ({ group = '' }) => [actions.alterGroupConfigs(group)],
+  parameters: [groupParameter],
+  body: {
+    'application/json': objectOf({
+      set: { type: 'object', additionalProperties: string, description: 'Group configs, by their Kafka names' },
+      reset: { ...arrayOf(string), description: 'Configs to reset to their defaults' },
+      validateOnly: { type: 'boolean' },
+    }),
+  },
+  replies: { 200: { description: 'Changed', schema: objectOf({ groupId: string }) } },
+  handle: async ({ operations, access }, request, { group = '' }) => {
+    const body = jsonBody(request);
+    if (!body.ok) return badRequest(body.error);
+    const unknown = unknownField(body.value, ['set', 'reset', 'validateOnly']);
+    if (unknown !== undefined) return badRequest(`unknown field ${unknown}`);
+    const change = configChangeOf(body.value);
+    if (!change.ok) return badRequest(change.error);
+    const { validateOnly } = body.value;
+    if (!isFlag(validateOnly)) return badRequest('validateOnly must be true or false');
+    const result = await alterGroupConfigs(operations, access, group, change.value, validateOnly === true);
+    return result.ok ? json(200, { groupId: group }) : failure(result.error);
+  },
+};
+
 function parseReset(request: HttpRequest): Result<GroupReset, string> {
   const body = jsonBody(request);
   if (!body.ok) return body;
@@ -151,4 +196,4 @@ function isListOf<T>(value: unknown, isItem: (item: unknown) => item is T): valu
   return Array.isArray(value) && value.length > 0 && value.every(isItem);
 }
 
-export const groupRoutes: readonly Route[] = [list, describe, remove, reset];
+export const groupRoutes: readonly Route[] = [list, describe, remove, reset, getConfigs, alterConfigs];

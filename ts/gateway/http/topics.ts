@@ -4,7 +4,7 @@ import { actions } from '../../model/security/actions.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { visibleConfigs, visibleTopics } from '../authorization/web-rules.js';
 import { describeTopic } from '../operations/describe-topic.js';
-import { isFlag, isNonNegativeInteger, jsonBody, stringMap, unknownField } from './body.js';
+import { configChangeOf, isFlag, isNonNegativeInteger, jsonBody, stringMap, unknownField } from './body.js';
 import type { HttpResponse } from './message.js';
 import { badRequest, failure, json } from './responses.js';
 import { type Route, topicParameter } from './route.js';
@@ -159,14 +159,12 @@ export const alterTopic: Route = {
   handle: async ({ operations, access }, request, { topic = '' }) => {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
-    const { partitions, reset = [], validateOnly } = body.value;
+    const { partitions, validateOnly } = body.value;
     const unknown = unknownField(body.value, ['set', 'reset', 'partitions', 'validateOnly']);
     if (unknown !== undefined) return badRequest(`unknown field ${unknown}`);
-    const set = stringMap(body.value['set'] ?? {});
-    const isReset = (value: unknown): value is string[] =>
-      Array.isArray(value) && value.every((each) => typeof each === 'string');
-    if (set === undefined || !isReset(reset))
-      return badRequest('set must be an object with string values, and reset an array of config names');
+    const change = configChangeOf(body.value);
+    if (!change.ok) return badRequest(change.error);
+    const { set, reset } = change.value;
     if (partitions !== undefined && !isNonNegativeInteger(partitions))
       return badRequest('partitions must be a non-negative integer');
     if (!isFlag(validateOnly)) return badRequest(invalidValidateOnly);

@@ -1,10 +1,19 @@
 import type { Failure } from '../../model/errors.js';
 import type { ForwardedOperation } from '../../model/group-calls.js';
+import { groupConfigNameError } from '../../model/group-config.js';
 import type { GroupOverview } from '../../model/group-members.js';
 import type { GroupOperations } from '../../model/group-requests.js';
-import type { GroupMemberStatus, GroupPartitionStatus, GroupStatus, GroupSummary } from '../../model/group-status.js';
+import type {
+  GroupConfigStatus,
+  GroupMemberStatus,
+  GroupPartitionStatus,
+  GroupStatus,
+  GroupSummary,
+} from '../../model/group-status.js';
+import type { ConfigChange } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Access } from '../authorization/access.js';
+import { auditedCommands } from '../authorization/audited-commands.js';
 import { describeTopic, type TopicUsage } from './describe-topic.js';
 import { groupFailure } from './group-failures.js';
 import { mapBoundedAsync } from './map-bounded.js';
@@ -20,7 +29,7 @@ export interface TopicPartition {
   readonly partition: number;
 }
 
-/** How far a group has come in a partition. */
+/** A group's offset in one partition. */
 interface Progress extends TopicPartition {
   readonly offset: number;
   /** The offsets above `offset` that a share group has already finished. */
@@ -62,6 +71,25 @@ export async function deleteGroup(ports: GroupAdminPorts, access: Access, groupI
   const result = await askCoordinator(ports, 'deleteGroup', { groupId });
   access.recordChange('delete-group', { group: groupId }, result.ok ? undefined : result.error.error);
   return result;
+}
+
+export function groupConfigsOf({ routing }: GroupAdminPorts, groupId: string): readonly GroupConfigStatus[] {
+  return routing.view.groupConfigs.describe(groupId).map(({ name, value, source }) => ({ name, value, source }));
+}
+
+/** Unlike Kafka's API, this rejects the reset of an unknown config, which is most likely a typo. */
+export async function alterGroupConfigs(
+  { commands }: Pick<Operations, 'commands'>,
+  access: Access,
+  groupId: string,
+  change: ConfigChange,
+  validateOnly: boolean,
+): Outcome<unknown> {
+  for (const name of change.reset) {
+    const message = groupConfigNameError(name);
+    if (message !== undefined) return failed({ error: 'invalid-config', message });
+  }
+  return auditedCommands(commands, access).alterGroupConfigs(groupId, change, validateOnly);
 }
 
 export async function describeGroup(ports: GroupAdminPorts, groupId: string): Outcome<GroupStatus> {

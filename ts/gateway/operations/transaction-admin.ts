@@ -79,7 +79,7 @@ async function classify(
 
 export async function describeTransaction(ports: Ports, transactionalId: string): Outcome<TransactionStatus> {
   const [described, open] = await Promise.all([askCoordinator(ports, 'describe', { transactionalId }), listOpen(ports)]);
-  if (!described.ok) return described;
+  if (!described.ok) return namingId<TransactionStatus>(described, transactionalId);
   const { statuses } = joinTransactions([described.value], open.ok ? open.value : [], ports.clock.wallMs());
   return ok(statuses[0] as TransactionStatus);
 }
@@ -94,7 +94,13 @@ export async function abortTransaction(
   const result = await (isById ? askCoordinator(ports, 'abort', { transactionalId: target }) : abortHanging(ports, target));
   const details = isById ? { transactionalId: target } : { topic: target.topic, partition: target.partition };
   access.recordChange('abort-transaction', details, result.ok ? undefined : result.error.error);
-  return result;
+  return isById ? namingId(result, target) : result;
+}
+
+/** Adds the transactional ID to the error that says that it does not exist. */
+function namingId<T>(result: Result<T, Failure>, transactionalId: string): Result<T, Failure> {
+  if (result.ok || result.error.error !== 'transactional-id-not-found') return result;
+  return failed({ ...result.error, message: `the transactional ID '${transactionalId.slice(0, 200)}' does not exist` });
 }
 
 /** Only a hanging transaction is aborted. Its coordinator could still commit any other in its remaining partitions. */

@@ -26,6 +26,12 @@ export const notQueueMember: Failure = {
   message: 'the member is not in the share group; join again',
 };
 
+/** As in Kafka, the coordinator rejects the join of a group of another type with `group-id-not-found`, which explains nothing. */
+function idInUse(groupId: string): Failure {
+  const message = `'${groupId.slice(0, 200)}' is the ID of a consumer group; give the queue another group ID, or delete that group`;
+  return { error: 'inconsistent-group-protocol', message };
+}
+
 /** One member of a share group whose client is connected over WebSocket. It has one heartbeat or long poll at the coordinator. */
 export class QueueMember {
   readonly #ports: QueuePorts;
@@ -62,7 +68,7 @@ export class QueueMember {
     const joining = this.#call('shareHeartbeat', { ...this.#heartbeat, memberEpoch: memberEpochs.join });
     this.#joining = joining;
     const joined = await joining;
-    if (!joined.ok) return groupFailure(joined.error);
+    if (!joined.ok) return joined.error.error === 'group-id-not-found' ? idInUse(this.groupId) : groupFailure(joined.error);
     const assignment = joined.value.assignment ?? [];
     const failure = await this.#adopt(assignment);
     void this.#stayInGroup(joined.value, assignment, failure === undefined);
@@ -109,7 +115,7 @@ export class QueueMember {
     this.#fetch?.stop();
   }
 
-  /** Sends a heartbeat whenever the coordinator has news, and at least once per interval. */
+  /** Sends a heartbeat whenever the coordinator reports a change, and at least once per interval. */
   async #stayInGroup(
     joined: HeartbeatResult,
     firstAssignment: readonly NamedPartitions[],
@@ -127,7 +133,7 @@ export class QueueMember {
       if (!response.ok || this.#hasEnded) continue;
       last = response.value;
       assignment = last.assignment ?? assignment;
-      // A poll that reports a change which heartbeats do not show must not keep this thread in a loop.
+      // If the heartbeat did not show the change that the poll reported, another poll would return at once, in a busy loop.
       const isFalseAlarm = polled?.ok === true && polled.value.isChanged && last.memberEpoch === memberEpoch;
       isSettled = (await this.#adopt(assignment)) === undefined && !isFalseAlarm;
     }

@@ -1,4 +1,4 @@
-import type { GroupReset, GroupStatus, GroupSummary, OffsetChange } from '../../model/group-status.js';
+import type { GroupConfigStatus, GroupReset, GroupStatus, GroupSummary, OffsetChange } from '../../model/group-status.js';
 import type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '../../model/security/acl.js';
 import type { IssuedToken } from '../../model/security/login.js';
 import type { QuotaEntity, QuotaEntry, QuotaName } from '../../model/security/quotas.js';
@@ -115,6 +115,18 @@ const hangingShape: Shape<HangingTransaction> = {
   firstOffset: required(aCount),
 };
 
+/** Configs by their Kafka names. A null value resets a config to its default. */
+type ConfigValues = Readonly<Record<string, string | null>>;
+
+function configChange(method: string, configs: ConfigValues, options: ChangeOptions) {
+  checkArgument(method, 'configs', configs, objectOf(rule('a string or null', (value) => value === null || aString.test(value))));
+  checkOptions(method, options, changeShape);
+  const rows = Object.entries(configs);
+  const set = Object.fromEntries(rows.filter((row): row is [string, string] => row[1] !== null));
+  const reset = rows.flatMap(([config, value]) => (value === null ? [config] : []));
+  return { set, reset, validateOnly: options.validateOnly };
+}
+
 /**
  * Admin client for topics, offsets, groups, transactions and cluster metadata. Read-only requests are retried. Requests that change something are
  * not, because the first attempt may have succeeded, unless a node that is shutting down has refused to start them.
@@ -215,24 +227,9 @@ export class Admin {
   }
 
   /** Changes topic configs, given under their Kafka names. A null value resets that config to its default. */
-  async alterTopicConfigs(
-    name: string,
-    configs: Readonly<Record<string, string | null>>,
-    options: ChangeOptions = {},
-  ): Promise<void> {
+  async alterTopicConfigs(name: string, configs: ConfigValues, options: ChangeOptions = {}): Promise<void> {
     checkTopicName('alterTopicConfigs', name);
-    checkArgument(
-      'alterTopicConfigs',
-      'configs',
-      configs,
-      objectOf(rule('a string or null', (value) => value === null || aString.test(value))),
-    );
-    checkOptions('alterTopicConfigs', options, changeShape);
-    const { validateOnly = false } = options;
-    const rows = Object.entries(configs);
-    const set = Object.fromEntries(rows.filter((row): row is [string, string] => row[1] !== null));
-    const reset = rows.flatMap(([config, value]) => (value === null ? [config] : []));
-    await this.#change({ alterTopic: { name, set, reset, validateOnly } }, 'alterTopic');
+    await this.#change({ alterTopic: { name, ...configChange('alterTopicConfigs', configs, options) } }, 'alterTopic');
   }
 
   /** Resolves `from` to an offset in each of the given partitions, or in all partitions if none are given. */
@@ -292,6 +289,21 @@ export class Admin {
   async deleteGroup(groupId: string): Promise<void> {
     checkArgument('deleteGroup', 'groupId', groupId, aName);
     await this.#change({ deleteGroup: { groupId } }, 'deleteGroup');
+  }
+
+  /** Lists every group config with its value in effect. The group need not exist. */
+  async describeGroupConfigs(groupId: string): Promise<readonly GroupConfigStatus[]> {
+    checkArgument('describeGroupConfigs', 'groupId', groupId, aName);
+    const body = { describeGroupConfigs: { groupId } };
+    const { configs } = await this.#query((ms) => this.#context.connection.call(body, 'describeGroupConfigs', ms));
+    return configs.map(({ name, value, source }) => ({ name, value, source: source as GroupConfigStatus['source'] }));
+  }
+
+  /** Changes group configs, such as `share.isolation.level`. A null value resets that config. The group need not exist. */
+  async alterGroupConfigs(groupId: string, configs: ConfigValues, options: ChangeOptions = {}): Promise<void> {
+    checkArgument('alterGroupConfigs', 'groupId', groupId, aName);
+    const alterGroupConfigs = { groupId, ...configChange('alterGroupConfigs', configs, options) };
+    await this.#change({ alterGroupConfigs }, 'alterGroupConfigs');
   }
 
   /** Lists the cluster's open transactions, oldest first. `includeIdle` adds the transactional ids that have none. */

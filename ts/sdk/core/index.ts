@@ -3,6 +3,7 @@
 export type { NodeStatus, PartitionHealth, QuorumStatus } from '../../model/cluster-status.js';
 export type { ErrorName } from '../../model/errors.js';
 export type {
+  GroupConfigStatus,
   GroupMemberStatus,
   GroupPartitionStatus,
   GroupReset,

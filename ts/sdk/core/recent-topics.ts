@@ -2,7 +2,10 @@ import type { Clock } from '../../model/ports.js';
 import { UnknownTopicError } from './errors.js';
 
 /** Maximum time for a node to learn about a topic that was created through another node. */
-const propagationTimeoutMs = 15_000;
+export const topicWaitMs = 15_000;
+
+export const topicNotFound = (name: string) =>
+  new UnknownTopicError('unknown-topic', `topic '${name}' does not exist`, false, 'create it first');
 
 /**
  * Tracks the topics that this client created recently. An unknown-topic error is normally final. For a recently created
@@ -34,14 +37,14 @@ export class RecentTopics {
     } catch (error) {
       this.#removeExpired();
       if (!(error instanceof UnknownTopicError) || error.code !== 'unknown-topic' || this.#createdAt.has(name)) throw error;
-      throw new UnknownTopicError('unknown-topic', `topic '${name}' does not exist`, false, 'create it first');
+      throw topicNotFound(name);
     }
   }
 
   #removeExpired(): void {
     const now = this.#clock.monotonicMs();
     for (const [name, at] of this.#createdAt) {
-      if (now - at < propagationTimeoutMs) return;
+      if (now - at < topicWaitMs) return;
       this.#createdAt.delete(name);
     }
   }

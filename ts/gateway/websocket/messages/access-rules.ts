@@ -78,6 +78,8 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   // The operation checks the topics, because the request need not name them.
   resetGroupOffsets: ({ groupId }) => [actions.joinGroup(groupId)],
   deleteGroup: ({ groupId }) => [actions.deleteGroup(groupId)],
+  describeGroupConfigs: ({ groupId }) => [actions.describeGroupConfigs(groupId)],
+  alterGroupConfigs: ({ groupId }) => [actions.alterGroupConfigs(groupId)],
 
   listQuotas: () => [actions.describeClusterConfigs],
   setQuotas: () => [actions.alterClusterConfigs],

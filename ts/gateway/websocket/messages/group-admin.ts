@@ -40,6 +40,16 @@ export const deleteGroup: MessageHandler<'deleteGroup'> = async (context, reques
   else context.fail(requestId, result.error);
 };
 
+export const describeGroupConfigs: MessageHandler<'describeGroupConfigs'> = (context, requestId, { groupId }) =>
+  context.respond(requestId, { describeGroupConfigs: { configs: admin.groupConfigsOf(context.operations, groupId) } });
+
+export const alterGroupConfigs: MessageHandler<'alterGroupConfigs'> = async (context, requestId, body, access) => {
+  const { groupId, set, reset, validateOnly } = body;
+  const result = await admin.alterGroupConfigs(context.operations, access, groupId, { set, reset }, validateOnly);
+  if (result.ok) context.respond(requestId, { alterGroupConfigs: {} });
+  else context.fail(requestId, result.error);
+};
+
 function targetOf(body: ResetGroupOffsetsRequest): ResetTarget | undefined {
   if (body.target === 'shiftForward') return { shift: body.shiftForward };
   if (body.target === 'shiftBack') return { shift: -body.shiftBack };

@@ -38,6 +38,8 @@ const names: { readonly [Name in RequestName]: Name } = {
   describeGroup: 'describeGroup',
   resetGroupOffsets: 'resetGroupOffsets',
   deleteGroup: 'deleteGroup',
+  describeGroupConfigs: 'describeGroupConfigs',
+  alterGroupConfigs: 'alterGroupConfigs',
   listQuotas: 'listQuotas',
   setQuotas: 'setQuotas',
   joinQueue: 'joinQueue',

@@ -12,7 +12,14 @@ import { describeNode } from './describe-node.js';
 import { describeTopic } from './describe-topic.js';
 import { electLeaders } from './elect-leaders.js';
 import { fetch } from './fetch.js';
-import { deleteGroup, describeGroup, listGroups, resetGroupOffsets } from './group-admin.js';
+import {
+  alterGroupConfigs,
+  deleteGroup,
+  describeGroup,
+  describeGroupConfigs,
+  listGroups,
+  resetGroupOffsets,
+} from './group-admin.js';
 import { groupHeartbeat, joinGroup, leaveGroup } from './group-members.js';
 import { commitOffsets, fetchOffsets, sendOffsets } from './group-offsets.js';
 import type { MessageContext, MessageHandler } from './handler.js';
@@ -74,6 +81,8 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   describeGroup,
   resetGroupOffsets,
   deleteGroup,
+  describeGroupConfigs,
+  alterGroupConfigs,
   listQuotas,
   setQuotas,
   joinQueue,

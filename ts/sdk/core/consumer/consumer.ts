@@ -121,6 +121,11 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     });
   }
 
+  /** @internal Only a member of a group has `run`. This explains that to callers without a compiler. */
+  async run(): Promise<never> {
+    throw invalidArgument('run: the consumer needs the option group; without one, iterate over it with for await');
+  }
+
   /** @internal Starts reading a partition for a group member. */
   addPartition(topic: string, partition: number, from: StartPosition | Position, isPaused: boolean): PartitionReader {
     const reader = this.#findReader(topic) ?? this.#addReader(topic);

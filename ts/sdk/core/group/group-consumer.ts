@@ -12,7 +12,8 @@ import type { DecodedBatch } from '../consumer/push-reader.js';
 import type { StartPosition } from '../consumer/start.js';
 import type { Context } from '../context.js';
 import { deferred } from '../deferred.js';
-import { commitFailed, errorForName, invalidArgument, toMillraceError } from '../errors.js';
+import { closedError, commitFailed, errorForName, invalidArgument, toMillraceError } from '../errors.js';
+import { expectTopics } from '../missing-topics.js';
 import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
 import { wireOffset } from './committer.js';
 import { Deliveries } from './deliveries.js';
@@ -56,6 +57,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #pauses = new Map<string, PausedPartitions>();
   /** Partitions that were given up with records delivered but not committed. A transaction must not commit their output. */
   readonly #abandoned = new Map<string, OwnedPartition>();
+  readonly #cancelTopicCheck: () => void;
   readonly #started = deferred();
   readonly #closed = deferred();
   #isClosing = false;
@@ -91,6 +93,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       onError,
       onFailed,
     });
+    this.#cancelTopicCheck = expectTopics(context, settings.topics, onFailed);
     const { signal } = options;
     const close = () => void this.close();
     signal?.addEventListener('abort', close);
@@ -148,11 +151,13 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   /**
    * Commits the position after the latest record of each partition, including the record that is being processed. With a
    * `concurrency` above 1, it commits only what has finished. Given `offsets` are the next ones to read. Rejects with a
-   * `CommitFailedError` if the partition of the current record, or of a given offset, is no longer this consumer's.
+   * `CommitFailedError` if the partition of the current record, or of a given offset, is no longer this consumer's, and with a
+   * `ClosedError` once `close` has given up the partitions.
    */
   async commit(offsets?: Positions | readonly GroupOffset[]): Promise<void> {
     if (this.#settings.isAtMostOnce)
       throw invalidArgument("commit: with delivery 'at-most-once', the consumer commits by itself");
+    if (this.#isClosing && this.#owned.length === 0) throw closedError('nothing was committed: the consumer');
     const { current, concurrency = 1 } = this.#deliveries;
     const commits =
       offsets === undefined
@@ -212,7 +217,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return positionsOf([...committed.keys()], (owned) => committed.get(owned));
   }
 
-  /** How far this consumer is from the end of each of its partitions. `admin.describeGroup` gives the whole group's lag. */
+  /** Returns this consumer's lag in each of its partitions. `admin.describeGroup` gives the whole group's lag. */
   async lag(): Promise<readonly PartitionLag[]> {
     const ends = new Map<OwnedPartition, number>();
     await this.#offsets.resolve(this.#owned, 'end', (owned, offset) => ends.set(owned, offset));
@@ -263,6 +268,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   close(): Promise<void> {
     if (!this.#isClosing) {
       this.#isClosing = true;
+      this.#cancelTopicCheck();
       const left = this.#membership.close(this.#context.closeTimeoutMs);
       this.#closed.resolve(left.then(() => this.#consumer.close()));
     }

@@ -25,7 +25,7 @@ interface GroupOptions {
   readonly group: string;
   /** Topic names, or regular expressions that also match topics created later. The server evaluates those, in RE2 syntax. */
   readonly topics: readonly (string | RegExp)[];
-  /** Where to start in a partition for which the group has no committed offset. Default: `end` (new records only). */
+  /** The start position in a partition for which the group has no committed offset. Default: `end` (new records only). */
   readonly from?: StartPosition;
   /** Commits what has been processed: periodically, before a partition moves, and on close. Default: true. */
   readonly autoCommit?: boolean;

@@ -7,13 +7,21 @@ export interface QueueOptions<Key, Value> {
   /** The id of the share group. */
   readonly group: string;
   readonly topics: readonly string[];
-  /** Where the group starts in a partition that it has never read. Default: its `share.auto.offset.reset`, which is the end. */
+  /** The group's start position in a partition that it has never read. Default: its `share.auto.offset.reset`, which is the end. */
   readonly from?: 'beginning' | 'end' | { readonly time: number | Date };
   /** How many records to acquire at once. Their locks run while they wait to be processed. Default: 1. */
   readonly prefetch?: number;
+  /**
+   * How long a record waits for its second attempt after `eachMessage` or a deserializer has thrown. The delay doubles with each
+   * delivery, up to half the lock duration. Default: 1 s.
+   */
+  readonly retryDelayMs?: number;
   readonly keyDeserializer?: Deserializer<Key>;
   readonly valueDeserializer?: Deserializer<Value>;
-  /** Receives the errors that the queue continues after: from `eachMessage`, a deserializer, an acknowledgement or a partition. */
+  /**
+   * Receives the errors of `eachMessage`, deserializers, partitions and acknowledgements, and the queue continues. Without it, a
+   * record that cannot be read or processed makes `run` reject, or the loop throw.
+   */
   readonly onError?: (error: unknown) => void;
   /** Aborting closes the queue without an error. */
   readonly signal?: AbortSignal;
@@ -37,7 +45,7 @@ export interface QueueRecord<Key = Uint8Array | null, Value = Uint8Array | null>
 }
 
 export interface QueueRunOptions<Key, Value> {
-  /** Processes one record. Returning acknowledges it and throwing releases it, unless the function has settled it itself. */
+  /** Processes one record. Returning acknowledges it and throwing releases it later, unless the function has settled it itself. */
   readonly eachMessage: (record: QueueRecord<Key, Value>) => unknown;
   /** How many records are processed at once, in no particular order. Default: 1. */
   readonly concurrency?: number;
@@ -48,6 +56,7 @@ export const queueShape: Shape<QueueOptions<unknown, unknown>> = {
   topics: required(arrayOf('topic names', aName)),
   from: checkedLater,
   prefetch: aNumber,
+  retryDelayMs: aNumber,
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
   onError: aFunction,

@@ -1,19 +1,21 @@
 import type { AcknowledgeType } from '../../../model/share-records.js';
 import type { AcquiredPartition } from '../../../wire/proto/generated/messages.js';
-import { checkOptions, checkRange } from '../arguments.js';
+import { checkOptions, checkRange, timerMsMax } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import { type ConsumerRecord, deserializeRecord } from '../consumer/batch.js';
 import { startAt } from '../consumer/start.js';
 import type { Context } from '../context.js';
 import { deferred } from '../deferred.js';
-import { fromWireError, invalidArgument, MillraceError } from '../errors.js';
+import { closedError, fromWireError, invalidArgument, MillraceError } from '../errors.js';
 import { runShape } from '../group/options.js';
+import { expectTopics } from '../missing-topics.js';
 import { defaultDeserializer } from '../serde.js';
 import { Acknowledgements, type Lock } from './acknowledgements.js';
 import { type AcquiredRecords, readAcquired } from './acquired.js';
 import { QueueMembership } from './membership.js';
 import { type QueueOptions, type QueueRecord, type QueueRunOptions, queueShape } from './options.js';
+import { Retries } from './retries.js';
 
 /** An acquired record that the application has not asked for yet. */
 interface Buffered extends Readonly<AcquiredRecords['records'][number]> {
@@ -25,6 +27,9 @@ interface Buffered extends Readonly<AcquiredRecords['records'][number]> {
 /** The broker returns at most this many records per share fetch. */
 const recordsMax = 5_000;
 
+const isolationHelp =
+  "queue: isolation is set for the whole group; call admin.alterGroupConfigs(group, { 'share.isolation.level': 'read_committed' }) or run millrace group alter";
+
 /**
  * A member of a share group. Each record goes to one member at a time, which acknowledges, releases or rejects it. Use `run`, or
  * iterate with `for await` and settle each record yourself.
@@ -35,6 +40,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #prefetch: number;
   readonly #membership: QueueMembership;
   readonly #acknowledgements: Acknowledgements;
+  readonly #retries: Retries;
   readonly #onClosed: () => void;
   readonly #stopListening: () => void;
   #buffered: Buffered[] = [];
@@ -44,24 +50,34 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   #isAcquiring = false;
   #lockMs = 0;
   #closing: Promise<void> | undefined;
+  #hasLeft = false;
+  /** The error that closed the queue, if one did. */
+  #failure: MillraceError | undefined;
 
   /** Internal. Use `Client.queue`. */
   constructor(context: Context, options: QueueOptions<Key, Value>, onClosed: () => void) {
+    if ('isolation' in Object(options)) throw invalidArgument(isolationHelp);
     checkOptions('queue', options, queueShape);
     const { group: groupId, topics, from, signal } = options;
     if (topics.length === 0) throw invalidArgument('a queue needs at least one topic');
     this.#context = context;
     this.#options = options;
     this.#prefetch = checkRange('prefetch', options.prefetch ?? 1, 1, recordsMax);
+    this.#retries = new Retries(context.clock, checkRange('retryDelayMs', options.retryDelayMs ?? 1_000, 0, timerMsMax));
     this.#acknowledgements = new Acknowledgements(context, groupId);
     const onLost = () => this.#releaseBuffered();
     this.#membership = new QueueMembership(context, { groupId, topics, start: from && startAt(from) }, onLost);
     this.#onClosed = onClosed;
     const close = () => void this.close();
     const stopListening = context.connection.listen({ onLost });
+    const cancelTopicCheck = expectTopics(context, topics, (error) => {
+      this.#failure = error;
+      close();
+    });
     signal?.addEventListener('abort', close);
     this.#stopListening = () => {
       stopListening();
+      cancelTopicCheck();
       signal?.removeEventListener('abort', close);
     };
     if (signal?.aborted) queueMicrotask(close);
@@ -81,7 +97,10 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     return iterator;
   }
 
-  /** Calls `eachMessage` for every record until the queue is closed. If it cannot be read at all, closes it and rejects. */
+  /**
+   * Calls `eachMessage` for every record, and resolves when the queue has closed. If a record fails and there is no `onError`, or if
+   * the queue cannot be read at all, it closes the queue and rejects with the error.
+   */
   async run(options: QueueRunOptions<Key, Value>): Promise<void> {
     checkOptions('run', options, runShape);
     const length = checkRange('concurrency', options.concurrency ?? 1, 1, recordsMax);
@@ -90,16 +109,14 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
         await options.eachMessage(record);
         void record.acknowledge();
       } catch (error) {
-        void record.release();
-        this.#report(error);
+        this.#retryLater(record, error);
       }
     };
     const work = async () => {
       for await (const record of this) {
         const handler = handle(record);
         this.#handlers.add(handler);
-        await handler;
-        this.#handlers.delete(handler);
+        await handler.finally(() => this.#handlers.delete(handler));
       }
     };
     await Promise.all(Array.from({ length }, work)).finally(() => this.close());
@@ -117,8 +134,10 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   async #close(): Promise<void> {
     const { connection, clock, closeTimeoutMs } = this.#context;
     this.#stopListening();
-    for (const taker of this.#takers.splice(0)) taker(undefined);
+    for (const taker of this.#takers.splice(0)) taker(this.#endOfRecords());
     this.#releaseBuffered();
+    // Leaving the group releases these records.
+    this.#retries.cancelAll();
     const { promise: gaveUp, resolve } = deferred();
     const giveUp = () => resolve();
     const cancels = [
@@ -128,14 +147,19 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     ];
     // A handler may be closing the queue before it has been registered.
     await Promise.resolve();
-    await Promise.race([Promise.all(this.#handlers).then(() => this.#acknowledgements.flush()), gaveUp]);
+    await Promise.race([Promise.allSettled(this.#handlers).then(() => this.#acknowledgements.flush()), gaveUp]);
     for (const cancel of cancels) cancel();
+    this.#hasLeft = true;
     await this.#membership.close();
     this.#onClosed();
   }
 
+  #endOfRecords(): Promise<never> | undefined {
+    return this.#failure && Promise.reject(this.#failure);
+  }
+
   #take(): Promise<QueueRecord<Key, Value> | undefined> {
-    if (this.#closing !== undefined) return Promise.resolve(undefined);
+    if (this.#closing !== undefined) return Promise.resolve(this.#endOfRecords());
     const taken = new Promise<QueueRecord<Key, Value> | undefined>((resolve) => this.#takers.push(resolve));
     this.#handOut();
     if (this.#takers.length > 0 && !this.#isAcquiring) void this.#acquire();
@@ -147,9 +171,13 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     while (this.#takers.length > 0) {
       const next = this.#buffered.shift();
       if (next === undefined) return;
-      // A record whose lock has expired may already be with another member.
-      const record = now < next.lockedUntil ? this.#deliver(next) : undefined;
-      if (record !== undefined) this.#takers.shift()?.(record);
+      try {
+        // A record whose lock has expired may already be with another member.
+        const record = now < next.lockedUntil ? this.#deliver(next) : undefined;
+        if (record !== undefined) this.#takers.shift()?.(record);
+      } catch (error) {
+        this.#takers.shift()?.(Promise.reject(error));
+      }
     }
   }
 
@@ -177,8 +205,8 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /**
-   * Records that cannot be read stay locked, so that their deliveries are not used up in an instant. Throws if a codec cannot be
-   * loaded, because the queue would otherwise take every record to its delivery limit.
+   * Records that cannot be read stay locked, so that their deliveries are not used up in an instant. A lasting error is thrown
+   * unless there is an `onError`. A codec that cannot be loaded is always thrown, because every record would reach its delivery limit.
    */
   async #buffer(acquired: AcquiredPartition, lock: Lock, lockedUntil: number): Promise<void> {
     const { topic, partition, error } = acquired;
@@ -186,20 +214,25 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
       if (error !== null) throw fromWireError(error, `${topic}-${partition}`);
       const { records, gaps } = await readAcquired(acquired, this.#context);
       for (const [first, last] of gaps) void this.#acknowledgements.add(lock, first, last, 'gap');
-      for (const each of records) this.#buffered.push({ ...each, topic, lock, lockedUntil });
+      for (const each of records) {
+        this.#retries.cancel({ topic, partition, offset: each.record.offset });
+        this.#buffered.push({ ...each, topic, lock, lockedUntil });
+      }
     } catch (failure) {
-      if (!(failure instanceof MillraceError)) throw failure;
+      if (!(failure instanceof MillraceError && (failure.retriable || this.#options.onError))) throw failure;
       this.#report(failure);
     }
   }
 
-  /** Returns undefined if a deserializer throws. The record is then released, as another member may be able to read it. */
+  /** If a deserializer throws, the record is retried, as another member may be able to read it, and this returns undefined or throws. */
   #deliver({ record, deliveryCount, topic, lock: sharedLock }: Buffered): QueueRecord<Key, Value> | undefined {
     const { keyDeserializer: key = defaultDeserializer, valueDeserializer: value = defaultDeserializer } = this.#options;
     let lock = sharedLock;
     let settled: Promise<void> | undefined;
     const send = (type: AcknowledgeType) => {
-      const sent = this.#acknowledgements.add(lock, record.offset, record.offset, type);
+      const sent = this.#hasLeft
+        ? Promise.reject(closedError('the record was released: the queue'))
+        : this.#acknowledgements.add(lock, record.offset, record.offset, type);
       sent.catch((error) => this.#report(error));
       return sent;
     };
@@ -220,10 +253,16 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
       >;
       return { ...fields, deliveryCount, ...methods };
     } catch (error) {
-      void methods.release();
-      this.#report(error);
+      this.#retryLater({ topic, partition: lock.partition, offset: record.offset, deliveryCount, ...methods }, error);
       return undefined;
     }
+  }
+
+  /** Schedules the release of a record that has failed. The error goes to `onError`, or is thrown if there is none. */
+  #retryLater(record: Parameters<Retries['add']>[0], error: unknown): void {
+    if (this.#closing === undefined) this.#retries.add(record, this.#lockMs / 2);
+    if (this.#options.onError === undefined) throw error;
+    this.#report(error);
   }
 
   #releaseBuffered(): void {

@@ -46,6 +46,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   #scan: TopicScan | undefined;
   #status: TableStatus = 'loading';
   #closeError: unknown;
+  /** Whether any record has had a key. Undefined until there is a record. */
+  #hasKeys: boolean | undefined;
   readonly #waiters: { resolve(): void; reject(error: unknown): void }[] = [];
   /** How many of the waiters were there when the current check began. */
   #coveredCount = 0;
@@ -156,6 +158,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   #apply(record: ConsumerRecord): void {
+    this.#hasKeys ||= record.key !== null;
     const key = this.#decode(record.key, this.#key);
     if (key === undefined || key === null) return;
     if (typeof key === 'object') {
@@ -183,6 +186,10 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   #handleCaughtUp(): void {
+    if (this.#status === 'loading' && this.#hasKeys === false) {
+      this.#fail(invalidArgument(`table: no record of topic '${this.topic}' has a key; read it with a consumer instead`));
+      return;
+    }
     const [before, built] = [this.#entries, this.#building];
     const waiters = this.#waiters.splice(0, this.#coveredCount);
     if (built !== undefined) {

@@ -106,6 +106,11 @@ export declare const millrace: {
     readonly OffsetChange: Codec<OffsetChange>;
     readonly DeleteGroupRequest: Codec<DeleteGroupRequest>;
     readonly DeleteGroupResponse: Codec<DeleteGroupResponse>;
+    readonly DescribeGroupConfigsRequest: Codec<DescribeGroupConfigsRequest>;
+    readonly DescribeGroupConfigsResponse: Codec<DescribeGroupConfigsResponse>;
+    readonly GroupConfig: Codec<GroupConfig>;
+    readonly AlterGroupConfigsRequest: Codec<AlterGroupConfigsRequest>;
+    readonly AlterGroupConfigsResponse: Codec<AlterGroupConfigsResponse>;
     readonly Credentials: Codec<Credentials>;
     readonly Password: Codec<Password>;
     readonly Identity: Codec<Identity>;
@@ -212,6 +217,8 @@ export type ClientMessage = {
   | { readonly body: 'describeGroup'; readonly describeGroup: DescribeGroupRequest }
   | { readonly body: 'resetGroupOffsets'; readonly resetGroupOffsets: ResetGroupOffsetsRequest }
   | { readonly body: 'deleteGroup'; readonly deleteGroup: DeleteGroupRequest }
+  | { readonly body: 'describeGroupConfigs'; readonly describeGroupConfigs: DescribeGroupConfigsRequest }
+  | { readonly body: 'alterGroupConfigs'; readonly alterGroupConfigs: AlterGroupConfigsRequest }
   | { readonly body: 'listQuotas'; readonly listQuotas: ListQuotasRequest }
   | { readonly body: 'setQuotas'; readonly setQuotas: SetQuotasRequest }
   | { readonly body: 'joinQueue'; readonly joinQueue: JoinQueueRequest }
@@ -272,6 +279,8 @@ export type ServerMessage = {
   | { readonly body: 'describeGroup'; readonly describeGroup: DescribeGroupResponse }
   | { readonly body: 'resetGroupOffsets'; readonly resetGroupOffsets: ResetGroupOffsetsResponse }
   | { readonly body: 'deleteGroup'; readonly deleteGroup: DeleteGroupResponse }
+  | { readonly body: 'describeGroupConfigs'; readonly describeGroupConfigs: DescribeGroupConfigsResponse }
+  | { readonly body: 'alterGroupConfigs'; readonly alterGroupConfigs: AlterGroupConfigsResponse }
   | { readonly body: 'groupAssignment'; readonly groupAssignment: GroupAssignment }
   | { readonly body: 'groupHeartbeatDue'; readonly groupHeartbeatDue: GroupHeartbeatDue }
   | { readonly body: 'groupMemberEnded'; readonly groupMemberEnded: GroupMemberEnded }
@@ -1024,6 +1033,35 @@ export interface DeleteGroupRequest {
 }
 
 export interface DeleteGroupResponse {}
+
+/** A group need not exist to have configs, and deleting a group keeps them. */
+export interface DescribeGroupConfigsRequest {
+  readonly groupId: string;
+}
+
+export interface DescribeGroupConfigsResponse {
+  /** Every group config, ordered by name. */
+  readonly configs: readonly GroupConfig[];
+}
+
+export interface GroupConfig {
+  readonly name: string;
+  /** The value in effect. */
+  readonly value: string;
+  /** "group" if it is set on the group, "node" if it comes from a broker setting, or "default". */
+  readonly source: string;
+}
+
+/** Changes the named configs and keeps the others. If one is invalid, it fails with INVALID_CONFIG and changes nothing. */
+export interface AlterGroupConfigsRequest {
+  readonly groupId: string;
+  readonly set: Readonly<Record<string, string>>;
+  /** Names of configs to reset to their defaults. */
+  readonly reset: readonly string[];
+  readonly validateOnly: boolean;
+}
+
+export interface AlterGroupConfigsResponse {}
 
 export type Credentials = {} & (
   | { readonly kind: 'password'; readonly password: Password }

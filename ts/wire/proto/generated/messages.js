@@ -60,6 +60,8 @@ export const millrace = $root.millrace = (() => {
             ClientMessage.prototype.describeGroup = null;
             ClientMessage.prototype.resetGroupOffsets = null;
             ClientMessage.prototype.deleteGroup = null;
+            ClientMessage.prototype.describeGroupConfigs = null;
+            ClientMessage.prototype.alterGroupConfigs = null;
             ClientMessage.prototype.listQuotas = null;
             ClientMessage.prototype.setQuotas = null;
             ClientMessage.prototype.joinQueue = null;
@@ -164,6 +166,10 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.ResetGroupOffsetsRequest.encode(message.resetGroupOffsets, writer.uint32(450).fork(), _depth + 1).ldelim();
                 if (message.deleteGroup != null && $Object.hasOwnProperty.call(message, "deleteGroup"))
                     $root.millrace.v1.DeleteGroupRequest.encode(message.deleteGroup, writer.uint32(458).fork(), _depth + 1).ldelim();
+                if (message.describeGroupConfigs != null && $Object.hasOwnProperty.call(message, "describeGroupConfigs"))
+                    $root.millrace.v1.DescribeGroupConfigsRequest.encode(message.describeGroupConfigs, writer.uint32(466).fork(), _depth + 1).ldelim();
+                if (message.alterGroupConfigs != null && $Object.hasOwnProperty.call(message, "alterGroupConfigs"))
+                    $root.millrace.v1.AlterGroupConfigsRequest.encode(message.alterGroupConfigs, writer.uint32(474).fork(), _depth + 1).ldelim();
                 if (message.listQuotas != null && $Object.hasOwnProperty.call(message, "listQuotas"))
                     $root.millrace.v1.ListQuotasRequest.encode(message.listQuotas, writer.uint32(562).fork(), _depth + 1).ldelim();
                 if (message.setQuotas != null && $Object.hasOwnProperty.call(message, "setQuotas"))
@@ -481,6 +487,20 @@ export const millrace = $root.millrace = (() => {
                             message.body = "deleteGroup";
                             continue;
                         }
+                    case 58: {
+                            if (wireType !== 2)
+                                break;
+                            message.describeGroupConfigs = $root.millrace.v1.DescribeGroupConfigsRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.describeGroupConfigs);
+                            message.body = "describeGroupConfigs";
+                            continue;
+                        }
+                    case 59: {
+                            if (wireType !== 2)
+                                break;
+                            message.alterGroupConfigs = $root.millrace.v1.AlterGroupConfigsRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.alterGroupConfigs);
+                            message.body = "alterGroupConfigs";
+                            continue;
+                        }
                     case 70: {
                             if (wireType !== 2)
                                 break;
@@ -654,6 +674,8 @@ export const millrace = $root.millrace = (() => {
             ServerMessage.prototype.describeGroup = null;
             ServerMessage.prototype.resetGroupOffsets = null;
             ServerMessage.prototype.deleteGroup = null;
+            ServerMessage.prototype.describeGroupConfigs = null;
+            ServerMessage.prototype.alterGroupConfigs = null;
             ServerMessage.prototype.groupAssignment = null;
             ServerMessage.prototype.groupHeartbeatDue = null;
             ServerMessage.prototype.groupMemberEnded = null;
@@ -767,6 +789,10 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.ResetGroupOffsetsResponse.encode(message.resetGroupOffsets, writer.uint32(450).fork(), _depth + 1).ldelim();
                 if (message.deleteGroup != null && $Object.hasOwnProperty.call(message, "deleteGroup"))
                     $root.millrace.v1.DeleteGroupResponse.encode(message.deleteGroup, writer.uint32(458).fork(), _depth + 1).ldelim();
+                if (message.describeGroupConfigs != null && $Object.hasOwnProperty.call(message, "describeGroupConfigs"))
+                    $root.millrace.v1.DescribeGroupConfigsResponse.encode(message.describeGroupConfigs, writer.uint32(466).fork(), _depth + 1).ldelim();
+                if (message.alterGroupConfigs != null && $Object.hasOwnProperty.call(message, "alterGroupConfigs"))
+                    $root.millrace.v1.AlterGroupConfigsResponse.encode(message.alterGroupConfigs, writer.uint32(474).fork(), _depth + 1).ldelim();
                 if (message.groupAssignment != null && $Object.hasOwnProperty.call(message, "groupAssignment"))
                     $root.millrace.v1.GroupAssignment.encode(message.groupAssignment, writer.uint32(482).fork(), _depth + 1).ldelim();
                 if (message.groupHeartbeatDue != null && $Object.hasOwnProperty.call(message, "groupHeartbeatDue"))
@@ -1109,6 +1135,20 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.deleteGroup = $root.millrace.v1.DeleteGroupResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.deleteGroup);
                             message.body = "deleteGroup";
+                            continue;
+                        }
+                    case 58: {
+                            if (wireType !== 2)
+                                break;
+                            message.describeGroupConfigs = $root.millrace.v1.DescribeGroupConfigsResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.describeGroupConfigs);
+                            message.body = "describeGroupConfigs";
+                            continue;
+                        }
+                    case 59: {
+                            if (wireType !== 2)
+                                break;
+                            message.alterGroupConfigs = $root.millrace.v1.AlterGroupConfigsResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.alterGroupConfigs);
+                            message.body = "alterGroupConfigs";
                             continue;
                         }
                     case 60: {
@@ -11812,6 +11852,491 @@ export const millrace = $root.millrace = (() => {
             };
 
             return DeleteGroupResponse;
+        })();
+
+        v1.DescribeGroupConfigsRequest = (function() {
+
+            const DescribeGroupConfigsRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            DescribeGroupConfigsRequest.prototype.groupId = "";
+
+            DescribeGroupConfigsRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.groupId != null && $Object.hasOwnProperty.call(message, "groupId") && message.groupId !== "")
+                    writer.uint32(10).string(message.groupId);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            DescribeGroupConfigsRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.DescribeGroupConfigsRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.groupId = value;
+                            else
+                                delete message.groupId;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return DescribeGroupConfigsRequest;
+        })();
+
+        v1.DescribeGroupConfigsResponse = (function() {
+
+            const DescribeGroupConfigsResponse = function (properties) {
+                this.configs = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            DescribeGroupConfigsResponse.prototype.configs = $util.emptyArray;
+
+            DescribeGroupConfigsResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.configs != null && message.configs.length)
+                    for (let i = 0; i < message.configs.length; ++i)
+                        $root.millrace.v1.GroupConfig.encode(message.configs[i], writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            DescribeGroupConfigsResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.DescribeGroupConfigsResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.configs && message.configs.length))
+                                message.configs = [];
+                            message.configs.push($root.millrace.v1.GroupConfig.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return DescribeGroupConfigsResponse;
+        })();
+
+        v1.GroupConfig = (function() {
+
+            const GroupConfig = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            GroupConfig.prototype.name = "";
+            GroupConfig.prototype.value = "";
+            GroupConfig.prototype.source = "";
+
+            GroupConfig.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.name != null && $Object.hasOwnProperty.call(message, "name") && message.name !== "")
+                    writer.uint32(10).string(message.name);
+                if (message.value != null && $Object.hasOwnProperty.call(message, "value") && message.value !== "")
+                    writer.uint32(18).string(message.value);
+                if (message.source != null && $Object.hasOwnProperty.call(message, "source") && message.source !== "")
+                    writer.uint32(26).string(message.source);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            GroupConfig.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.GroupConfig();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.name = value;
+                            else
+                                delete message.name;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.value = value;
+                            else
+                                delete message.value;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.source = value;
+                            else
+                                delete message.source;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return GroupConfig;
+        })();
+
+        v1.AlterGroupConfigsRequest = (function() {
+
+            const AlterGroupConfigsRequest = function (properties) {
+                this.set = {};
+                this.reset = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            AlterGroupConfigsRequest.prototype.groupId = "";
+            AlterGroupConfigsRequest.prototype.set = $util.emptyObject;
+            AlterGroupConfigsRequest.prototype.reset = $util.emptyArray;
+            AlterGroupConfigsRequest.prototype.validateOnly = false;
+
+            AlterGroupConfigsRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.groupId != null && $Object.hasOwnProperty.call(message, "groupId") && message.groupId !== "")
+                    writer.uint32(10).string(message.groupId);
+                if (message.set != null && $Object.hasOwnProperty.call(message, "set"))
+                    for (let keys = $Object.keys(message.set), i = 0; i < keys.length; ++i)
+                        writer.uint32(18).fork().uint32(10).string(keys[i]).uint32(18).string(message.set[keys[i]]).ldelim();
+                if (message.reset != null && message.reset.length)
+                    for (let i = 0; i < message.reset.length; ++i)
+                        writer.uint32(26).string(message.reset[i]);
+                if (message.validateOnly != null && $Object.hasOwnProperty.call(message, "validateOnly") && message.validateOnly !== false)
+                    writer.uint32(32).bool(message.validateOnly);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            AlterGroupConfigsRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, key, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.AlterGroupConfigsRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.groupId = value;
+                            else
+                                delete message.groupId;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if (message.set === $util.emptyObject)
+                                message.set = {};
+                            let end2 = reader.size() + reader.pos;
+                            if (end2 > reader.len)
+                                throw $RangeError("index out of range");
+                            reader.len = end2;
+                            key = "";
+                            value = "";
+                            while (reader.pos < end2) {
+                                let tag2 = reader.tag();
+                                wireType = tag2 & 7;
+                                switch (tag2 >>>= 3) {
+                                case 1:
+                                    if (wireType !== 2)
+                                        break;
+                                    key = reader.stringVerify();
+                                    continue;
+                                case 2:
+                                    if (wireType !== 2)
+                                        break;
+                                    value = reader.stringVerify();
+                                    continue;
+                                }
+                                reader.skipType(wireType, _depth, tag2);
+                            }
+                            if (reader.pos !== end2)
+                                throw $RangeError("index out of range");
+                            reader.len = end;
+                            if (key === "__proto__")
+                                $util.makeProp(message.set, key);
+                            message.set[key] = value;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.reset && message.reset.length))
+                                message.reset = [];
+                            message.reset.push(reader.stringVerify());
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.validateOnly = value;
+                            else
+                                delete message.validateOnly;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return AlterGroupConfigsRequest;
+        })();
+
+        v1.AlterGroupConfigsResponse = (function() {
+
+            const AlterGroupConfigsResponse = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            AlterGroupConfigsResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            AlterGroupConfigsResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.AlterGroupConfigsResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    reader.skipType(tag & 7, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return AlterGroupConfigsResponse;
         })();
 
         v1.Credentials = (function() {

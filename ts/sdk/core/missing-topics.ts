@@ -1,0 +1,36 @@
+import { backoffMs } from './backoff.js';
+import type { Context } from './context.js';
+import { toMillraceError, type UnknownTopicError } from './errors.js';
+import { topicNotFound, topicWaitMs } from './recent-topics.js';
+
+/**
+ * Calls `onMissing` if one of the topics has not appeared within 15 s, and returns a function that cancels the check. A group
+ * accepts a subscription to a topic that does not exist, so a mistyped name would otherwise just give no records.
+ */
+export function expectTopics(
+  { connection, clock, retryBackoff, random }: Context,
+  names: readonly string[],
+  onMissing: (error: UnknownTopicError) => void,
+): () => void {
+  const deadline = clock.monotonicMs() + topicWaitMs;
+  const missing = new Set(names);
+  let cancelTimer: (() => void) | undefined;
+  const check = async (attempt: number) => {
+    const isOverdue = clock.monotonicMs() >= deadline;
+    try {
+      const { topics } = await connection.call({ metadata: { topics: [...missing] } }, 'metadata', topicWaitMs);
+      for (const { name } of topics) missing.delete(name);
+      const [name] = missing;
+      if (name !== undefined && isOverdue) return onMissing(topicNotFound(name));
+    } catch (error) {
+      // The request to join the group reports a denial or a closed client.
+      if (!toMillraceError(error).retriable) return;
+    }
+    if (missing.size > 0) cancelTimer = clock.after(backoffMs(retryBackoff, attempt, random), () => void check(attempt + 1));
+  };
+  if (missing.size > 0) void check(0);
+  return () => {
+    missing.clear();
+    cancelTimer?.();
+  };
+}
