@@ -30,6 +30,8 @@ const withNode = [
   'txn list',
   'txn describe',
   'txn abort',
+  'quota set',
+  'quota list',
   'cluster status',
   'cluster elect-leaders',
   'cluster connections',
