@@ -88,10 +88,7 @@ test('rejected connections are counted by reason and logged with their address',
   const rejected = async () => valuesBy('reason', 'millrace_gateway_websocket_connections_rejected_total', await metrics());
   await expect.poll(rejected, soon).toEqual({ host: 1, origin: 1, protocol: 1 });
   const addresses = () => node.log.filter((line) => line.includes('rejected')).map((line) => JSON.parse(line).address);
-  // A plain HTTP request is logged without an address, because the listener relays it over its own socket.
-  await expect
-    .poll(() => addresses().sort(), soon)
-    .toEqual([expect.stringMatching(/^127/), expect.stringMatching(/^127/), undefined]);
+  await expect.poll(addresses, soon).toEqual(Array(3).fill(expect.stringMatching(/^127/)));
 });
 
 test('Kafka connections that are rejected or closed are counted by reason', async () => {
