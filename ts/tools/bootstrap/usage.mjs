@@ -24,7 +24,7 @@ Other options go to millrace start. Each node has one shard unless --shards is g
     example: 'npm run check -- --only types --only tidy',
   },
   test: {
-    text: `Runs the checks and all tests except the long ones. Takes less than 12 minutes on two cores.\n\n${stages}`,
+    text: `Runs the checks and all tests except the long ones. Takes less than 15 minutes on two cores.\n\n${stages}`,
     example: 'npm test -- --only typescript --filter "resume"',
   },
   'test:all': {

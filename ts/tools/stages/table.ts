@@ -127,7 +127,7 @@ const otherClients: readonly Stage[] = [
 /** The stages of `npm run conformance`: all third-party clients and Kafka's command-line tools. */
 export const conformanceStages: readonly Stage[] = [...mainClients, ...otherClients];
 
-/** The stages of `npm test`, which must finish within 12 minutes on two cores. */
+/** The stages of `npm test`, which must finish within 15 minutes on two cores. */
 export const testStages: readonly Stage[] = [
   ...checkStages,
   // Mostly waits, so it overlaps with the Rust compiler. A private mount namespace removes its mounts however the stage ends.
