@@ -11,9 +11,10 @@ export type Route =
   | { readonly view: 'node' }
   | { readonly view: 'users' }
   | { readonly view: 'acls' }
+  | { readonly view: 'quotas' }
   | { readonly view: 'not-found' };
 
-const plainViews = ['groups', 'transactions', 'cluster', 'node', 'users', 'acls'] as const;
+const plainViews = ['groups', 'transactions', 'cluster', 'node', 'users', 'acls', 'quotas'] as const;
 
 /** Parses the URL hash into a route. */
 export function routeOf(hash: string): Route {

@@ -120,7 +120,54 @@ test('users and ACLs that are created and deleted in the console take effect', a
   expect(await page.getByRole('cell', { name: 'User:carol', exact: true }).count()).toBe(1);
 
   await page.getByRole('link', { name: 'Users' }).click();
+  expect(await page.getByRole('button', { name: 'Delete admin' }).isDisabled()).toBe(true);
   await page.getByRole('button', { name: 'Delete carol' }).click();
   await submit('Delete');
   expect(await statusOfWrite()).toBe(401);
+});
+
+test('quotas are listed, set and deleted in the console, and an invalid limit changes nothing', async () => {
+  const page = await openLogin();
+  await submitLogin(page, 'admin');
+  const dialog = page.getByRole('dialog');
+  const stored = async () => (await rest(node.url, userAuth('admin'), 'GET /api/v1/quotas')).body;
+  const submit = async (quota: string, fields: Readonly<Record<string, string>>) => {
+    await dialog.getByLabel(/^Quota/).selectOption(quota);
+    for (const [label, text] of Object.entries(fields)) await dialog.getByRole('textbox', { name: label }).fill(text);
+    await dialog.getByRole('button', { name: 'Set', exact: true }).click();
+  };
+  const set = async (quota: string, fields: Readonly<Record<string, string>>) => {
+    await page.getByRole('button', { name: 'Set quota' }).click();
+    await submit(quota, fields);
+    await dialog.waitFor({ state: 'detached' });
+  };
+  await page.getByRole('link', { name: 'Quotas' }).click();
+  await set('producer_byte_rate', { User: 'bob', Limit: '1MiB' });
+  await set('producer_byte_rate', { User: 'bob', Limit: '2 MiB' });
+  await set('request_percentage', { User: 'bob', Limit: '12.5' });
+  await set('max_connections', { User: '<default>', 'Client id': 'shop', Limit: '3' });
+  await set('connection_creation_rate', { 'IP address': '192.0.2.1', Limit: '5' });
+  const cells = page.getByRole('row').filter({ hasText: 'producer_byte_rate' }).getByRole('cell');
+  expect(await cells.allTextContents()).toEqual(['bob', '–', '–', 'producer_byte_rate', '2 MiB/s', 'Delete']);
+
+  await page.getByRole('button', { name: 'Set quota' }).click();
+  for (const [Limit, problem] of [
+    ['fast', 'not a number'],
+    ['0', 'must be greater than 0'],
+  ] as const) {
+    await submit('producer_byte_rate', { User: 'bob', Limit });
+    await dialog.getByRole('alert').filter({ hasText: problem }).waitFor();
+  }
+  await dialog.getByRole('button', { name: 'Cancel' }).click();
+
+  await page.getByRole('button', { name: 'Delete request_percentage of user bob' }).click();
+  await dialog.getByRole('button', { name: 'Delete', exact: true }).click();
+  await dialog.waitFor({ state: 'detached' });
+  expect(await stored()).toEqual({
+    quotas: [
+      { entity: { ip: '192.0.2.1' }, values: { connection_creation_rate: 5 } },
+      { entity: { user: 'bob' }, values: { producer_byte_rate: 2 << 20 } },
+      { entity: { user: null, clientId: 'shop' }, values: { max_connections: 3 } },
+    ],
+  });
 });

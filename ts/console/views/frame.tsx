@@ -11,6 +11,7 @@ import { GroupsView } from './groups-view.js';
 import { Header } from './header.js';
 import { LoginView } from './login-view.js';
 import { NodeView } from './node-view.js';
+import { QuotasView } from './quotas-view.js';
 import { Shortcuts } from './shortcuts-list.js';
 import { TopicView } from './topic-view.js';
 import { TopicsView } from './topics-view.js';
@@ -80,6 +81,8 @@ function View() {
       return <UsersView />;
     case 'acls':
       return <AclsView />;
+    case 'quotas':
+      return <QuotasView />;
     case 'not-found':
       return (
         <section class="empty">

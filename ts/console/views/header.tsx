@@ -49,6 +49,9 @@ export function Header() {
             </a>
           </>
         )}
+        <a href="#/quotas" aria-current={ariaCurrent(view === 'quotas')}>
+          Quotas
+        </a>
       </nav>
       <span class="grow" />
       <ClusterHealth />

@@ -10,11 +10,13 @@ import { Headings } from '../parts/headings.js';
 import { SubmitForm } from '../parts/submit-form.js';
 import { useActions, useConsole } from './context.js';
 
-/** What differs between the pages for users and for ACLs. */
+/** What differs between the pages for users, ACLs and quotas. */
 interface SecurityListProps<T> {
   readonly title: string;
   /** Such as "user". */
   readonly noun: string;
+  /** The label for adding an item. Default: "Create". */
+  readonly verb?: 'Create' | 'Set';
   readonly headings: readonly string[];
   readonly cellsOf: (item: T) => readonly string[];
   readonly nameOf: (item: T) => string;
@@ -22,6 +24,8 @@ interface SecurityListProps<T> {
   readonly whenDeleted: string;
   readonly load: () => Promise<readonly T[]>;
   readonly create: (field: (name: string) => string) => Promise<unknown>;
+  /** Why an item cannot be deleted here, if it cannot. */
+  readonly whyKept?: (item: T) => string | undefined;
   readonly remove: (item: T) => Promise<unknown>;
   /** The controls of the form that creates an item. */
   readonly children: ComponentChildren;
@@ -29,10 +33,11 @@ interface SecurityListProps<T> {
 
 const pollIntervalMs = 5_000;
 const shownMax = 200;
+const participles = { Create: 'created', Set: 'set' };
 
 /** A table that can be filtered, with dialogs to create and delete its items. */
 export function SecurityList<T>(props: SecurityListProps<T>) {
-  const { title, noun, load } = props;
+  const { title, noun, verb = 'Create', load } = props;
   const app = useConsole();
   const items = useSignal<Loaded<readonly T[]>>(loading);
   const filter = useSignal('');
@@ -68,7 +73,7 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
         />
         <span class="grow" />
         <button type="button" class="main" disabled={loaded.is !== 'ready'} onClick={() => app.open('add')}>
-          Create {noun}
+          {verb} {noun}
         </button>
       </div>
       {loaded.is === 'loading' && <Loading what={`${noun}s`} />}
@@ -79,11 +84,11 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
       )}
       {loaded.is === 'ready' && <Rows {...props} items={loaded.value} filter={filter.value} onDelete={confirmDelete} />}
       {app.dialog.value === 'add' && (
-        <Dialog title={`Create ${noun}`} onClose={close}>
+        <Dialog title={`${verb} ${noun}`} onClose={close}>
           <SubmitForm
-            action="Create"
+            action={verb}
             onCancel={close}
-            onSubmit={(value) => finish(props.create(value), `The ${noun} was created.`)}
+            onSubmit={(value) => finish(props.create(value), `The ${noun} was ${participles[verb]}.`)}
           >
             {props.children}
           </SubmitForm>
@@ -112,7 +117,7 @@ interface RowsProps<T> extends SecurityListProps<T> {
   readonly onDelete: (item: T) => void;
 }
 
-function Rows<T>({ title, noun, headings, cellsOf, nameOf, whenEmpty, items, filter, onDelete }: RowsProps<T>) {
+function Rows<T>({ title, noun, headings, cellsOf, nameOf, whyKept, whenEmpty, items, filter, onDelete }: RowsProps<T>) {
   if (items.length === 0)
     return (
       <Empty title={`No ${noun}s yet`}>
@@ -139,7 +144,13 @@ function Rows<T>({ title, noun, headings, cellsOf, nameOf, whenEmpty, items, fil
                   <td key={headings[index]}>{cell}</td>
                 ))}
                 <td class="number">
-                  <button type="button" aria-label={`Delete ${nameOf(item)}`} onClick={() => onDelete(item)}>
+                  <button
+                    type="button"
+                    aria-label={`Delete ${nameOf(item)}`}
+                    title={whyKept?.(item)}
+                    disabled={whyKept?.(item) !== undefined}
+                    onClick={() => onDelete(item)}
+                  >
                     Delete
                   </button>
                 </td>

@@ -1,8 +1,10 @@
 import { createUser, deleteUser, listUsers } from '../live/security-api.js';
 import { Field } from '../parts/field.js';
+import { useConsole } from './context.js';
 import { SecurityList } from './security-list.js';
 
 export function UsersView() {
+  const { principal } = useConsole().session;
   return (
     <SecurityList
       title="Users"
@@ -14,6 +16,7 @@ export function UsersView() {
       whenDeleted="This closes the user's connections and ends its tokens. Its ACLs stay, and apply to a later user of the same name."
       load={listUsers}
       create={(field) => createUser(field('name').trim(), field('password'))}
+      whyKept={({ name }) => (principal === `User:${name}` ? 'You are logged in as this user.' : undefined)}
       remove={({ name }) => deleteUser(name)}
     >
       <Field label="Name" hint="A new user can do only what the ACLs allow it.">
