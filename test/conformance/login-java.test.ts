@@ -8,7 +8,7 @@ test('the admin client creates, describes and deletes a user, which can log in m
   const java = driver();
   const bob = { mechanism: 'SCRAM-SHA-512', name: 'bob', secret: 'wörd' };
   const using = async (credentials: object, act: () => Promise<unknown>) => {
-    await java.call('open', credentials);
+    await java.call('open', { protocol: 'SASL_PLAINTEXT', ...credentials });
     await act().finally(() => java.call('close'));
   };
   const alice = { mechanism: 'PLAIN', name: 'alice', secret: 'sécret' };

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { respondToAll } from './lines.mjs';
@@ -12,10 +13,12 @@ const { Kafka, logLevel, Partitioners } = createRequire(join(home, 'package.json
 let producer;
 
 await respondToAll({
-  async open({ mechanism, name, secret }) {
+  async open({ mechanism, name, secret, ca, identity }) {
     const oauthBearerProvider = async () => ({ value: secret });
-    const sasl = { mechanism: mechanism.toLowerCase(), username: name, password: secret, oauthBearerProvider };
-    const kafka = new Kafka({ brokers: [address], logLevel: logLevel.NOTHING, sasl, reauthenticationThreshold: 1000 });
+    const sasl = mechanism && { mechanism: mechanism.toLowerCase(), username: name, password: secret, oauthBearerProvider };
+    const pem = identity && readFileSync(identity);
+    const ssl = ca && { ca: readFileSync(ca), key: pem, cert: pem };
+    const kafka = new Kafka({ brokers: [address], logLevel: logLevel.NOTHING, sasl, ssl, reauthenticationThreshold: 1000 });
     producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
   },
   async send({ topic }) {

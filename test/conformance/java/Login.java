@@ -62,7 +62,15 @@ public final class Login {
     String mechanism = args.path("mechanism").asText();
     String name = args.path("name").asText();
     Map<String, Object> result =
-        new HashMap<>(Map.of("bootstrap.servers", address, "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", mechanism));
+        new HashMap<>(Map.of("bootstrap.servers", address, "security.protocol", args.path("protocol").asText()));
+    if (args.has("ca")) {
+      result.putAll(Map.of("ssl.truststore.type", "PEM", "ssl.truststore.location", args.path("ca").asText()));
+    }
+    if (args.has("identity")) {
+      result.putAll(Map.of("ssl.keystore.type", "PEM", "ssl.keystore.location", args.path("identity").asText()));
+      return result;
+    }
+    result.put("sasl.mechanism", mechanism);
     if (mechanism.equals("OAUTHBEARER")) {
       String url = args.path("tokenUrl").asText();
       System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls", url);

@@ -15,9 +15,15 @@ def on_error(error):
         failures.append(error)
 
 
-def open_producer(mechanism, name, secret, tokenUrl):
-    settings = {"bootstrap.servers": sys.argv[1], "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": mechanism}
-    if mechanism == "OAUTHBEARER":
+def open_producer(protocol, mechanism=None, name=None, secret=None, tokenUrl=None, ca=None, identity=None):
+    settings = {"bootstrap.servers": sys.argv[1], "security.protocol": protocol}
+    if ca is not None:
+        settings["ssl.ca.location"] = ca
+    if mechanism is not None:
+        settings["sasl.mechanism"] = mechanism
+    if identity is not None:
+        settings |= {"ssl.certificate.location": identity, "ssl.key.location": identity}
+    elif mechanism == "OAUTHBEARER":
         oidc = {"method": "oidc", "client.id": name, "client.secret": "any", "token.endpoint.url": tokenUrl}
         settings |= {f"sasl.oauthbearer.{key}": value for key, value in oidc.items()}
     else:

@@ -1,3 +1,4 @@
+import { createHash, X509Certificate } from 'node:crypto';
 import { type Browser, chromium } from 'playwright-core';
 import { chromiumPath } from '../../../ts/tools/stages/chromium.js';
 
@@ -15,4 +16,10 @@ const flags = [
 
 export function launch(moreFlags: readonly string[] = []): Promise<Browser> {
   return chromium.launch({ executablePath: chromiumPath(), args: [...flags, ...moreFlags] });
+}
+
+/** The flag that makes Chromium trust one certificate, which is in PEM format. */
+export function trusting(certificate: string): string {
+  const publicKey = new X509Certificate(certificate).publicKey.export({ type: 'spki', format: 'der' });
+  return `--ignore-certificate-errors-spki-list=${createHash('sha256').update(publicKey).digest('base64')}`;
 }

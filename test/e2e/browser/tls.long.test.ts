@@ -1,10 +1,9 @@
-import { createHash, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
-import { launch } from './chromium.js';
+import { launch, trusting } from './chromium.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -14,10 +13,7 @@ test('the console loads over https, and its page produces and consumes over wss'
   const identity = authority.issue();
   const tls = authority.writeFiles(directory, identity);
   const node = await startNode(join(directory, 'data'), ['--gateway', 'https://127.0.0.1:0', ...tls]);
-  const publicKey = new X509Certificate(identity.cert).publicKey.export({ type: 'spki', format: 'der' });
-  const browser = await launch([
-    `--ignore-certificate-errors-spki-list=${createHash('sha256').update(publicKey).digest('base64')}`,
-  ]);
+  const browser = await launch([trusting(identity.cert)]);
   onTestFinished(() => browser.close());
   const page = await browser.newPage();
   const sockets: string[] = [];

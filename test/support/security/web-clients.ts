@@ -31,7 +31,7 @@ export async function logIn(gateway: string, auth?: StaticAuth, tls?: ClientOpti
   return client;
 }
 
-function authorization(auth: StaticAuth | undefined): Record<string, string> {
+export function authorization(auth: StaticAuth | undefined): Record<string, string> {
   if (auth === undefined) return {};
   return { authorization: 'token' in auth ? `Bearer ${auth.token}` : `Basic ${btoa(`${auth.username}:${auth.password}`)}` };
 }

@@ -93,6 +93,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('login-java', ['login-java', 'login-kafkajs'], 'jvm'),
   conformanceStage('login-librdkafka', ['login-librdkafka'], 'python311'),
   conformanceStage('login-go', ['login-franz-go'], 'go'),
+  conformanceStage('login-web', ['login-web'], 'chromium'),
   conformanceStage('tls', ['tls', 'init'], 'jvmAndKcat'),
   conformanceStage('testssl', ['testssl'], 'testssl'),
   conformanceStage('kafka-python', ['confluent-kafka', 'aiokafka', 'kafka-python'], 'python311'),

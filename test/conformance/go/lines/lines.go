@@ -53,6 +53,8 @@ type Args struct {
 	Writes         []Write
 	Mechanism      string
 	Secret         string
+	CA             string
+	Identity       string
 }
 
 // Write is a record that a transaction sends.

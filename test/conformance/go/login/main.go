@@ -3,6 +3,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"os"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -31,8 +33,31 @@ func mechanismOf(args lines.Args) sasl.Mechanism {
 	return oauth.Auth{Token: args.Secret}.AsMechanism()
 }
 
+func tlsOf(args lines.Args) (*tls.Config, error) {
+	authority, err := os.ReadFile(args.CA)
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(authority)
+	if err != nil || args.Identity == "" {
+		return config, err
+	}
+	identity, err := tls.LoadX509KeyPair(args.Identity, args.Identity)
+	config.Certificates = []tls.Certificate{identity}
+	return config, err
+}
+
 func open(args lines.Args) (result any, err error) {
-	client, err = kgo.NewClient(kgo.SeedBrokers(os.Args[1]), kgo.SASL(mechanismOf(args)), kgo.AllowAutoTopicCreation())
+	options := []kgo.Opt{kgo.SeedBrokers(os.Args[1]), kgo.AllowAutoTopicCreation()}
+	if args.Mechanism != "" {
+		options = append(options, kgo.SASL(mechanismOf(args)))
+	}
+	if args.CA != "" {
+		config, err := tlsOf(args)
+		if err != nil {
+			return nil, err
+		}
+		options = append(options, kgo.DialTLSConfig(config))
+	}
+	client, err = kgo.NewClient(options...)
 	return nil, err
 }
 
