@@ -6,10 +6,12 @@ import { fetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
 import { listOffsets } from '../../../ts/wire/kafka/schema/02-list-offsets.js';
 import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
 import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
+import { findCoordinator } from '../../../ts/wire/kafka/schema/10-find-coordinator.js';
 import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
 import { deleteTopics } from '../../../ts/wire/kafka/schema/20-delete-topics.js';
 import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
 import { addPartitionsToTxn } from '../../../ts/wire/kafka/schema/24-add-partitions-to-txn.js';
+import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
 import { describeTransactions } from '../../../ts/wire/kafka/schema/65-describe-transactions.js';
 import { consumerGroupHeartbeat } from '../../../ts/wire/kafka/schema/68-consumer-group-heartbeat.js';
 import { consumerGroupDescribe } from '../../../ts/wire/kafka/schema/69-consumer-group-describe.js';
@@ -17,7 +19,7 @@ import { shareFetch } from '../../../ts/wire/kafka/schema/78-share-fetch.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';
 import { toWireBytes } from '../../support/kafka/messages.js';
-import type { KafkaSocket } from '../../support/kafka/socket.js';
+import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
 import { aclOf, addAcls, errorsIn, fieldsIn, setAcls, throwOnError } from '../../support/security/kafka-acls.js';
@@ -178,6 +180,42 @@ test('internal topics need ACLs like any other, and using a group does not revea
   expect((await alice.request(metadata, 12, { topics: null })).topics).toEqual([]);
   for (const name of ['__consumer_offsets', '__transaction_state'])
     expect(errorsIn(await alice.request(fetch, 12, fetchFrom({ name, topicId: noTopicId })))).toEqual(denied);
+});
+
+test('the retention of the audit topic can be changed only with the alter permission on the cluster', async () => {
+  const configs = [{ name: 'retention.ms', configOperation: 0, value: '1' }];
+  const request = { validateOnly: true, resources: [{ resourceType: 2, resourceName: '__audit_log', configs }] };
+  await setAcls(admin, [aclOf('topic', '*', 'all'), aclOf('cluster', 'kafka-cluster', 'alter-configs')]);
+  expect(errorsIn(await alice.request(incrementalAlterConfigs, 1, request))).toEqual(['CLUSTER_AUTHORIZATION_FAILED']);
+  await setAcls(admin, [aclOf('cluster', 'kafka-cluster', 'alter')]);
+  throwOnError(await alice.request(incrementalAlterConfigs, 1, request));
+});
+
+const findGroups = (client: KafkaSocket, count: number, length = 1) =>
+  client.request(findCoordinator, 4, { keyType: 0, coordinatorKeys: Array.from({ length: count }, () => 'g'.repeat(length)) });
+
+test('a request with too long a string, or with too many long ones, closes its connection', async () => {
+  expect((await findGroups(alice, 64, 32_767)).coordinators).toHaveLength(64);
+  await expect(findGroups(alice, 65, 16_001)).rejects.toThrow('closed');
+  await expect(findGroups(await connectAs(node.kafka, 'alice'), 1, 32_768)).rejects.toThrow('closed');
+});
+
+test('an anonymous client without any permission cannot send a request with many elements', async () => {
+  const stranger = await KafkaSocket.open(node.listeners[1] ?? '');
+  await setAcls(admin, [aclOf('topic', topic.name, 'read', { principal: 'User:ANONYMOUS' })]);
+  expect((await findGroups(stranger, 10_001)).coordinators).toHaveLength(10_001);
+  await setAcls(admin, []);
+  expect(errorsIn(await stranger.request(produce, 12, produceTo(topic, 'x'.repeat(50_000))))).toEqual(denied);
+  await expect(findGroups(stranger, 10_001)).rejects.toThrow('closed');
+});
+
+test('a fetch that can read none of its partitions opens no session', async () => {
+  await setAcls(admin, [aclOf('topic', topic.name, 'read')]);
+  const partitions = Array.from({ length: 40 }, (_, partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 1 }));
+  const opens = async ({ name }: NamedTopic) =>
+    (await alice.request(fetch, 12, { ...fetchFrom(topic), sessionEpoch: 0, topics: [{ topic: name, partitions }] })).sessionId >
+    0;
+  expect([await opens(hidden), await opens(topic)]).toEqual([false, true]);
 });
 
 test('a topic is created without showing its configs to a client that may not describe them', async () => {

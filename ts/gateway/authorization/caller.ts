@@ -78,7 +78,7 @@ function callerOf(result: LoginResult): CallerResult {
   return result.ok ? ok({ principal: result.value.principal, login: result.value }) : result;
 }
 
-function hasAnyPermission(authorizer: Authorizer, principal: Principal): boolean {
+export function hasAnyPermission(authorizer: Authorizer, principal: Principal): boolean {
   return resourceTypes.some((resourceType) =>
     aclOperations.some(
       (operation) => operation !== 'all' && authorizer.allows(principal, { operation, resourceType, resourceName: undefined }),

@@ -14,6 +14,7 @@ import { tooManyConnections } from '../quotas/connection-quota.js';
 import { accessRules } from './access-rules.js';
 import type { ApiHandler, RequestContext } from './apis/handler.js';
 import type { FinishedResponse } from './pipeline.js';
+import { requestLimitsOf } from './request-limits.js';
 import type { SaslServer } from './sasl-server.js';
 
 /** The part of the request context that is the same for all requests on a connection. */
@@ -73,6 +74,8 @@ function decodeAndHandle(
     reply({ encoded: rejectApiVersions(correlationId), sent: noop });
     return undefined;
   }
+  const caller = principal ?? anonymous(context.clientHost);
+  reader.limits = requestLimitsOf(context.operations, caller, size);
   const request = api.request.decode(version, reader);
   throttle?.onRequest(key, size);
   const encode = (value: Encodable<Fields>) => {
@@ -97,7 +100,7 @@ function decodeAndHandle(
   };
   const { operations, listener, clientHost, identity, runInOrder, sessions, shareSessions, failoverWaits, sequenceGuard } =
     context;
-  const requester = { principal: principal ?? anonymous(clientHost), protocol: 'kafka', request: api.name, clientId } as const;
+  const requester = { principal: caller, protocol: 'kafka', request: api.name, clientId } as const;
   const access = new Access(operations, requester);
   if (typeof rule === 'object' && access.isEnforced) {
     const denial = access.checkAll(rule.needs(request));

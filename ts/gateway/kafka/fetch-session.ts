@@ -33,7 +33,6 @@ export function sessionSizeOf(topics: readonly TopicRequest[]): number {
   return topics.reduce((sum, { topic, partitions }) => sum + sizeOfTopic(topic) + partitions.length * partitionSize, 0);
 }
 
-// Count the name's length, because a request can carry names far longer than any valid topic name.
 function sizeOfTopic(name: string): number {
   return topicSize + 2 * name.length;
 }

@@ -277,6 +277,15 @@ describe('session limits', () => {
     expect(harness.send({ topics: [topicOf('n'.repeat(5000), [partitionRequest(0)])] }).sessionId).toBe(0);
   });
 
+  test('keeps no name that is too long for a topic', () => {
+    const harness = new Harness();
+    const topics = [topicOf('n'.repeat(250), [partitionRequest(0)])];
+    expect(harness.send({ topics }).sessionId).toBe(0);
+    const sessionId = harness.createSession(0);
+    expect(harness.send({ sessionId, sessionEpoch: 1, topics }).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
+    expect([harness.sessions.count, harness.sessions.size]).toEqual([0, 0]);
+  });
+
   test('creates no sessions if the cache has no slots', () => {
     expect(new Harness({ countMax: 0, sizeMax: 1 << 20, partitionsMin: 1 }).createSession(0)).toBe(0);
   });

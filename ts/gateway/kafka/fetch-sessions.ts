@@ -1,5 +1,6 @@
 import type { Random } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { topicNameLengthMax } from '../../model/topic-name.js';
 import { kafkaErrors } from '../../wire/kafka/error-codes.js';
 import { type FetchRequest, type FetchResponse, FetchSession, sessionSizeOf, type TopicRequest } from './fetch-session.js';
 
@@ -86,7 +87,7 @@ export class FetchSessions {
   /** Returns `undefined` if the fetch is too small or the cache is full. The client then keeps sending full requests. */
   #open(topics: readonly TopicRequest[], isById: boolean, nowMs: number, owner: string): FetchSession | undefined {
     const partitionsCount = topics.reduce((sum, { partitions }) => sum + partitions.length, 0);
-    if (partitionsCount < Math.max(1, this.#limits.partitionsMin)) return undefined;
+    if (partitionsCount < Math.max(1, this.#limits.partitionsMin) || hasOverlongName(topics)) return undefined;
     if (!this.#ensureCapacity(sessionSizeOf(topics), nowMs)) return undefined;
     const session = new FetchSession(this.#newId(), isById, nowMs, owner);
     session.addOrUpdate(topics);
@@ -124,6 +125,7 @@ export class FetchSessions {
   #applyChanges(session: FetchSession, { topics, forgottenTopicsData }: FetchRequest, nowMs: number): boolean {
     this.#sessions.delete(session.id);
     this.#size -= session.size;
+    if (hasOverlongName(topics)) return false;
     session.forget(forgottenTopicsData);
     session.addOrUpdate(topics);
     session.usedMs = nowMs;
@@ -166,6 +168,11 @@ export class FetchSessions {
     const smaller = all.filter((each) => !isIdle(each) && each.size < size && nowMs - each.createdMs > evictionMs);
     return [...all.filter(isIdle), ...smaller.sort((one, other) => one.size - other.size)];
   }
+}
+
+/** A session could otherwise collect long names that all have the same hash, and every fetch would look each of them up. */
+function hasOverlongName(topics: readonly TopicRequest[]): boolean {
+  return topics.some(({ topic }) => topic.length > topicNameLengthMax);
 }
 
 export function epochAfter(epoch: number): number {

@@ -106,3 +106,9 @@ test('a leader that was still opening the partition keeps the gap for as long as
   clock.nowMs += 1000;
   expect([errorFor(0, 0, 't 1'), gapChanges]).toEqual([undefined, [true, false]]);
 });
+
+test('keeps no gap for a name that is too long for a topic', () => {
+  const { batch } = harness();
+  expect(batch(0, 0, `${'t'.repeat(249)} -2147483648`)).toBeDefined();
+  expect(() => batch(0, 0, `${'t'.repeat(1000)} 0`)).toThrow('no producer id');
+});

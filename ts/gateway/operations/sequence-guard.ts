@@ -38,6 +38,8 @@ const gapExpiryMs = 600_000;
  */
 const redirectedGapExpiryMs = 1000;
 const partitionsMax = 1000;
+/** A longer key names no topic that can exist, and gaps with such keys would hold megabytes. */
+const keyLengthMax = 300;
 const outOfOrder: Failure = {
   error: 'out-of-order-sequence',
   message: 'an earlier batch was rejected with a retriable error and must be stored first',
@@ -103,7 +105,7 @@ export class ProducerSequenceGuard {
    */
   checkFor(partition: string, batch: Uint8Array, leaderEpoch?: number, isStillLeader = () => false): SequenceCheck | undefined {
     const header = BatchHeader.parse(batch);
-    if (!header.ok || header.value.producerId === noProducerId) return undefined;
+    if (!header.ok || header.value.producerId === noProducerId || partition.length > keyLengthMax) return undefined;
     const { producerId, producerEpoch, baseSequence } = header.value;
     this.#arrivalCount += 1;
     const sequenced = { producerId, producerEpoch, baseSequence, leaderEpoch, isStillLeader, arrival: this.#arrivalCount };

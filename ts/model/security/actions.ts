@@ -1,3 +1,4 @@
+import { auditTopic } from '../internal-topics.js';
 import { clusterResourceName, type Operation, type ResourceType } from './acl.js';
 
 /** An operation on a resource, which the authorizer allows or denies. */
@@ -33,7 +34,8 @@ export const actions = {
   deleteRecords: on('topic', 'delete'),
   addPartitions: on('topic', 'alter'),
   describeTopicConfigs: on('topic', 'describe-configs'),
-  alterTopicConfigs: on('topic', 'alter-configs'),
+  /** A short retention would erase the audit log, so an ACL on all topics does not suffice for that one. */
+  alterTopicConfigs: (name: string): Action => (name === auditTopic ? onCluster('alter') : on('topic', 'alter-configs')(name)),
   describeProducers: on('topic', 'read'),
 
   /** Being a member of the group, and committing or resetting its offsets. */

@@ -1,11 +1,29 @@
 import { CodecError } from './codec-error.js';
 import { decodeUtf8 } from './text.js';
 
+export interface MessageLimits {
+  /**
+   * Limit on the total number of array elements. A two-byte element can decode to a hundred-byte object, so the frame size
+   * alone would be a weak bound on memory.
+   */
+  readonly elementsMax: number;
+  readonly stringSizeMax: number;
+  /** Limit on the number of strings that are larger than `longStringSize`. */
+  readonly longStringsMax: number;
+}
+
+/** A request for 200,000 partitions uses a fifth of the elements. */
+export const defaultMessageLimits: MessageLimits = {
+  elementsMax: 1_000_000,
+  stringSizeMax: Number.POSITIVE_INFINITY,
+  longStringsMax: Number.POSITIVE_INFINITY,
+};
+
 /**
- * Limit on the total number of array elements in one message. A two-byte element can decode to a hundred-byte object, so
- * the frame size alone would be a weak bound on memory. A request for 200,000 partitions uses a fifth of the limit.
+ * V8 hashes a string of more than 16,383 characters by its length alone, so a set of such strings takes quadratic time to build.
+ * The margin is for keys that add something to a name.
  */
-const elementsMax = 1_000_000;
+const longStringSize = 16_000;
 /** Approximate heap size of one decoded element. */
 const elementSize = 256;
 const twoPow32 = 2 ** 32;
@@ -17,7 +35,9 @@ export class Reader {
   position: number;
   /** The end of the frame, or of the tagged field being read. */
   end: number;
-  #elementsRemaining = elementsMax;
+  limits = defaultMessageLimits;
+  #elementsCount = 0;
+  #longStringsCount = 0;
   #textSize = 0;
 
   constructor(bytes: Uint8Array, position = 0, end = bytes.length) {
@@ -32,7 +52,7 @@ export class Reader {
 
   /** Approximate heap size of the values decoded so far. Views on the frame are not counted. */
   get decodedSize(): number {
-    return (elementsMax - this.#elementsRemaining) * elementSize + this.#textSize * 2;
+    return this.#elementsCount * elementSize + this.#textSize * 2;
   }
 
   fail(reason: string): never {
@@ -117,8 +137,17 @@ export class Reader {
 
   text(size: number): string {
     const from = this.take(size);
+    if (size > longStringSize) this.#checkLongString(size);
     this.#textSize += size;
     return decodeUtf8(this.bytes, from, from + size);
+  }
+
+  #checkLongString(size: number): void {
+    const { stringSizeMax, longStringsMax } = this.limits;
+    if (size > stringSizeMax) this.fail(`string has ${size} bytes, but at most ${stringSizeMax} are allowed`);
+    this.#longStringsCount += 1;
+    if (this.#longStringsCount > longStringsMax)
+      this.fail(`message has more than ${longStringsMax} strings of more than ${longStringSize} bytes`);
   }
 
   /** Returns a view without copying. It is valid only as long as the frame's memory. */
@@ -134,7 +163,8 @@ export class Reader {
   checkElementCount(count: number, sizeMin: number): void {
     if (count * sizeMin > this.remaining)
       this.fail(`array declares ${count} elements of at least ${sizeMin} bytes each, but only ${this.remaining} bytes remain`);
-    this.#elementsRemaining -= count;
-    if (this.#elementsRemaining < 0) this.fail(`message has more than ${elementsMax} array elements`);
+    const { elementsMax } = this.limits;
+    this.#elementsCount += count;
+    if (this.#elementsCount > elementsMax) this.fail(`message has more than ${elementsMax} array elements`);
   }
 }

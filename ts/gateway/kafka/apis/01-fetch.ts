@@ -65,7 +65,10 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       stopWatching();
       if (throttle?.quota.meter !== undefined) throttle.quota.charge('consumer_byte_rate', sizeOf(results));
       const { responses, nodeEndpoints } = withLeaderHints(context, plan.mapResults(results, isolation), version);
-      respond({ ...fetchContext.value.buildResponse(responses, clock.monotonicMs()), nodeEndpoints }, release);
+      // A client that may read nothing gets no session, which would displace others and make small requests expensive.
+      const isSessionless = access.isEnforced && request.sessionEpoch === 0 && plan.entries.length === 0;
+      const response = isSessionless ? { responses } : fetchContext.value.buildResponse(responses, clock.monotonicMs());
+      respond({ ...response, nodeEndpoints }, release);
     });
     return stop;
   });
