@@ -303,7 +303,10 @@ export class Node {
     });
     // The response is plain HTTP, so an https listener resets its connections until the node is ready.
     const gatewayClaim = claims[listeners.findIndex(({ protocol }) => protocol === 'http')];
-    gatewayClaim?.respondWith(() => startingResponse(this.#controlPlane.obstacle ?? 'the node is opening its partitions'));
+    // Its clients cannot log in yet, and the obstacle names other nodes.
+    const reason = () =>
+      config['security.enable'] ? 'the node is starting; its log has the details' : this.#controlPlane.obstacle;
+    gatewayClaim?.respondWith(() => startingResponse(reason() ?? 'the node is opening its partitions'));
     await Promise.all(this.#threads.map((thread) => thread.opened()));
     this.#tls.clients?.start(advertisedTlsHosts(config), (tls) => this.#health.setTls({ tls }));
     this.#tls.peers?.start([], (peerTls) => this.#health.setTls({ peerTls }));

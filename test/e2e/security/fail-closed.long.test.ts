@@ -24,6 +24,18 @@ test('a founder without security does not start if the others have it', async ()
   await Promise.all([expect(cluster.start(1)).rejects.toThrow(refusal), cluster.start(2), cluster.start(3)]);
 });
 
+test('a secured node that waits for its cluster does not tell strangers about the other nodes', async () => {
+  const cluster = await ProcessCluster.plan(await newDirectory(), { votersCount: 1, options: await securityOptions() });
+  cluster.start(2).catch(() => undefined);
+  const url = `http://${cluster.addressesOf(2).gateway}`;
+  await eventually(async () =>
+    expect(await rest(url, undefined, 'GET /readyz')).toEqual({
+      status: 503,
+      body: expect.stringContaining('its log has the details'),
+    }),
+  );
+});
+
 test('security is turned on node by node, and off only on purpose; differences between the nodes are reported', async () => {
   const secured = await securityOptions();
   const options = new Map<number, readonly string[]>();

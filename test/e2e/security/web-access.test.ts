@@ -129,6 +129,15 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
     await client.until(() => client.closed?.code === 4116);
   });
 
+  test('a token that permits nothing cannot make the node decode or authorize millions of names', async () => {
+    const client = await logIn(node.gateway, await tokenFor(node.url, userAuth('alice'), { scope: [] }));
+    const naming = (count: number) => client.request({ metadata: { topics: new Array<string>(count).fill('a') } });
+    expect(errorNamesIn(await naming(20_001))).toEqual(['limit-exceeded']);
+    void naming(250_000);
+    await client.until(() => client.closed !== undefined);
+    expect(JSON.stringify(client.messages.at(-1))).toContain('at most 250000 fields');
+  });
+
   test('a stranger is rejected before its large body has arrived, and no browser is invited to remember a password', async () => {
     const response = await new Promise((resolve, reject) => {
       const request = httpRequest(`${node.url}/api/v1/topics`, { method: 'POST', headers: { 'content-length': 500_000 } });

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import type { Result } from '../../../ts/model/result.js';
 import { decode, encode, type Field, unpackSchema } from '../../../ts/sdk/browser/schema-codec.js';
 import { clientSchema, packSchema } from '../../../ts/tools/bootstrap/client-schema.mjs';
 import {
@@ -45,7 +46,7 @@ function plain(type: Field[2], value: unknown): unknown {
   ]);
 }
 
-const valueOrError = (type: number, result: ReturnType<typeof decode>) => (result.ok ? plain(type, result.value) : result.error);
+const valueOrError = (type: number, result: Result<object, string>) => (result.ok ? plain(type, result.value) : result.error);
 
 test('the server reads the same from a request of either encoder', () => {
   const read = (bytes: Uint8Array) => valueOrError(client, decodeClientMessage(bytes));

@@ -5,6 +5,7 @@ import type { ClusterStatus } from '../../model/cluster-status.js';
 import type { Failure } from '../../model/errors.js';
 import type { GroupStatus, GroupSummary } from '../../model/group-status.js';
 import type { ClusterView, NodeView, TopicRoute } from '../../model/ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
 import { type Action, actions } from '../../model/security/actions.js';
 import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
 import type { Access } from './access.js';
@@ -40,8 +41,12 @@ export function visibleCluster(access: Access, cluster: ClusterStatus): ClusterS
   return { ...cluster, unhealthy: ofVisibleTopics(access, cluster.unhealthy) };
 }
 
-export function visibleGroups(access: Access, groups: readonly GroupSummary[]): readonly GroupSummary[] {
-  return groups.filter(({ groupId }) => access.allows(actions.listGroup(groupId)));
+type Listing<T> = Promise<Result<readonly T[], Failure>>;
+
+/** A listing asks every coordinator of the cluster, so it is not made for a principal that could see nothing in it. */
+export async function visibleGroups(access: Access, list: () => Listing<GroupSummary>): Listing<GroupSummary> {
+  const listed = access.allows(actions.listAnyGroup) ? await list() : ok([]);
+  return listed.ok ? ok(listed.value.filter(({ groupId }) => access.allows(actions.listGroup(groupId)))) : listed;
 }
 
 export function visibleGroup(access: Access, group: GroupStatus): GroupStatus {
@@ -49,20 +54,21 @@ export function visibleGroup(access: Access, group: GroupStatus): GroupStatus {
   return { ...group, members, partitions: ofVisibleTopics(access, group.partitions) };
 }
 
-/** A transaction whose ID no coordinator knows is shown to those that may describe the cluster. */
-export function visibleTransactions(access: Access, transactions: readonly TransactionStatus[]): readonly TransactionStatus[] {
-  return transactions
-    .filter(({ transactionalId: id }) =>
-      access.allows(id === undefined ? actions.describeCluster : actions.describeTransaction(id)),
-    )
-    .map((each) => visibleTransaction(access, each));
+/** Like `visibleGroups`. A transaction whose ID no coordinator knows is shown to those that may describe the cluster. */
+export async function visibleTransactions(access: Access, list: () => Listing<TransactionStatus>): Listing<TransactionStatus> {
+  const listed = access.allows(actions.listAnyTransaction) ? await list() : ok([]);
+  if (!listed.ok) return failed(withoutTopicNames(access, listed.error));
+  const visible = listed.value.filter(({ transactionalId: id }) =>
+    access.allows(id === undefined ? actions.describeCluster : actions.describeTransaction(id)),
+  );
+  return ok(visible.map((each) => visibleTransaction(access, each)));
 }
 
 export function visibleTransaction(access: Access, transaction: TransactionStatus): TransactionStatus {
   return { ...transaction, partitions: ofVisibleTopics(access, transaction.partitions) };
 }
 
-/** For a failure to read all of a group's offsets, whose message may name a topic that the principal may not describe. */
+/** For a failure to read all of a group's offsets, or all open transactions, whose message may name a topic that the principal may not describe. */
 export function withoutTopicNames(access: Access, failure: Failure): Failure {
   const { message: _, ...rest } = failure;
   return access.isEnforced && failure.error !== 'group-id-not-found' ? rest : failure;

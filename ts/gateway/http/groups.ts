@@ -27,8 +27,8 @@ const list: Route = {
   access: 'per-resource',
   replies: { 200: { description: 'The groups', schema: objectOf({ groups: arrayOf(objectOf(summaryFields)) }) } },
   handle: async ({ operations, access }) => {
-    const result = await listGroups(operations);
-    return result.ok ? json(200, { groups: visibleGroups(access, result.value) }) : failure(result.error);
+    const result = await visibleGroups(access, () => listGroups(operations));
+    return result.ok ? json(200, { groups: result.value }) : failure(result.error);
   },
 };
 

@@ -35,8 +35,8 @@ const list: Route = {
   handle: async ({ operations, access }, { query }) => {
     const idle = query.get('idle') ?? 'false';
     if (idle !== 'true' && idle !== 'false') return badRequest('idle must be true or false');
-    const result = await listTransactions(operations, idle === 'true');
-    return result.ok ? json(200, { transactions: visibleTransactions(access, result.value) }) : failure(result.error);
+    const result = await visibleTransactions(access, () => listTransactions(operations, idle === 'true'));
+    return result.ok ? json(200, { transactions: result.value }) : failure(result.error);
   },
 };
 

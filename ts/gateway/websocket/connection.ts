@@ -3,7 +3,14 @@ import type { ClientTransport } from '../../model/listeners.js';
 import type { Batches, DebugLog, Failure } from '../../model/ports.js';
 import { actions } from '../../model/security/actions.js';
 import type { ClientMessage, FetchResponse, Hello, ServerMessage } from '../../wire/proto/generated/messages.js';
-import { type Draft, decodeClientMessage, encodeReply, encodeServerMessage, fetchReplyFrame } from '../../wire/proto/messages.js';
+import {
+  clientMessageLimits,
+  type Draft,
+  decodeClientMessage,
+  encodeReply,
+  encodeServerMessage,
+  fetchReplyFrame,
+} from '../../wire/proto/messages.js';
 import { closeCodes } from '../../wire/websocket/frames.js';
 import { Access } from '../authorization/access.js';
 import { clientName } from '../client-name.js';
@@ -454,5 +461,6 @@ const terminateCodes: ReadonlySet<number> = new Set([
 
 const decodeErrorMessages = {
   malformed: 'not a valid protocol message',
+  'too-many-fields': `a message may have at most ${clientMessageLimits.fieldsMax} fields and list items, and ${clientMessageLimits.longStringsMax} very long strings`,
   'number-too-large': 'offsets, sizes and times must be below 2^53',
 } as const;

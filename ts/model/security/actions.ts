@@ -17,6 +17,13 @@ const on =
 
 const onCluster = (operation: Operation): Action => on('cluster', operation)(clusterResourceName);
 
+const describeAny = (resourceType: ResourceType): Action => ({
+  operation: 'describe',
+  resourceType,
+  resourceName: undefined,
+  alternative: onCluster('describe'),
+});
+
 /**
  * What each kind of request needs, as in Apache Kafka. Kafka handlers, WebSocket messages and HTTP routes all take their
  * actions from here. A request that touches several resources needs an action for each.
@@ -44,6 +51,8 @@ export const actions = {
   describeGroup: on('group', 'describe'),
   /** Seeing the group in a listing. */
   listGroup: (groupId: string): Action => ({ ...on('group', 'describe')(groupId), alternative: onCluster('describe') }),
+  /** Without this, a listing of groups would be empty. */
+  listAnyGroup: describeAny('group'),
   /** Deleting the group or its offsets. */
   deleteGroup: on('group', 'delete'),
   describeGroupConfigs: on('group', 'describe-configs'),
@@ -53,6 +62,8 @@ export const actions = {
   transact: on('transactional-id', 'write'),
   /** Finding the coordinator, describing the transaction and seeing it in a listing. */
   describeTransaction: on('transactional-id', 'describe'),
+  /** Without this, a listing of transactions would be empty. */
+  listAnyTransaction: describeAny('transactional-id'),
   /** Getting a producer ID without a transactional ID. */
   allocateProducer: {
     ...onCluster('idempotent-write'),

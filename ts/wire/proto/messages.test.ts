@@ -3,6 +3,7 @@ import protobuf from 'protobufjs/minimal.js';
 import { expect, test } from 'vitest';
 import { BrokenInvariant } from '../../model/assert.js';
 import {
+  clientMessageLimits,
   decodeClientMessage,
   decodeServerMessage,
   encodeClientMessage,
@@ -171,7 +172,7 @@ test('never throws on arbitrary or corrupted bytes', () => {
     });
   const property = fc.property(fc.oneof(damaged, fc.uint8Array({ maxLength: 60 })), (bytes) => {
     for (const decoded of [decodeClientMessage(bytes), decodeServerMessage(bytes)]) {
-      if (!decoded.ok) expect(['malformed', 'number-too-large']).toContain(decoded.error);
+      if (!decoded.ok) expect(['malformed', 'number-too-large', 'too-many-fields']).toContain(decoded.error);
       else if (decoded.value.body !== undefined) expect(Object.keys(decoded.value)).toContain(decoded.value.body);
     }
   });
@@ -184,4 +185,22 @@ test('round-trips any message that decodes', () => {
     if (first.ok) expect(decodeServer(encodeServerMessage(first.value))).toEqual(first.value);
   });
   fc.assert(property, { numRuns: 1000 });
+});
+
+test('a client message with too many fields, list items or long strings is rejected', () => {
+  const limit = clientMessageLimits.fieldsMax;
+  const withTopics = (topics: readonly string[]) => decodeClientMessage(encodeClientMessage({ metadata: { topics } }));
+  const withPartitions = (count: number) =>
+    decodeClientMessage(encodeClientMessage({ listOffsets: { partitions: new Array<number>(count).fill(0) } }));
+  // The field that holds the request, and each of its topics: tag 1, empty.
+  const withEmptyTopics = (count: number) => {
+    const [...tag] = encodeClientMessage({ metadata: {} }).subarray(0, -1);
+    const body = protobuf.Writer.create().bytes(Buffer.alloc(2 * count, Buffer.of(0x0a, 0)));
+    return decodeClientMessage(Buffer.concat([Buffer.from(tag), body.finish()]));
+  };
+  const long = (count: number) => new Array<string>(count).fill('x'.repeat(16_384));
+  for (const accepted of [withEmptyTopics(limit - 1), withPartitions(20_000), withTopics(long(16))])
+    expect(accepted.ok).toBe(true);
+  for (const rejected of [withEmptyTopics(limit), withPartitions(limit), withTopics(long(17))])
+    expect(rejected.ok || rejected.error).toBe('too-many-fields');
 });

@@ -58,22 +58,64 @@ class ExactWriter extends protobuf.Writer {
   }
 }
 
-function decode<T>(codec: { decode(reader: protobuf.Reader): T }, bytes: Uint8Array): Result<T, MessageProblem> {
+/**
+ * A message is decoded before it is authorized, and its size says little about its cost: 8 MiB can hold four million objects. V8
+ * hashes a string of more than 16,383 characters by its length alone, so a set of many such strings takes quadratic time.
+ */
+export const clientMessageLimits = { fieldsMax: 250_000, longStringLength: 16_384, longStringsMax: 16 } as const;
+
+class TooManyFields extends Error {}
+
+class ClientReader extends ExactReader {
+  #fieldsCount = 0;
+  #longStringsCount = 0;
+
+  override tag(): number {
+    this.#countFields(1);
+    return super.tag();
+  }
+
+  /** Each byte of a packed list counts as a field, because it can be an item. */
+  override uint32s(array?: number[]): number[] {
+    const { pos } = this;
+    this.#countFields(this.uint32());
+    this.pos = pos;
+    return super.uint32s(array);
+  }
+
+  override stringVerify(): string {
+    const text = super.stringVerify();
+    if (text.length >= clientMessageLimits.longStringLength && ++this.#longStringsCount > clientMessageLimits.longStringsMax)
+      throw new TooManyFields();
+    return text;
+  }
+
+  #countFields(count: number): void {
+    this.#fieldsCount += count;
+    if (this.#fieldsCount > clientMessageLimits.fieldsMax) throw new TooManyFields();
+  }
+}
+
+function problemOf(error: unknown): MessageProblem {
+  return error instanceof NumberTooLarge ? 'number-too-large' : 'malformed';
+}
+
+/** Bytes fields are views on `bytes`. If this version does not know the message's body type, `body` is undefined. */
+export function decodeClientMessage(bytes: Uint8Array): Result<ClientMessage, MessageProblem | 'too-many-fields'> {
   try {
-    return ok(codec.decode(new ExactReader(bytes)));
+    return ok(v1.ClientMessage.decode(new ClientReader(bytes)));
   } catch (error) {
-    return failed(error instanceof NumberTooLarge ? 'number-too-large' : 'malformed');
+    return failed(error instanceof TooManyFields ? 'too-many-fields' : problemOf(error));
   }
 }
 
 /** Bytes fields are views on `bytes`. If this version does not know the message's body type, `body` is undefined. */
-export function decodeClientMessage(bytes: Uint8Array): Result<ClientMessage, MessageProblem> {
-  return decode(v1.ClientMessage, bytes);
-}
-
-/** Bytes fields are views on `bytes`. If this version does not know the message's body type, `body` is undefined. */
 export function decodeServerMessage(bytes: Uint8Array): Result<ServerMessage, MessageProblem> {
-  return decode(v1.ServerMessage, bytes);
+  try {
+    return ok(v1.ServerMessage.decode(new ExactReader(bytes)));
+  } catch (error) {
+    return failed(problemOf(error));
+  }
 }
 
 export function encodeClientMessage(message: Draft<ClientMessage>): Uint8Array {

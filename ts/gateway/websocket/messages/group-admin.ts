@@ -7,8 +7,8 @@ import { selectionOf } from './group-offsets.js';
 import type { MessageHandler } from './handler.js';
 
 export const listGroups: MessageHandler<'listGroups'> = async (context, requestId, _body, access) => {
-  const result = await admin.listGroups(context.operations);
-  if (result.ok) context.respond(requestId, { listGroups: { groups: visibleGroups(access, result.value) } });
+  const result = await visibleGroups(access, () => admin.listGroups(context.operations));
+  if (result.ok) context.respond(requestId, { listGroups: { groups: result.value } });
   else context.fail(requestId, result.error);
 };
 

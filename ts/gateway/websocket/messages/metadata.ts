@@ -10,12 +10,16 @@ import { wireTopic } from './topics.js';
 
 /** Maximum number of topics that one request may create. */
 const createdMax = 100;
+/** Each name is authorized, and each denial counted and audited. */
+const namedMax = 20_000;
 
 export const metadata: MessageHandler<'metadata'> = (context, requestId, { topics, createMissing }, access) => {
   const { routing, missing } = context.operations;
   if (createMissing && topics.length > createdMax) {
     return context.fail(requestId, { error: 'limit-exceeded', message: `at most ${createdMax} topics can be created at once` });
   }
+  if (topics.length > namedMax)
+    return context.fail(requestId, { error: 'limit-exceeded', message: `a request may name at most ${namedMax} topics` });
   const allowed = access.isEnforced ? allowedTopics(access, routing.view, topics, createMissing) : ok(topics);
   if (!allowed.ok) return context.fail(requestId, allowed.error);
   findTopics(routing, missing, { topics: allowed.value, createsMissing: createMissing }, (result) => {

@@ -27,8 +27,8 @@ export const endTransaction: MessageHandler<'endTransaction'> = async (context, 
 };
 
 export const listTransactions: MessageHandler<'listTransactions'> = async (context, requestId, { includeIdle }, access) => {
-  const result = await admin.listTransactions(context.operations, includeIdle);
-  if (result.ok) context.respond(requestId, { listTransactions: { transactions: visibleTransactions(access, result.value) } });
+  const result = await visibleTransactions(access, () => admin.listTransactions(context.operations, includeIdle));
+  if (result.ok) context.respond(requestId, { listTransactions: { transactions: result.value } });
   else context.fail(requestId, result.error);
 };
 
