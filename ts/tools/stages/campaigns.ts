@@ -31,6 +31,7 @@ const fuzzTargets = [
     'batch_header',
     'canary',
     'checkpoint',
+    'compaction',
     'consensus_log',
     'framing',
     'identity',
@@ -40,6 +41,7 @@ const fuzzTargets = [
     'metadata_journal',
   ],
   ...['offset_index', 'produce_messages', 'producer_state', 'records', 'replication_frames', 'segment_recovery', 'superblock'],
+  ...['tls_handshake', 'websocket'],
 ].map(fuzzTarget);
 
 function fuzzTarget(name: string): Target {

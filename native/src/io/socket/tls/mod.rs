@@ -5,7 +5,7 @@
 mod credentials;
 mod memory_session;
 mod session;
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 pub mod test_client;
 #[cfg(test)]
 mod tests;
