@@ -4,10 +4,9 @@ import { useEffect, useRef } from 'preact/hooks';
 import { count } from '../format/numbers.js';
 import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
 import { startPolling } from '../live/polling.js';
-import { Dialog } from '../parts/dialog.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { Headings } from '../parts/headings.js';
-import { SubmitForm } from '../parts/submit-form.js';
+import { ActionDialog } from './action-dialog.js';
 import { useActions, useConsole } from './context.js';
 
 /** What differs between the pages for users, ACLs and quotas. */
@@ -58,7 +57,7 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
     doomed.value = item;
     app.open('delete');
   };
-  const [loaded, item, close] = [items.value, doomed.value, () => app.close()];
+  const [loaded, item] = [items.value, doomed.value];
   return (
     <section aria-labelledby="security-title">
       <div class="bar">
@@ -84,28 +83,24 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
       )}
       {loaded.is === 'ready' && <Rows {...props} items={loaded.value} filter={filter.value} onDelete={confirmDelete} />}
       {app.dialog.value === 'add' && (
-        <Dialog title={`${verb} ${noun}`} onClose={close}>
-          <SubmitForm
-            action={verb}
-            onCancel={close}
-            onSubmit={(value) => finish(props.create(value), `The ${noun} was ${participles[verb]}.`)}
-          >
-            {props.children}
-          </SubmitForm>
-        </Dialog>
+        <ActionDialog
+          title={`${verb} ${noun}`}
+          action={verb}
+          onSubmit={(value) => finish(props.create(value), `The ${noun} was ${participles[verb]}.`)}
+        >
+          {props.children}
+        </ActionDialog>
       )}
       {app.dialog.value === 'delete' && item !== undefined && (
-        <Dialog title={`Delete ${noun}`} onClose={close}>
-          <SubmitForm
-            action="Delete"
-            isDangerous
-            onCancel={close}
-            onSubmit={() => finish(props.remove(item), `The ${noun} was deleted.`)}
-          >
-            <strong>{props.nameOf(item)}</strong>
-            <p>{props.whenDeleted}</p>
-          </SubmitForm>
-        </Dialog>
+        <ActionDialog
+          title={`Delete ${noun}`}
+          action="Delete"
+          isDangerous
+          onSubmit={() => finish(props.remove(item), `The ${noun} was deleted.`)}
+        >
+          <strong>{props.nameOf(item)}</strong>
+          <p>{props.whenDeleted}</p>
+        </ActionDialog>
       )}
     </section>
   );
