@@ -117,6 +117,9 @@ test('the SDK does not connect to a node whose certificate it cannot verify', as
   for (const ssl of [true, { ca: new TestAuthority().ca }, { ca, servername: 'elsewhere.example' }])
     await expect(connect(https, { ssl, connectTimeoutMs: 2000 })).rejects.toThrow(/certificate/);
   await expect(connect(https, { ssl: { cert: 'not PEM' } })).rejects.toThrow(/cannot use the certificates/);
+  await expect(connect(https, { ssl: { ca: 'ca.pem' } })).rejects.toThrow('not its path');
+  await expect(connect(https, { connectTimeoutMs: 2000 })).rejects.toThrow('ssl: { ca }');
+  await expect(connect(https.replace('https', 'http'), { connectTimeoutMs: 2000 })).rejects.toThrow('wss://');
 });
 
 test('with TLS 1.2 disabled and https requiring certificates, only a TLS 1.3 client with one is served', async () => {

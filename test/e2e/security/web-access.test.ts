@@ -58,6 +58,19 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
     expect(results.map(errorNamesIn)).toEqual([[], topicDenied]);
   });
 
+  test('the SDK reports a denial at once, with the user and the topic that it named', async () => {
+    await setAcls(acls, [aclOf('topic', 'prices', 'read'), aclOf('group', 'readers', 'read')]);
+    const alice = await connect(node.gateway, { auth: userAuth('alice') });
+    await expect(alice.producer().send({ topic: 'prices', value: 'x' })).rejects.toMatchObject({
+      name: 'AuthorizationError',
+      message: expect.stringMatching(/User:alice needs .* the write permission on a topic/),
+    });
+    const consumer = alice.consumer({ group: 'readers', topics: ['prices', 'pirces'] });
+    await expect(consumer.run({ eachMessage: () => undefined })).rejects.toThrow("the describe permission on the topic 'pirces'");
+    await expect(admin.admin.issueToken({ readTopics: ['*'] })).rejects.toThrow('readTopics');
+    alice.destroy();
+  });
+
   test('revoking access ends a live subscription and a waiting fetch, and stops writes on the fast path', async () => {
     await setAcls(acls, [aclOf('topic', 'prices', 'all')]);
     const [reader, writer] = await Promise.all([logIn(node.gateway, userAuth('alice')), logIn(node.gateway, userAuth('alice'))]);

@@ -39,8 +39,7 @@ export class AclAuthorizer implements Authorizer {
   check(requester: Requester, action: Action): Failure | undefined {
     if (this.allows(requester.principal, action)) return undefined;
     this.#ports.onDenied(requester, action);
-    // The message leaves out the resource's name, because a client that named a topic by its ID may not know it.
-    const message = `not authorized: the request needs the ${action.operation} permission on the ${action.resourceType}`;
+    const message = `not authorized: ${requester.principal.name} needs ${describePermission(action)}`;
     return { error: denialErrors[action.resourceType], message };
   }
 
@@ -70,3 +69,12 @@ const denialErrors: Readonly<Record<ResourceType, ErrorName>> = {
   'delegation-token': 'cluster-authorization-failed',
   user: 'cluster-authorization-failed',
 };
+
+/** Leaves out the resource's name by default, because a client that named a topic by its ID may not know it. */
+function describePermission({ operation, resourceType, resourceName, isNamedByClient, alternative }: Action): string {
+  const name = isNamedByClient === true ? ` '${resourceName?.slice(0, shownNameLengthMax)}'` : '';
+  const permission = `the ${operation} permission on ${resourceName === undefined ? 'a' : 'the'} ${resourceType}${name}`;
+  return alternative === undefined ? permission : `${permission}, or ${describePermission(alternative)}`;
+}
+
+const shownNameLengthMax = 249;

@@ -7,6 +7,8 @@ export interface Action {
   readonly resourceType: ResourceType;
   /** `undefined` asks whether the operation is allowed on at least one resource of the type. */
   readonly resourceName: string | undefined;
+  /** Set if the client itself sent the name, so that a denial may repeat it. */
+  readonly isNamedByClient?: boolean;
   /** Another action that suffices instead. */
   readonly alternative?: Action;
 }

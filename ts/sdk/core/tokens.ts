@@ -2,7 +2,7 @@ import { aclOperations, patternTypes, resourceTypes } from '../../model/security
 import type { ScopeEntry } from '../../model/security/principal.js';
 import type { IssueTokenRequest } from '../../wire/proto/generated/messages.js';
 import type { Draft } from '../../wire/proto/messages.js';
-import { aCount, anArray, arrayOf, aString, checkOptions, checkRange, oneOf, required, type Shape } from './arguments.js';
+import { aCount, anArray, arrayOf, aString, checkOptions, checkRange, oneOf, required, rule, type Shape } from './arguments.js';
 
 /** With neither `readTopics` nor `scope`, the token can do everything that its issuer can. */
 export interface TokenOptions {
@@ -14,7 +14,10 @@ export interface TokenOptions {
   readonly scope?: readonly ScopeEntry[];
 }
 
-const tokenShape: Shape<TokenOptions> = { lifetimeMs: aCount, readTopics: arrayOf('topic names', aString), scope: anArray };
+/** A backend may pass on a name that a page has chosen, and `*` would match every topic. */
+const aTopicName = rule('a topic name', (value) => typeof value === 'string' && value !== '*');
+
+const tokenShape: Shape<TokenOptions> = { lifetimeMs: aCount, readTopics: arrayOf('topic names', aTopicName), scope: anArray };
 
 const entryShape: Shape<ScopeEntry> = {
   resourceType: required(oneOf(...resourceTypes)),

@@ -12,6 +12,9 @@ export const dial: Dial = (url, events) => open(url, events, {});
 
 /** Parses the certificates once, so that an unusable one fails `connect` instead of every attempt. */
 export function dialWithSsl({ servername, ...certificates }: SslOptions): Dial {
+  // Node ignores an authority that it cannot parse.
+  if ([certificates.ca ?? []].flat().some((pem) => !Buffer.from(pem).includes('-----BEGIN')))
+    throw invalidArgument('connect: ssl.ca must be the contents of a PEM file, not its path');
   try {
     const tlsOptions = {
       ...(servername && { servername }),
@@ -39,7 +42,7 @@ function open(url: string, events: Parameters<Dial>[1], tlsOptions: object): Ret
   // Pass a plain Uint8Array. Views over a Buffer cost more, and values should have the same type in every runtime.
   socket.on('message', (bytes: Buffer) => events.onMessage(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)));
   socket.on('error', (error: NodeJS.ErrnoException) => {
-    failure = error.message || (error.code ?? error.name);
+    failure = (error.message || (error.code ?? error.name)) + adviceFor(error.code ?? '');
   });
   socket.on('close', (code, reason) => events.onClose({ code, reason: reason.toString() || failure }));
   return {
@@ -57,3 +60,10 @@ function open(url: string, events: Parameters<Dial>[1], tlsOptions: object): Ret
 }
 
 const closeTimeoutMs = 2_000;
+
+/** Explains the errors that a wrong address or a missing TLS option causes. */
+function adviceFor(code: string): string {
+  if (code.startsWith('HPE_')) return ' (the port does not speak plain HTTP; use wss:// if it has TLS)';
+  if (/SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(code)) return " (pass the node's certificate authority as ssl: { ca })";
+  return '';
+}

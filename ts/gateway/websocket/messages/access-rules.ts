@@ -20,6 +20,9 @@ interface Subscriber {
   readonly topics?: readonly string[] | undefined;
 }
 
+/** A member names several topics at once, so its error must say which one was denied. */
+const named = (action: Action): Action => ({ ...action, isNamedByClient: true });
+
 /** As in Kafka, the records are authorized separately, when the member subscribes to its partitions. */
 export const toJoinGroup = ({ groupId, topics = [] }: Subscriber) => [
   actions.joinGroup(groupId),
@@ -68,7 +71,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   describeTransaction: ({ transactionalId }) => [actions.describeTransaction(transactionalId)],
   abortTransaction: (body) => [body.target === 'transactionalId' ? toAbort(body.transactionalId) : actions.abortTransaction],
 
-  joinGroup: toJoinGroup,
+  joinGroup: (body) => toJoinGroup(body).map(named),
   groupHeartbeat: 'own-state',
   // A member that has lost its permission can still leave, so that its partitions move at once.
   leaveGroup: ({ groupId, memberId }, { members }) => (members.groupOf(memberId) === groupId ? [] : [actions.joinGroup(groupId)]),
@@ -84,7 +87,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   listQuotas: () => [actions.describeClusterConfigs],
   setQuotas: () => [actions.alterClusterConfigs],
 
-  joinQueue: toJoinQueue,
+  joinQueue: (body) => toJoinQueue(body).map(named),
   acquire: 'own-state',
   acknowledge: ({ groupId, ranges }, { operations }) => {
     const ids = new Set(ranges.flatMap(({ topicId }) => topicIdOf(topicId) ?? []));

@@ -3,7 +3,7 @@ import type { ProduceResponse } from '../../../wire/proto/generated/messages.js'
 import { backoffMs } from '../backoff.js';
 import type { Connection } from '../connection/connection.js';
 import { type Context, retryDelayMs } from '../context.js';
-import { errorForName, MillraceError, ProtocolError, toMillraceError } from '../errors.js';
+import { AuthorizationError, errorForName, MillraceError, ProtocolError, toMillraceError } from '../errors.js';
 import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { type Outcome, outcomeOf, outcomeOfError } from './outcome.js';
@@ -291,9 +291,12 @@ export class ProduceDispatcher {
         queue.sender.setIdentity(identity);
         this.scheduleSend(queue);
       })
-      .catch(() => {
+      .catch((error: unknown) => {
         queue.isRequestingIdentity = false;
-        this.#drainAfter(backoffMs(this.#context.retryBackoff, 3, this.#context.random));
+        if (error instanceof AuthorizationError) {
+          this.#onSettled(queue, queue.sender.failAll(error));
+          this.#updateMembership(queue);
+        } else this.#drainAfter(backoffMs(this.#context.retryBackoff, 3, this.#context.random));
       });
   }
 
