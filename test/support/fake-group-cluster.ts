@@ -1,11 +1,14 @@
 import type { GroupCluster, TopicSummary } from '../../ts/model/group-cluster.js';
 import { defaultGroupConfig, type GroupConfig } from '../../ts/model/group-config.js';
 import type { TopicId } from '../../ts/model/ids.js';
+import type { Authorizer, TopicView } from '../../ts/model/security/authorizer.js';
+import type { Principal } from '../../ts/model/security/principal.js';
 
 /** A cluster that tests change directly. It notifies at once, and uses JavaScript's regular expressions. */
 export class FakeGroupCluster implements GroupCluster {
   version = 0;
   defaults: GroupConfig = defaultGroupConfig;
+  authorizer: Pick<Authorizer, 'topicViewOf'> | undefined;
   readonly #topics = new Map<string, TopicSummary>();
   readonly #configs = new Map<string, Partial<GroupConfig>>();
   readonly #matches = new Map<string, readonly string[]>();
@@ -37,6 +40,10 @@ export class FakeGroupCluster implements GroupCluster {
     return [...this.#topics.values()].find(({ topicId }) => topicId === id);
   }
 
+  viewOf(principal: Principal | undefined): TopicView | undefined {
+    return principal && this.authorizer?.topicViewOf(principal);
+  }
+
   checkRegex(regex: string): string | undefined {
     try {
       new RegExp(regex);
@@ -46,9 +53,9 @@ export class FakeGroupCluster implements GroupCluster {
     }
   }
 
-  matching(regex: string): readonly string[] | undefined {
+  matching(regex: string, view?: TopicView): readonly string[] | undefined {
     const pattern = new RegExp(`^(?:${regex})$`);
-    const names = [...this.#topics.keys()].filter((name) => pattern.test(name)).sort();
+    const names = [...this.#topics.keys()].filter((name) => pattern.test(name) && view?.includes(name) !== false).sort();
     if (this.#matches.get(regex)?.join() !== names.join()) this.#matches.set(regex, names);
     return this.#matches.get(regex);
   }

@@ -25,6 +25,7 @@ import type { Effects, Now } from './group/step-context.js';
 import { Appender, type AppendNumber } from './log/appender.js';
 import { ClockJumpDetector } from './log/clock-jumps.js';
 import { heartbeatAdds, joinAdds } from './modern/limits.js';
+import { matchesOf, subscriptionsOf } from './modern/subscriptions.js';
 import { encodeRecord, type GroupRecord, noOpRecord } from './records/record.js';
 import type { Replay } from './replay.js';
 import type { GroupTopic } from './series-selector.js';
@@ -208,10 +209,11 @@ export class Serving {
 
   /** The cluster drops the result of every regular expression that is not asked for here. */
   #onClusterChange(): void {
+    const { cluster } = this.#options;
     for (const entry of this.#groups.values()) {
       const { modern } = entry.group.stored;
       if (modern === undefined || modern.members.size === 0) continue;
-      for (const { regex } of modern.subscriptions) if (regex !== undefined) this.#options.cluster.matching(regex);
+      for (const subscription of subscriptionsOf(cluster, modern)) matchesOf(cluster, subscription);
       this.#outdated.add(entry);
     }
     this.#reassignment.runSoonest();

@@ -1,5 +1,7 @@
 import type { GroupConfig } from './group-config.js';
 import type { TopicId } from './ids.js';
+import type { TopicView } from './security/authorizer.js';
+import type { Principal } from './security/principal.js';
 
 export interface TopicSummary {
   readonly name: string;
@@ -13,13 +15,15 @@ export interface GroupCluster {
   readonly version: number;
   topic(name: string): TopicSummary | undefined;
   topicById(id: TopicId): TopicSummary | undefined;
+  /** The topics that a principal may describe, or `undefined` for all if there is no principal or security is off. */
+  viewOf(principal: Principal | undefined): TopicView | undefined;
   /** Returns an error message if a member cannot subscribe with this regular expression. */
-  checkRegex(regex: string): string | undefined;
+  checkRegex(regex: string, view?: TopicView): string | undefined;
   /**
-   * The sorted names of the topics whose whole name matches. Internal topics never match. The array is replaced only when
-   * its content changes. Returns `undefined` while the first result is being computed; a notification follows.
+   * The sorted names of the topics in the view whose whole name matches. Internal topics never match. The array is replaced only
+   * when its content changes. Returns `undefined` while the first result is being computed; a notification follows.
    */
-  matching(regex: string): readonly string[] | undefined;
+  matching(regex: string, view?: TopicView): readonly string[] | undefined;
   configOf(groupId: string): GroupConfig;
   /**
    * Calls the listener after `version` has increased, possibly once for several changes. The listener must call `matching`

@@ -13,6 +13,7 @@ export const groupErrors = {
   'invalid-session-timeout': 26,
   'rebalance-in-progress': 27,
   'invalid-commit-offset-size': 28,
+  'topic-authorization-failed': 29,
   'unsupported-version': 35,
   'invalid-request': 42,
   'policy-violation': 44,

@@ -1,4 +1,5 @@
 import type { TopicId } from './ids.js';
+import type { Principal } from './security/principal.js';
 
 // Requests and responses of groups whose coordinator assigns the partitions: consumer groups (KIP-848) and share groups
 // (KIP-932). Kafka calls both "modern" groups. Every type here is plain JSON.
@@ -46,6 +47,8 @@ export interface ConsumerHeartbeat extends MemberHeartbeat {
   readonly rebalanceTimeoutMs?: number | undefined;
   /** RE2 syntax, matched against whole topic names. An empty string removes it. */
   readonly regex?: string | undefined;
+  /** The sender, if security is on. Its regular expression matches only the topics that it may describe. */
+  readonly principal?: Principal | undefined;
   readonly assignor?: string | undefined;
   /** The partitions that the member still uses. Leaving out a revoked partition acknowledges its revocation. */
   readonly owned?: readonly TopicPartitions[] | undefined;

@@ -13,6 +13,7 @@ import type { TopicId } from './ids.js';
 import type { Offset } from './offset.js';
 import type { ProducerIdentity } from './ports.js';
 import type { Result } from './result.js';
+import type { Principal } from './security/principal.js';
 import type { ShareOperations } from './share-requests.js';
 
 // Protocol-independent requests and responses of the group coordinator. Differences between Kafka API versions are expressed
@@ -47,6 +48,8 @@ export interface JoinRequest {
   readonly requiresKnownMemberId: boolean;
   /** True from version 9. A returning leader can be told to skip the assignment, because no member is waiting for one. */
   readonly canSkipAssignment: boolean;
+  /** The sender, if security is on. To join a consumer group, it must be allowed to describe the topics that it names. */
+  readonly principal?: Principal | undefined;
   readonly reason?: string | undefined;
 }
 

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { encodeAssignment } from '../../../ts/coordinator/records/consumer-protocol.js';
 import { noTopicId } from '../../../ts/wire/kafka/field.js';
 import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
 import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
@@ -7,6 +8,8 @@ import { listOffsets } from '../../../ts/wire/kafka/schema/02-list-offsets.js';
 import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
 import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
 import { findCoordinator } from '../../../ts/wire/kafka/schema/10-find-coordinator.js';
+import { joinGroup } from '../../../ts/wire/kafka/schema/11-join-group.js';
+import { syncGroup } from '../../../ts/wire/kafka/schema/14-sync-group.js';
 import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
 import { deleteTopics } from '../../../ts/wire/kafka/schema/20-delete-topics.js';
 import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
@@ -16,6 +19,7 @@ import { describeTransactions } from '../../../ts/wire/kafka/schema/65-describe-
 import { consumerGroupHeartbeat } from '../../../ts/wire/kafka/schema/68-consumer-group-heartbeat.js';
 import { consumerGroupDescribe } from '../../../ts/wire/kafka/schema/69-consumer-group-describe.js';
 import { shareFetch } from '../../../ts/wire/kafka/schema/78-share-fetch.js';
+import { encodeSubscription } from '../../integration/groups/coordinator/model-classic.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';
 import { toWireBytes } from '../../support/kafka/messages.js';
@@ -49,6 +53,8 @@ beforeAll(async () => {
     '1',
     '--offsets-topic-num-partitions',
     '1',
+    '--group-initial-rebalance-delay-ms',
+    '0',
     '--transaction-state-log-num-partitions',
     '1',
   ]);
@@ -267,16 +273,110 @@ test('a regular expression assigns only topics that the member may describe', as
   );
   expect(new Set(fieldsIn(described, /^topicName$/))).toEqual(new Set([topic.name]));
   await addAcls(admin, [aclOf('topic', hidden.name, 'describe')]);
-  await beat();
-  expect(assigned.at(-1)).toEqual([topic.topicId, hidden.topicId].sort());
+  await eventually(async () => {
+    await beat();
+    expect(assigned.at(-1)).toEqual([topic.topicId, hidden.topicId].sort());
+  });
+});
+
+const joining = { memberEpoch: 0, rebalanceTimeoutMs: 60_000, topicPartitions: [] };
+
+/** Joins a group with a regular expression. The member gives up revoked partitions at once. */
+async function joinByRegex(client: KafkaSocket, groupId: string, memberId: string, subscribedTopicRegex: string) {
+  let last = throwOnError(
+    await client.request(consumerGroupHeartbeat, 1, { ...joining, groupId, memberId, subscribedTopicRegex }),
+  );
+  let topicPartitions = last.assignment?.topicPartitions ?? [];
+  const beat = async () => {
+    const request = { groupId, memberId, memberEpoch: last.memberEpoch, topicPartitions };
+    last = throwOnError(await client.request(consumerGroupHeartbeat, 1, request));
+    topicPartitions = last.assignment?.topicPartitions ?? topicPartitions;
+    return last;
+  };
+  const untilAssigned = (...topics: NamedTopic[]) =>
+    eventually(async () => {
+      await beat();
+      expect(topicPartitions.map(({ topicId }) => topicId).sort()).toEqual(topics.map(({ topicId }) => topicId).sort());
+    });
+  return { beat, untilAssigned };
+}
+
+test('a hidden topic that matches a regular expression changes neither the heartbeats nor the description', async () => {
+  await setAcls(admin, [aclOf('group', '*', 'read'), aclOf('topic', topic.name, 'read')]);
+  const regex = `${topic.name}|secret-.*`;
+  const member = await joinByRegex(alice, 'probe', 'm', regex);
+  const witness = await joinByRegex(admin, 'witness', 'm', regex);
+  await member.untilAssigned(topic);
+  const observe = async () => [
+    await member.beat(),
+    throwOnError(await alice.request(consumerGroupDescribe, 1, { groupIds: ['probe'], includeAuthorizedOperations: false })),
+  ];
+  const before = await observe();
+  await witness.untilAssigned(topic, await createFilledTopic(admin, 'secret-plan'));
+  expect(await observe()).toEqual(before);
+  const other = await alice.request(consumerGroupDescribe, 1, { groupIds: ['witness'], includeAuthorizedOperations: false });
+  expect(errorsIn(other)).toEqual(denied);
+});
+
+test('the partitions of a matching topic move to the members that may describe it', async () => {
+  const acls = [aclOf('group', '*', 'read', { principal: 'User:*' })];
+  await setAcls(admin, acls);
+  const first = await joinByRegex(alice, 'mixed', 'alice', hidden.name);
+  const second = await joinByRegex(await connectAs(node.kafka, 'bob'), 'mixed', 'bob', hidden.name);
+  for (const [principal, owner, other] of [
+    ['User:bob', second, first],
+    ['User:alice', first, second],
+  ] as const) {
+    await setAcls(admin, [...acls, aclOf('topic', hidden.name, 'read', { principal })]);
+    await eventually(async () => {
+      await other.beat();
+      await owner.beat();
+      const described = await admin.request(consumerGroupDescribe, 1, {
+        groupIds: ['mixed'],
+        includeAuthorizedOperations: false,
+      });
+      const owners = described.groups[0]?.members.filter(({ assignment }) => assignment.topicPartitions.length > 0);
+      expect(owners?.map(({ memberId }) => `User:${memberId}`)).toEqual([principal]);
+    });
+    await owner.untilAssigned(hidden);
+  }
+});
+
+test('naming a hidden topic in a subscription fails like naming a missing one, in both group protocols', async () => {
+  await setAcls(admin, [aclOf('group', '*', 'read'), aclOf('topic', topic.name, 'read')]);
+  const join = (groupId: string, name: string) =>
+    alice.request(consumerGroupHeartbeat, 1, { ...joining, groupId, memberId: 'm', subscribedTopicNames: [name] });
+  const joinAsClassic = (groupId: string, name: string) => {
+    const protocols = [{ name: 'range', metadata: encodeSubscription([name]) }];
+    const timeouts = { sessionTimeoutMs: 60_000, rebalanceTimeoutMs: 60_000 };
+    return alice.request(joinGroup, 3, { groupId, memberId: '', ...timeouts, protocolType: 'consumer', protocols });
+  };
+  /** A classic group's leader may assign any name to itself, and an upgrade would look that name up. */
+  const upgrade = async (groupId: string, subscribed: string, assigned: string) => {
+    const { memberId, generationId } = throwOnError(await joinAsClassic(groupId, subscribed));
+    const assignments = [{ memberId, assignment: encodeAssignment([{ topic: assigned, partitions: [0] }]) }];
+    throwOnError(await alice.request(syncGroup, 2, { groupId, memberId, generationId, assignments }));
+    return join(groupId, topic.name);
+  };
+  throwOnError(await join('modern', topic.name));
+  const outcomes = async (name: string) => [
+    await join('named', name),
+    await joinAsClassic('modern', name),
+    await upgrade(`subscribes-${name}`, name, topic.name),
+    await upgrade(`assigns-${name}`, topic.name, name),
+  ];
+  const ofHidden = await outcomes(hidden.name);
+  expect(ofHidden.map(errorsIn)).toEqual([denied, denied, denied, denied]);
+  expect(await outcomes('missing')).toEqual(ofHidden);
+  expect((await outcomes(topic.name)).map(errorsIn)).toEqual([[], [], [], []]);
 });
 
 test('a group whose members name a hidden topic cannot be described', async () => {
-  const joining = { groupId: 'by-name', memberId: 'm', memberEpoch: 0, rebalanceTimeoutMs: 60_000, topicPartitions: [] };
-  throwOnError(await admin.request(consumerGroupHeartbeat, 1, { ...joining, subscribedTopicNames: [hidden.name] }));
+  const member = { ...joining, groupId: 'by-name', memberId: 'm' };
+  throwOnError(await admin.request(consumerGroupHeartbeat, 1, { ...member, subscribedTopicNames: [hidden.name] }));
   await setAcls(admin, [aclOf('group', '*', 'describe')]);
   const described = await alice.request(consumerGroupDescribe, 1, {
-    groupIds: [joining.groupId],
+    groupIds: [member.groupId],
     includeAuthorizedOperations: false,
   });
   expect([errorsIn(described), described.groups[0]?.members]).toEqual([denied, []]);

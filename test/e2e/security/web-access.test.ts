@@ -122,6 +122,9 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
     });
     await client.until(() => fieldsIn(client.messages, /^topic$/).length > 0);
     expect(new Set(fieldsIn(client.messages, /^topic$/))).toEqual(new Set(['prices']));
+    // The coordinator has not assigned the hidden topic either, so it cannot affect the member's epoch.
+    const described = await rest(node.url, userAuth('admin'), 'GET /api/v1/groups/readers');
+    expect(new Set(fieldsIn(described, /^topic$/))).toEqual(new Set(['prices']));
     const worker = { groupId: 'workers', memberId: 'worker' };
     expect(await client.request({ joinQueue: { ...worker, topics: ['prices'] } })).toMatchObject({ body: 'joinQueue' });
     const waiting = client.request({ acquire: { memberId: 'worker', maxRecords: 1, maxWaitMs: 30_000 } });

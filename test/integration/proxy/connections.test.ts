@@ -150,6 +150,7 @@ test('a group call that is malformed, or holds a value that the log cannot store
     operation('consumerHeartbeat', { ...member, memberEpoch: 1.5 }),
     operation('consumerHeartbeat', { ...member, topics: 't' }),
     operation('consumerHeartbeat', { ...member, owned: [{ topicId: 't', partitions: [0] }] }),
+    operation('consumerHeartbeat', { ...member, principal: { name: 'User:a', host: '', scope: [7] } }),
     operation('shareHeartbeat', { ...member, instanceId: 7 }),
     operation('openShareState', { ...partition, leaderEpoch: 2 ** 31 }),
     writeState({ leaderEpoch: 2 ** 31 }),

@@ -98,6 +98,7 @@ export class DataThread {
       sendCommand,
     };
     this.gateways = wiring.gateways.map((each) => new GatewaySubsystem(each, common));
+    if (wiring.shards.length > 0) this.#catalog.follow(this.#gateway.operations.authorizer);
     for (const { shares } of wiring.shards.flatMap(({ links }) => links)) serveShares(shares, this.#gateway.sharePartitions);
     this.#reportUsage(clock);
     send({ kind: 'opened' });

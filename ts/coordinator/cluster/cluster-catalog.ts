@@ -4,6 +4,8 @@ import { type GroupConfigChanges, GroupConfigTable } from '../../model/group-con
 import type { TopicId } from '../../model/ids.js';
 import { isInternalTopic } from '../../model/internal-topics.js';
 import type { Clock } from '../../model/ports.js';
+import type { Authorizer, TopicView } from '../../model/security/authorizer.js';
+import type { Principal } from '../../model/security/principal.js';
 import { PacedTask } from './paced-task.js';
 import { type RegexLimits, RegexMatches } from './regex-matches.js';
 
@@ -24,6 +26,7 @@ export class ClusterCatalog implements GroupCluster {
   readonly #regexes: RegexMatches;
   readonly #listeners = new Set<() => void>();
   readonly #notification: PacedTask;
+  #authorizer: Authorizer | undefined;
   #version = 0;
 
   constructor(clock: Clock, settings?: GroupConfigSettings, limits = defaultLimits) {
@@ -34,6 +37,12 @@ export class ClusterCatalog implements GroupCluster {
         for (const listener of this.#listeners) listener();
       }),
     );
+  }
+
+  /** Takes the principals' views from this authorizer. Call it before the first group is loaded. */
+  follow(authorizer: Authorizer): void {
+    this.#authorizer = authorizer;
+    authorizer.onChange(() => this.#regexes.updateViews());
   }
 
   /** A change that no group can see, such as a new leader, causes no notification. */
@@ -69,12 +78,16 @@ export class ClusterCatalog implements GroupCluster {
     return this.#byId.get(id);
   }
 
-  checkRegex(regex: string): string | undefined {
-    return this.#regexes.check(regex);
+  viewOf(principal: Principal | undefined): TopicView | undefined {
+    return principal && this.#authorizer?.topicViewOf(principal);
   }
 
-  matching(regex: string): readonly string[] | undefined {
-    return this.#regexes.matching(regex);
+  checkRegex(regex: string, view?: TopicView): string | undefined {
+    return this.#regexes.check(regex, view);
+  }
+
+  matching(regex: string, view?: TopicView): readonly string[] | undefined {
+    return this.#regexes.matching(regex, view);
   }
 
   configOf(groupId: string): GroupConfig {

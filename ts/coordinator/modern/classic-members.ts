@@ -11,6 +11,7 @@ import { classicAssignmentOf, classicMemberOf, downgrade } from './migration.js'
 import { withIds } from './partitions.js';
 import { canAdvance } from './reconcile.js';
 import { type ModernState, protocolsSize } from './state.js';
+import { mayDescribe } from './subscriptions.js';
 
 // Serves members that use the classic protocol in a consumer group. Each has rebalances of its own and is never the leader:
 // JoinGroup reports its partitions and reconciles it, SyncGroup returns the result, and Heartbeat says when to join again.
@@ -66,6 +67,8 @@ function admit(
   const details = { ...request, instanceId: instanceId ?? known?.instanceId, ...joinParametersOf(request) };
   const knownId = known === undefined ? modern.memberIdOf(instanceId) : memberId;
   const candidate = { memberId, knownId, member: classicMemberOf(details, subscription) };
+  // The gateway does not read a classic member's subscription, and the assignment would show which of its topics exist.
+  if (!mayDescribe(context.cluster, request.principal, candidate.member.topics)) return 'topic-authorization-failed';
   const rejection = checkLimits(context, 'consumer', candidate);
   if (rejection !== undefined) return rejection.error;
   putMember(context, modern, candidate);

@@ -1,6 +1,7 @@
 import { assert } from '../../model/assert.js';
 import type { ModernGroupType } from '../../model/group-members.js';
 import type { GroupRejection } from '../../model/group-requests.js';
+import type { Principal } from '../../model/security/principal.js';
 import { canDiscard, hasMembers, wrongType } from '../group/group.js';
 import type { StepContext } from '../group/step-context.js';
 import { upgrade } from './migration.js';
@@ -10,12 +11,16 @@ import type { ModernState } from './state.js';
  * Makes the group one of this type, or rejects that and changes nothing. A classic group can become a consumer group and keeps
  * its offsets. A share group needs an unused ID.
  */
-export function ensureModernGroup(context: StepContext, type: ModernGroupType): GroupRejection | undefined {
+export function ensureModernGroup(
+  context: StepContext,
+  type: ModernGroupType,
+  principal?: Principal,
+): GroupRejection | undefined {
   const { group } = context;
   const { modern } = group.stored;
   if (modern !== undefined) return modern.type === type ? undefined : wrongType(group.groupId, type);
   if (type === 'share' && (hasMembers(group) || !canDiscard(group))) return wrongType(group.groupId, type);
-  return upgrade(context, type);
+  return upgrade(context, type, principal);
 }
 
 export function modernOf({ group }: StepContext): ModernState {

@@ -1,6 +1,7 @@
 import { type ConsumerHeartbeat, type HeartbeatResult, type ModernGroupType, memberEpochs } from '../../model/group-members.js';
 import type { GroupRejection } from '../../model/group-requests.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import type { Principal } from '../../model/security/principal.js';
 import { wrongType } from '../group/group.js';
 import type { StepContext } from '../group/step-context.js';
 import type { MemberMetadata } from '../records/modern-record.js';
@@ -59,7 +60,7 @@ function join(context: StepContext, type: ModernGroupType, request: ConsumerHear
     checkInstance(group.stored.modern, request) ??
     checkLimits(context, type, { memberId, knownId: knownIdIn(group.stored.modern) ?? classicId, member }) ??
     checkClassicId(context, request) ??
-    ensureModernGroup(context, type);
+    ensureModernGroup(context, type, request.principal);
   if (rejection !== undefined) return failed(rejection);
   const modern = modernOf(context);
   return accept(context, modern, request, { memberId, knownId: knownIdIn(modern), member });
@@ -95,17 +96,28 @@ function checkEpoch(context: StepContext, modern: ModernState, request: Consumer
 }
 
 function metadataOf(request: ConsumerHeartbeat, before: MemberMetadata | undefined): MemberMetadata {
+  const regex = (request.regex ?? before?.regex) || undefined;
   return {
     instanceId: request.instanceId ?? before?.instanceId,
     rackId: request.rackId ?? before?.rackId,
     clientId: request.clientId,
     clientHost: request.clientHost,
     topics: request.topics === undefined ? (before?.topics ?? []) : sortedNames(request.topics),
-    regex: (request.regex ?? before?.regex) || undefined,
+    regex,
+    principal: regex === undefined ? undefined : regexPrincipalOf(request, before?.principal),
     rebalanceTimeoutMs: request.rebalanceTimeoutMs ?? before?.rebalanceTimeoutMs ?? -1,
     assignor: request.assignor ?? before?.assignor,
     classic: undefined,
   };
+}
+
+/**
+ * A regular expression stays with the principal that sent it. Otherwise a client could set one under another member's ID, and
+ * that member's next heartbeat would have it matched with more permissions. An unchanged principal remains the same object.
+ */
+function regexPrincipalOf({ regex, principal }: ConsumerHeartbeat, before: Principal | undefined): Principal | undefined {
+  if (before === undefined) return principal;
+  return regex === undefined || JSON.stringify(principal) === JSON.stringify(before) ? before : principal;
 }
 
 function accept(context: StepContext, modern: ModernState, request: ConsumerHeartbeat, candidate: Candidate): Response {

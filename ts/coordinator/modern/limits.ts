@@ -1,3 +1,4 @@
+import type { GroupCluster } from '../../model/group-cluster.js';
 import { type ConsumerHeartbeat, type ModernGroupType, memberEpochs } from '../../model/group-members.js';
 import type { GroupRejection, JoinRequest } from '../../model/group-requests.js';
 import { membersCountOf } from '../group/group.js';
@@ -5,8 +6,17 @@ import { type GroupSettings, nameLengthMax, topicLengthMax } from '../group/sett
 import type { StepContext } from '../group/step-context.js';
 import type { MemberMetadata } from '../records/modern-record.js';
 import type { Candidate } from './membership.js';
-import { type ModernState, memberSize, protocolsSize, textSize } from './state.js';
-import { areSameSubscription, assignable, assignmentCostOf, topicsCountOf, topicsOf } from './subscriptions.js';
+import { type ModernState, memberSize, principalSize, protocolsSize, textSize } from './state.js';
+import {
+  type AuthorizedSubscription,
+  areSameSubscription,
+  assignable,
+  assignmentCostOf,
+  subscriptionOf,
+  subscriptionsOf,
+  topicsCountOf,
+  topicsOf,
+} from './subscriptions.js';
 
 // Limits that keep every record readable, and every step short.
 
@@ -33,9 +43,13 @@ export function checkLimits(context: StepContext, type: ModernGroupType, candida
 
 /** Describes what is too large about a member, if anything. */
 export function excessOf({ groupSizeMax }: GroupSettings, memberId: string, member: MemberMetadata): string | undefined {
-  const { instanceId = '', rackId = '', clientId, clientHost, topics, classic } = member;
+  const { instanceId = '', rackId = '', clientId, clientHost, topics, classic, principal } = member;
   if ([memberId, instanceId, rackId, clientId, clientHost].some((name) => name.length > nameLengthMax))
     return `a member, instance, rack or client ID of more than ${nameLengthMax} characters`;
+  const principalNames =
+    principal === undefined ? [] : [principal.name, principal.host, ...(principal.scope ?? []).map((each) => each.resourceName)];
+  if (principalNames.some((name) => name.length > nameLengthMax))
+    return `a principal or a scope with a name of more than ${nameLengthMax} characters`;
   if (topics.length > topicNamesMax) return `more than ${topicNamesMax} topic names`;
   if (topics.some((name) => name.length > topicLengthMax)) return `a topic name of more than ${topicLengthMax} characters`;
   if ((classic?.protocols.length ?? 0) > protocolsMax) return `more than ${protocolsMax} protocols`;
@@ -47,29 +61,32 @@ function checkSubscription(context: StepContext, candidate: Candidate): GroupRej
   const { knownId, member } = candidate;
   const { modern } = group.stored;
   const before = knownId === undefined ? undefined : modern?.members.get(knownId);
-  const isSame = before !== undefined && areSameSubscription(before, member);
-  if (isSame && before.assignor === member.assignor) return undefined;
+  const subscription = subscriptionOf(cluster, member);
+  const previous = before && subscriptionOf(cluster, before);
+  const isSame = previous !== undefined && areSameSubscription(previous, subscription);
+  if (isSame && before?.assignor === member.assignor) return undefined;
   if ((modern?.epoch ?? group.generationId) >= epochMax)
     return { error: 'invalid-request', message: 'The group has used up its epochs. Delete it, or use another group ID.' };
-  const problem = member.regex === undefined ? undefined : cluster.checkRegex(member.regex);
+  const problem = member.regex === undefined ? undefined : cluster.checkRegex(member.regex, subscription.view);
   if (problem !== undefined) return { error: 'invalid-regular-expression', message: problem };
-  const topicsCount = topicsCountOf(cluster, member);
-  const topics = topicsOf(cluster, member) ?? [];
+  const topicsCount = topicsCountOf(cluster, subscription);
+  const topics = topicsOf(cluster, subscription) ?? [];
   if (assignable(topics, settings).length < topics.length) {
     const message = 'The subscribed topics have too many partitions. Divide them among several groups.';
     return { error: 'invalid-request', message };
   }
-  if (before !== undefined && topicsCount <= topicsCountOf(cluster, before)) return undefined;
-  if (assignmentCostOf(cluster, subscriptionsWith(modern, member)) <= settings.assignmentCostMax) return undefined;
+  if (previous !== undefined && topicsCount <= topicsCountOf(cluster, previous)) return undefined;
+  if (assignmentCostOf(cluster, subscriptionsWith(cluster, modern, subscription)) <= settings.assignmentCostMax) return undefined;
   const message = 'The members have too many different subscriptions for this many topics. Let them subscribe alike.';
   return { error: 'group-max-size-reached', message };
 }
 
 /** The group's subscriptions, with one more member. */
-function subscriptionsWith(modern: ModernState | undefined, member: MemberMetadata) {
-  const all = Array.from(modern?.subscriptions ?? [], (each) => ({ ...each, membersCount: each.memberIds.size }));
-  const same = all.find((each) => areSameSubscription(each, member));
-  if (same === undefined) return [...all, { ...member, membersCount: 1 }];
+function subscriptionsWith(cluster: GroupCluster, modern: ModernState | undefined, added: AuthorizedSubscription) {
+  const existing = modern === undefined ? [] : subscriptionsOf(cluster, modern);
+  const all = existing.map((each) => ({ ...each, membersCount: each.memberIds.size }));
+  const same = all.find((each) => areSameSubscription(each, added));
+  if (same === undefined) return [...all, { ...added, membersCount: 1 }];
   same.membersCount += 1;
   return all;
 }
@@ -82,7 +99,7 @@ export function heartbeatAdds(modern: ModernState | undefined, request: Consumer
   const known = new Set(topics.length === 0 ? [] : member.topics);
   return (
     topics.some((name) => !known.has(name)) ||
-    (Boolean(regex) && regex !== member.regex) ||
+    (Boolean(regex) && (regex !== member.regex || principalSize(request.principal) > principalSize(member.principal))) ||
     textSize([instanceId, rackId, clientId]) > textSize([member.instanceId ?? '', member.rackId ?? '', member.clientId])
   );
 }

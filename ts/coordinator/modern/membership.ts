@@ -7,7 +7,7 @@ import { endPoll } from './polls.js';
 import { type Report, reconcile } from './reconcile.js';
 import { newSession, type Session } from './session.js';
 import type { ModernState } from './state.js';
-import { areSameSubscription } from './subscriptions.js';
+import { areSameSubscription, subscriptionOf } from './subscriptions.js';
 import { bumpEpoch, updateTarget } from './target.js';
 
 // Changes to the members of a group, whichever protocol they use.
@@ -23,7 +23,11 @@ export interface Candidate {
 /** Adds, updates or replaces a member, renews its session and brings the target assignment up to date. */
 export function putMember(context: StepContext, modern: ModernState, { memberId, knownId, member }: Candidate): void {
   const before = knownId === undefined ? undefined : modern.members.get(knownId);
-  const isRebalanced = before === undefined || !areSameSubscription(before, member) || before.assignor !== member.assignor;
+  const { cluster } = context;
+  const isRebalanced =
+    before === undefined ||
+    !areSameSubscription(subscriptionOf(cluster, before), subscriptionOf(cluster, member)) ||
+    before.assignor !== member.assignor;
   if (isRebalanced)
     bumpEpoch(context, modern, `member ${memberId} ${before === undefined ? 'joined' : 'changed its subscription'}`);
   const isReplacement = knownId !== undefined && knownId !== memberId;
@@ -35,7 +39,7 @@ export function putMember(context: StepContext, modern: ModernState, { memberId,
 }
 
 function haveSameDetails(some: MemberMetadata, other: MemberMetadata): boolean {
-  const names = ['instanceId', 'rackId', 'clientId', 'clientHost', 'rebalanceTimeoutMs', 'classic'] as const;
+  const names = ['instanceId', 'rackId', 'clientId', 'clientHost', 'principal', 'rebalanceTimeoutMs', 'classic'] as const;
   return names.every((name) => some[name] === other[name]);
 }
 

@@ -3,6 +3,7 @@ import type { GroupCluster } from '../../model/group-cluster.js';
 import type { ModernGroupType } from '../../model/group-members.js';
 import type { GroupRejection } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
+import type { Principal } from '../../model/security/principal.js';
 import { type Member, Members, metadataOf } from '../group/members.js';
 import { prepareRebalance } from '../group/rebalance.js';
 import type { StepContext } from '../group/step-context.js';
@@ -20,7 +21,7 @@ import { renewSession } from './membership.js';
 import { addPartition, holds, noPartitions, toAssignment, withIds, withNames } from './partitions.js';
 import { endPoll } from './polls.js';
 import { initialEpoch, type ModernState } from './state.js';
-import { sortedNames } from './subscriptions.js';
+import { mayDescribe, sortedNames } from './subscriptions.js';
 
 // Converts between classic groups and consumer groups. A conversion takes many records, and a crash can cut it short. The classic
 // group's one record decides: it is deleted last and written first, and while it exists the group is a classic group.
@@ -34,12 +35,21 @@ interface Converted {
 }
 
 /** Converts a classic group, which may be empty or new. Its members keep their partitions, with the generation as their epoch. */
-export function upgrade(context: StepContext, type: ModernGroupType): GroupRejection | undefined {
+export function upgrade(
+  context: StepContext,
+  type: ModernGroupType,
+  principal: Principal | undefined,
+): GroupRejection | undefined {
   const { group, now } = context;
   const converted = convertMembers(context);
   if (typeof converted === 'string') {
     const message = `Cannot upgrade classic group ${group.groupId} to a consumer group, because ${converted}.`;
     return { error: 'group-id-not-found', message };
+  }
+  // The names in a classic group have never been authorized, and the converted group would show which of them exist.
+  if (!mayDescribe(context.cluster, principal, converted.flatMap(topicNamesOf))) {
+    const message = 'Upgrading a classic group needs the describe permission on all topics of its members.';
+    return { error: 'topic-authorization-failed', message };
   }
   const memberEpoch = group.generationId;
   const epoch = Math.max(memberEpoch, initialEpoch);
@@ -59,6 +69,10 @@ export function upgrade(context: StepContext, type: ModernGroupType): GroupRejec
   }
   endClassicGroup(context);
   return undefined;
+}
+
+function topicNamesOf({ member, assigned, owned }: Converted): readonly string[] {
+  return [...member.topics, ...[...assigned, ...owned].map(({ topic }) => topic)];
 }
 
 /** Returns the members, or why the group cannot be converted. A member that has never been in a generation just joins again. */
@@ -116,6 +130,7 @@ export function classicMemberOf(details: ClassicDetails, { topics, rackId }: Cla
     clientHost,
     topics: sortedNames(topics),
     regex: undefined,
+    principal: undefined,
     rebalanceTimeoutMs,
     assignor: undefined,
     classic: { sessionTimeoutMs, protocols },

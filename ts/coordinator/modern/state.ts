@@ -1,6 +1,7 @@
 import type { ModernGroupType } from '../../model/group-members.js';
 import type { GroupProtocol } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
+import type { Principal } from '../../model/security/principal.js';
 import type { Assignment } from '../assignors/assignor.js';
 import type { CurrentAssignment, GroupEpoch, MemberMetadata, ModernChange, TargetEpoch } from '../records/modern-record.js';
 import { noPartitions } from './partitions.js';
@@ -67,7 +68,7 @@ export class ModernState {
     return this.#members;
   }
 
-  /** The distinct subscriptions. Most groups have one. */
+  /** The distinct subscriptions, whatever their members may describe. Most groups have one. */
   get subscriptions(): Iterable<Subscription & { readonly memberIds: ReadonlySet<string> }> {
     return this.#subscriptions.values();
   }
@@ -186,9 +187,15 @@ const topicOverhead = 96;
 
 /** The approximate size of a member's record, counting a character as one byte. */
 export function memberSize(memberId: string, member: MemberMetadata): number {
-  const { instanceId = '', rackId = '', regex = '', clientId, clientHost, topics, classic } = member;
+  const { instanceId = '', rackId = '', regex = '', clientId, clientHost, topics, classic, principal } = member;
   const namesSize = textSize([memberId, instanceId, rackId, regex, clientId, clientHost]);
-  return namesSize + textSize(topics) + protocolsSize(classic?.protocols ?? []);
+  return namesSize + textSize(topics) + protocolsSize(classic?.protocols ?? []) + principalSize(principal);
+}
+
+export function principalSize(principal: Principal | undefined): number {
+  if (principal === undefined) return 0;
+  const { name, host, scope = [] } = principal;
+  return scope.reduce((size, { resourceName }) => size + resourceName.length + 40, textSize([name, host]));
 }
 
 export function protocolsSize(protocols: readonly GroupProtocol[]): number {

@@ -1,17 +1,60 @@
 import type { GroupCluster, TopicSummary } from '../../model/group-cluster.js';
+import type { TopicView } from '../../model/security/authorizer.js';
+import type { Principal } from '../../model/security/principal.js';
 import type { GroupSettings } from '../group/settings.js';
+import type { MemberMetadata } from '../records/modern-record.js';
 import type { ModernState, Subscription } from './state.js';
+
+export interface AuthorizedSubscription extends Subscription {
+  /** The only topics that the regular expression can match. */
+  readonly view: TopicView | undefined;
+}
+
+export interface SubscriptionMembers extends AuthorizedSubscription {
+  readonly memberIds: ReadonlySet<string>;
+}
 
 /** An assignment record takes 8 bytes and 2 array elements per partition, and a decoder reads at most a million elements. */
 const assignmentSizeMax = 3 << 20;
 
+export function subscriptionOf(cluster: GroupCluster, { topics, regex, principal }: MemberMetadata): AuthorizedSubscription {
+  return { topics, regex, view: cluster.viewOf(principal) };
+}
+
+/** The group's distinct subscriptions. Members with the same regular expression differ if their views do. */
+export function subscriptionsOf(cluster: GroupCluster, modern: ModernState): readonly SubscriptionMembers[] {
+  return [...modern.subscriptions].flatMap<SubscriptionMembers>((shared) => {
+    if (shared.regex === undefined) return [{ ...shared, view: undefined }];
+    const byView = new Map<string | undefined, AuthorizedSubscription & { readonly memberIds: Set<string> }>();
+    for (const memberId of shared.memberIds) {
+      const view = cluster.viewOf(modern.members.get(memberId)?.principal);
+      const part = byView.get(view?.key) ?? { ...shared, view, memberIds: new Set<string>() };
+      part.memberIds.add(memberId);
+      byView.set(view?.key, part);
+    }
+    return [...byView.values()];
+  });
+}
+
+/** The names that match the regular expression, if there is one, or `undefined` while it is being resolved. */
+export function matchesOf(cluster: GroupCluster, { regex, view }: AuthorizedSubscription): readonly string[] | undefined {
+  return regex === undefined ? [] : cluster.matching(regex, view);
+}
+
+/** Whether the principal may describe all these topics. The result does not depend on which of them exist. */
+export function mayDescribe(cluster: GroupCluster, principal: Principal | undefined, topics: readonly string[]): boolean {
+  const view = cluster.viewOf(principal);
+  return view === undefined || topics.every((topic) => view.includes(topic));
+}
+
 /** The subscribed topics that exist, or `undefined` while the regular expression is being resolved. */
 export function topicsOf(
   cluster: GroupCluster,
-  { topics, regex }: Subscription,
+  subscription: AuthorizedSubscription,
   countMax = Number.POSITIVE_INFINITY,
 ): readonly TopicSummary[] | undefined {
-  const matching = regex === undefined ? [] : cluster.matching(regex);
+  const { topics } = subscription;
+  const matching = matchesOf(cluster, subscription);
   if (matching === undefined) return undefined;
   const names = [...topics.slice(0, countMax), ...matching.slice(0, Math.max(countMax - topics.length, 0))];
   return [...new Set(names)].flatMap((name) => cluster.topic(name) ?? []);
@@ -27,8 +70,8 @@ export function assignable(topics: readonly TopicSummary[], { groupSizeMax }: Gr
 }
 
 /** The number of topics that a subscription names or matches. */
-export function topicsCountOf(cluster: GroupCluster, { topics, regex }: Subscription): number {
-  return topics.length + (regex === undefined ? 0 : (cluster.matching(regex)?.length ?? 0));
+export function topicsCountOf(cluster: GroupCluster, subscription: AuthorizedSubscription): number {
+  return subscription.topics.length + (matchesOf(cluster, subscription)?.length ?? 0);
 }
 
 /**
@@ -37,7 +80,7 @@ export function topicsCountOf(cluster: GroupCluster, { topics, regex }: Subscrip
  */
 export function assignmentCostOf(
   cluster: GroupCluster,
-  subscriptions: readonly (Subscription & { readonly membersCount: number })[],
+  subscriptions: readonly (AuthorizedSubscription & { readonly membersCount: number })[],
 ): number {
   const poolsMax = 2 ** (subscriptions.length - 1);
   return subscriptions.reduce((cost, each) => {
@@ -49,17 +92,18 @@ export function assignmentCostOf(
 /** Whether any member subscribes to a topic. While that is unknown it assumes so, because the result protects offsets. */
 export function subscribesTo(cluster: GroupCluster, modern: ModernState): (topic: string) => boolean {
   const names = new Set<string>();
-  for (const { topics, regex } of modern.subscriptions) {
-    const matching = regex === undefined ? [] : cluster.matching(regex);
+  for (const subscription of subscriptionsOf(cluster, modern)) {
+    const matching = matchesOf(cluster, subscription);
     if (matching === undefined) return () => true;
-    for (const name of [...topics, ...matching]) names.add(name);
+    for (const name of [...subscription.topics, ...matching]) names.add(name);
   }
   return (topic) => names.has(topic);
 }
 
-export function areSameSubscription(some: Subscription, other: Subscription): boolean {
-  const { topics, regex } = other;
-  return some.regex === regex && some.topics.length === topics.length && some.topics.every((name, at) => name === topics[at]);
+export function areSameSubscription(some: AuthorizedSubscription, other: AuthorizedSubscription): boolean {
+  const { topics, regex, view } = other;
+  if (some.regex !== regex || some.view?.key !== view?.key) return false;
+  return some.topics.length === topics.length && some.topics.every((name, at) => name === topics[at]);
 }
 
 export function sortedNames(names: readonly string[]): readonly string[] {

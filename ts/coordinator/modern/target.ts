@@ -5,7 +5,7 @@ import { assignShared } from '../assignors/share.js';
 import { assignUniform } from '../assignors/uniform.js';
 import type { StepContext } from '../group/step-context.js';
 import type { ModernState } from './state.js';
-import { assignable, assignmentCostOf, topicsOf } from './subscriptions.js';
+import { assignable, assignmentCostOf, matchesOf, type SubscriptionMembers, subscriptionsOf, topicsOf } from './subscriptions.js';
 
 /**
  * Starts a new group epoch. Call it before recording the change that causes it, and `updateTarget` afterwards. A crash in between
@@ -42,10 +42,15 @@ export function updateTarget(context: StepContext, modern: ModernState): void {
     context.deadline(pause.endMs - now.monotonicMs);
     return;
   }
-  const subscriptions = Array.from(modern.subscriptions, (each) => ({ ...each, membersCount: each.memberIds.size }));
-  if (subscriptions.some(({ regex }) => regex !== undefined && cluster.matching(regex) === undefined)) return;
+  const subscriptions = subscriptionsOf(cluster, modern).map((each) => ({ ...each, membersCount: each.memberIds.size }));
+  if (subscriptions.some((each) => matchesOf(cluster, each) === undefined)) return;
   const cost = assignmentCostOf(cluster, subscriptions);
-  const { members, partitionCounts, topicsHash } = assignorInputOf(context, modern, topicsMaxOf(context, modern, cost));
+  const { members, partitionCounts, topicsHash } = assignorInputOf(
+    context,
+    modern,
+    subscriptions,
+    topicsMaxOf(context, modern, cost),
+  );
   if (topicsHash !== modern.topicsHash) {
     if (modern.epoch === modern.targetEpoch) bumpEpoch(context, modern, 'the subscribed topics changed');
     context.recordModern(modern.type, { part: 'epoch', value: { epoch: modern.epoch, topicsHash } });
@@ -69,18 +74,23 @@ function topicsMaxOf({ settings, notes }: StepContext, modern: ModernState, cost
   return topicsMax;
 }
 
-function assignorInputOf({ cluster, settings, notes }: StepContext, modern: ModernState, topicsMax: number) {
+function assignorInputOf(
+  { cluster, settings, notes }: StepContext,
+  modern: ModernState,
+  subscriptions: readonly SubscriptionMembers[],
+  topicsMax: number,
+) {
   const members: AssignorMember[] = [];
   const partitionCounts = new Map<TopicId, number>();
   // Part of the hash, because a regular expression may start to match a topic that another member already subscribes to.
-  let subscribedCount = 0;
-  for (const subscription of modern.subscriptions) {
+  let seed = 0;
+  for (const subscription of subscriptions) {
     const found = topicsOf(cluster, subscription, topicsMax) ?? [];
     const kept = assignable(found, settings);
     if (kept.length < found.length) notes.push(`${found.length - kept.length} topics are too many to be assigned`);
     for (const { topicId, partitionsCount } of kept) partitionCounts.set(topicId, partitionsCount);
-    subscribedCount += kept.length;
     const topics = kept.map(({ topicId }) => topicId);
+    seed = (seed + (subscription.view === undefined ? kept.length : hashOfMembers(modern, subscription, topics))) % hashModulus;
     for (const memberId of subscription.memberIds)
       members.push({
         memberId,
@@ -89,7 +99,20 @@ function assignorInputOf({ cluster, settings, notes }: StepContext, modern: Mode
         assignment: modern.targetOf(memberId),
       });
   }
-  return { members, partitionCounts, topicsHash: hashOf(partitionCounts, subscribedCount) };
+  const texts = Array.from(partitionCounts, ([topicId, count]) => `${count}/${topicId}`);
+  return { members, partitionCounts, topicsHash: hashOf(texts, seed) };
+}
+
+/**
+ * Hashes which member may have which topics, because a change of the ACLs can move a topic between members and leave all counts
+ * as they were. A static member's successor gives the same hash.
+ */
+function hashOfMembers({ members }: ModernState, { memberIds }: SubscriptionMembers, topics: readonly TopicId[]): number {
+  const topicsHash = hashOf(topics, 0);
+  return hashOf(
+    Array.from(memberIds, (memberId) => `${topicsHash}/${members.get(memberId)?.instanceId ?? memberId}`),
+    0,
+  );
 }
 
 /** The assignor that most members ask for. A tie goes to the first name in alphabetical order. */
@@ -101,17 +124,18 @@ export function assignorOf({ type, members }: ModernState): string {
   return winner?.[0] ?? defaultAssignor;
 }
 
-/** A 52-bit hash that does not depend on the order of the topics: the sum of two multiplicative hashes of each. */
-function hashOf(partitionCounts: ReadonlyMap<TopicId, number>, seed: number): number {
+const hashModulus = 2 ** 52;
+
+/** A 52-bit hash that does not depend on the order of the texts: the sum of two multiplicative hashes of each. */
+function hashOf(texts: readonly string[], seed: number): number {
   let sum = seed;
-  for (const [topicId, count] of partitionCounts) {
-    const text = `${count}/${topicId}`;
+  for (const text of texts) {
     let [low, high] = [0x811c9dc5, 0x9747b28c];
     for (let index = 0; index < text.length; index++) {
       low = Math.imul(low ^ (low >>> 15) ^ text.charCodeAt(index), 0x85ebca6b);
       high = Math.imul(high ^ (high >>> 13) ^ text.charCodeAt(index), 0x5bd1e995);
     }
-    sum = (sum + (high >>> 12) * 2 ** 32 + (low >>> 0)) % 2 ** 52;
+    sum = (sum + (high >>> 12) * 2 ** 32 + (low >>> 0)) % hashModulus;
   }
   return sum;
 }

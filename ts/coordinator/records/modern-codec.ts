@@ -1,6 +1,7 @@
 import type { ModernGroupType } from '../../model/group-members.js';
 import type { LogRecord } from '../../model/group-ports.js';
 import type { TopicId } from '../../model/ids.js';
+import { type Principal, parseScope } from '../../model/security/principal.js';
 import { bytes, type Fields, int8, int32, int64, list, rows, string, struct, topicId } from '../../wire/kafka/field.js';
 import {
   type CurrentAssignment,
@@ -38,6 +39,10 @@ const epochValues = {
 };
 const targetEpochValue = valueCodec('target epoch', { epoch: int32, assignedAtMs: int64.tagged(0) });
 
+/** Kafka's record has no principal. The tag is far above Kafka's own, so that they cannot collide. */
+const principalTag = 10_000;
+const scopeEntries = rows({ resourceType: string, patternType: string, resourceName: string, operation: string });
+
 const shareMemberFields = { rackId: string.nullable(), clientId: string, clientHost: string, topics: list(string) };
 const shareMemberValue = valueCodec('share group member', shareMemberFields);
 const consumerMemberValue = valueCodec('consumer group member', {
@@ -50,6 +55,7 @@ const consumerMemberValue = valueCodec('consumer group member', {
     .nullable()
     .default(null)
     .tagged(0),
+  principal: struct({ name: string, host: string, scope: scopeEntries.nullable() }).nullable().default(null).tagged(principalTag),
 });
 
 const topicFields = { topicId, partitions: list(int32) };
@@ -88,7 +94,8 @@ function encodeValue({ type, part, value }: ModernRecord): Uint8Array | undefine
 
 function encodeMember(type: ModernGroupType, member: MemberMetadata): Uint8Array {
   const { instanceId = null, rackId = null, regex = null, assignor = null, classic = null } = member;
-  const fields = { ...member, instanceId, rackId, regex, assignor, classic };
+  const principal = member.principal === undefined ? null : { ...member.principal, scope: member.principal.scope ?? null };
+  const fields = { ...member, instanceId, rackId, regex, principal, assignor, classic };
   return type === 'share' ? shareMemberValue.encode(0, fields) : consumerMemberValue.encode(0, fields);
 }
 
@@ -122,7 +129,14 @@ export function decodeModernRecord(keyVersion: number, key: Uint8Array, value: U
   }
 }
 
-const absentInShareGroups = { instanceId: null, regex: null, rebalanceTimeoutMs: -1, assignor: null, classic: null };
+const absentInShareGroups = {
+  instanceId: null,
+  regex: null,
+  principal: null,
+  rebalanceTimeoutMs: -1,
+  assignor: null,
+  classic: null,
+};
 
 function decodeMember(type: ModernGroupType, value: Uint8Array): MemberMetadata {
   const stored =
@@ -134,9 +148,15 @@ function decodeMember(type: ModernGroupType, value: Uint8Array): MemberMetadata 
     instanceId: stored.instanceId ?? undefined,
     rackId: stored.rackId ?? undefined,
     regex: stored.regex || undefined,
+    principal: stored.principal === null ? undefined : toPrincipal(stored.principal),
     assignor: stored.assignor ?? undefined,
     classic: stored.classic === null ? undefined : { sessionTimeoutMs: stored.classic.sessionTimeoutMs, protocols },
   };
+}
+
+/** A scope that this release does not understand permits nothing. */
+function toPrincipal({ name, host, scope }: Omit<Principal, 'scope'> & { readonly scope: unknown }): Principal {
+  return { name, host, scope: scope === null ? undefined : (parseScope(scope) ?? []) };
 }
 
 interface StoredTopic {

@@ -1,6 +1,7 @@
 import type { ModernGroupType } from '../../model/group-members.js';
 import type { GroupProtocol } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
+import type { Principal } from '../../model/security/principal.js';
 import type { Assignment } from '../assignors/assignor.js';
 
 /** The metadata that a member has sent to the coordinator. */
@@ -12,6 +13,8 @@ export interface MemberMetadata {
   /** Sorted, without duplicates. */
   readonly topics: readonly string[];
   readonly regex: string | undefined;
+  /** The principal that sent `regex`, if security was on. */
+  readonly principal: Principal | undefined;
   /** -1 in a share group. */
   readonly rebalanceTimeoutMs: number;
   readonly assignor: string | undefined;

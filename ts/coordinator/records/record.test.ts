@@ -172,6 +172,7 @@ const metadata: fc.Arbitrary<GroupMetadata> = fc.record({
 const ofTopic = <T>(value: fc.Arbitrary<T>) => fc.option(value).map((some) => new Map(some === null ? [] : [[topicId, some]]));
 const held = ofTopic(fc.array(fc.tuple(i32, i32)).map((entries) => new Map(entries)));
 const protocols = fc.array(fc.record({ name: text, metadata: anyBytes }), { maxLength: 3 });
+const scopeEntry = { resourceType: 'topic', patternType: 'prefixed', resourceName: 'a', operation: 'read' } as const;
 const consumer = fc.record({
   instanceId: optional(text),
   rackId: optional(text),
@@ -179,6 +180,7 @@ const consumer = fc.record({
   clientHost: text,
   topics: fc.array(text),
   regex: optional(fc.constant('a.*')),
+  principal: optional(fc.record({ name: text, host: text, scope: optional(fc.subarray([scopeEntry])) })),
   rebalanceTimeoutMs: i32,
   assignor: optional(text),
   classic: optional(fc.record({ sessionTimeoutMs: i32, protocols })),

@@ -2,6 +2,7 @@ import type { Failure } from '../../model/errors.js';
 import type { Action } from '../../model/security/actions.js';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
+import type { Principal } from '../../model/security/principal.js';
 
 export interface AccessPorts {
   readonly authorizer: Authorizer;
@@ -23,6 +24,13 @@ export class Access {
   /** False if security is off. A handler may then skip the work of listing its actions. */
   get isEnforced(): boolean {
     return this.#ports.authorizer.isEnabled;
+  }
+
+  /** The part of the principal that a group coordinator needs to tell which topics it may describe. Undefined if security is off. */
+  get memberPrincipal(): Principal | undefined {
+    if (!this.isEnforced) return undefined;
+    const { name, host, scope } = this.requester.principal;
+    return { name, host, scope: scope?.filter(({ resourceType }) => resourceType === 'topic') };
   }
 
   /** See `Authorizer.allows`. */

@@ -1,8 +1,9 @@
+import { hash } from 'node:crypto';
 import type { ErrorName, Failure } from '../../model/errors.js';
 import type { ResourceType } from '../../model/security/acl.js';
-import type { Action } from '../../model/security/actions.js';
+import { type Action, actions } from '../../model/security/actions.js';
 import type { Requester } from '../../model/security/audit.js';
-import type { Authorizer } from '../../model/security/authorizer.js';
+import type { Authorizer, TopicView } from '../../model/security/authorizer.js';
 import type { Principal } from '../../model/security/principal.js';
 import type { SecurityChange, SecurityView } from '../../model/security/tables.js';
 import type { AuthorizationSettings } from '../settings.js';
@@ -21,6 +22,8 @@ export class AclAuthorizer implements Authorizer {
   readonly policy: AccessPolicy | undefined;
   readonly #ports: AclAuthorizerPorts;
   readonly #callbacks = new Set<() => void>();
+  /** Valid until the ACLs change. */
+  #views = new WeakMap<Principal, TopicView>();
 
   constructor(settings: AuthorizationSettings | undefined, ports: AclAuthorizerPorts) {
     this.isEnabled = settings !== undefined;
@@ -43,6 +46,23 @@ export class AclAuthorizer implements Authorizer {
     return { error: denialErrors[action.resourceType], message };
   }
 
+  topicViewOf(principal: Principal): TopicView | undefined {
+    if (this.policy === undefined) return undefined;
+    const known = this.#views.get(principal);
+    if (known !== undefined) return known;
+    // A user's clients on different hosts share one view, unless an ACL tells them apart.
+    const { name, scope } = principal;
+    const host = this.policy.index.namesHost('topic', principal.host) ? principal.host : '';
+    const shared = { name, host, scope };
+    const view: TopicView = {
+      // A digest, because a scope can take many kilobytes.
+      key: hash('sha256', JSON.stringify(shared), 'base64'),
+      includes: (topic) => this.allows(shared, actions.describeTopic(topic)),
+    };
+    this.#views.set(principal, view);
+    return view;
+  }
+
   onChange(callback: () => void): () => void {
     this.#callbacks.add(callback);
     return () => void this.#callbacks.delete(callback);
@@ -55,6 +75,7 @@ export class AclAuthorizer implements Authorizer {
       if (value === undefined) index.delete(key);
       else index.add(key);
     }
+    this.#views = new WeakMap();
     // A callback may start or end others.
     for (const callback of [...this.#callbacks]) if (this.#callbacks.has(callback)) callback();
   }

@@ -19,6 +19,8 @@ class TypeIndex {
   readonly prefixed: Patterns = new Map();
   /** The number of prefixed ACLs for each length of prefix. */
   readonly prefixLengths = new Map<number, number>();
+  /** The number of ACLs for each host that one names. */
+  readonly hosts = new Map<string, number>();
   readonly byPrincipal = new Map<string, Set<IndexedAcl>>();
 
   add(entry: IndexedAcl): void {
@@ -26,7 +28,8 @@ class TypeIndex {
     const ofPattern = this[patternType].get(resourceName) ?? new Map();
     this[patternType].set(resourceName, ofPattern);
     for (const sets of [ofPattern, this.byPrincipal]) sets.set(principal, (sets.get(principal) ?? new Set()).add(entry));
-    if (patternType === 'prefixed') this.#countPrefix(resourceName.length, 1);
+    if (patternType === 'prefixed') count(this.prefixLengths, resourceName.length, 1);
+    if (entry.host !== undefined) count(this.hosts, entry.host, 1);
   }
 
   delete(entry: IndexedAcl): void {
@@ -37,14 +40,15 @@ class TypeIndex {
       if (sets?.get(principal)?.size === 0) sets.delete(principal);
     }
     if (ofPattern?.size === 0) this[patternType].delete(resourceName);
-    if (patternType === 'prefixed') this.#countPrefix(resourceName.length, -1);
+    if (patternType === 'prefixed') count(this.prefixLengths, resourceName.length, -1);
+    if (entry.host !== undefined) count(this.hosts, entry.host, -1);
   }
+}
 
-  #countPrefix(length: number, step: number): void {
-    const count = (this.prefixLengths.get(length) ?? 0) + step;
-    if (count === 0) this.prefixLengths.delete(length);
-    else this.prefixLengths.set(length, count);
-  }
+function count<Key>(counts: Map<Key, number>, key: Key, step: number): void {
+  const total = (counts.get(key) ?? 0) + step;
+  if (total === 0) counts.delete(key);
+  else counts.set(key, total);
 }
 
 /**
@@ -81,6 +85,11 @@ export class AclIndex {
     const found = [literal.get(name), literal.get(wildcard)];
     for (const length of prefixLengths.keys()) if (length <= name.length) found.push(prefixed.get(name.slice(0, length)));
     return found.filter((acls) => acls !== undefined);
+  }
+
+  /** Whether an ACL applies to this host alone. */
+  namesHost(type: ResourceType, host: string): boolean {
+    return this.#byType[type].hosts.has(canonicalHost(host) ?? host);
   }
 
   ofPrincipal(type: ResourceType, principal: string): Iterable<IndexedAcl> {

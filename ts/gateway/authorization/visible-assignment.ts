@@ -14,9 +14,10 @@ interface Member extends Pick<MemberHeartbeat, 'groupId' | 'memberId'> {
 }
 
 /**
- * Hides the topics that a consumer's regular expression matched but that it may not describe. The coordinator matches every
- * topic, because it knows no principals. It sends an assignment only when that changes, so this class keeps the last one and
- * sends it again when the ACLs change what is visible. It follows one member: the one that it saw last.
+ * Hides the topics in a consumer's assignment that it may not describe. The coordinator assigns no such topic, but it takes a
+ * moment to react to a revocation, and a client may use another member's ID. The coordinator sends an assignment only when that
+ * changes, so this class keeps the last one and sends it again when the ACLs change what is visible. It follows one member: the
+ * one that it saw last.
  */
 export class VisibleAssignment {
   #member: Member | undefined;

@@ -41,7 +41,7 @@ export interface MemberPorts {
   readonly groupRouting: Pick<GroupRouting, 'forward'>;
   readonly deadlines: Deadlines;
   readonly clock: Clock;
-  /** Leaves out the topics that the client may not describe, which the coordinator can match with a regular expression. */
+  /** Leaves out the topics that the client may not describe. The coordinator may learn of a revocation later than this node. */
   visiblePartOf(assignment: readonly NamedPartitions[]): readonly NamedPartitions[];
   onEvent(event: MemberEvent): void;
   /** Called once, when the member has left or has given up trying. */

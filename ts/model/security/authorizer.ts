@@ -3,6 +3,14 @@ import type { Action } from './actions.js';
 import type { Requester } from './audit.js';
 import type { Principal } from './principal.js';
 
+/** The topics that a principal may describe. */
+export interface TopicView {
+  /** Views with the same key include the same topics. A change of the ACLs may give a principal another key. */
+  readonly key: string;
+  /** Uses the current ACLs. */
+  includes(topic: string): boolean;
+}
+
 /** Decides what principals may do, by the ACLs that this thread knows. Every call is synchronous and cheap. */
 export interface Authorizer {
   /** False if security is off. Every action is then allowed. */
@@ -14,6 +22,8 @@ export interface Authorizer {
    * client.
    */
   check(requester: Requester, action: Action): Failure | undefined;
+  /** Returns `undefined` if security is off. */
+  topicViewOf(principal: Principal): TopicView | undefined;
   /**
    * Calls back after the ACLs have changed, before this thread starts another request. Anything that outlives its
    * authorization must then be checked again: grants, waiting fetches and subscriptions. Returns a function that ends the

@@ -6,6 +6,7 @@ import type { Effects } from '../../../../ts/coordinator/group/step-context.js';
 import type { StoredGroup } from '../../../../ts/coordinator/group/stored-group.js';
 import { encodeRecord } from '../../../../ts/coordinator/records/record.js';
 import type { GroupOperation, GroupOperations, GroupRequest, GroupResponse } from '../../../../ts/model/group-requests.js';
+import type { TopicView } from '../../../../ts/model/security/authorizer.js';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { MemoryLog } from './memory-log.js';
 
@@ -17,8 +18,8 @@ const instructions: ReadonlySet<string> = new Set(['member-id-required', 'rebala
 class SlowCluster extends FakeGroupCluster {
   isResolving = false;
 
-  override matching(regex: string): readonly string[] | undefined {
-    return this.isResolving ? undefined : super.matching(regex);
+  override matching(regex: string, view?: TopicView): readonly string[] | undefined {
+    return this.isResolving ? undefined : super.matching(regex, view);
   }
 }
 

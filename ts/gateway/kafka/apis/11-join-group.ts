@@ -7,7 +7,8 @@ const memberIdRequiredFrom = 4;
 const nullNameFrom = 7;
 const skipAssignmentFrom = 9;
 
-export const joinGroupHandler = apiHandler(joinGroup, ({ operations, clientId, clientHost }, request, respond, version) => {
+export const joinGroupHandler = apiHandler(joinGroup, (context, request, respond, version) => {
+  const { operations, access, clientId, clientHost } = context;
   const { memberId, protocolType, protocols } = request;
   const join = {
     groupId: request.groupId,
@@ -22,6 +23,7 @@ export const joinGroupHandler = apiHandler(joinGroup, ({ operations, clientId, c
     protocols: protocols.map(({ name, metadata }) => ({ name, metadata: metadata.slice() })),
     requiresKnownMemberId: version >= memberIdRequiredFrom,
     canSkipAssignment: version >= skipAssignmentFrom,
+    principal: access.memberPrincipal,
     reason: orUndefined(request.reason),
   };
   operations.groups.send('join', join, (joined) => {

@@ -21,6 +21,7 @@ export const consumerGroupHeartbeatHandler = apiHandler(consumerGroupHeartbeat, 
     rebalanceTimeoutMs: rebalanceTimeoutMs === -1 ? undefined : rebalanceTimeoutMs,
     topics: orUndefined(request.subscribedTopicNames),
     regex: orUndefined(request.subscribedTopicRegex),
+    principal: context.access.memberPrincipal,
     assignor: orUndefined(request.serverAssignor),
     owned: orUndefined(request.topicPartitions),
   };

@@ -1,7 +1,7 @@
 import type { Failure } from '../../../model/errors.js';
-import type { DescribedModernGroup, ModernGroupType, NamedPartitions } from '../../../model/group-members.js';
+import type { DescribedModernGroup, ModernGroupType } from '../../../model/group-members.js';
 import type { GroupRejection } from '../../../model/group-requests.js';
-import { failed, ok, type Result } from '../../../model/result.js';
+import { failed, type Result } from '../../../model/result.js';
 import { actions } from '../../../model/security/actions.js';
 import type { Access } from '../../authorization/access.js';
 import { authorizedOperationsOn } from './authorized.js';
@@ -22,31 +22,15 @@ export function describeModernGroup(
   }
   operations.groups.send('describeModern', { groupId, type }, (described: Result<DescribedModernGroup, GroupRejection>) => {
     if (!described.ok) return done(failed(groupErrorOf(described.error)));
-    const visible = access.isEnforced ? visiblePartOf(access, described.value) : described;
-    done(visible.ok ? visible : failed(outcomeOf(visible.error)));
+    const hidden = access.isEnforced ? checkAssignedTopics(access, described.value) : undefined;
+    done(hidden === undefined ? described : failed(outcomeOf(hidden)));
   });
 }
 
-/**
- * As in Kafka, an assigned topic that the client may not describe hides the whole group. Topics that only a regular expression
- * matched are left out instead, because the coordinator matches them without regard to ACLs.
- */
-function visiblePartOf(access: Access, group: DescribedModernGroup): Result<DescribedModernGroup, Failure> {
-  const isVisible = ({ topic }: NamedPartitions) => access.allows(actions.describeTopic(topic));
-  for (const { topics, regex, assignment, targetAssignment } of group.members) {
-    const named = new Set(topics);
-    const assigned = [...assignment, ...targetAssignment].filter(
-      ({ topic }) => topic !== '' && (regex === undefined || named.has(topic)),
-    );
-    const denial = access.checkAll(assigned.map(({ topic }) => actions.describeTopic(topic)));
-    if (denial !== undefined) return failed(denial);
-  }
-  const members = group.members.map((member) => ({
-    ...member,
-    assignment: member.assignment.filter(isVisible),
-    targetAssignment: member.targetAssignment.filter(isVisible),
-  }));
-  return ok({ ...group, members });
+/** As in Kafka, an assigned topic that the client may not describe hides the whole group. */
+function checkAssignedTopics(access: Access, { members }: DescribedModernGroup): Failure | undefined {
+  const assigned = members.flatMap(({ assignment, targetAssignment }) => [...assignment, ...targetAssignment]);
+  return access.checkAll(assigned.filter(({ topic }) => topic !== '').map(({ topic }) => actions.describeTopic(topic)));
 }
 
 /** Adds the client's authorized operations to a group's response if it asked for them. As in Kafka, an error has none. */

@@ -24,6 +24,7 @@ export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body,
     // The list is kept and sent with every heartbeat, and the coordinator's limits apply only to distinct names.
     topics: [...new Set(topics)],
     regex: pattern || undefined,
+    principal: access.memberPrincipal,
     instanceId: body.instanceId || undefined,
     assignor: body.assignor || undefined,
     rebalanceTimeoutMs: body.rebalanceTimeoutMs || defaultRebalanceTimeoutMs,
