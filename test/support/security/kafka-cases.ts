@@ -413,7 +413,7 @@ function clusterCases({ topic }: Resources): readonly KafkaCase[] {
   return [
     caseOf(apiVersions, [], { clientSoftwareName: 'test', clientSoftwareVersion: '1' }),
     caseOf(describeCluster, [], { includeClusterAuthorizedOperations: true }),
-    caseOf(describeAcls, describe, anyAcl, { secret: 'User:' }),
+    caseOf(describeAcls, describe, anyAcl, { secret: '"principal":' }),
     caseOf(createAcls, alter, { creations: [creationOf(bystander)] }),
     caseOf(deleteAcls, alter, { filters: [{ ...anyAcl, principalFilter: bystander.principal }] }),
     caseOf(describeLogDirs, describe, { topics: null }, { from: 3, secret: topic.name }),
