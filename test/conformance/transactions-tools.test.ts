@@ -89,7 +89,8 @@ test('TransactionalMessageCopier copies every record once and in order while cop
     await expect.poll(copiedCount, { ...pollOptions, message: output }).toBeGreaterThan(before);
   };
   for (const nodeId of cluster.processes.nodeIds) {
-    const running = await Promise.all(partitions.map((partition) => startCopier(partition, 20)));
+    // Small transactions, so that a copier does not run out of input before it is killed.
+    const running = await Promise.all(partitions.map((partition) => startCopier(partition, 3)));
     await progress();
     await crashNode(cluster, nodeId, async () => {
       await progress();
