@@ -521,6 +521,8 @@ export interface NodeCommands {
 export interface ConnectionUsage {
   readonly address: string;
   readonly protocol: 'kafka' | 'websocket';
+  /** Such as `User:alice`. Absent until the client has logged in. */
+  readonly principal?: string | undefined;
   /** The name that the client reported, if any. */
   readonly client?: string | undefined;
   /** Bytes received from the client. `sent` counts the bytes sent to it. */

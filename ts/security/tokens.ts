@@ -27,7 +27,7 @@ const tokenLengthMax = 64 * 1024;
 const timeMsMax = 8.64e15;
 
 const malformed = invalid('the token is not a signed JWT');
-const expired = invalid('the token has expired');
+const expired = invalid('the token has expired; get a new one');
 
 export function tokenKeyIdOf({ secrets }: SecurityTables): string | undefined {
   const key = secrets.get(secretNames.tokenKey);

@@ -86,6 +86,41 @@ test('a token can be used to log in, and the login page returns when it expires'
   await page.getByText('Your session has ended').waitFor();
 });
 
+test('the Node and Cluster pages keep naming the missing permission, and ask only once', async () => {
+  const page = await openLogin();
+  const denied: string[] = [];
+  page.on('response', (response) => void (response.status() === 403 && denied.push(new URL(response.url()).pathname)));
+  await submitLogin(page, 'alice');
+  await connected(page).waitFor();
+  // One poll per second, so the first requests' timeouts have fired after these.
+  for (let polls = 0; polls < 7; polls += 1) await page.waitForResponse(`${node.url}/readyz`);
+  for (const name of ['Node', 'Cluster']) {
+    await page.getByRole('link', { name, exact: true }).click();
+    expect(await page.getByRole('alert').textContent()).toContain('needs the describe permission on the cluster');
+  }
+  expect(denied.sort()).toEqual(['/api/v1/cluster', '/api/v1/node', '/metrics']);
+});
+
+test('the console rejects an ACL that can never match, and warns of an unknown user', async () => {
+  const page = await openLogin();
+  await submitLogin(page, 'admin');
+  await page.getByRole('link', { name: 'ACLs' }).click();
+  await page.getByRole('button', { name: 'Create ACL' }).click();
+  const dialog = page.getByRole('dialog');
+  for (const [principal, topic, message] of [
+    ['user:alice', 'secrets', 'use User:alice'],
+    ['alice', 'sec*', 'use "sec" and the pattern "prefixed"'],
+    ['alicee', 'secrets', 'there is no user alicee'],
+  ] as const) {
+    await dialog.getByLabel('Principal').fill(principal);
+    await dialog.getByLabel('Resource name').fill(topic);
+    await dialog.getByRole('button', { name: 'Create', exact: true }).click();
+    await page.getByRole('alert').filter({ hasText: message }).waitFor();
+  }
+  await dialog.waitFor({ state: 'detached' });
+  expect(await page.getByRole('cell', { name: /^sec/ }).allTextContents()).toEqual(['secrets']);
+});
+
 test('users and ACLs that are created and deleted in the console take effect', async () => {
   const page = await openLogin();
   await submitLogin(page, 'admin');

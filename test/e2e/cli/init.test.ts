@@ -56,6 +56,20 @@ test("a further node votes or joins, and gets neither the authority's key nor th
   expect(certificateOf('voter', 'peer.pem').verify(certificateOf('first', 'ca.pem').publicKey)).toBe(true);
 });
 
+test("the admin's files name every voter, unless clients use other names than the quorum", async () => {
+  expect(read('first', 'admin.env')).toContain(
+    'BOOTSTRAP=https://127.0.0.1:9080,https://127.0.0.2:9080,https://127.0.0.3:9080\n',
+  );
+  expect(read('first', 'admin.properties')).toContain('servers=127.0.0.1:9092,127.0.0.2:9092,127.0.0.3:9092\n');
+  await initSecure(at('named'), '--quorum', quorum, '--host', 'a.example');
+  expect(read('named', 'admin.env')).toContain('BOOTSTRAP=https://a.example:9080\n');
+});
+
+test('the command for a further node is printed only if a node can join', async () => {
+  expect(printed).toContain('For a further node');
+  expect(await initSecure(at('alone'))).toMatch(/^(?!.*--from).*--peer-port 9192/s);
+});
+
 test('a node for other machines binds the wildcard address, advertises its name and needs no --insecure', async () => {
   await initSecure(at('public'), '--host', 'a.example,10.0.0.1', '--peer-port', '9192');
   expect(settingsOf('public')).toMatchObject({

@@ -16,6 +16,7 @@ import { adminOf, initSecure, millrace, startInitialized } from '../../support/s
 // The user, acl and token commands and the login options, on a node from `millrace init --secure`. The tests run in order.
 
 let directory: string;
+let shortLivedToken: string;
 let variables: Readonly<Record<string, string>>;
 
 const run = (line: string) => millrace(...line.split(' '));
@@ -36,6 +37,7 @@ beforeAll(async () => {
   // The node starts with the variables of admin.env too.
   useAdminVariables();
   await startInitialized(node, '--kafka', `SASL_SSL://${host}:19492`, '--gateway', `https://${host}:19480`);
+  shortLivedToken = await run('token create --lifetime 1');
   await run('topic create orders');
 });
 beforeEach(useAdminVariables);
@@ -103,6 +105,43 @@ test('missing and wrong credentials say what to do, without showing a secret', a
   }
 });
 
+test('acl create rejects an ACL that can never match, and warns of an unknown user', async () => {
+  const deny = (line: string) => run(`acl create --permission deny --operation read ${line}`);
+  await expect(deny('--principal user:bob --topic secrets')).rejects.toThrow('use User:bob');
+  await expect(deny('--principal bob --topic sec*')).rejects.toThrow('use "sec" and --pattern prefixed');
+  expect(await deny('--principal bobb --principal bob --topic secrets')).toMatch(/2 ACLs\n.*warning: there is no user bobb.*\n$/);
+  expect(await run('acl delete --topic secrets')).toContain('deleted 2 ACLs');
+});
+
+test('a short password gets a warning', async () => {
+  expect(await run(`user create dora --new-password-file ${fileWith('dora', 'x')}`)).toContain('fewer than 12 characters');
+});
+
+test('an unusable file is named, unless its name may be a secret', async () => {
+  for (const option of ['--token-file', '--ssl-ca'])
+    await expect(run(`topic list ${option} nofile`)).rejects.toThrow(`${option}, nofile (ENOENT)`);
+  const token = (await run('token create')).trim();
+  await expect(run(`topic list --token-file ${token}`)).rejects.toThrow(/file of --token-file \(\w+\)\n$/);
+  await expect(run(`topic list --ssl-ca ${fileWith('text', 'hello')}`)).rejects.toThrow('text, holds no PEM certificate');
+});
+
+test('an expired token says to get a new one', async () => {
+  const line = `topic list --token-file ${fileWith('token', shortLivedToken)}`;
+  await expect.poll(() => run(line).catch(String), { timeout: 20_000 }).toMatch(/has expired; get a new one.*token create/);
+});
+
+test('a command that is allowed causes no denial', async () => {
+  await run('acl create --principal dora --operation write --topic orders');
+  const dora = `--user dora --password-file ${join(directory, 'dora')}`;
+  expect(await runCommand(`produce orders ${dora}`.split(' '), 'two\n')).toMatchObject({ status: 0 });
+  await expect(run(`user list ${dora}`)).rejects.toThrow('not authorized');
+  const deniedRequests = async () => {
+    const { stdout } = await runCommand('consume __audit_log --partition 2 --from beginning --idle-exit 0.1'.split(' '));
+    return [...String(stdout).matchAll(/"principal":"User:dora".*?"request":"(.*?)"/g)].map(([, request]) => request);
+  };
+  await expect.poll(deniedRequests, { timeout: 20_000 }).toEqual(['listUsers']);
+});
+
 test('a web server that is not a gateway gets no credentials', async () => {
   const seen: unknown[] = [];
   const server = createServer(({ headers }, response) => {
@@ -135,8 +174,8 @@ test('on a terminal, both passwords are asked for and not echoed', async () => {
   const closed = once(child, 'close');
   const answers = [
     [/Password for admin/, variables['PASSWORD']],
-    [/New password/, 'typed'],
-    [/Repeat/, 'typed'],
+    [/New password/, 'typed at the prompt'],
+    [/Repeat/, 'typed at the prompt'],
   ] as const;
   for (const [question, answer] of answers) {
     await waitForOutput(child.stdout, question);
@@ -144,5 +183,5 @@ test('on a terminal, both passwords are asked for and not echoed', async () => {
   }
   expect(await closed).toEqual([0, null]);
   expect(shown).toBe('Password for admin: \r\nNew password for bob: \r\nRepeat it: \r\nchanged the password of bob\r\n');
-  expect(await run(`topic list --json --user bob --password-file ${fileWith('bob', 'typed')}`)).toBe('[]\n');
+  expect(await run(`topic list --json --user bob --password-file ${fileWith('bob', 'typed at the prompt')}`)).toBe('[]\n');
 });

@@ -138,7 +138,9 @@ test('lists the heaviest connections with their clients', async () => {
   };
   const [, connections] = await Promise.all([load(), listConnections().finally(() => (isOver = true))]);
   const [heaviest] = connections;
-  expect(heaviest).toMatchObject({ protocol: 'websocket', client: 'test', blockedMs: 0 });
+  expect(heaviest).toMatchObject({ protocol: 'websocket', principal: 'User:ANONYMOUS', client: 'test', blockedMs: 0 });
   expect(heaviest?.received).toBeGreaterThan(100_000);
-  expect(connections).toContainEqual(expect.objectContaining({ protocol: 'kafka', address: expect.stringMatching(/^127/) }));
+  expect(connections).toContainEqual(
+    expect.objectContaining({ protocol: 'kafka', principal: 'User:ANONYMOUS', address: expect.stringMatching(/^127/) }),
+  );
 });

@@ -10,6 +10,7 @@ import {
   permissions,
   type ResourceType,
 } from '../../model/security/acl.js';
+import { principalFromInput } from '../../model/security/acl-mistakes.js';
 import { aclKey } from '../../model/security/acl-table.js';
 import { columns } from '../client/columns.js';
 import type { OptionTable, OptionValues } from '../options.js';
@@ -42,7 +43,7 @@ function parse(options: Selection) {
     options[resourceType].map((resourceName): Resource => ({ resourceType, resourceName })),
   );
   const cluster: readonly Resource[] = options.cluster ? [{ resourceType: 'cluster', resourceName: clusterResourceName }] : [];
-  const principals = options.principal.map((name) => (/^\w+:/.test(name) ? name : `User:${name}`));
+  const principals = options.principal.map(principalFromInput);
   if (principals.includes('User:')) throw new UsageError('--principal must not be empty');
   return { resources: [...named, ...cluster], principals, operations: options.operation.map(operationOf) };
 }

@@ -13,6 +13,8 @@ export const newPasswordOption = {
   },
 } as const satisfies OptionTable;
 
+const advisedLengthMin = 12;
+
 /** Returns the password that a command is to store, as opposed to the one that it logs in with. */
 export async function newPassword(name: string, file: string | undefined, terminal: Terminal): Promise<string> {
   const password =
@@ -21,6 +23,8 @@ export async function newPassword(name: string, file: string | undefined, termin
       : readSecretFile('--new-password-file', file);
   if (!password) throw new UsageError(`no password for ${name}; pipe it to stdin, or pass --new-password-file`);
   if (/[\r\n]/.test(password)) throw new UsageError('the new password must be a single line');
+  if ([...password].length < advisedLengthMin)
+    terminal.error(`millrace: warning: the password has fewer than ${advisedLengthMin} characters, so it may be guessed\n`);
   return password;
 }
 

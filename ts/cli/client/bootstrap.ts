@@ -1,9 +1,9 @@
-import { readFileSync } from 'node:fs';
 import { createSecureContext } from 'node:tls';
 import { type Address, parseAddress } from '../../model/quantities.js';
 import type { OptionTable } from '../options.js';
 import { UsageError } from '../usage-error.js';
 import { type Credentials, credentialOptions } from './credentials.js';
+import { readFileOfOption } from './secrets.js';
 
 export const defaultGateway = '127.0.0.1:9080';
 const variable = 'MILLRACE_BOOTSTRAP';
@@ -85,10 +85,9 @@ function sslOf(options: ClientOptions, addresses: readonly string[]): SslFiles |
 }
 
 function readPem(option: string, path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (error) {
-    // The message would quote the value, which may be a key that was given in place of its path.
-    throw new UsageError(`cannot read the file of ${option} (${(error as NodeJS.ErrnoException).code})`);
-  }
+  const text = readFileOfOption(option, path);
+  // Node ignores anything else in a list of authorities, and would then only fail to verify the node's certificate.
+  if (option === '--ssl-ca' && !/-----BEGIN [A-Z0-9 ]*CERTIFICATE-----/.test(text))
+    throw new UsageError(`the file of ${option}, ${path}, holds no PEM certificate; millrace init writes one to ca.pem`);
+  return text;
 }

@@ -29,5 +29,6 @@ export function withNextStep(error: MillraceError): string {
 function stepOf(error: MillraceError): string | undefined {
   if (error instanceof ConnectionError) return 'check that the node is still running, and see its log for the cause';
   if (error instanceof AuthorizationError) return 'an administrator can see why with millrace acl explain';
+  if (error.message.includes('the token has expired')) return 'millrace token create --user NAME issues one';
   return steps[error.code];
 }

@@ -15,18 +15,20 @@ export async function explainMissingGateway(
   if (found.kind === 'rejected') return `${at} rejected the request: ${found.text}`;
   if (found.kind === 'starting') return `the node at ${at} is not ready; ${found.text}`;
   if (found.kind === 'tls') return `${at} uses TLS; use --bootstrap https://${at}`;
-  if (found.kind === 'tls-failed') return `TLS with ${at} failed (${found.code}); ${tlsHint(found.code)}`;
+  if (found.kind === 'tls-failed') return `TLS with ${at} failed (${found.code}); ${tlsHint(found.code, address)}`;
   const alternative = await findOtherGateway(address, found.kind === 'kafka' ? await findGatewayViaKafka(address) : undefined);
   const hint =
     alternative === undefined ? defaultHint(found.kind) : `found a gateway at ${alternative}, use --bootstrap ${alternative}`;
   return `${describeProbeResult(at, found)}; ${hint}`;
 }
 
-function tlsHint(code: string): string {
+function tlsHint(code: string, { ssl }: GatewayAddress): string {
   if (code.includes('ALERT')) return 'the node may need a valid client certificate: pass --ssl-cert and --ssl-key';
   if (code === 'ECONNRESET') return 'a node resets https connections until it is ready, so check its log';
   if (code.includes('ALTNAME')) return "use a host name or address that the node's certificate lists";
   if (code === 'CERT_HAS_EXPIRED') return "renew the node's certificate";
+  if (/CERT|SIGNATURE/.test(code) && ssl?.ca !== undefined)
+    return "no authority in the file of --ssl-ca has signed the node's certificate; use this cluster's ca.pem";
   if (/CERT|SIGNATURE/.test(code)) return "to trust the node's certificate, pass the PEM file of its authority with --ssl-ca";
   return 'if this gateway does not use TLS, give its address with http://';
 }

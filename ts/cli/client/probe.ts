@@ -50,7 +50,7 @@ interface HttpResponse {
 /** Identifies the service at an address, so that error messages can suggest a fix. */
 export async function probe(address: GatewayAddress, signal?: AbortSignal): Promise<ProbeResult> {
   // Credentials are not sent to a service that has not been identified.
-  const response = await fetchNodeInfo({ ...address, auth: undefined }, signal);
+  const response = await fetchGatewayInfo({ ...address, auth: undefined }, signal);
   if (typeof response === 'string') {
     if (connectErrorCodes.has(response) || signal?.aborted) return { kind: 'unreachable', code: response };
     if (address.ssl !== undefined)
@@ -58,12 +58,12 @@ export async function probe(address: GatewayAddress, signal?: AbortSignal): Prom
     if (await speaksKafka(address, signal)) return { kind: 'kafka' };
     return { kind: response !== 'silent' && (await speaksTls(address)) ? 'tls' : 'unknown' };
   }
-  const info = parseNodeInfo(response);
-  if (info !== undefined) return gatewayWith(info);
-  if (accessErrorIn(response.body) !== undefined) {
-    // If this is denied too, the command's own request reports the error.
-    const second = address.auth === undefined ? response : await fetchNodeInfo(address, signal);
-    return gatewayWith((typeof second === 'string' ? undefined : parseNodeInfo(second)) ?? {});
+  const info = parseGatewayInfo(response);
+  if (info !== undefined && 'isIsolated' in info) return gatewayWith(info);
+  if (info !== undefined || accessErrorIn(response.body) !== undefined) {
+    // The node says whether it is isolated only after a login. If that fails, the command's own request reports the error.
+    const second = address.auth === undefined ? response : await fetchGatewayInfo(address, signal);
+    return gatewayWith((typeof second === 'string' ? undefined : parseGatewayInfo(second)) ?? {});
   }
   if (rejectedHeader in response.headers) return { kind: 'rejected', text: response.body.trim() };
   if (startingHeader in response.headers) return { kind: 'starting', text: response.body.trim() };
@@ -86,22 +86,27 @@ function gatewayWith(info: object): ProbeResult {
   return { kind: 'gateway', isIsolated: 'isIsolated' in info && info.isIsolated === true };
 }
 
-function parseNodeInfo({ status, body }: HttpResponse): object | undefined {
+function parseGatewayInfo({ status, body }: HttpResponse): object | undefined {
   if (status !== 200) return undefined;
   try {
     const response: unknown = JSON.parse(body);
-    return typeof response === 'object' && response !== null && 'clusterId' in response && 'nodeId' in response
-      ? response
-      : undefined;
+    if (typeof response !== 'object' || response === null) return undefined;
+    return 'mustLogIn' in response || ('clusterId' in response && 'nodeId' in response) ? response : undefined;
   } catch {
     return undefined;
   }
 }
 
-/** Requests `/api/v1/node`. Returns the response, or an error code string if there was none. */
-function fetchNodeInfo(address: GatewayAddress, signal: AbortSignal | undefined): Promise<HttpResponse | string> {
+/** Uses a route that needs no permission, so that a probe leaves no denial in the audit log. An older node lacks that route. */
+async function fetchGatewayInfo(address: GatewayAddress, signal: AbortSignal | undefined): Promise<HttpResponse | string> {
+  const response = await get(address, '/api/v1/identity', signal);
+  return typeof response !== 'string' && response.status === 404 ? get(address, '/api/v1/node', signal) : response;
+}
+
+/** Returns the response, or an error code string if there was none. */
+function get(address: GatewayAddress, path: string, signal: AbortSignal | undefined): Promise<HttpResponse | string> {
   return new Promise((resolve) => {
-    const httpRequest = requestGateway(address, { path: '/api/v1/node', timeout: timeoutMs, signal }, (reply) => {
+    const httpRequest = requestGateway(address, { path, timeout: timeoutMs, signal }, (reply) => {
       let body = '';
       reply.setEncoding('utf8').on('data', (text: string) => {
         body += text;

@@ -11,12 +11,24 @@ import { UsageError } from '../usage-error.js';
 const withoutLineEnding = (secret: string) => secret.replace(/\r?\n$/, '');
 
 export function readSecretFile(option: string, path: string): string {
+  return withoutLineEnding(readFileOfOption(option, path));
+}
+
+export function readFileOfOption(option: string, path: string): string {
   try {
-    return withoutLineEnding(readFileSync(path, 'utf8'));
+    return readFileSync(path, 'utf8');
   } catch (error) {
-    // The message would quote the value, which may be a secret that was given in place of its path.
-    throw new UsageError(`cannot read the file of ${option} (${(error as NodeJS.ErrnoException).code})`);
+    const shown = mayBeSecret(option, path) ? '' : `, ${path}`;
+    throw new UsageError(`cannot read the file of ${option}${shown} (${(error as NodeJS.ErrnoException).code})`);
   }
+}
+
+/**
+ * Whether the value may be the secret itself, given in place of its path. A token or a key shows by its PEM header or a long run
+ * of base64. A password can look like any path.
+ */
+function mayBeSecret(option: string, value: string): boolean {
+  return option.includes('password') || /-----|[\w+=-]{32}/.test(value);
 }
 
 export async function readSecretInput(): Promise<string> {

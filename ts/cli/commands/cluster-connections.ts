@@ -17,16 +17,31 @@ export const command = defineCommand({
       if (options.json) terminal.out(`${JSON.stringify({ connections })}\n`);
       else if (options.tsv) terminal.out(plainRows(connections.map(toRawRow)));
       else
-        terminal.out(columns(['address', 'protocol', 'client', 'in/s', 'out/s', 'blocked for'], connections.map(toDisplayRow)));
+        terminal.out(
+          columns(['address', 'protocol', 'user', 'client', 'in/s', 'out/s', 'blocked for'], connections.map(toDisplayRow)),
+        );
       return 'done';
     });
   },
 });
 
-function toRawRow({ address, protocol, client = '', received, sent, blockedMs }: ConnectionUsage) {
-  return [address, protocol, client, received, sent, blockedMs];
+function toRawRow({ address, protocol, principal, client = '', received, sent, blockedMs }: ConnectionUsage) {
+  return [address, protocol, client, received, sent, blockedMs, userOf(principal)];
 }
 
-function toDisplayRow({ address, protocol, client = '', received, sent, blockedMs }: ConnectionUsage) {
-  return [address, protocol, client, sizeText(received), sizeText(sent), blockedMs === 0 ? '' : durationText(blockedMs)];
+function toDisplayRow({ address, protocol, principal, client = '', received, sent, blockedMs }: ConnectionUsage) {
+  return [
+    address,
+    protocol,
+    userOf(principal),
+    client,
+    sizeText(received),
+    sizeText(sent),
+    blockedMs === 0 ? '' : durationText(blockedMs),
+  ];
+}
+
+/** The name as quotas use it. */
+function userOf(principal = ''): string {
+  return principal.replace(/^User:/, '');
 }

@@ -2,9 +2,9 @@
 // password, because terminals and CI logs keep what is printed.
 
 import { join, resolve } from 'node:path';
-import { formatAddress } from '../../model/quantities.js';
+import { type Address, formatAddress } from '../../model/quantities.js';
 import { type Files, fileNames } from './directory.js';
-import { adminName, type NodePlan } from './node-plan.js';
+import { adminName, defaultPeerPort, type NodePlan } from './node-plan.js';
 
 const lines = (...texts: readonly string[]) => `${texts.join('\n')}\n`;
 const shellWord = (text: string) => (/^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
@@ -13,10 +13,12 @@ const javaValue = (text: string) =>
   text.replace(/[^ -[\]-~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
 /** `password` consists of letters and digits. */
-export function adminFiles(directory: string, { kafka, gateway }: NodePlan, password: string): Files {
+export function adminFiles(directory: string, { kafka, gateway, otherHosts }: NodePlan, password: string): Files {
   const ca = resolve(directory, fileNames.ca);
-  const common = [`bootstrap.servers=${formatAddress(kafka)}`, 'security.protocol=SASL_SSL', 'sasl.mechanism=SCRAM-SHA-256'];
-  const variables = { BOOTSTRAP: `https://${formatAddress(gateway)}`, SSL_CA: ca, USER: adminName, PASSWORD: password };
+  const onEveryHost = (prefix: string, { host, port }: Address) =>
+    [host, ...otherHosts].map((each) => `${prefix}${formatAddress({ host: each, port })}`).join(',');
+  const common = [`bootstrap.servers=${onEveryHost('', kafka)}`, 'security.protocol=SASL_SSL', 'sasl.mechanism=SCRAM-SHA-256'];
+  const variables = { BOOTSTRAP: onEveryHost('https://', gateway), SSL_CA: ca, USER: adminName, PASSWORD: password };
   return {
     [fileNames.java]: lines(
       ...common,
@@ -29,7 +31,7 @@ export function adminFiles(directory: string, { kafka, gateway }: NodePlan, pass
   };
 }
 
-export function firstNodeInstructions(directory: string, { kafka, gateway }: NodePlan): string {
+export function firstNodeInstructions(directory: string, { kafka, gateway, settings }: NodePlan): string {
   const path = (name: string) => shellWord(join(directory, name));
   return lines(
     `Created a certificate authority, a node and the super user ${adminName} in ${directory}.`,
@@ -48,15 +50,19 @@ export function firstNodeInstructions(directory: string, { kafka, gateway }: Nod
     `  Console  https://${formatAddress(gateway)}, in a browser that trusts ${path(fileNames.ca)}`,
     '',
     `Give ${fileNames.ca} to clients, and keep every other file secret. The node does not need ${fileNames.caKey} or the admin.* files.`,
-    `For a further node: millrace init --secure --dir DIR --from ${shellWord(directory)} --node-id N --host HOST`,
+    'peer' in settings
+      ? `For a further node: millrace init --secure --dir DIR --from ${shellWord(directory)} --node-id N --host HOST`
+      : `No node can join this one, because it has no peer port. For a cluster, run init with --quorum, or with --peer-port ${defaultPeerPort}.`,
   );
 }
 
-export function furtherNodeInstructions(directory: string, nodeId: number, { kafka }: NodePlan): string {
+export function furtherNodeInstructions(directory: string, nodeId: number, { kafka, gateway }: NodePlan): string {
   return lines(
     `Created node ${nodeId} in ${directory}. Its keys give full access to the cluster, so keep them secret.`,
     '',
     `Move the directory to ${kafka.host}, and start the node there:`,
     `  millrace start --config ${shellWord(join(directory, fileNames.config))}`,
+    '',
+    `So that the CLI can use this node while others are down, MILLRACE_BOOTSTRAP in ${fileNames.shell} must list https://${formatAddress(gateway)}.`,
   );
 }

@@ -29,6 +29,8 @@ export interface NodePlan {
   /** The addresses that clients connect to. */
   readonly kafka: Address;
   readonly gateway: Address;
+  /** The hosts where clients probably find the other voters, on the same ports as this node. */
+  readonly otherHosts: readonly string[];
   /** The content of the config file. */
   readonly settings: Readonly<Record<string, string | number | boolean>>;
 }
@@ -74,6 +76,9 @@ export function planNode(request: NodeRequest): NodePlan {
     hosts: [...new Set([...names, 'localhost', '127.0.0.1', '::1'])],
     kafka: { host, port: request.kafkaPort },
     gateway: { host, port: request.gatewayPort },
+    // If clients use another name for this node than the voters do, the quorum says nothing about the names of the others.
+    otherHosts:
+      voter?.host === host ? [...new Set(quorum?.map(({ address }) => address.host))].filter((each) => each !== host) : [],
     settings,
   };
 }

@@ -1,7 +1,7 @@
 import { computed, type ReadonlySignal, signal } from '@preact/signals';
 import type { ClusterStatus } from '../../model/cluster-status.js';
 import { jsonOf, poll } from './http.js';
-import { type Loaded, loadFailure, loading, ready } from './loaded.js';
+import { isDenial, type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';
 
 const pollIntervalMs = 1_000;
@@ -25,7 +25,7 @@ export class ClusterMonitor {
       this.#status.value = ready(await jsonOf<ClusterStatus>(await poll('/api/v1/cluster')));
     } catch (error) {
       // The last known status lists the other nodes, which the user needs most when this one is down.
-      if (this.#status.value.is !== 'ready') this.#status.value = loadFailure(error);
+      if (this.#status.value.is !== 'ready' || isDenial(error)) this.#status.value = loadFailure(error);
     }
   }
 }

@@ -1,6 +1,8 @@
 // The console's HTTP requests. Its token is kept in the tab's session storage and attached by this code, never as a cookie. A
 // request that another site makes the browser send therefore carries no credentials.
 
+import { isDenial } from './loaded.js';
+
 const tokenKey = 'millrace.token';
 const timeoutMs = 5_000;
 
@@ -36,21 +38,27 @@ export function request(path: string, { method = 'GET', json, authorization }: R
 /** Returns the JSON body, or throws the node's error with its name as `code`. */
 export async function jsonOf<T>(response: Response): Promise<T> {
   if (response.ok) return (await response.json()) as T;
-  const { error } = (await response.json().catch(() => ({}))) as { error?: { name: string; message: string } };
-  throw Object.assign(new Error(error?.message ?? `the node returned HTTP ${response.status}`), { code: error?.name });
+  throw await errorOf(response);
 }
 
-const denialKeptMs = 60_000;
-const denials = new Map<string, Response>();
+async function errorOf(response: Response): Promise<Error> {
+  const { error } = (await response.json().catch(() => ({}))) as { error?: { name: string; message: string } };
+  return Object.assign(new Error(error?.message ?? `the node returned HTTP ${response.status}`), { code: error?.name });
+}
 
-/** A GET that is repeated. After a denial the node is not asked again for a minute, because it audits each one. */
+/** By path. It keeps the error and not the response, whose body becomes unreadable when the request's timeout fires. */
+const denials = new Map<string, Error>();
+
+/**
+ * A GET that is repeated. Throws the node's error unless it succeeds. After a denial the node is not asked again until the page
+ * is reloaded, because it audits each one.
+ */
 export async function poll(path: string): Promise<Response> {
-  const known = denials.get(path);
-  if (known !== undefined) return known.clone();
+  const denial = denials.get(path);
+  if (denial !== undefined) throw denial;
   const response = await request(path);
-  if (response.status === 403) {
-    denials.set(path, response.clone());
-    setTimeout(() => denials.delete(path), denialKeptMs);
-  }
-  return response;
+  if (response.ok) return response;
+  const error = await errorOf(response);
+  if (isDenial(error)) denials.set(path, error);
+  throw error;
 }

@@ -29,3 +29,7 @@ export function codeOf(error: unknown): string {
 export function isDenied(loaded: Loaded<unknown>): boolean {
   return loaded.is === 'failed' && loaded.code.endsWith('-authorization-failed');
 }
+
+export function isDenial(error: unknown): boolean {
+  return isDenied(loadFailure(error));
+}

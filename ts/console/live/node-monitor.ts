@@ -102,9 +102,7 @@ export class NodeMonitor {
 
   async #pollMetrics(): Promise<void> {
     try {
-      const response = await poll('/metrics');
-      if (response.ok) this.#recordMetrics(await response.text());
-      else this.#recordGap();
+      this.#recordMetrics(await (await poll('/metrics')).text());
     } catch {
       this.#recordGap();
     }

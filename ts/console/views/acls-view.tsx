@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals';
 import { type Acl, type AclOperation, clusterResourceName, patternTypes } from '../../model/security/acl.js';
-import { createAcl, deleteAcl, listAcls } from '../live/security-api.js';
+import { aclWarnings, principalFromInput, whyAclNeverMatches } from '../../model/security/acl-mistakes.js';
+import { createAcl, deleteAcl, listAcls, listUsers } from '../live/security-api.js';
 import { Field } from '../parts/field.js';
 import { SecurityList } from './security-list.js';
 
@@ -31,12 +32,27 @@ export function AclsView() {
       whenEmpty="A request is denied unless an ACL allows it or it comes from a super user."
       whenDeleted="This takes effect at once, also for clients that are connected."
       load={listAcls}
-      create={(field) => createAcl(aclIn(field))}
+      create={(field) => createUnlessUseless(aclIn(field))}
+      warningsFor={(field) => warningsAbout(aclIn(field))}
       remove={deleteAcl}
     >
       <AclFields />
     </SecurityList>
   );
+}
+
+const prefixOption = 'the pattern "prefixed"';
+
+async function createUnlessUseless(acl: Acl): Promise<void> {
+  const reason = whyAclNeverMatches(acl, prefixOption);
+  if (reason !== undefined) throw new Error(reason);
+  await createAcl(acl);
+}
+
+async function warningsAbout(acl: Acl): Promise<readonly string[]> {
+  const users = await listUsers().catch(() => undefined);
+  const userNames = users?.map(({ name }) => name);
+  return aclWarnings([acl], userNames, prefixOption);
 }
 
 function sentenceOf({ permission, principal, operation, resourceType, patternType, resourceName, host }: Acl): string {
@@ -47,9 +63,8 @@ function sentenceOf({ permission, principal, operation, resourceType, patternTyp
 
 /** The node validates the result. Controls that are disabled for the cluster have no value. */
 function aclIn(field: (name: keyof Acl) => string): Acl {
-  const principal = field('principal').trim();
   return {
-    principal: principal.startsWith('User:') ? principal : `User:${principal}`,
+    principal: principalFromInput(field('principal').trim()),
     host: field('host').trim(),
     permission: field('permission'),
     operation: field('operation'),

@@ -99,7 +99,7 @@ function ClusterDenied() {
   return (
     <section>
       <Empty title="Not authorized" isAlert>
-        <p>This page needs the describe permission on the cluster.</p>
+        <p>This page needs the describe permission on the cluster. Reload it once you have that.</p>
       </Empty>
     </section>
   );

@@ -2,7 +2,7 @@ import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { count } from '../format/numbers.js';
-import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
+import { isDenied, type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
 import { startPolling } from '../live/polling.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { Headings } from '../parts/headings.js';
@@ -23,6 +23,8 @@ interface SecurityListProps<T> {
   readonly whenDeleted: string;
   readonly load: () => Promise<readonly T[]>;
   readonly create: (field: (name: string) => string) => Promise<unknown>;
+  /** Returns warnings about the item that was just created. */
+  readonly warningsFor?: (field: (name: string) => string) => Promise<readonly string[]>;
   /** Why an item cannot be deleted here, if it cannot. */
   readonly whyKept?: (item: T) => string | undefined;
   readonly remove: (item: T) => Promise<unknown>;
@@ -40,6 +42,7 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
   const app = useConsole();
   const items = useSignal<Loaded<readonly T[]>>(loading);
   const filter = useSignal('');
+  const warnings = useSignal<readonly string[]>([]);
   const doomed = useSignal<T | undefined>(undefined);
   const field = useRef<HTMLInputElement>(null);
   const refresh = async () => {
@@ -47,11 +50,20 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
   };
   useEffect(() => startPolling(pollIntervalMs, refresh), []);
   useActions({ find: () => field.current?.focus() });
-  const finish = async (change: Promise<unknown>, notice: string) => {
-    await change;
+  const finish = async (notice: string) => {
     await refresh();
     app.close();
     app.notify(notice);
+  };
+  const create = async (value: (name: string) => string) => {
+    await props.create(value);
+    warnings.value = (await props.warningsFor?.(value)) ?? [];
+    await finish(`The ${noun} was ${participles[verb]}.`);
+  };
+  const remove = async (item: T) => {
+    await props.remove(item);
+    warnings.value = [];
+    await finish(`The ${noun} was deleted.`);
   };
   const confirmDelete = (item: T) => {
     doomed.value = item;
@@ -75,29 +87,26 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
           {verb} {noun}
         </button>
       </div>
+      {warnings.value.map((warning) => (
+        <div key={warning} class="banner" role="alert">
+          <strong>Check the new {noun}:</strong> {warning}
+        </div>
+      ))}
       {loaded.is === 'loading' && <Loading what={`${noun}s`} />}
       {loaded.is === 'failed' && (
         <Empty title={`Failed to load the ${noun}s`} isAlert>
           <p>{loaded.why}</p>
+          {isDenied(loaded) && <p>Reload this page once you have the permission.</p>}
         </Empty>
       )}
       {loaded.is === 'ready' && <Rows {...props} items={loaded.value} filter={filter.value} onDelete={confirmDelete} />}
       {app.dialog.value === 'add' && (
-        <ActionDialog
-          title={`${verb} ${noun}`}
-          action={verb}
-          onSubmit={(value) => finish(props.create(value), `The ${noun} was ${participles[verb]}.`)}
-        >
+        <ActionDialog title={`${verb} ${noun}`} action={verb} onSubmit={create}>
           {props.children}
         </ActionDialog>
       )}
       {app.dialog.value === 'delete' && item !== undefined && (
-        <ActionDialog
-          title={`Delete ${noun}`}
-          action="Delete"
-          isDangerous
-          onSubmit={() => finish(props.remove(item), `The ${noun} was deleted.`)}
-        >
+        <ActionDialog title={`Delete ${noun}`} action="Delete" isDangerous onSubmit={() => remove(item)}>
           <strong>{props.nameOf(item)}</strong>
           <p>{props.whenDeleted}</p>
         </ActionDialog>

@@ -8,6 +8,7 @@ const connection = {
   properties: {
     address: { type: 'string' },
     protocol: { enum: ['kafka', 'websocket'] },
+    principal: { type: 'string' },
     client: { type: 'string' },
     received: number,
     sent: number,

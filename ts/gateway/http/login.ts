@@ -1,3 +1,4 @@
+import { isIsolated } from '../../model/cluster-status.js';
 import { aclOperations, patternTypes, resourceTypes } from '../../model/security/acl.js';
 import type { ScopeEntry } from '../../model/security/principal.js';
 import { issueToken } from '../authorization/caller.js';
@@ -14,6 +15,10 @@ const scopeEntryFields = {
 };
 const scopeSchema = arrayOf({ ...objectOf(scopeEntryFields), required: Object.keys(scopeEntryFields) });
 
+/** The SDK and the CLI have shorthands such as `readTopics`, which users also try here. */
+const tokenFieldsHint =
+  'the fields are lifetimeMs and scope, such as "scope": [{"resourceType": "topic", "patternType": "literal", "resourceName": "prices", "operation": "read"}]';
+
 const getIdentity: Route = {
   method: 'GET',
   path: '/api/v1/identity',
@@ -28,13 +33,16 @@ const getIdentity: Route = {
         mustLogIn: { type: 'boolean', description: 'True if other routes would respond with 401 to these credentials' },
         expiresAtMs: integer,
         scope: scopeSchema,
+        isIsolated: { type: 'boolean', description: 'True if this node is cut off from its cluster. Absent if mustLogIn' },
       }),
     },
   },
-  handle: ({ access, rejection }) => {
+  handle: ({ operations, access, rejection }) => {
     if (rejection !== undefined && rejection.error !== 'authentication-failed') return failure(rejection);
     const { name: principal, expiresAtMs, scope } = access.requester.principal;
-    return json(200, { isSecurityEnabled: access.isEnforced, principal, mustLogIn: rejection !== undefined, expiresAtMs, scope });
+    const mustLogIn = rejection !== undefined;
+    const node = mustLogIn ? {} : { isIsolated: isIsolated(operations.routing.view) };
+    return json(200, { isSecurityEnabled: access.isEnforced, principal, mustLogIn, expiresAtMs, scope, ...node });
   },
 };
 
@@ -57,7 +65,7 @@ const createToken: Route = {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
     const unknown = unknownField(body.value, ['lifetimeMs', 'scope']);
-    if (unknown !== undefined) return badRequest(`unknown field ${unknown}`);
+    if (unknown !== undefined) return badRequest(`unknown field ${unknown}; ${tokenFieldsHint}`);
     const { lifetimeMs, scope } = body.value;
     if (lifetimeMs !== undefined && !isNonNegativeInteger(lifetimeMs)) return badRequest('lifetimeMs must be a positive integer');
     // The issuer validates the scope.

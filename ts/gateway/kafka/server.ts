@@ -167,8 +167,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
 
   busiest(): readonly ConnectionUsage[] {
     return this.#ports.net.heaviest(busiestMax).map(({ connection, ...use }) => {
-      const client = this.#connections.get(connection)?.context.identity.clientId;
-      return { ...use, protocol: 'kafka', client };
+      const identity = this.#connections.get(connection)?.context.identity;
+      return { ...use, protocol: 'kafka', principal: identity?.principal?.name, client: identity?.clientId };
     });
   }
 

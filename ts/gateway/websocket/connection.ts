@@ -127,6 +127,10 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     ports.subscriptions.sendBudget.open(this.flow);
   }
 
+  get principalName(): string | undefined {
+    return this.#session.isOpen ? this.identity.caller.principal.name : undefined;
+  }
+
   get operations(): Operations {
     return this.#ports.operations;
   }

@@ -58,6 +58,8 @@ export interface WebSocketListenerPorts {
 export interface SocketEvents {
   /** The name that the client sent in Hello. Absent until then. */
   readonly client?: string | undefined;
+  /** Such as `User:alice`. Absent until Hello has been accepted. */
+  readonly principalName?: string | undefined;
   onMessage(bytes: Uint8Array, isBinary: boolean): void;
   /** Called when the socket has accepted some buffered data. */
   onDrain(): void;

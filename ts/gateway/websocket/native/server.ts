@@ -255,7 +255,8 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
 
   busiest(): readonly ConnectionUsage[] {
     return this.#net.heaviest(busiestMax).map(({ connection, ...use }) => {
-      return { ...use, protocol: 'websocket', client: this.#sockets.get(connection)?.events?.client };
+      const events = this.#sockets.get(connection)?.events;
+      return { ...use, protocol: 'websocket', principal: events?.principalName, client: events?.client };
     });
   }
 
