@@ -37,7 +37,6 @@ beforeAll(async () => {
   // The node starts with the variables of admin.env too.
   useAdminVariables();
   await startInitialized(node, '--kafka', `SASL_SSL://${host}:19492`, '--gateway', `https://${host}:19480`);
-  shortLivedToken = await run('token create --lifetime 1');
   await run('topic create orders');
 });
 beforeEach(useAdminVariables);
@@ -55,6 +54,8 @@ test('the example in the --help of each user, acl and token command runs success
     const { example } = (await load()).command;
     expect(await run(example.replace('millrace ', '').replace('alice.password', file))).not.toBe('');
   }
+  // For a later test, so that it need not wait. The examples have just revoked all earlier tokens.
+  shortLivedToken = await run('token create --lifetime 1');
   expect(await run('user list --tsv')).toBe('admin\tSCRAM-SHA-256,SCRAM-SHA-512\n');
   expect(await run('acl list --tsv')).toBe('User:alice\tallow\tread\tgroup\tliteral\tshipping\t*\n');
 });
