@@ -40,14 +40,21 @@ export class Sessions {
   /** Returns `undefined` while the login is valid. A new password does not end it, as in Kafka. */
   endReason({ principal, user, tokenKeyId }: Login): SessionEndReason | undefined {
     const { tables } = this.#security;
-    if (principal.expiresAtMs !== undefined && principal.expiresAtMs <= this.#clock.rawWallMs()) return 'expired';
+    if (principal.expiresAtMs !== undefined && this.#msUntil(principal.expiresAtMs) <= 0) return 'expired';
+    // A user that was deleted and created again has the same name, but a new ID.
     if (user !== undefined && findUser(tables, user.name)?.id !== user.id) return 'user-deleted';
+    // Revoking tokens replaces the cluster's signing key, so a token that names another key is revoked.
     return tokenKeyId !== undefined && tokenKeyId !== tokenKeyIdOf(tables) ? 'token-revoked' : undefined;
   }
 
+  /**
+   * Calls `onEnd` once when the login ends, but never before this method has returned. The caller must call the returned function
+   * when its connection closes or gets another login.
+   */
   watch(login: Login, onEnd: (failure: Failure) => void): () => void {
     const session: Session = { login, onEnd, cancelTimer: undefined };
     this.#sessions.add(session);
+    // A login that has ended already is reported in a microtask, so that the caller can first finish setting up its connection.
     if (this.endReason(login) === undefined) this.#awaitExpiry(session);
     else queueMicrotask(() => this.#review(session));
     return () => this.#remove(session);
@@ -63,6 +70,7 @@ export class Sessions {
     }
   }
 
+  /** Ends the session if its login is no longer valid, and otherwise goes on waiting for its expiry. */
   #review(session: Session): void {
     if (!this.#sessions.has(session)) return;
     const reason = this.endReason(session.login);
@@ -79,8 +87,16 @@ export class Sessions {
     const { expiresAtMs } = session.login.principal;
     if (expiresAtMs === undefined) return;
     session.cancelTimer?.();
-    const waitMs = Math.min(Math.max(1, expiresAtMs - this.#clock.rawWallMs()), waitMsMax);
+    const waitMs = Math.min(Math.max(1, this.#msUntil(expiresAtMs)), waitMsMax);
     session.cancelTimer = this.#clock.after(waitMs, () => this.#review(session));
+  }
+
+  /**
+   * An expiry is a time on the issuer's clock. It is therefore compared with the system's clock as it is (`rawWallMs`), and not
+   * with `wallMs`, which filters out jumps and would lag after the clock was corrected.
+   */
+  #msUntil(expiresAtMs: number): number {
+    return expiresAtMs - this.#clock.rawWallMs();
   }
 
   #remove(session: Session): void {

@@ -79,7 +79,7 @@ test('while the topic cannot be written the queue stays bounded, and afterwards 
   await run();
   const stored = partitions[0]?.filter(({ type }) => type === 'change');
   expect(stored).toMatchObject(Array.from({ length: state.written }, (_, index) => ({ details: { index } })));
-  expect(state.written * 7500).toBeLessThan(auditLimits.changes.sizeMax);
+  expect(state.written * 7500).toBeLessThan(auditLimits.changes.queuedSizeMax);
   expect(partitions[0]?.filter(({ type }) => type === 'dropped')).toMatchObject([{ count: 1500 - state.written }]);
 });
 

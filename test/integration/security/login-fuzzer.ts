@@ -95,7 +95,7 @@ async function converse(fixture: LoginFixture, steps: readonly Step[], proofs: r
   );
   const context = {
     identity,
-    operations: { authorizer: { isEnabled: false }, routing: { view: { ...view, metadataVersion: 2 } } },
+    operations: { authorizer: { isEnforced: false }, routing: { view: { ...view, metadataVersion: 2 } } },
   } as unknown as ConnectionContext;
   let outcome: string | undefined;
   identity.open();

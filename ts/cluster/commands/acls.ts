@@ -12,13 +12,13 @@ import {
 } from '../../model/security/acl-table.js';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
-import { securityEntry, securityVersionFailure } from './security-entries.js';
+import { checkMetadataSupportsSecurity, securityEntry } from './security-entries.js';
 
 const { countMax, tableLengthMax, changesMax, filtersMax } = aclLimits;
 
 /** Creates all of the ACLs or none. Creating one that exists is not an error. */
 export function createAcls(image: Image, { acls }: { readonly acls: readonly Acl[] }): Decision<undefined> {
-  const failure = securityVersionFailure(image);
+  const failure = checkMetadataSupportsSecurity(image);
   if (failure !== undefined) return failed(failure);
   const problem = acls.map(aclProblem).find((each) => each !== undefined) ?? changeSizeProblem(acls);
   if (problem !== undefined) return invalid(problem);

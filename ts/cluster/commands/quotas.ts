@@ -2,13 +2,19 @@ import { failed, ok } from '../../model/result.js';
 import { type QuotaChange, quotaChangeProblem, quotaKey, quotaLimits } from '../../model/security/quotas.js';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
-import { securityEntry, securityVersionFailure } from './security-entries.js';
+import { checkMetadataSupportsSecurity, securityEntry } from './security-entries.js';
 
 const { entitiesMax, changesMax } = quotaLimits;
 
+/**
+ * The quotas of one entity as the metadata stores them: a JSON object such as `{"producer_byte_rate":1048576}`. `undefined` means
+ * that the entity has no entry.
+ */
+type StoredQuotas = string | undefined;
+
 /** Applies all of the changes, in order, or none. An entity is deleted with its last quota. */
 export function alterQuotas(image: Image, { changes }: { readonly changes: readonly QuotaChange[] }): Decision<undefined> {
-  const failure = securityVersionFailure(image);
+  const failure = checkMetadataSupportsSecurity(image);
   if (failure !== undefined) return failed(failure);
   const problem =
     changes.length > changesMax
@@ -16,21 +22,25 @@ export function alterQuotas(image: Image, { changes }: { readonly changes: reado
       : changes.map(quotaChangeProblem).find((each) => each !== undefined);
   if (problem !== undefined) return failed({ error: 'invalid-request', message: problem });
   const table = image.security.quotas;
-  const changed = new Map<string, string | undefined>();
+  const updated = new Map<string, StoredQuotas>();
   for (const { entity, values } of changes) {
     const key = quotaKey(entity);
-    changed.set(key, merged(changed.has(key) ? changed.get(key) : table.get(key), values));
+    // A request may name an entity twice, and the second change builds on the first.
+    const current = updated.has(key) ? updated.get(key) : table.get(key);
+    updated.set(key, applyChange(current, values));
   }
-  const entries = [...changed].filter(([key, value]) => table.get(key) !== value);
-  const growth = entries.reduce((sum, [key, value]) => sum + Number(value !== undefined) - Number(table.has(key)), 0);
-  if (table.size + growth > entitiesMax) {
+  const differences = [...updated].filter(([key, quotas]) => table.get(key) !== quotas);
+  const addedCount = differences.filter(([key]) => !table.has(key)).length;
+  const deletedCount = differences.filter(([, quotas]) => quotas === undefined).length;
+  if (table.size + addedCount - deletedCount > entitiesMax) {
     const message = `at most ${entitiesMax} entities may have quotas; remove some, or use the default user or client id`;
     return failed({ error: 'policy-violation', message });
   }
-  return ok({ records: entries.map(([key, value]) => securityEntry('quotas', key, value)), response: undefined });
+  return ok({ records: differences.map(([key, quotas]) => securityEntry('quotas', key, quotas)), response: undefined });
 }
 
-function merged(current: string | undefined, values: QuotaChange['values']): string | undefined {
+/** In `values`, a number sets a quota and `null` removes it. Quotas that it does not name stay as they are. */
+function applyChange(current: StoredQuotas, values: QuotaChange['values']): StoredQuotas {
   const kept = Object.entries({ ...JSON.parse(current ?? '{}'), ...values }).filter(([, value]) => value !== null);
   return kept.length === 0 ? undefined : JSON.stringify(Object.fromEntries(kept));
 }

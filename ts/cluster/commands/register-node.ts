@@ -10,7 +10,7 @@ import { epochMax } from '../metadata/partition-state.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { areSameValues, type Decision } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
-import { securityEntry, securityVersionFailure } from './security-entries.js';
+import { checkMetadataSupportsSecurity, securityEntry } from './security-entries.js';
 import { mergeStaticSettings, reconcileSettings } from './topic-defaults.js';
 
 /** What a starting node tells the controller. Plain JSON data. */
@@ -56,7 +56,7 @@ export function registerNode(image: Image, registration: NodeRegistration): Deci
 }
 
 function recordPolicy(image: Image, { nodeId, security }: NodeRegistration): readonly MetadataRecord[] {
-  if (security === undefined || securityVersionFailure(image) !== undefined) return [];
+  if (security === undefined || checkMetadataSupportsSecurity(image) !== undefined) return [];
   const value = security === 'off' ? undefined : encodeNodePolicy(security);
   return image.security.nodes.get(String(nodeId)) === value ? [] : [securityEntry('nodes', String(nodeId), value)];
 }

@@ -4,7 +4,7 @@ import type { Image } from '../metadata/image.js';
 import { type SecurityEntrySet, securityVersion } from '../metadata/records/security-entry-set.js';
 
 /** Returns an error if a node of the cluster could not read security records. Every command that writes one checks this. */
-export function securityVersionFailure({ metadataVersion }: Image): Failure | undefined {
+export function checkMetadataSupportsSecurity({ metadataVersion }: Image): Failure | undefined {
   if (metadataVersion >= securityVersion) return undefined;
   const message = `security needs metadata version ${securityVersion}, but the cluster uses ${metadataVersion}; upgrade every node`;
   return { error: 'unsupported-version', message };

@@ -25,9 +25,9 @@ const unlimited = Number.POSITIVE_INFINITY;
 
 /** For each data thread. Changes need a permission, and one request can make thousands, so only their size is limited. */
 export const auditLimits: Readonly<Record<AuditStream, AuditLimits>> = {
-  changes: { sizeMax: 8 << 20, perSecondMax: unlimited, perSourceMax: unlimited },
-  logins: { sizeMax: 2 << 20, perSecondMax: 2000, perSourceMax: 200 },
-  rejections: { sizeMax: 1 << 20, perSecondMax: 200, perSourceMax: 20 },
+  changes: { queuedSizeMax: 8 << 20, perSecondMax: unlimited, perSourceMax: unlimited },
+  logins: { queuedSizeMax: 2 << 20, perSecondMax: 2000, perSourceMax: 200 },
+  rejections: { queuedSizeMax: 1 << 20, perSecondMax: 200, perSourceMax: 20 },
 };
 
 const lingerMs = 50;
@@ -62,7 +62,7 @@ export class AuditWriter implements AuditLog {
     const stream = streamOf(event);
     const partition = auditStreams.indexOf(stream);
     const queue = this.#queues[partition] as AuditQueue;
-    if (queue.admits(sourceOf(event), this.#ports.clock.monotonicMs()))
+    if (queue.tryAdmit(sourceOf(event), this.#ports.clock.monotonicMs()))
       queue.push(encoder.encode(auditRecord(this.#stamp(), event)));
     else this.#drop(queue, stream, 1);
     if (!this.#writing.has(partition)) this.#schedule(partition, lingerMs);
@@ -79,7 +79,7 @@ export class AuditWriter implements AuditLog {
   }
 
   #drop(queue: AuditQueue, stream: AuditStream, count: number): void {
-    queue.droppedCount += count;
+    queue.addDrops(count);
     this.#ports.count.dropped(stream, count);
   }
 
@@ -94,14 +94,14 @@ export class AuditWriter implements AuditLog {
     const [queue, stream] = [this.#queues[partition] as AuditQueue, auditStreams[partition] as AuditStream];
     // Half of a batch leaves room for its framing.
     const records = queue.peek(Math.min(recordsSizeMax, batchSizeMax / 2));
-    const { droppedCount } = queue;
+    const droppedCount = queue.unreportedDrops;
     const report = droppedCount === 0 ? [] : [encoder.encode(droppedRecord(this.#stamp(), droppedCount))];
     const failure = await append(partition, [...records, ...report]);
     if (failure === undefined) {
       queue.remove(records.length);
-      queue.droppedCount -= droppedCount;
+      queue.markDropsReported(droppedCount);
       count.written(stream, records.length);
-      if (queue.isEmpty && queue.droppedCount === 0) this.#writing.delete(partition);
+      if (queue.isEmpty && queue.unreportedDrops === 0) this.#writing.delete(partition);
       else this.#schedule(partition, queue.isEmpty ? lingerMs : 0);
       return;
     }

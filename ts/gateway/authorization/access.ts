@@ -23,7 +23,7 @@ export class Access {
 
   /** False if security is off. A handler may then skip the work of listing its actions. */
   get isEnforced(): boolean {
-    return this.#ports.authorizer.isEnabled;
+    return this.#ports.authorizer.isEnforced;
   }
 
   /** The part of the principal that a group coordinator needs to tell which topics it may describe. Undefined if security is off. */

@@ -17,7 +17,7 @@ export interface AclAuthorizerPorts {
 
 /** One data thread's authorizer. It keeps an index of the ACLs in step with the cluster's metadata. */
 export class AclAuthorizer implements Authorizer {
-  readonly isEnabled: boolean;
+  readonly isEnforced: boolean;
   /** `undefined` if security is off. */
   readonly policy: AccessPolicy | undefined;
   readonly #ports: AclAuthorizerPorts;
@@ -26,7 +26,7 @@ export class AclAuthorizer implements Authorizer {
   #views = new WeakMap<Principal, TopicView>();
 
   constructor(settings: AuthorizationSettings | undefined, ports: AclAuthorizerPorts) {
-    this.isEnabled = settings !== undefined;
+    this.isEnforced = settings !== undefined;
     this.#ports = ports;
     if (settings === undefined) return;
     const index = new AclIndex();

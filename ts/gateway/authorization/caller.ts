@@ -3,6 +3,9 @@
 //   1. Credentials that the client sent: a password or a token.
 //   2. The client's TLS certificate.
 //   3. `User:ANONYMOUS`, if the ACLs allow it anything at all. Otherwise the client is told to log in.
+//
+// A node that has been cut off from the controller for too long accepts none of them, because its users and ACLs may be out of
+// date. `node.clientRejection()` then returns the error for the client.
 
 import type { Failure } from '../../model/errors.js';
 import type { ClientCertificate } from '../../model/listeners.js';
@@ -10,9 +13,8 @@ import type { NodeView } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { aclOperations, resourceTypes } from '../../model/security/acl.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
-import type { Authenticator, IssuedToken, Login, LoginClient, LoginResult, TokenRequest } from '../../model/security/login.js';
+import type { Authenticator, Login, LoginClient, LoginResult } from '../../model/security/login.js';
 import { anonymous, type Principal } from '../../model/security/principal.js';
-import type { Access } from './access.js';
 
 export type Credentials = { readonly username: string; readonly password: string } | { readonly token: string };
 
@@ -35,53 +37,47 @@ const loginRequired: Failure = {
   message: 'this cluster requires a login; give a username and password, a token or a client certificate',
 };
 
-export async function callerWith(
+/** Case 1 above. Call it only with security on. */
+export async function callerWithCredentials(
   { authenticator, node }: CallerPorts,
   client: LoginClient,
   given: Credentials,
 ): Promise<CallerResult> {
-  const rejection = node.clientRejection();
-  if (rejection !== undefined) return failed(rejection);
-  return callerOf(
+  const cutOffError = node.clientRejection();
+  if (cutOffError !== undefined) return failed(cutOffError);
+  return callerFromLogin(
     await ('token' in given
       ? authenticator.token(client, given.token)
       : authenticator.password(client, given.username, given.password)),
   );
 }
 
+/** Cases 2 and 3 above. With security off, every caller is anonymous. */
 export function callerWithoutCredentials(
   { authorizer, authenticator, node }: CallerPorts,
   client: LoginClient,
   certificate: ClientCertificate | undefined,
 ): CallerResult {
   const principal = anonymous(client.host);
-  if (!authorizer.isEnabled) return ok({ principal });
-  const rejection = node.clientRejection();
-  if (rejection !== undefined) return failed(rejection);
-  if (certificate !== undefined) return callerOf(authenticator.certificate(client, certificate));
+  if (!authorizer.isEnforced) return ok({ principal });
+  const cutOffError = node.clientRejection();
+  if (cutOffError !== undefined) return failed(cutOffError);
+  if (certificate !== undefined) return callerFromLogin(authenticator.certificate(client, certificate));
   return hasAnyPermission(authorizer, principal) ? ok({ principal }) : failed(loginRequired);
 }
 
-/** Issues a token for the caller's own principal. */
-export async function issueToken(
-  { authenticator }: CallerPorts,
-  { login }: Caller,
-  access: Access,
-  request: TokenRequest,
-): Promise<Result<IssuedToken, Failure>> {
-  if (!access.isEnforced) return failed({ error: 'security-disabled' });
-  if (login === undefined) return failed({ error: 'authentication-failed', message: 'log in before issuing a token' });
-  return authenticator.issueToken(login, access.requester, request);
-}
-
-function callerOf(result: LoginResult): CallerResult {
+function callerFromLogin(result: LoginResult): CallerResult {
   return result.ok ? ok({ principal: result.value.principal, login: result.value }) : result;
 }
 
+/** As the resource name of an action, asks whether it is allowed on at least one resource of the type. */
+const anyResource = undefined;
+
+/** Whether the principal may perform at least one operation on at least one resource. */
 export function hasAnyPermission(authorizer: Authorizer, principal: Principal): boolean {
   return resourceTypes.some((resourceType) =>
     aclOperations.some(
-      (operation) => operation !== 'all' && authorizer.allows(principal, { operation, resourceType, resourceName: undefined }),
+      (operation) => operation !== 'all' && authorizer.allows(principal, { operation, resourceType, resourceName: anyResource }),
     ),
   );
 }

@@ -3,7 +3,7 @@ import {
   type CallerPorts,
   type CallerResult,
   type Credentials,
-  callerWith,
+  callerWithCredentials,
   callerWithoutCredentials,
 } from '../authorization/caller.js';
 import type { HttpRequest } from './message.js';
@@ -16,10 +16,10 @@ const malformed = failed({
 /** Identifies the sender of a request. With security off the Authorization header is ignored, as it may be meant for a proxy. */
 export async function authenticate(ports: CallerPorts, { header, transport }: Omit<HttpRequest, 'body'>): Promise<CallerResult> {
   const client = { protocol: 'http', host: transport.host, isPerRequest: true } as const;
-  const authorization = ports.authorizer.isEnabled ? header('authorization') : '';
+  const authorization = ports.authorizer.isEnforced ? header('authorization') : '';
   if (authorization === '') return callerWithoutCredentials(ports, client, transport.certificate);
   const credentials = credentialsIn(authorization);
-  return credentials === undefined ? malformed : callerWith(ports, client, credentials);
+  return credentials === undefined ? malformed : callerWithCredentials(ports, client, credentials);
 }
 
 function credentialsIn(authorization: string): Credentials | undefined {

@@ -1,7 +1,7 @@
 import { isIsolated } from '../../model/cluster-status.js';
 import { aclOperations, patternTypes, resourceTypes } from '../../model/security/acl.js';
 import type { ScopeEntry } from '../../model/security/principal.js';
-import { issueToken } from '../authorization/caller.js';
+import { issueToken } from '../authorization/issue-token.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import { badRequest, failure, json } from './responses.js';
 import type { Route } from './route.js';

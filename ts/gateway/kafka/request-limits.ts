@@ -11,6 +11,6 @@ const ofStrangers: MessageLimits = { ...ofClients, elementsMax: 10_000 };
 /** The limits for decoding a request of `size` bytes. */
 export function requestLimitsOf(ports: { readonly authorizer: Authorizer }, principal: Principal, size: number): MessageLimits {
   // An element takes at least one byte, so a small request needs no look at the ACLs.
-  const mayBeStranger = size > ofStrangers.elementsMax && ports.authorizer.isEnabled && principal.name === anonymousName;
+  const mayBeStranger = size > ofStrangers.elementsMax && ports.authorizer.isEnforced && principal.name === anonymousName;
   return mayBeStranger && !hasAnyPermission(ports.authorizer, principal) ? ofStrangers : ofClients;
 }

@@ -32,7 +32,7 @@ export class FastPathGrants {
     this.#fastPath = fastPath;
     this.#authorizer = authorizer;
     this.#wake = wake;
-    if (!authorizer.isEnabled) return;
+    if (!authorizer.isEnforced) return;
     fastPath.requireGrants();
     authorizer.onChange(() => {
       fastPath.revokeAllGrants();
@@ -42,7 +42,7 @@ export class FastPathGrants {
 
   /** `principalOf` is read at each offer, because a request may have waited while its connection logged in again. */
   of(connection: FastPathConnection, principalOf: () => Principal | undefined): ConnectionGrants {
-    if (!this.#authorizer.isEnabled) return noGrants;
+    if (!this.#authorizer.isEnforced) return noGrants;
     return {
       offer: (access, topics) => this.#offer(connection, principalOf(), access, topics),
       revoke: () => {

@@ -8,7 +8,7 @@ import {
   type Caller,
   type CallerResult,
   type Credentials,
-  callerWith,
+  callerWithCredentials,
   callerWithoutCredentials,
 } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
@@ -49,7 +49,7 @@ export class ConnectionIdentity {
 
   /** What the client is told about its login. `undefined` if security is off. */
   get description(): Draft<Identity> | undefined {
-    if (!this.#ports.authorizer.isEnabled) return undefined;
+    if (!this.#ports.authorizer.isEnforced) return undefined;
     const { name, expiresAtMs } = this.caller.principal;
     const expiresInMs = expiresAtMs && Math.max(0, Math.floor(expiresAtMs - this.#ports.clock.wallMs()));
     return { principal: name, expiresInMs: expiresInMs && Math.min(expiresInMs, Number.MAX_SAFE_INTEGER) };
@@ -57,7 +57,7 @@ export class ConnectionIdentity {
 
   /** Handles Hello. `done` is called before this returns, unless there are credentials to check. */
   logIn(wire: WireCredentials | null, done: (failure: Failure | undefined) => void): void {
-    if (!this.#ports.authorizer.isEnabled) {
+    if (!this.#ports.authorizer.isEnforced) {
       done(undefined);
       return;
     }
@@ -65,14 +65,14 @@ export class ConnectionIdentity {
     const client = { protocol: 'websocket', host } as const;
     const finish = (result: CallerResult) => done(result.ok ? this.#adopt(result.value) : result.error);
     if (wire === null) finish(callerWithoutCredentials(this.#ports, client, certificate));
-    else void callerWith(this.#ports, client, credentialsOf(wire)).then(finish);
+    else void callerWithCredentials(this.#ports, client, credentialsOf(wire)).then(finish);
   }
 
   /** Replaces the login with that of a newer token. */
   async refresh(token: string): Promise<Failure | undefined> {
-    if (!this.#ports.authorizer.isEnabled) return { error: 'security-disabled' };
+    if (!this.#ports.authorizer.isEnforced) return { error: 'security-disabled' };
     const { name, host, scope } = this.caller.principal;
-    const result = await callerWith(this.#ports, { protocol: 'websocket', host, expectedNames: [name] }, { token });
+    const result = await callerWithCredentials(this.#ports, { protocol: 'websocket', host, expectedNames: [name] }, { token });
     if (!result.ok) return result.error;
     if (isDeepStrictEqual(scope, result.value.principal.scope)) return this.#adopt(result.value);
     this.#events.onSessionEnded(otherScope);

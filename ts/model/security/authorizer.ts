@@ -14,7 +14,7 @@ export interface TopicView {
 /** Decides what principals may do, by the ACLs that this thread knows. Every call is synchronous and cheap. */
 export interface Authorizer {
   /** False if security is off. Every action is then allowed. */
-  readonly isEnabled: boolean;
+  readonly isEnforced: boolean;
   /** Leaves no trace. Use it to filter listings, where a denial is not an event. */
   allows(principal: Principal, action: Action): boolean;
   /**

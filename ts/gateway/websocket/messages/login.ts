@@ -1,5 +1,5 @@
 import type { ScopeEntry } from '../../../model/security/principal.js';
-import { issueToken as issueTokenOperation } from '../../authorization/caller.js';
+import { issueToken as issueTokenOperation } from '../../authorization/issue-token.js';
 import type { MessageHandler } from './handler.js';
 
 export const refreshLogin: MessageHandler<'refreshLogin'> = async (context, requestId, { token }) => {
