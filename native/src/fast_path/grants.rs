@@ -3,6 +3,13 @@
 //! The fast path knows no principals and no ACLs. Once grants are required, a request without one goes to TypeScript, which
 //! authorizes it and may then issue a grant for the next. When the ACLs or a connection's principal change, TypeScript revokes
 //! the grants. Dropping a grant is always safe, so the table stays bounded by dropping some.
+//!
+//! There are two tables: `FastPath::grants` for Kafka connections, and `FastPath::messages.grants` for WebSocket connections.
+//!
+//! Kafka connections produce and fetch here. A fetch can wait for records long after its grant was checked, so revoking also
+//! marks the waiting fetches. WebSocket connections need grants only to produce, so they have no fetches to revoke. Their
+//! subscriptions use no grants: TypeScript authorizes each one, and ends it when the ACLs no longer allow it (`onAclsChanged` in
+//! ts/gateway/websocket/connection.ts).
 
 use super::client::Request;
 use super::FastPath;
@@ -98,7 +105,7 @@ impl FastPath {
         }
     }
 
-    /// Revokes one connection's grants. Call `run` afterwards, to respond to its fetches.
+    /// Revokes one connection's grants. The next `FastPath::run` responds to its waiting Kafka fetches.
     pub fn revoke_grants(&mut self, protocol: Protocol, connection: ConnectionNumber) {
         match protocol {
             Protocol::Kafka if self.grants.is_required => {
@@ -110,7 +117,7 @@ impl FastPath {
         }
     }
 
-    /// Revokes the grants of all connections. Call `run` afterwards, to respond to their fetches.
+    /// Revokes the grants of all connections. The next `FastPath::run` responds to the waiting Kafka fetches.
     pub fn revoke_all_grants(&mut self) {
         self.grants.revoke_all();
         self.messages.grants.revoke_all();
