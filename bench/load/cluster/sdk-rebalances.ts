@@ -42,9 +42,12 @@ export async function timeSdkJoins(gateways: readonly string[], load: Rebalances
         await sleep(10 * intervalMs);
         const startMs = performance.now();
         const newcomer = visitor.consumer({ ...options, signal: AbortSignal.timeout(stepSecondsMax * 1000) });
-        const { done } = await newcomer[Symbol.asyncIterator]().next();
+        const records = newcomer[Symbol.asyncIterator]();
+        const { done } = await records.next();
         if (done === true) throw new Error(`a new member got no record within ${stepSecondsMax} s`);
         timesMs.push(performance.now() - startMs);
+        // Otherwise `close` would wait for the record to be processed.
+        await records.return?.();
         await newcomer.close();
       }
     }

@@ -29,7 +29,7 @@ export async function measureRebalance(clusters: Clusters): Promise<Fields> {
   const tool = await PersistentTool.start(`${classes}:${jars}`, 'RebalanceLoad');
   const [millrace, peer] = [await clusters.ours(), await clusters.kafka()];
   const gateways = millrace.nodes.map(({ gatewayPort }) => `127.0.0.1:${gatewayPort}`);
-  const timeOurs = () => timeSdkJoins(gateways, { topic, partitions, intervalMs, joins: context.isQuick ? 6 : 200 });
+  const timeOurs = () => timeSdkJoins(gateways, { topic, partitions, intervalMs, joins: context.isQuick ? 6 : 100 });
   const timeKafka = async (): Promise<TimesMs> => {
     const { lines } = await tool.run([peer.address, topic, partitions, context.isQuick ? 1 : 4, intervalMs].map(String), 180);
     return JSON.parse(lines.findLast((line) => /^\[\d/.test(line) && line.endsWith(']')) ?? '');
