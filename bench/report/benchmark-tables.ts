@@ -85,6 +85,22 @@ export const tables: readonly Table[] = [
     },
   },
   {
+    title: 'With TLS, SCRAM and ACLs, against Apache Kafka',
+    description:
+      'The same tools move 1 GiB in 1 KiB records, with TLS 1.3 and AES-128-GCM. The last two columns compare Millrace with itself.',
+    columns: { ...ratios, 'CPU against no security': 'cpu_ratio_to_plain', 'CPU with 10,000 ACLs': 'acls_cpu_ratio' },
+    rows: { 'kafka-secured/produce 1 KiB': 'produce', 'kafka-secured/consume 1 KiB': 'consume, first reader' },
+  },
+  {
+    title: "Compaction, against Apache Kafka's cleaner",
+    description: 'Megabytes of log cleaned per CPU-second and per second. A higher ratio is better.',
+    columns: {
+      ...{ 'MB per CPU-s': 'ours_mb_per_cpu_s', 'Kafka: MB per CPU-s': 'kafka_mb_per_cpu_s', Ratio: 'efficiency_ratio' },
+      ...{ 'MB/s': 'ours_mb_per_s', 'Kafka: MB/s': 'kafka_mb_per_s', 'Memory growth, MiB': 'ours_grown_mib' },
+    },
+    rows: { 'compaction/100 B': '100 B', 'compaction/100 B zstd': '100 B, zstd' },
+  },
+  {
     title: 'Other workloads',
     description: 'The ratio is that of the two medians. Lower is better, except for rates.',
     rows: {
