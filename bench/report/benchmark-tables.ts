@@ -87,8 +87,8 @@ export const tables: readonly Table[] = [
   {
     title: 'With TLS, SCRAM and ACLs, against Apache Kafka',
     description:
-      'The same tools move 1 GiB in 1 KiB records, with TLS 1.3 and AES-128-GCM. The last two columns compare Millrace with itself.',
-    columns: { ...ratios, 'CPU against no security': 'cpu_ratio_to_plain', 'CPU with 10,000 ACLs': 'acls_cpu_ratio' },
+      'The same tools move 1 GiB in 1 KiB records, with TLS 1.3 and AES-128-GCM. The ACL column compares Millrace with itself.',
+    columns: { ...ratios, 'CPU with 10,000 ACLs': 'acls_cpu_ratio' },
     rows: { 'kafka-secured/produce 1 KiB': 'produce', 'kafka-secured/consume 1 KiB': 'consume, first reader' },
   },
   {
@@ -96,7 +96,7 @@ export const tables: readonly Table[] = [
     description: 'Megabytes of log cleaned per CPU-second and per second. A higher ratio is better.',
     columns: {
       ...{ 'MB per CPU-s': 'ours_mb_per_cpu_s', 'Kafka: MB per CPU-s': 'kafka_mb_per_cpu_s', Ratio: 'efficiency_ratio' },
-      ...{ 'MB/s': 'ours_mb_per_s', 'Kafka: MB/s': 'kafka_mb_per_s', 'Memory growth, MiB': 'ours_grown_mib' },
+      ...{ 'MB/s': 'ours_mb_per_s', 'Kafka: MB/s': 'kafka_mb_per_s' },
     },
     rows: { 'compaction/100 B': '100 B', 'compaction/100 B zstd': '100 B, zstd' },
   },
@@ -165,7 +165,6 @@ export const clusterTables: readonly Table[] = [
       'One Java producer commits transactions of 100 records of 100 B in three partitions, one after another. Times are medians in ms, and CPU is in seconds per million records. Millrace syncs every write; Kafka does not.',
     columns: {
       ...{ Commit: 'ours_commit_p50_ms', 'Kafka: commit': 'kafka_commit_p50_ms', 'Commit ratio': 'p50_ratio' },
-      ...{ Transaction: 'ours_whole_p50_ms', 'Kafka: transaction': 'kafka_whole_p50_ms' },
       ...{ CPU: 'ours_cpu_per_million', 'Kafka: CPU': 'kafka_cpu_per_million', 'CPU ratio': 'cpu_ratio' },
     },
     rows: { 'cluster/transactions': '100 records, 3 replicas' },
@@ -173,8 +172,8 @@ export const clusterTables: readonly Table[] = [
   {
     title: 'Three nodes: group rebalance',
     description:
-      'Time in ms from the join of a second member to its first record. Millrace has SDK members and 200 joins per run. Kafka has Java members with `group.protocol=consumer`, its default heartbeat interval of 5 s, and 4 joins per run.',
-    columns: { p50: 'ours_p50_ms', p99: 'ours_p99_ms', 'Kafka: p50': 'kafka_p50_ms', 'Kafka: worst': 'kafka_worst_ms' },
+      'Time in ms from the join of a second member to its first record. Millrace has SDK members and 100 joins per run. Kafka has Java members with `group.protocol=consumer`, its default heartbeat interval of 5 s, and 4 joins per run.',
+    columns: { p50: 'ours_p50_ms', p99: 'ours_p99_ms', 'Kafka: p50': 'kafka_p50_ms' },
     rows: { 'cluster/rebalance': '6 partitions, 3 replicas' },
   },
   {
