@@ -234,7 +234,12 @@ test('__transaction_state has three replicas and rejects clients, and ApiVersion
   const target = { name, leader: leaderId };
   expect(await producer.add(target)).toBe('INVALID_TOPIC_EXCEPTION');
   const topicData = [{ name, partitionData: [{ index: 0, records: producer.batchFor(target, 1) }] }];
-  const produced = await cluster.request(leaderId, produce, { acks: -1, timeoutMs: 1000, topicData }, 12);
+  const produced = await cluster.request(
+    leaderId,
+    produce,
+    { transactionalId: producer.transactionalId, acks: -1, timeoutMs: 1000, topicData },
+    12,
+  );
   expect(errorName(produced.responses[0]?.partitionResponses[0]?.errorCode)).toBe('INVALID_TOPIC_EXCEPTION');
   expect((await cluster.request(1, deleteTopics, { topicNames: [name], timeoutMs: 1000 }, 5)).responses[0]?.errorCode).not.toBe(
     0,

@@ -69,19 +69,20 @@ describe.each([
     return Promise.all(paths.map((path) => rest(node.url, adminToken, `GET /api/v1/${path}`)));
   }
 
-  test.runIf(hasHttp)('every WebSocket request and every HTTP route has a case', async () => {
-    const titles = cases.map(titleOf);
-    // Credit has no response, and concerns only a subscription that was authorized.
-    expect(requestNames.filter((name) => !titles.includes(name))).toEqual(['credit']);
-    const { paths } = (await rest(node.url, undefined, 'GET /openapi.json')).body as { paths: Record<string, object> };
-    const routes = Object.entries(paths).flatMap(([path, item]) =>
-      Object.keys(item).map((verb) => `${verb.toUpperCase()} ${path}`),
-    );
-    const hasCase = (route: string) =>
-      titles.some((title) => new RegExp(`^${route.replace(/{\w+}/g, '[^/]+')}(\\?|$)`).test(title));
-    expect(routes.length).toBeGreaterThan(20);
-    expect(routes.filter((route) => !hasCase(route))).toEqual([]);
-  });
+  if (hasHttp)
+    test('every WebSocket request and every HTTP route has a case', async () => {
+      const titles = cases.map(titleOf);
+      // Credit has no response, and concerns only a subscription that was authorized.
+      expect(requestNames.filter((name) => !titles.includes(name))).toEqual(['credit']);
+      const { paths } = (await rest(node.url, undefined, 'GET /openapi.json')).body as { paths: Record<string, object> };
+      const routes = Object.entries(paths).flatMap(([path, item]) =>
+        Object.keys(item).map((verb) => `${verb.toUpperCase()} ${path}`),
+      );
+      const hasCase = (route: string) =>
+        titles.some((title) => new RegExp(`^${route.replace(/{\w+}/g, '[^/]+')}(\\?|$)`).test(title));
+      expect(routes.length).toBeGreaterThan(20);
+      expect(routes.filter((route) => !hasCase(route))).toEqual([]);
+    });
 
   test('while no ACL allows anonymous clients anything, they are told to log in', async () => {
     const stranger = await senderWith();

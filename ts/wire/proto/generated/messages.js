@@ -5124,6 +5124,7 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[118] = "ERROR_CODE_UNKNOWN_USER"] = 118;
             values[valuesById[119] = "ERROR_CODE_USER_EXISTS"] = 119;
             values[valuesById[120] = "ERROR_CODE_UNACCEPTABLE_CREDENTIAL"] = 120;
+            values[valuesById[130] = "ERROR_CODE_QUOTA_EXCEEDED"] = 130;
             return values;
         })();
 
