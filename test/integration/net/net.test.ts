@@ -60,10 +60,8 @@ describe.each(['epoll', 'uring'] as const)('Kafka listener sockets with %s', (so
     const spans = Array.from({ length: 400 }, (_, index) => pattern(50_000 + index, index));
     let next = 0;
     let offset = 0;
-    const push = (connection: number): void => {
-      // Copying all remaining spans whenever the socket becomes writable would take seconds.
-      const end = Math.min(next + 40, spans.length);
-      for (let index = next; index < end; index++) {
+    const push = (connection: number) => {
+      for (let index = next; index < spans.length; index++) {
         // Look the data up again from where the last flush ended. It is only borrowed, so it must not be read after the flush.
         const copy = Buffer.from(spans[index]?.subarray(index === next ? offset : 0) ?? []);
         server.net.sendSpan(connection, copy);
@@ -74,8 +72,7 @@ describe.each(['epoll', 'uring'] as const)('Kafka listener sockets with %s', (so
       for (const copy of borrowed.splice(0)) copy.fill(0);
       const result = server.unfinished[known];
       if (result === undefined) {
-        [next, offset] = [end, 0];
-        if (next < spans.length) push(connection);
+        next = spans.length;
         return;
       }
       offset = result.partSizeTaken + (result.partsTaken === 0 ? offset : 0);
