@@ -98,6 +98,8 @@ describe.each(['epoll', 'uring'] as const)('Kafka listener sockets with %s', (so
     await until(() => client.size === expected.length);
     expect(client.received.equals(expected)).toBe(true);
     expect(server.writable.length).toBeGreaterThan(0);
+    // The last remainder may be sent without an event, and `unsentSize` is only updated by a tick or a flush.
+    server.tick();
     await until(() => server.net.unsentSize === 0);
   });
 
