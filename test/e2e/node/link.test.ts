@@ -8,7 +8,9 @@ import { type Offset, offset } from '../../../ts/model/offset.js';
 import type {
   Appended,
   Failure,
+  HeldRead,
   KnownProducer,
+  LargerBatch,
   PartitionOffsets,
   ReadResult,
   ShardPort,
@@ -146,6 +148,23 @@ test('concurrent reads of large batches queue for memory and all complete intact
   const reading = Array.from({ length: 12 }, (_, index) => read(port, handles[0], index % 4, 1000));
   for (const { bytes } of await Promise.all(reading))
     expect(bytes.subarray(21).equals(Buffer.from(large.subarray(21)))).toBe(true);
+});
+
+test('the buffer of a large batch is freed together with its reservation, not by a later garbage collection', async () => {
+  const { port, handles } = await startLink();
+  const large = batchOf(['y'.repeat(7 << 20)]);
+  await append(port, handles[0], large);
+  const { result, bytes } = await read(port, handles[0], 0, 1000);
+  expect(bytes.length).toBe(large.length);
+  expect(result.ok && result.value.batches?.parts.map(({ length }) => length)).toEqual([0]);
+
+  const range = { offset: offset(0), sizeMax: large.length, allowFileRegion: false };
+  const held = await request<HeldRead | LargerBatch>((done) => port.hold(handles[0], range, done));
+  const chunk = held.ok && 'batches' in held.value ? held.value.batches?.chunks[0] : undefined;
+  const heldBytes = chunk?.bytes();
+  expect(heldBytes?.length).toBe(large.length);
+  chunk?.release?.();
+  expect(heldBytes?.length).toBe(0);
 });
 
 test('a large read that finds a different batch releases its buffer before requesting another', async () => {

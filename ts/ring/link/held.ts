@@ -1,6 +1,7 @@
 // The places where read batches stay until they are sent: ring memory, a buffer, or a file.
 
 import type { FileLocation, HeldChunk } from '../../model/ports.js';
+import { freeBuffer } from './free-buffer.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 
 /** A batch in ring memory. The ring may overwrite it whenever no lease is held. */
@@ -23,19 +24,17 @@ export class SliceChunk implements HeldChunk {
   }
 }
 
-/** Batches in a dedicated buffer, or in a pooled buffer of the shard that must be released. */
+/** Batches in a dedicated buffer or in a pooled buffer of the shard. Releasing frees the former and returns the latter. */
 export class BytesChunk implements HeldChunk {
   readonly isOwn = true;
+  readonly size: number;
   readonly #bytes: Uint8Array;
   #onRelease: (() => void) | undefined;
 
   constructor(bytes: Uint8Array, onRelease?: () => void) {
     this.#bytes = bytes;
+    this.size = bytes.length;
     this.#onRelease = onRelease;
-  }
-
-  get size(): number {
-    return this.#bytes.length;
   }
 
   bytes(): Uint8Array {
@@ -46,6 +45,7 @@ export class BytesChunk implements HeldChunk {
     const onRelease = this.#onRelease;
     this.#onRelease = undefined;
     onRelease?.();
+    freeBuffer(this.#bytes);
   }
 }
 

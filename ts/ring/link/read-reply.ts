@@ -1,6 +1,7 @@
 import { offset as offsetOf } from '../../model/offset.js';
 import type { AbortedTransaction, Batches, Failure, HeldRead, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import { ok, type Result } from '../../model/result.js';
+import { freeBuffer } from './free-buffer.js';
 import { BytesChunk, SliceChunk } from './held.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import { readWords, replyKind, sliceWords, wordSize } from './layout.js';
@@ -140,6 +141,7 @@ export function completeRead(
     slot.kind === replyKind.bytes ? batchesOf(slot, words, [bytesOf(slot, words, data)]) : hotBatches(hot, slot, words);
   if (batches === undefined) return false;
   done(ok({ logStart, highWatermark, lastStable, batches, aborted: slot.aborted }));
+  freeBuffer(slot.bytes);
   return true;
 }
 
