@@ -5,8 +5,8 @@ import type { Failure } from './errors.js';
 /** The node ID that means "no node", for a partition without a leader or a cluster without a known controller. */
 export const noNode = 0;
 
-/** The versions of the metadata records that this release can read and write. */
-export const metadataVersions = { min: 1, max: 2 } as const;
+/** The versions of the metadata records that this release can read and write. See metadata-features.ts. */
+export const metadataVersions = { min: 1, max: 3 } as const;
 
 /**
  * `active` nodes may lead partitions and join in-sync replica sets. A `stopping` node has handed over what it could and

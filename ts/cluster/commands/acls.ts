@@ -1,3 +1,4 @@
+import { checkFeature } from '../../model/metadata-features.js';
 import { failed, ok } from '../../model/result.js';
 import type { Acl, AclFilter } from '../../model/security/acl.js';
 import {
@@ -12,13 +13,13 @@ import {
 } from '../../model/security/acl-table.js';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
-import { checkMetadataSupportsSecurity, securityEntry } from './security-entries.js';
+import { securityEntry } from './security-entries.js';
 
 const { countMax, tableLengthMax, changesMax, filtersMax } = aclLimits;
 
 /** Creates all of the ACLs or none. Creating one that exists is not an error. */
 export function createAcls(image: Image, { acls }: { readonly acls: readonly Acl[] }): Decision<undefined> {
-  const failure = checkMetadataSupportsSecurity(image);
+  const failure = checkFeature(image, 'security');
   if (failure !== undefined) return failed(failure);
   const problem = acls.map(aclProblem).find((each) => each !== undefined) ?? changeSizeProblem(acls);
   if (problem !== undefined) return invalid(problem);

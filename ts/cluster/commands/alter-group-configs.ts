@@ -5,10 +5,10 @@ import {
   groupConfigNameError,
   groupConfigsConflict,
 } from '../../model/group-config.js';
+import { checkFeature } from '../../model/metadata-features.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { ConfigChange } from '../../model/topic-changes.js';
 import type { Image } from '../metadata/image.js';
-import { groupConfigsVersion } from '../metadata/records/group-configs-set.js';
 import { areSameValues, type Decision } from './decision.js';
 
 /** Every thread of every node holds all group configs, so both their number and the length of their group IDs are limited. */
@@ -20,10 +20,8 @@ export function alterGroupConfigs(
   { groupId, ...change }: ConfigChange & { readonly groupId: string },
   settings: GroupConfigSettings,
 ): Decision<undefined> {
-  if (metadataVersion < groupConfigsVersion) {
-    const message = `group configs need metadata version ${groupConfigsVersion}, but the cluster uses ${metadataVersion}; upgrade every node`;
-    return failed({ error: 'unsupported-version', message });
-  }
+  const unsupported = checkFeature({ metadataVersion }, 'setting group configs');
+  if (unsupported !== undefined) return failed(unsupported);
   if (groupId === '' || groupId.length > groupIdLengthMax) {
     const message = `a group with configs needs an ID of 1 to ${groupIdLengthMax} characters, not ${groupId.length}`;
     return failed({ error: 'invalid-request', message });

@@ -1,8 +1,9 @@
+import { checkFeature } from '../../model/metadata-features.js';
 import { failed, ok } from '../../model/result.js';
 import { type QuotaChange, quotaChangeProblem, quotaKey, quotaLimits } from '../../model/security/quotas.js';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
-import { checkMetadataSupportsSecurity, securityEntry } from './security-entries.js';
+import { securityEntry } from './security-entries.js';
 
 const { entitiesMax, changesMax } = quotaLimits;
 
@@ -14,7 +15,7 @@ type StoredQuotas = string | undefined;
 
 /** Applies all of the changes, in order, or none. An entity is deleted with its last quota. */
 export function alterQuotas(image: Image, { changes }: { readonly changes: readonly QuotaChange[] }): Decision<undefined> {
-  const failure = checkMetadataSupportsSecurity(image);
+  const failure = checkFeature(image, 'security');
   if (failure !== undefined) return failed(failure);
   const problem =
     changes.length > changesMax

@@ -1,6 +1,7 @@
 import { nodeIdMax } from '../../model/broker-config.js';
 import type { ClusterNode } from '../../model/cluster.js';
 import type { Failure } from '../../model/errors.js';
+import { hasFeature } from '../../model/metadata-features.js';
 import { failed, ok } from '../../model/result.js';
 import { encodeNodePolicy, type NodePolicy } from '../../model/security/node-policies.js';
 import type { TopicDefaults } from '../../model/topic-config.js';
@@ -9,8 +10,9 @@ import { type Image, lastBrokerEpoch, type NodeImage, type SettingValues } from 
 import { epochMax } from '../metadata/partition-state.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { areSameValues, type Decision } from './decision.js';
+import { raiseMetadataVersion } from './metadata-version.js';
 import { PartitionChanges } from './partition-changes.js';
-import { checkMetadataSupportsSecurity, securityEntry } from './security-entries.js';
+import { securityEntry } from './security-entries.js';
 import { mergeStaticSettings, reconcileSettings } from './topic-defaults.js';
 
 /** What a starting node tells the controller. Plain JSON data. */
@@ -38,7 +40,7 @@ export function registerNode(image: Image, registration: NodeRegistration): Deci
   if (rejection !== undefined) return failed(rejection);
 
   const nodes = new Map(image.nodes).set(node.nodeId, node);
-  const version = Math.min(...[...nodes.values()].map(({ metadataVersions }) => metadataVersions.max));
+  const raised = raiseMetadataVersion({ ...image, nodes });
   const { dynamicSettings } = image;
   const staticSettings = mergeStaticSettings(image, node.nodeId, node.settings);
   const hasNewDefaults = !areSameValues(staticSettings, image.staticSettings);
@@ -47,16 +49,16 @@ export function registerNode(image: Image, registration: NodeRegistration): Deci
     ...(image.clusterId === undefined ? [{ type: 'cluster-named', clusterId: registration.freshClusterId } as const] : []),
     ...endPreviousRun({ ...image, nodes, topicDefaults }, previous, node, hasNewDefaults),
     { type: 'node-registered', node },
-    ...(version > image.metadataVersion ? [{ type: 'metadata-version-set', version } as const] : []),
+    ...raised,
     ...(hasNewDefaults ? [{ type: 'topic-defaults-set', staticSettings, dynamicSettings } as const] : []),
     ...reconcileSettings(image, topicDefaults),
-    ...recordPolicy({ ...image, metadataVersion: Math.max(version, image.metadataVersion) }, registration),
+    ...recordPolicy({ ...image, metadataVersion: raised[0]?.version ?? image.metadataVersion }, registration),
   ];
   return ok({ records, response: { brokerEpoch: node.brokerEpoch } });
 }
 
 function recordPolicy(image: Image, { nodeId, security }: NodeRegistration): readonly MetadataRecord[] {
-  if (security === undefined || checkMetadataSupportsSecurity(image) !== undefined) return [];
+  if (security === undefined || !hasFeature(image, 'security')) return [];
   const value = security === 'off' ? undefined : encodeNodePolicy(security);
   return image.security.nodes.get(String(nodeId)) === value ? [] : [securityEntry('nodes', String(nodeId), value)];
 }

@@ -1,4 +1,5 @@
 import type { Failure } from '../../model/errors.js';
+import { checkFeature } from '../../model/metadata-features.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import {
   encodeUser,
@@ -15,7 +16,7 @@ import {
 import type { Image } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import type { Decision } from './decision.js';
-import { checkMetadataSupportsSecurity, securityEntry } from './security-entries.js';
+import { securityEntry } from './security-entries.js';
 
 /** Random values from the sender of a command. The command stores those that it needs, and stays a pure function. */
 export interface FreshValues {
@@ -29,7 +30,7 @@ export function alterUsers(
   image: Image,
   { changes, fresh }: { readonly changes: readonly UserChange[]; readonly fresh: FreshValues },
 ): Decision<readonly Result<void, Failure>[]> {
-  const failure = checkMetadataSupportsSecurity(image) ?? countFailure(changes.length);
+  const failure = checkFeature(image, 'security') ?? countFailure(changes.length);
   if (failure !== undefined) return failed(failure);
   const changed = new Map<string, User | undefined>();
   let count = image.security.users.size;
@@ -79,7 +80,7 @@ export function storeInitialUsers(
   { users, fresh }: { readonly users: readonly InitialUser[]; readonly fresh: FreshValues },
 ): Decision<undefined> {
   const invalid = users.map(({ name, credentials }) => userFailure(name, credentials)).find(Boolean);
-  const failure = checkMetadataSupportsSecurity(image) ?? countFailure(users.length) ?? invalid;
+  const failure = checkFeature(image, 'security') ?? countFailure(users.length) ?? invalid;
   if (failure !== undefined) return failed(failure);
   const { users: stored, secrets } = image.security;
   const records = users
@@ -96,7 +97,7 @@ export function createTokenKey(
   image: Image,
   { replacesExisting, fresh }: { readonly replacesExisting: boolean; readonly fresh: FreshValues },
 ): Decision<undefined> {
-  const failure = checkMetadataSupportsSecurity(image);
+  const failure = checkFeature(image, 'security');
   if (failure !== undefined) return failed(failure);
   const isKept = !replacesExisting && image.security.secrets.has(secretNames.tokenKey);
   return ok({ records: isKept ? [] : [securityEntry('secrets', secretNames.tokenKey, fresh.tokenKey)], response: undefined });

@@ -1,9 +1,10 @@
 import { assert } from '../../model/assert.js';
 import type { Failure } from '../../model/errors.js';
+import { checkMetadataVersion } from '../../model/metadata-features.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Decision } from '../commands/decision.js';
 import type { Image } from '../metadata/image.js';
-import { encodeRecords } from '../metadata/records/record.js';
+import { encodeRecords, type MetadataRecord, metadataVersionOf } from '../metadata/records/record.js';
 import { Draft } from '../metadata/reducer.js';
 
 /** A queued command: its decision function, and callbacks for the outcome. */
@@ -99,9 +100,22 @@ function decideOn(draft: Draft, command: Command<unknown>): Result<EncodedDecisi
   const decision = command.decide(draft.image);
   if (!decision.ok) return failed(decision.error);
   const { records, response } = decision.value;
+  const unreadable = checkReadable(draft.image, records);
+  if (unreadable !== undefined) return failed(unreadable);
   const contradiction = draft.applyAll(records);
   assert(contradiction === undefined, `a command produced records that the reducer rejects: ${contradiction ?? ''}`);
   return ok({ content: encodeRecords(records), response });
+}
+
+/** A node that meets a record of an unknown kind must stop, so no command may write one before every node knows it. */
+function checkReadable({ metadataVersion }: Image, records: readonly MetadataRecord[]): Failure | undefined {
+  let version = Math.max(metadataVersion, 1);
+  for (const record of records) {
+    if (record.type === 'metadata-version-set') version = record.version;
+    const needed = metadataVersionOf(record);
+    if (needed > version) return checkMetadataVersion({ metadataVersion }, needed, `the change "${record.type}"`);
+  }
+  return undefined;
 }
 
 function concat(contents: readonly Uint8Array[], size: number): Uint8Array {

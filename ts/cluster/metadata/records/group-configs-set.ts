@@ -1,9 +1,6 @@
 import type { GroupConfigs } from '../../../model/group-config.js';
 import type { Kind } from './kind.js';
 
-/** The first metadata version that has this record. */
-export const groupConfigsVersion = 2;
-
 /** Replaces all of a group's configs. Layout: group ID text · count u32 · length-prefixed key and value per config. */
 export interface GroupConfigsSet {
   readonly type: 'group-configs-set';

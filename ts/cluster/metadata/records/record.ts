@@ -74,6 +74,14 @@ const byKind: ReadonlyMap<number, Kind<MetadataRecord>> = new Map(
   Object.values(kinds).map((kind) => [kind.kind, kind as Kind<MetadataRecord>]),
 );
 
+/** The highest kind that each metadata version has, from version 1. Higher kinds belong to the version after the last. */
+const lastKinds = [16, 18];
+
+/** The lowest metadata version in which the record may be written. */
+export function metadataVersionOf({ type }: MetadataRecord): number {
+  return 1 + lastKinds.filter((last) => last < kinds[type].kind).length;
+}
+
 export interface UnreadableRecord {
   /** "newer" means that a later version of Millrace wrote the record. */
   readonly reason: 'newer' | 'corrupt';

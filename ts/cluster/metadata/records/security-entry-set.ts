@@ -2,9 +2,6 @@ import { type SecurityChange, securityTableNames } from '../../../model/security
 import { BadField } from './fields.js';
 import type { Kind } from './kind.js';
 
-/** The first metadata version that has this record. */
-export const securityVersion = 2;
-
 /** Sets or deletes an entry of a security table. Layout: table text · key text · has value u8 · value text, if it has one. */
 export interface SecurityEntrySet extends SecurityChange {
   readonly type: 'security-entry-set';

@@ -1,0 +1,39 @@
+// The metadata version gates everything that a node of an older release would not understand: kinds of metadata records,
+// requests between nodes and new fields in them. The cluster raises it once all its nodes support the next one.
+
+import type { Failure } from './errors.js';
+
+/** The first metadata version that has each feature. A key completes the sentence "… needs metadata version N". */
+export const metadataFeatures = {
+  security: 2,
+  'setting group configs': 2,
+  'reassigning partitions': 3,
+  'changing the voters': 3,
+  'draining or removing a node': 3,
+  'repairing a replica': 3,
+} as const;
+
+export type MetadataFeature = keyof typeof metadataFeatures;
+
+/** The metadata image, or a gateway's view of it. */
+interface Versioned {
+  readonly metadataVersion: number;
+}
+
+/** Whether every node of the cluster understands the feature. Work that starts by itself waits until this is true. */
+export function hasFeature({ metadataVersion }: Versioned, feature: MetadataFeature): boolean {
+  return metadataVersion >= metadataFeatures[feature];
+}
+
+/** The error for a request that needs the feature, or `undefined` if the cluster has it. */
+export function checkFeature(cluster: Versioned, feature: MetadataFeature): Failure | undefined {
+  return checkMetadataVersion(cluster, metadataFeatures[feature], feature);
+}
+
+export function checkMetadataVersion({ metadataVersion }: Versioned, needed: number, subject: string): Failure | undefined {
+  if (metadataVersion >= needed) return undefined;
+  return {
+    error: 'unsupported-version',
+    message: `${subject} needs metadata version ${needed}, but the cluster uses ${metadataVersion}; upgrade every node (\`millrace cluster status\` shows their versions)`,
+  };
+}
