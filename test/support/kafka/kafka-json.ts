@@ -21,6 +21,8 @@ function fromJson({ type }: Field, json: unknown): unknown {
     if ('struct' in type) return valueFromJson(type.struct, json as Value);
     return (json as readonly unknown[]).map((element) => fromJson(type.array, element));
   }
+  // JSON has no numbers for NaN and the infinities, so Kafka writes them as strings.
+  if (type === 'float64') return Number(json);
   if (type === 'uuid') return Buffer.from(json as string, 'base64url').toString('hex');
   return type === 'bytes' || type === 'records' ? new Uint8Array(Buffer.from(json as string, 'base64')) : json;
 }
