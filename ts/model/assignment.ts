@@ -22,15 +22,15 @@ export interface ShardAssignment {
   readonly shard: number;
   readonly host: readonly HostedPartition[];
   /**
-   * Partitions whose topic has been durably deleted. The shard stops accepting appends and writes a tombstone before it
-   * responds.
+   * Partitions whose topic has been durably deleted, or whose reassignment to other nodes is committed. The shard stops
+   * accepting appends and writes a tombstone before it responds.
    */
   readonly remove: readonly PartitionName[];
   /**
-   * In a shard's first assignment, all deleted topics. Recovery has kept the partitions of those that were deleted while the
-   * node was down, and the shard removes them like the ones in `remove`.
+   * In a shard's first assignment, the topics for which `host` is complete, including deleted ones. Recovery has kept
+   * partitions that were deleted or reassigned while the node was down, and the shard removes them like the ones in `remove`.
    */
-  readonly deletedTopics?: readonly TopicId[];
+  readonly knownTopics?: readonly TopicId[];
 }
 
 /** A shard's result for one partition that it was asked to host or remove. */

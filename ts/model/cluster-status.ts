@@ -2,6 +2,7 @@
 
 import { type NodeState, noNode, type QuorumDescription } from './cluster.js';
 import type { ClusterView, PartitionRoute, TopicRoute } from './ports.js';
+import { replicationFactorOf, requiredIsrCount } from './reassignment.js';
 
 /**
  * From best to worst. An `under-replicated` partition has a replica that is not in sync. An `under-min-isr` partition has so few
@@ -82,10 +83,11 @@ export interface ClusterStatus {
 
 const unhealthyMax = 100;
 
-function healthOf({ minInSyncReplicas }: TopicRoute, { leader, replicas, isr, offlineReason }: PartitionRoute): PartitionHealth {
+function healthOf({ minInSyncReplicas }: TopicRoute, route: PartitionRoute): PartitionHealth {
+  const { leader, replicas, isr, offlineReason } = route;
   if (leader === noNode || (offlineReason !== undefined && replicas.length === 1)) return 'offline';
-  if (isr.length < Math.min(minInSyncReplicas, replicas.length)) return 'under-min-isr';
-  return isr.length < replicas.length ? 'under-replicated' : 'healthy';
+  if (isr.length < requiredIsrCount(route, minInSyncReplicas)) return 'under-min-isr';
+  return isr.length < replicationFactorOf(route) ? 'under-replicated' : 'healthy';
 }
 
 export function worstHealth(partitions: readonly { readonly health: PartitionHealth }[]): PartitionHealth {

@@ -74,6 +74,7 @@ export const errors = {
   'election-not-needed': { code: 35, kafka: 84, retry: 'never', text: 'the partition does not need a leader election' },
   'preferred-leader-not-available': { code: 36, kafka: 80, retry: 'later', text: 'the preferred leader is not in sync' },
   'eligible-leaders-not-available': { code: 37, kafka: 83, retry: 'later', text: 'no replica of the partition is available' },
+  'no-reassignment-in-progress': { code: 38, kafka: 85, retry: 'never', text: 'the partition is not being reassigned' },
 
   'corrupt-batch': { code: 40, kafka: 2, retry: 'never', text: 'the record batch is corrupt or malformed' },
   'batch-too-large': { code: 41, kafka: 10, retry: 'never', text: 'the record batch is larger than the topic allows' },

@@ -7,6 +7,7 @@ import type { LogLevel } from './log-level.js';
 import type { NodeSetting } from './node-settings.js';
 import type { Offset } from './offset.js';
 import type { ProduceRules, TopicCompression } from './produce-rules.js';
+import type { Reassignment, ReassignmentRequest, ReassignmentResult } from './reassignment.js';
 import type { Result } from './result.js';
 import type { Acl, AclFilter } from './security/acl.js';
 import type { QuotaChange } from './security/quotas.js';
@@ -71,6 +72,8 @@ export interface PartitionRoute {
   readonly isr: readonly number[];
   /** Eligible leader replicas: not in sync, but known to hold every committed record. */
   readonly elr: readonly number[];
+  /** Present while the replicas are changing. */
+  readonly reassignment?: Reassignment;
   /** Why the shard could not open the partition. */
   readonly offlineReason?: Failure;
   /**
@@ -504,6 +507,8 @@ export interface ClusterCommands {
   /** Applies all of the changes or none. */
   alterQuotas(changes: readonly QuotaChange[], validateOnly: boolean): Promise<Result<void, Failure>>;
   electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>>;
+  /** Starts or cancels reassignments. It resolves once they are recorded, and not when they have completed. */
+  reassignPartitions(request: ReassignmentRequest): Promise<Result<readonly ReassignmentResult[], Failure>>;
   describeQuorum(): Promise<Result<QuorumDescription, Failure>>;
   /** Allocates a producer ID that has never been used. */
   allocateProducer(): Promise<Result<{ readonly producerId: number; readonly producerEpoch: number }, Failure>>;

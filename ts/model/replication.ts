@@ -23,6 +23,11 @@ export interface PartitionRole extends PartitionName {
    * follower truncate below its high watermark.
    */
   readonly uncleanEpoch: number;
+  /**
+   * The replica has been taken from this shard, and `leader` is `noNode`. An assignment that removes it follows. Later roles
+   * belong to a new replica, and must not reach this one.
+   */
+  readonly isRemoved?: true;
 }
 
 /**

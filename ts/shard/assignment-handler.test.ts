@@ -82,7 +82,7 @@ test('reports a failed partition creation as retriable, and creates it on the ne
 test('removes a recovered partition if the first assignment lists its topic as deleted, and keeps it otherwise', () => {
   const { control, responses, takeRequestId } = setUp(0);
   const start = (deleted: TopicId) =>
-    control.assign({ shard: 0, host: [], remove: [], deletedTopics: [deleted] }, (response) => responses.push(response));
+    control.assign({ shard: 0, host: [], remove: [], knownTopics: [deleted] }, (response) => responses.push(response));
   start('1'.repeat(32) as TopicId);
   expect([responses.splice(0), takeRequestId()]).toEqual([[[]], -1]);
   start(topicId);

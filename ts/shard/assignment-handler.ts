@@ -90,7 +90,7 @@ export class AssignmentHandler {
    * Applies an assignment and calls `done` once it is durable, with a handle or a failure for each hosted partition, plus
    * the partitions that could not be removed.
    */
-  assign({ host, remove, deletedTopics = [] }: ShardAssignment, done: (results: readonly HostResult[]) => void): void {
+  assign({ host, remove, knownTopics = [] }: ShardAssignment, done: (results: readonly HostResult[]) => void): void {
     const pending = new PendingAssignment(() => {
       done([...host.map((name) => this.#resultFor(name, pending)), ...pending.unremoved]);
     });
@@ -99,14 +99,15 @@ export class AssignmentHandler {
     const known = host.filter((hosted) => !isNew(hosted));
     for (const hosted of known) this.#change(hosted, pending);
     if (fresh.length > 0) this.#create(fresh, pending);
-    for (const name of [...remove, ...this.#partitionsOf(new Set(deletedTopics))]) this.#remove(name, pending);
+    for (const name of [...remove, ...this.#leftovers(new Set(knownTopics), host)]) this.#remove(name, pending);
     pending.end();
   }
 
-  #partitionsOf(topics: ReadonlySet<TopicId>): readonly PartitionName[] {
+  /** The partitions of these topics that the shard holds but is not to host. */
+  #leftovers(topics: ReadonlySet<TopicId>, host: readonly PartitionName[]): readonly PartitionName[] {
     if (topics.size === 0) return [];
-    const found = [...this.#byName.values()].filter(({ topicId }) => topics.has(topicId));
-    return found.map(({ topicId, index }) => ({ topicId, partition: index }));
+    const hosted = new Set(host.map(keyOf));
+    return [...this.#byName].flatMap(([key, { name }]) => (topics.has(name.topicId) && !hosted.has(key) ? [name] : []));
   }
 
   #resultFor({ topicId, partition: index }: PartitionName, { failures }: PendingAssignment): HostResult {

@@ -21,6 +21,11 @@ export class Roles {
   /** The latest role of each partition. It is kept after it was applied, because a creation can fail and be repeated. */
   readonly #roles = new Map<string, PartitionRole>();
   readonly #byName = new Map<string, Partition>();
+  /**
+   * For each partition, the removals that a role has announced and no assignment has started yet. A replica that is about to
+   * be deleted gets no role, or it could rejoin the ISR first.
+   */
+  readonly #removalsDue = new Map<string, number>();
   #nodeId = -1;
   #hasOtherNodes = false;
 
@@ -38,9 +43,15 @@ export class Roles {
     // The nodes go first, so that a follower that was just fenced is not proposed again when its removal is applied.
     this.#ports.store.setActiveNodes(nodes.filter(({ state }) => state === 'active'));
     for (const role of roles) {
-      this.#roles.set(keyOf(role), role);
-      const partition = this.#byName.get(keyOf(role));
+      const key = keyOf(role);
+      const partition = this.#byName.get(key);
       if (partition !== undefined) this.#assign(partition, role);
+      if (role.isRemoved) {
+        this.#roles.delete(key);
+        this.#removalsDue.set(key, (this.#removalsDue.get(key) ?? 0) + 1);
+      } else {
+        this.#roles.set(key, role);
+      }
     }
   }
 
@@ -60,10 +71,15 @@ export class Roles {
   /** Called when a partition is deleted, whether or not it was ever created here. */
   deleted(name: PartitionName): void {
     this.dropped(name);
-    this.#roles.delete(keyOf(name));
+    const key = keyOf(name);
+    const due = this.#removalsDue.get(key) ?? 0;
+    if (due === 0) this.#roles.delete(key);
+    if (due > 1) this.#removalsDue.set(key, due - 1);
+    else this.#removalsDue.delete(key);
   }
 
   #assign(partition: Partition, role: PartitionRole): void {
+    if (this.#removalsDue.has(keyOf(role))) return;
     const { store, onRoleRejected } = this.#ports;
     const failure = store.setRole(partition.handle, this.#nodeId, role);
     if (failure !== undefined) onRoleRejected(partition.name, failure.message);

@@ -191,7 +191,7 @@ export class Shard implements LogEvents {
     }
     const partition = this.#partitions.get(handle);
     if (partition === undefined) {
-      if (kind !== requestKind.unwatch) gateway.failed(handle, requestId, { error: 'unknown-partition' });
+      if (kind !== requestKind.unwatch) gateway.failed(handle, requestId, this.#missingPartition());
       return;
     }
     if (!partition.isLeader && kind !== requestKind.describe && kind !== requestKind.unwatch) {
@@ -333,8 +333,14 @@ export class Shard implements LogEvents {
   /** Maps a rejection to the failure that the client sees, for either protocol. */
   failureOf(reason: RejectionReason): Failure {
     if (reason.code === 'no-space') this.#reportNoSpace();
+    if (reason.code === 'unknown-partition') return this.#missingPartition();
     const failure = failureOfRejection(reason, this.#offlineReason);
     return this.roles.hasOtherNodes ? withFailover(failure) : failure;
+  }
+
+  /** In a cluster, a replica that is gone may have moved. If its topic was deleted instead, the client learns that next. */
+  #missingPartition(): Failure {
+    return { error: this.roles.hasOtherNodes ? 'not-leader' : 'unknown-partition' };
   }
 
   rejected(rejection: Rejection): void {

@@ -60,9 +60,11 @@ export function healthProblem(runs: readonly NodeRun[], voters: readonly number[
     if (problem !== undefined) return `node ${run.nodeId} ${problem}`;
   }
   for (const { name, partitions } of controller.controlPlane.image.topics.values()) {
-    const behind = partitions.find(({ leader, isr, replicas, elr, lastKnownElr, emptied }) =>
+    const behind = partitions.find(({ leader, isr, replicas, elr, lastKnownElr, emptied, reassignment }) =>
       // A partition whose candidates were all wiped waits for an operator.
-      leader === noNode ? elr.length + lastKnownElr.length > 0 || emptied.length === 0 : isr.length < replicas.length,
+      leader === noNode
+        ? elr.length + lastKnownElr.length > 0 || emptied.length === 0
+        : isr.length < replicas.length || reassignment !== undefined,
     );
     if (behind !== undefined) return `topic ${name} has the partition ${JSON.stringify(behind)}`;
   }

@@ -19,7 +19,7 @@ export interface Disk {
   readonly path: string;
   readonly directoryId: string;
   /** The partitions that the shards hold, by key. */
-  readonly hosted: Map<string, PartitionName>;
+  readonly hosted: Map<string, PartitionName & { readonly shard: number }>;
 }
 
 export interface World {
@@ -119,11 +119,11 @@ export class NodeRun {
     };
   }
 
-  #assign(number: number, { shard, host, remove, deletedTopics = [] }: ShardAssignment): void {
+  #assign(number: number, { shard, host, remove, knownTopics = [] }: ShardAssignment): void {
     const { hosted } = this.disk;
-    for (const name of host) hosted.set(keyOf(name), name);
-    for (const name of [...remove, ...[...hosted.values()].filter(({ topicId }) => deletedTopics.includes(topicId))])
-      hosted.delete(keyOf(name));
+    const known = [...hosted.values()].filter((name) => name.shard === shard && knownTopics.includes(name.topicId));
+    for (const name of [...remove, ...known]) hosted.delete(keyOf(name));
+    for (const name of host) hosted.set(keyOf(name), { ...name, shard });
     const results = host.map(({ topicId, partition }) => ({ topicId, partition, handle: partition }));
     this.controlPlane.assigned(number, shard, results);
   }

@@ -30,6 +30,13 @@ const commands: readonly Action[] = [
     if (step % 2 === 0 && name.startsWith('t')) simulation.deleteTopic(run, name);
     else simulation.command(run, `grow ${name}`, (each) => each.addPartitions(name, 3, false));
   },
+  (simulation, run) => {
+    const { random, nodes } = simulation;
+    const topic = random.pick([...run.controlPlane.image.byName.keys(), 'missing']);
+    const chosen = [...new Set(Array.from({ length: random.below(5) }, () => random.pick(nodes)))];
+    const partitions = [{ topic, partition: 0, replicas: chosen.length === 0 ? undefined : chosen }];
+    simulation.command(run, `reassign ${topic}-0 to [${chosen}]`, (each) => each.reassignPartitions({ partitions }));
+  },
 ];
 
 const faults: readonly Action[] = [

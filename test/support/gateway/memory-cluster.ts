@@ -242,6 +242,10 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     return ok([]);
   }
 
+  async reassignPartitions() {
+    return ok([]);
+  }
+
   async describeQuorum() {
     return ok({
       controllerId: 1,

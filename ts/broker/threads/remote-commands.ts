@@ -29,6 +29,7 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   deleteAcls: ClusterCommands['deleteAcls'] = (...args) => this.#call('deleteAcls', args);
   alterQuotas: ClusterCommands['alterQuotas'] = (...args) => this.#call('alterQuotas', args);
   electLeaders: ClusterCommands['electLeaders'] = (...args) => this.#call('electLeaders', args);
+  reassignPartitions: ClusterCommands['reassignPartitions'] = (...args) => this.#call('reassignPartitions', args);
   describeQuorum: ClusterCommands['describeQuorum'] = (...args) => this.#call('describeQuorum', args);
   allocateProducer: ClusterCommands['allocateProducer'] = (...args) => this.#call('allocateProducer', args);
   setLogLevel: NodeCommands['setLogLevel'] = (...args) => this.#call('setLogLevel', args);

@@ -17,9 +17,10 @@ export function assignAll(image: Image, layout: NodeLayout): readonly ShardAssig
   const builder = new AssignmentBuilder(layout);
   for (const topicId of image.topics.keys()) builder.diff(topicId, undefined, image);
   const assigned = new Map(builder.finish().map((assignment) => [assignment.shard, assignment]));
-  const deletedTopics = [...image.deleted.keys()];
+  const placed = [...image.topics.values()].filter(({ partitions }) => partitions.every(({ replicas }) => replicas.length > 0));
+  const knownTopics = [...image.deleted.keys(), ...placed.map(({ topicId }) => topicId)];
   return Array.from({ length: layout.shardsCount }, (_, shard) => {
-    return { shard, host: assigned.get(shard)?.host ?? [], remove: [], deletedTopics };
+    return { shard, host: assigned.get(shard)?.host ?? [], remove: [], knownTopics };
   });
 }
 
@@ -34,13 +35,17 @@ export function assignChanges(
   return builder.finish();
 }
 
-/** Assigns the named partitions again with their current metadata, skipping any that no longer exist. */
-export function reassign(image: Image, names: Iterable<PartitionName>, shardsCount: number): readonly ShardAssignment[] {
+/** Assigns the named partitions again with their current metadata, skipping any that the node no longer has. */
+export function assignAgain(
+  image: Image,
+  names: Iterable<PartitionName>,
+  { nodeId, shardsCount }: NodeLayout,
+): readonly ShardAssignment[] {
   const shards = new Map<number, HostedPartition[]>();
   for (const { topicId, partition } of names) {
     const topic = image.topics.get(topicId);
     const placement = topic?.partitions[partition];
-    if (topic === undefined || placement === undefined) continue;
+    if (topic === undefined || placement?.replicas.includes(nodeId) !== true) continue;
     const shard = shardOf(topicId, partition, shardsCount);
     const host = shards.get(shard) ?? [];
     host.push({ topicId, partition, ...logSettingsOf(image, topic) });

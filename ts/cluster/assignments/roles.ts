@@ -1,6 +1,8 @@
 // Computes the roles of one node's replicas from the metadata image.
 
+import { noNode } from '../../model/cluster.js';
 import type { TopicId } from '../../model/ids.js';
+import { requiredIsrCount } from '../../model/reassignment.js';
 import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
 import { minInSyncReplicasOf } from '../../model/topic-config.js';
 import { clusterNodesOf, type Image } from '../metadata/image.js';
@@ -24,7 +26,8 @@ export function roleChanges(
     const shardOf = shardsOfTopic(topicId);
     for (const [partition, state] of topic.partitions.entries()) {
       const { leader, leaderEpoch, partitionEpoch, replicas, isr, elr, uncleanEpoch } = state;
-      if (!replicas.includes(nodeId)) continue;
+      const isRemoved = !replicas.includes(nodeId);
+      if (isRemoved && previous?.partitions[partition]?.replicas.includes(nodeId) !== true) continue;
       if (!hasNewMin && previous?.partitions[partition]?.partitionEpoch === partitionEpoch) continue;
       shards[shardOf(partition, shardsCount)]?.push({
         topicId,
@@ -36,8 +39,9 @@ export function roleChanges(
         replicas,
         isr,
         elr,
-        minInSyncReplicas: Math.min(min, replicas.length),
+        minInSyncReplicas: requiredIsrCount(state, min),
         uncleanEpoch,
+        ...(isRemoved && { leader: noNode, isRemoved }),
       });
     }
   }

@@ -1,4 +1,5 @@
 import type { TopicId } from '../../model/ids.js';
+import { targetReplicas } from '../../model/reassignment.js';
 import { ok } from '../../model/result.js';
 import type { Assignments } from '../../model/topic-changes.js';
 import type { Image } from '../metadata/image.js';
@@ -22,7 +23,7 @@ export function addPartitions(
   const topic = clientTopicOfName(image, request.name);
   if (!topic.ok) return topic;
   const { topicId, partitions } = topic.value;
-  const replicationFactor = partitions[0]?.replicas.length ?? 1;
+  const replicationFactor = partitions[0] === undefined ? 1 : targetReplicas(partitions[0]).length;
   const placed = placePartitions(image, topic.value, { ...request, replicationFactor }, defaults);
   if (!placed.ok) return placed;
   return ok({ records: [{ type: 'topic-grown', topicId, partitions: request.partitions }, placed.value], response: { topicId } });

@@ -2,6 +2,7 @@ import type { PartitionName } from '../../model/assignment.js';
 import type { TopicId } from '../../model/ids.js';
 import { effectiveConfig, minInSyncReplicasOf } from '../../model/topic-config.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
+import { partitionsRecord } from '../metadata/records/partitions-reassigned.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { LeaderBalance } from './leader-balance.js';
 import { PartitionDraft } from './partition-rules.js';
@@ -53,7 +54,8 @@ export class PartitionChanges {
 
   get records(): readonly MetadataRecord[] {
     return [...this.#changed].map(([topicId, states]) => {
-      return { type: 'partitions-changed', topicId, changes: [...states].map(([partition, state]) => ({ partition, state })) };
+      const changes = [...states].map(([partition, state]) => ({ partition, state }));
+      return partitionsRecord(topicId, changes);
     });
   }
 
@@ -63,7 +65,7 @@ export class PartitionChanges {
     const before = this.stateOf({ topicId, partition });
     if (before === undefined) return;
     const draft = new PartitionDraft(before, {
-      minInSyncReplicas: Math.min(minInSyncReplicasOf(configs, topicDefaults), before.replicas.length),
+      minInSyncReplicas: minInSyncReplicasOf(configs, topicDefaults),
       allowsUncleanElection: effectiveConfig(configs, 'unclean.leader.election.enable', topicDefaults) === 'true',
       stateOf: (nodeId) => nodes.get(nodeId)?.state,
       choose: (candidates) => this.#balance.choose(topic, partition, candidates),

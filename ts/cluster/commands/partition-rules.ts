@@ -16,13 +16,19 @@
 //
 // A replica that has reported a failure but kept its data leads only while no other candidate is available. That costs
 // nothing if the failure is permanent, and brings the partition back without a restart if it was a stall.
+//
+// A reassignment adds its new replicas at once, as followers outside the ISR. It completes in the first entry after which
+// `#obstacleTo` finds nothing: that entry moves the leadership if it must, and drops the old replicas. Each step follows from
+// the image, so a new controller has nothing to resume.
 
 import { type NodeState, noNode } from '../../model/cluster.js';
+import { requiredIsrCount } from '../../model/reassignment.js';
 import type { PartitionImage } from '../metadata/image.js';
+import { areSameNodes } from '../metadata/partition-state.js';
 
 /** What the rules need to know about a partition's topic and cluster. */
 export interface PartitionContext {
-  /** `min.insync.replicas`, capped by the number of replicas. */
+  /** `min.insync.replicas`, before it is capped by the number of replicas. */
   readonly minInSyncReplicas: number;
   readonly allowsUncleanElection: boolean;
   stateOf(nodeId: number): NodeState | undefined;
@@ -63,8 +69,8 @@ export class PartitionDraft {
 
   /** The replica's node has started again with the same disk. */
   restart(nodeId: number, mayHaveLostRecords: boolean): void {
-    const { elr, lastKnownElr, isr } = this.#next;
-    const wasCandidate = [isr, elr, lastKnownElr].some((nodes) => nodes.includes(nodeId));
+    const { lastKnownElr } = this.#next;
+    const wasCandidate = this.#isCandidate(nodeId);
     this.leaveIsr(nodeId);
     this.#remove('failed', nodeId);
     if (!wasCandidate || !(mayHaveLostRecords || lastKnownElr.includes(nodeId))) return;
@@ -137,18 +143,83 @@ export class PartitionDraft {
     return true;
   }
 
+  /** Starts a reassignment, or gives the one in progress a new target. */
+  reassign(target: readonly number[], throttle?: number): void {
+    const next = this.#next;
+    const original = next.reassignment?.original ?? next.replicas;
+    if (next.reassignment === undefined && areSameNodes(target, original)) return;
+    // A replica that only an earlier target wanted stays for as long as it may be needed for its records.
+    const others = next.replicas.filter((nodeId) => original.includes(nodeId) || this.#isCandidate(nodeId));
+    this.#setReplicas([...new Set([...target, ...others])]);
+    next.reassignment = throttle === undefined ? { original, target } : { original, target, throttle };
+  }
+
+  /** Restores the original replicas, or returns the reason why that would lose records or availability. */
+  cancelReassignment(): string | undefined {
+    const original = this.#next.reassignment?.original ?? this.#next.replicas;
+    const obstacle = this.#obstacleTo(original);
+    if (obstacle === undefined) this.#endReassignment(original);
+    return obstacle;
+  }
+
   /** Elects a leader if one is needed and possible, and returns the new state, or `undefined` if nothing has changed. */
   finish(): PartitionImage | undefined {
     const next = this.#next;
     if (next.leader !== noNode) this.#handOver();
     if (next.leader === noNode) this.#electIfLeaderless();
-    const mayCommit = next.isr.length >= this.#context.minInSyncReplicas;
+    const target = next.reassignment?.target;
+    if (target !== undefined && next.leader !== noNode && this.#obstacleTo(target) === undefined) this.#endReassignment(target);
+    const mayCommit = next.isr.length >= requiredIsrCount(next, this.#context.minInSyncReplicas);
     if (mayCommit && next.elr.length + next.lastKnownElr.length > 0) {
       next.elr = [];
       next.lastKnownElr = [];
       this.touch();
     }
     return next.partitionEpoch === this.#before.partitionEpoch ? undefined : next;
+  }
+
+  /** Why the partition cannot have exactly these of its replicas now, or `undefined` if it can. */
+  #obstacleTo(target: readonly number[]): string | undefined {
+    const { replicas, isr, leader, reassignment } = this.#next;
+    const original = reassignment?.original ?? replicas;
+    const copying = target.find((nodeId) => !original.includes(nodeId) && !isr.includes(nodeId));
+    if (copying !== undefined) return `node ${copying} has not caught up yet`;
+    const dropped = replicas.filter((nodeId) => !target.includes(nodeId));
+    const dropsCandidate = dropped.some((nodeId) => this.#isCandidate(nodeId));
+    if (leader === noNode) {
+      // Without a candidate, even an incomplete replica may be the best that is left.
+      const mayHoldRecords = dropped.length > 0 && !target.some((nodeId) => this.#isCandidate(nodeId));
+      return dropsCandidate || mayHoldRecords ? `the partition is offline, and may need the records on [${dropped}]` : undefined;
+    }
+    if (!dropsCandidate && target.length <= original.length) return undefined;
+    // The partition must accept writes afterwards, and must not have fewer in-sync replicas than without the change.
+    const inSyncBefore = isr.filter((nodeId) => original.includes(nodeId)).length;
+    const required = Math.min(target.length, Math.max(this.#context.minInSyncReplicas, inSyncBefore));
+    const inSync = this.#electable(isr).filter((nodeId) => target.includes(nodeId)).length;
+    return inSync >= required ? undefined : `only ${inSync} of the replicas [${target}] are in sync, and ${required} must be`;
+  }
+
+  #endReassignment(target: readonly number[]): void {
+    const next = this.#next;
+    this.#setReplicas(target);
+    delete next.reassignment;
+    if (next.leader !== noNode && !target.includes(next.leader)) this.#setLeader(this.#electable(next.isr)[0] ?? noNode);
+  }
+
+  #setReplicas(replicas: readonly number[]): void {
+    const next = this.#next;
+    // A dropped replica deletes its log. Only a new leader epoch makes sure that the leader forgets how far it had come.
+    const dropsReplica = next.replicas.some((nodeId) => !replicas.includes(nodeId));
+    // A sole replica leads by simpler rules, which its store and its coordinators choose once per leader epoch.
+    if (dropsReplica || next.replicas.length === 1) this.#setLeader(next.leader);
+    next.replicas = replicas;
+    for (const list of nodeLists) next[list] = replicas.filter((nodeId) => next[list].includes(nodeId));
+    this.touch();
+  }
+
+  #isCandidate(nodeId: number): boolean {
+    const { isr, elr, lastKnownElr } = this.#next;
+    return [isr, elr, lastKnownElr].some((nodes) => nodes.includes(nodeId));
   }
 
   /** A leader that is stopping or has failed keeps the partition only until another replica can take over. */
@@ -222,7 +293,8 @@ export class PartitionDraft {
   }
 }
 
-type NodeList = 'isr' | 'elr' | 'lastKnownElr' | 'failed' | 'emptied';
+const nodeLists = ['isr', 'elr', 'lastKnownElr', 'failed', 'emptied'] as const;
+type NodeList = (typeof nodeLists)[number];
 
 /**
  * The replicas whose logs must be compared to elect a leader. Empty unless every candidate has restarted and is available,

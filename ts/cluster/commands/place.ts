@@ -59,7 +59,7 @@ function factorError({ nodes }: Image, replicationFactor: number): Failure | und
   return undefined;
 }
 
-function replicasOn({ loads }: Image, nodeId: number): number {
+export function replicasOn({ loads }: Image, nodeId: number): number {
   return loads.get(nodeId)?.replicas.reduce((sum, count) => sum + count, 0) ?? 0;
 }
 

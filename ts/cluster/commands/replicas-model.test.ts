@@ -1,19 +1,22 @@
 // Checks the controller's decisions against a model of one partition's replicas. The nodes learn the metadata late, their
-// requests are delayed and repeated, and they crash, lose unsynced records and lose their disks.
+// requests are delayed and repeated, and they crash, lose unsynced records and lose their disks. Meanwhile the
+// partition is reassigned, and a node that learns of its removal deletes its log.
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { noNode } from '../../model/cluster.js';
+import { requiredIsrCount, targetReplicas } from '../../model/reassignment.js';
 import { minInSyncReplicasOf } from '../../model/topic-config.js';
 import { emptyImage, type Image, type PartitionImage, unplaced } from '../metadata/image.js';
 import { snapshotRecords } from '../metadata/snapshot.js';
 import { type AlterIsr, alterIsr } from './alter-isr.js';
 import { alterTopic } from './alter-topic.js';
-import { deltaOf, TestCluster } from './cluster.fixture.js';
+import { deltaOf, TestCluster, testDefaults } from './cluster.fixture.js';
 import { electLeaders } from './elect-leaders.js';
 import { electLongestLogs, type LogEndReport, partitionsAwaitingLogEnds } from './elect-longest-logs.js';
 import { failReplicas } from './fail-replicas.js';
 import { stopNode, unfenceNode } from './node-state.js';
+import { reassignPartitions } from './reassign-partitions.js';
 
 type Log = readonly { readonly leaderEpoch: number }[];
 
@@ -61,6 +64,7 @@ class Model {
     this.cluster.onDelta = ({ before, after }) => {
       if (before.nodes !== after.nodes || before.topics !== after.topics) this.#images.push(after);
       this.#checkElection(stateIn(before), stateIn(after));
+      this.#checkRemoval(stateIn(before), stateIn(after));
     };
   }
 
@@ -82,6 +86,7 @@ class Model {
     const before = stateIn(this.#viewOf(nodeId));
     replica.applied = Math.min(replica.applied + count, this.#images.length - 1);
     const after = stateIn(this.#viewOf(nodeId));
+    if (!after.replicas.includes(nodeId)) this.#write(nodeId, []);
     if (after.partitionEpoch !== before.partitionEpoch) replica.proposed = undefined;
     if (after.leaderEpoch !== before.leaderEpoch) this.#beginEpoch(replica);
     this.#advance(nodeId);
@@ -111,10 +116,10 @@ class Model {
   }
 
   replicate(nodeId: number): void {
-    const { leader, leaderEpoch } = stateIn(this.#viewOf(nodeId));
-    if (leader === noNode || leader === nodeId) return;
+    const { leader, leaderEpoch, replicas } = stateIn(this.#viewOf(nodeId));
+    if (leader === noNode || leader === nodeId || !replicas.includes(nodeId)) return;
     const claimed = stateIn(this.#viewOf(leader));
-    if (claimed.leader !== leader || claimed.leaderEpoch !== leaderEpoch) return;
+    if (claimed.leader !== leader || claimed.leaderEpoch !== leaderEpoch || !claimed.replicas.includes(nodeId)) return;
     const { log, followers } = this.#replica(leader);
     this.#write(nodeId, log);
     followers.set(nodeId, { end: log.length, brokerEpoch: this.cluster.run(nodeId).brokerEpoch });
@@ -124,9 +129,9 @@ class Model {
   /** The high watermark covers the committed ISR and proposed additions, and stops below the minimum ISR. */
   #advance(nodeId: number): void {
     const view = this.#viewOf(nodeId);
-    const { leader, leaderEpoch, isr, replicas } = stateIn(view);
+    const { leader, leaderEpoch, isr } = stateIn(view);
     const min = minInSyncReplicasOf(view.byName.get('t')?.configs ?? {}, view.topicDefaults);
-    if (leader !== nodeId || isr.length < Math.min(min, replicas.length)) return;
+    if (leader !== nodeId || isr.length < requiredIsrCount(stateIn(view), min)) return;
     const replica = this.#replica(nodeId);
     const members = [...isr, ...(replica.proposed?.proposals[0]?.isr.map((member) => member.nodeId) ?? [])];
     const ends = members.map((member) => (member === nodeId ? replica.log.length : (replica.followers.get(member)?.end ?? 0)));
@@ -190,7 +195,9 @@ class Model {
   fail(nodeId: number, isDataLost: boolean): void {
     const { cluster } = this;
     const replica = this.#replica(nodeId);
-    const { failed } = stateIn(cluster.image);
+    const { failed, replicas } = stateIn(cluster.image);
+    // A sole replica reports its own errors.
+    if (replicas.length === 1) return;
     // A replica that has failed stays that way until it is back in the ISR, so it cannot lose its data a second time.
     if (replica.applied === undefined || (isDataLost && failed.includes(nodeId))) return;
     if (isDataLost) this.#write(nodeId, []);
@@ -234,6 +241,24 @@ class Model {
     return [...this.#committed].every(
       ([epoch, records]) => epoch < uncleanEpoch || commonPrefix(records, log) === records.length,
     );
+  }
+
+  /** Reassigns the partition to the nodes whose bits are set in `mask`, or cancels if none is. */
+  reassign(mask: number, isReversed: boolean): void {
+    const chosen = this.nodes.filter((nodeId) => (mask >> (nodeId - 1)) & 1);
+    const replicas = chosen.length === 0 ? undefined : isReversed ? chosen.reverse() : chosen;
+    const request = { partitions: [{ topic: 't', partition: 0, replicas }] };
+    const [result] = this.cluster.commit(reassignPartitions(this.cluster.image, request, testDefaults));
+    if (replicas === undefined && result?.failure?.error !== 'no-reassignment-in-progress')
+      this.#seen.add(result?.failure === undefined ? 'cancelled' : 'cancel refused');
+  }
+
+  /** Dropping replicas never takes the leader away, nor the last candidate. */
+  #checkRemoval(before: PartitionImage, after: PartitionImage): void {
+    if (before.replicas.every((nodeId) => after.replicas.includes(nodeId))) return;
+    if (before.leader !== noNode) expect(after.leader).not.toBe(noNode);
+    expect([...after.isr, ...after.elr, ...after.lastKnownElr]).not.toEqual([]);
+    if (before.leader !== noNode && !after.replicas.includes(before.leader)) this.#seen.add('leader moved');
   }
 
   #checkElection(before: PartitionImage, after: PartitionImage): void {
@@ -293,6 +318,7 @@ const steps: Record<string, readonly [number, (model: Model, nodeId: number, num
     1,
     ({ cluster }, _, number) => cluster.commit(electLeaders(cluster.image, { kind: number < 9 ? 'preferred' : 'unclean' })),
   ],
+  reassign: [4, (model, nodeId, number) => model.reassign(number < 3 ? 0 : number + nodeId - 3, number % 2 === 0)],
   setMinimum: [2, (model, _, number) => alter(model, { 'min.insync.replicas': String(1 + (number % 3)) })],
   setDurability: [1, (model, _, number) => alter(model, { durability: number < 6 ? 'fsync' : 'buffered' })],
 };
@@ -328,14 +354,17 @@ test('random faults never leave an incomplete replica eligible or reuse a leader
           if (cluster.image.nodes.get(nodeId)?.state === 'stopping') model.crash(nodeId, 'none');
           model.revive(nodeId);
         }
+        const target = targetReplicas(stateIn(cluster.image));
+        // A reassignment that completes starts a leader epoch, in which the remaining followers catch up again.
+        model.settle();
         model.settle();
         model.check();
         const { leader, isr, elr, lastKnownElr } = stateIn(cluster.image);
         // A partition stays offline only if every candidate has lost its disk.
-        expect(leader === noNode ? [...elr, ...lastKnownElr] : isr).toHaveLength(leader === noNode ? 0 : count);
+        expect(leader === noNode ? [...elr, ...lastKnownElr] : isr).toEqual(leader === noNode ? [] : target);
       },
     ),
     { numRuns: 400 },
   );
-  expect([...seen].sort()).toEqual(['ELR', 'ISR', 'restarted', 'unclean']);
+  expect([...seen].sort()).toEqual(['ELR', 'ISR', 'cancel refused', 'cancelled', 'leader moved', 'restarted', 'unclean']);
 });

@@ -23,6 +23,7 @@ import { electLeaders } from '../commands/elect-leaders.js';
 import { failReplicas } from '../commands/fail-replicas.js';
 import { stopNode, unfenceNode } from '../commands/node-state.js';
 import { alterQuotas } from '../commands/quotas.js';
+import { reassignPartitions } from '../commands/reassign-partitions.js';
 import { registerNode } from '../commands/register-node.js';
 import { alterTopicDefaults } from '../commands/topic-defaults.js';
 import { alterUsers, createTokenKey, storeInitialUsers } from '../commands/users.js';
@@ -164,6 +165,15 @@ const decisions = {
       partitions: optional(listOf(shape({ topic: isText, partition: isNumber }))),
     },
     electLeaders,
+  ),
+  // A second copy could restart a reassignment that was cancelled in between.
+  reassignPartitions: once(
+    {
+      partitions: listOf(shape({ topic: isText, partition: isNumber, replicas: optional(listOf(isNumber)) })),
+      throttle: optional(isNumber),
+      allowsReplicationFactorChange: optional(isBoolean),
+    },
+    (image, body: Parameters<typeof reassignPartitions>[1], { defaults }) => reassignPartitions(image, body, defaults),
   ),
   allocateProducerIds: repeatable({ nodeId: isUint32 }, (image, { nodeId }: { readonly nodeId: number }) =>
     allocateProducerIds(image, nodeId),

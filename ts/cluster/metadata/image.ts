@@ -1,6 +1,7 @@
 import { type ClusterNode, noNode } from '../../model/cluster.js';
 import type { GroupConfigs } from '../../model/group-config.js';
 import type { TopicId } from '../../model/ids.js';
+import type { Reassignment } from '../../model/reassignment.js';
 import { emptySecurityTables, type SecurityTables } from '../../model/security/tables.js';
 import type { TopicConfigs, TopicDefaults } from '../../model/topic-config.js';
 import type { CompleteSettings } from '../../model/topic-settings.js';
@@ -29,6 +30,8 @@ export interface PartitionImage {
   readonly partitionEpoch: number;
   /** The leader epoch of the last election that may have lost committed records, or -1. */
   readonly uncleanEpoch: number;
+  /** Present while the replicas are changing. */
+  readonly reassignment?: Reassignment | undefined;
 }
 
 /** Sanity limit. Partition counts are stored in 32 bits, but no real topic is larger than this. */

@@ -21,12 +21,20 @@ export function partitionContradiction(before: PartitionImage, after: PartitionI
   if (hasDuplicates(replicas) || hasDuplicates(candidates)) return 'a replica is listed twice';
   if (candidates.some((node) => !replicas.includes(node))) return 'a candidate for leader is not a replica';
   if (leader === noNode ? isr.length > 0 : !isr.includes(leader)) return `leader ${leader} does not match the ISR [${isr}]`;
+  const { original = [], target = [] } = after.reassignment ?? {};
+  if ([...original, ...target].some((node) => !replicas.includes(node)))
+    return 'a reassignment names a node that is not a replica';
   if (before.replicas.length === 0) return undefined;
-  if (replicas.length !== before.replicas.length || replicas.some((node, index) => node !== before.replicas[index]))
-    return `the replicas change from [${before.replicas}] to [${replicas}]`;
+  if (replicas.length === 0 || (leaderEpoch === before.leaderEpoch && before.replicas.some((node) => !replicas.includes(node))))
+    return `the replicas change from [${before.replicas}] to [${replicas}] in leader epoch ${leaderEpoch}`;
   if (partitionEpoch <= before.partitionEpoch) return `partition epoch ${partitionEpoch} follows ${before.partitionEpoch}`;
   if (leader !== before.leader && leaderEpoch === before.leaderEpoch) return `leader epoch ${leaderEpoch} has two leaders`;
   return undefined;
+}
+
+/** Whether the lists have the same nodes in the same order. */
+export function areSameNodes(a: readonly number[], b: readonly number[]): boolean {
+  return a.length === b.length && a.every((node, index) => node === b[index]);
 }
 
 export function hasDuplicates(nodes: readonly number[]): boolean {

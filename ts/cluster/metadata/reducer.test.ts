@@ -204,7 +204,7 @@ const registered = registration.ok ? registration.value.records.filter(({ type }
 test.each<[string, readonly MetadataRecord[]]>([
   ['leader epoch 0 has two leaders', [created, changed({}), changed({ leader: 2, partitionEpoch: 2 })]],
   ['partition epoch 1 follows 1', [created, changed({}), changed({ isr: [1] })]],
-  ['the replicas change', [created, changed({}), changed({ replicas: [1, 2, 3], partitionEpoch: 2 })]],
+  ['the replicas change', [created, changed({}), changed({ replicas: [1, 3], isr: [1], partitionEpoch: 2 })]],
   ['does not match the ISR', [created, changed({ isr: [2] })]],
   ['is not a replica', [created, changed({ elr: [3] })]],
   ['listed twice', [created, changed({ elr: [2] })]],

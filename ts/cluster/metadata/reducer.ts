@@ -18,7 +18,7 @@ import {
   unplaced,
 } from './image.js';
 import { LoadsDraft } from './loads.js';
-import { epochMax, ledAlone, partitionContradiction } from './partition-state.js';
+import { areSameNodes, epochMax, ledAlone, partitionContradiction } from './partition-state.js';
 import type { GroupConfigsSet } from './records/group-configs-set.js';
 import type { NodeStarted } from './records/node-started.js';
 import type { NodeStateChanged } from './records/node-state-changed.js';
@@ -122,6 +122,7 @@ export class Draft {
       case 'partitions-placed':
         return this.#place(record);
       case 'partitions-changed':
+      case 'partitions-reassigned':
         return this.#changePartitions(record.topicId, record.changes);
       case 'node-started':
         return this.#start(record);
@@ -193,7 +194,10 @@ export class Draft {
       if (before === undefined) return `topic ${topic.name} has no partition ${partition}`;
       const contradiction = partitionContradiction(before, state);
       if (contradiction !== undefined) return `in partition ${partition} of topic ${topic.name}, ${contradiction}`;
-      if (before.replicas.length === 0) count(partition, state.replicas, 1);
+      if (!areSameNodes(before.replicas, state.replicas)) {
+        count(partition, before.replicas, -1);
+        count(partition, state.replicas, 1);
+      }
       partitions[partition] = state;
     }
     this.#put({ ...topic, partitions });

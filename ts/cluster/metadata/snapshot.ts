@@ -1,6 +1,7 @@
 import { emptySecurityTables, securityChanges } from '../../model/security/tables.js';
 import { logDefaults } from '../../model/topic-settings.js';
 import type { Image, NodeImage, TopicImage } from './image.js';
+import { partitionsRecord } from './records/partitions-reassigned.js';
 import type { MetadataRecord } from './records/record.js';
 
 /**
@@ -37,6 +38,9 @@ function topicRecords(topic: TopicImage): readonly MetadataRecord[] {
     { type: 'topic-created', topicId, name, partitions: partitions.length, settings },
     { type: 'topic-configs-set', topicId, configs },
     ...(bufferedUntilEpoch === 0 ? [] : [{ type: 'topic-was-buffered', topicId, brokerEpoch: bufferedUntilEpoch } as const]),
-    { type: 'partitions-changed', topicId, changes: partitions.map((state, partition) => ({ partition, state })) },
+    partitionsRecord(
+      topicId,
+      partitions.map((state, partition) => ({ partition, state })),
+    ),
   ];
 }

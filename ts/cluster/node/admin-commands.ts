@@ -3,6 +3,7 @@ import type { LeaderElectionRequest, LeaderElectionResult, QuorumDescription } f
 import type { Failure } from '../../model/errors.js';
 import { type TopicId, topicIdOf } from '../../model/ids.js';
 import type { Assignments, Clock, ClusterCommands, ConfigChange, NewTopic, Random, TopicRoute } from '../../model/ports.js';
+import type { ReassignmentRequest, ReassignmentResult } from '../../model/reassignment.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Acl, AclFilter } from '../../model/security/acl.js';
 import type { QuotaChange } from '../../model/security/quotas.js';
@@ -131,6 +132,10 @@ export class AdminCommands implements ClusterCommands {
 
   electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>> {
     return this.#run('electLeaders', request);
+  }
+
+  reassignPartitions(request: ReassignmentRequest): Promise<Result<readonly ReassignmentResult[], Failure>> {
+    return this.#run('reassignPartitions', request);
   }
 
   describeQuorum(): Promise<Result<QuorumDescription, Failure>> {

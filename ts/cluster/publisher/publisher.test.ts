@@ -91,7 +91,10 @@ test('publishes nothing before the start, and then the whole image', () => {
     isReady = true;
   });
   expect(harness.order).toEqual(['roles', 'roles', 'view', 'assignment', 'assignment']);
-  expect(harness.assignments.map(({ assignment }) => assignment.deletedTopics)).toEqual([[gone], [gone]]);
+  expect(harness.assignments.map(({ assignment }) => assignment.knownTopics)).toEqual([
+    [gone, topicId],
+    [gone, topicId],
+  ]);
   expect(harness.assignments.flatMap(({ assignment }) => assignment.host.map(({ partition }) => partition)).sort()).toEqual([
     0, 1,
   ]);

@@ -3,7 +3,7 @@ import type { Failure } from '../../model/errors.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Clock, TopicRoute } from '../../model/ports.js';
 import type { RoleUpdate } from '../../model/replication.js';
-import { assignAll, assignChanges, type NodeLayout, reassign } from '../assignments/diff.js';
+import { assignAgain, assignAll, assignChanges, type NodeLayout } from '../assignments/diff.js';
 import { roleChanges } from '../assignments/roles.js';
 import { emptyImage, type Image, type TopicImage } from '../metadata/image.js';
 import type { ViewChange } from '../view.js';
@@ -134,7 +134,7 @@ export class MetadataPublisher {
 
   #assignAgain(names: readonly PartitionName[]): void {
     const image = this.#image;
-    this.#publish(image, image, new Set(), reassign(image, names, this.#layout.shardsCount));
+    this.#publish(image, image, new Set(), assignAgain(image, names, this.#layout));
   }
 
   #publish(before: Image, after: Image, touched: ReadonlySet<TopicId>, assignments: readonly ShardAssignment[]): number {

@@ -41,8 +41,10 @@ export class ViewPublisher {
     const { nodeId, shardsCount } = this.#layout;
     const results = this.#results.get(topicId);
     const shardOf = shardsOfTopic(topicId);
-    const partitions = topic.partitions.map(({ leader, leaderEpoch, replicas, isr, elr }, partition): PartitionRoute => {
-      const status = localStatus(results?.get(partition), leader === nodeId);
+    const partitions = topic.partitions.map((state, partition): PartitionRoute => {
+      const { leader, leaderEpoch, replicas, isr, elr, reassignment } = state;
+      const result = replicas.includes(nodeId) ? results?.get(partition) : undefined;
+      const status = { ...localStatus(result, leader === nodeId), ...(reassignment && { reassignment }) };
       return { topicId, partition, shard: shardOf(partition, shardsCount), leader, leaderEpoch, replicas, isr, elr, ...status };
     });
     const [{ durability, batchSizeMax, isLogAppendTime } = topic.settings] = this.#held.get(topicId)?.values() ?? [];

@@ -211,6 +211,7 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'election-not-needed': InvalidArgumentError,
   'preferred-leader-not-available': UnavailableError,
   'eligible-leaders-not-available': UnavailableError,
+  'no-reassignment-in-progress': InvalidArgumentError,
   'not-enough-replicas-after-append': UnavailableError,
   'transaction-coordinator-fenced': UnavailableError,
   'storage-failed': StorageError,

@@ -1,6 +1,6 @@
 import type { TopicId } from '../../../model/ids.js';
 import type { PartitionImage } from '../image.js';
-import type { FieldReader } from './fields.js';
+import type { FieldReader, FieldWriter } from './fields.js';
 import type { Kind } from './kind.js';
 import { decodeTopicId, encodeTopicId } from './topic-id.js';
 
@@ -31,14 +31,7 @@ export const partitionsChanged: Kind<PartitionsChanged> = {
   encode({ topicId, changes }, fields) {
     encodeTopicId(topicId, fields);
     fields.u32(changes.length);
-    for (const { partition, state } of changes) {
-      fields.varint(partition).varint(state.leader).varint(state.leaderEpoch).varint(state.partitionEpoch);
-      fields.varint(state.uncleanEpoch + 1);
-      for (const nodes of [state.replicas, state.isr, state.elr, state.lastKnownElr, state.failed, state.emptied]) {
-        fields.varint(nodes.length);
-        for (const nodeId of nodes) fields.varint(nodeId);
-      }
-    }
+    for (const { partition, state } of changes) encodeState(state, fields.varint(partition));
   },
   decode(fields) {
     const topicId = decodeTopicId(fields);
@@ -47,7 +40,19 @@ export const partitionsChanged: Kind<PartitionsChanged> = {
   },
 };
 
-function decodeState(fields: FieldReader): PartitionImage {
+export function encodeState(state: PartitionImage, fields: FieldWriter): void {
+  fields.varint(state.leader).varint(state.leaderEpoch).varint(state.partitionEpoch);
+  fields.varint(state.uncleanEpoch + 1);
+  for (const nodes of [state.replicas, state.isr, state.elr, state.lastKnownElr, state.failed, state.emptied])
+    encodeNodes(nodes, fields);
+}
+
+export function encodeNodes(nodes: readonly number[], fields: FieldWriter): void {
+  fields.varint(nodes.length);
+  for (const nodeId of nodes) fields.varint(nodeId);
+}
+
+export function decodeState(fields: FieldReader): PartitionImage {
   return {
     leader: fields.varint(),
     leaderEpoch: fields.varint(),
@@ -65,7 +70,7 @@ function decodeState(fields: FieldReader): PartitionImage {
 /** Most lists are empty, and share this array. */
 const noNodes: readonly number[] = [];
 
-function decodeNodes(fields: FieldReader): readonly number[] {
+export function decodeNodes(fields: FieldReader): readonly number[] {
   const count = fields.varint();
   return count === 0 ? noNodes : fields.list(() => fields.varint(), count);
 }

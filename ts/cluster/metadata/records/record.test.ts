@@ -88,6 +88,15 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
       { partition: 0, state: unplaced },
     ],
   },
+  'partitions-reassigned': {
+    type: 'partitions-reassigned',
+    topicId,
+    changes: [
+      { partition: 1, state: { ...unplaced, replicas: [2, 1], reassignment: { original: [1], target: [2], throttle: 2 ** 33 } } },
+      { partition: 2, state: { ...unplaced, replicas: [1, 2], reassignment: { original: [1], target: [1, 2] } } },
+      { partition: 0, state: unplaced },
+    ],
+  },
   'topic-defaults-set': {
     type: 'topic-defaults-set',
     staticSettings: { 'log.retention.hours': '5' },

@@ -17,6 +17,7 @@ import { type NodeStarted, nodeStarted } from './node-started.js';
 import { type NodeStateChanged, nodeStateChanged } from './node-state-changed.js';
 import { type PartitionsChanged, partitionsChanged } from './partitions-changed.js';
 import { type PartitionsPlaced, partitionsPlaced } from './partitions-placed.js';
+import { type PartitionsReassigned, partitionsReassigned } from './partitions-reassigned.js';
 import { type ProducerIdsTaken, producerIdsTaken } from './producer-ids-taken.js';
 import { type SecurityEntrySet, securityEntrySet } from './security-entry-set.js';
 import { type TopicConfigsSet, topicConfigsSet } from './topic-configs-set.js';
@@ -41,6 +42,7 @@ export type MetadataRecord =
   | NodeRegistered
   | NodeStateChanged
   | PartitionsChanged
+  | PartitionsReassigned
   | TopicDefaultsSet
   | MetadataVersionSet
   | TopicWasBuffered
@@ -63,6 +65,7 @@ const kinds: { readonly [T in MetadataRecord['type']]: KindOf<T> } = {
   'node-registered': nodeRegistered,
   'node-state-changed': nodeStateChanged,
   'partitions-changed': partitionsChanged,
+  'partitions-reassigned': partitionsReassigned,
   'topic-defaults-set': topicDefaultsSet,
   'metadata-version-set': metadataVersionSet,
   'topic-was-buffered': topicWasBuffered,

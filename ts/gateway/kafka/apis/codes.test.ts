@@ -46,6 +46,7 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'election-not-needed': 'ELECTION_NOT_NEEDED',
   'preferred-leader-not-available': 'PREFERRED_LEADER_NOT_AVAILABLE',
   'eligible-leaders-not-available': 'ELIGIBLE_LEADERS_NOT_AVAILABLE',
+  'no-reassignment-in-progress': 'NO_REASSIGNMENT_IN_PROGRESS',
   'not-enough-replicas-after-append': 'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
   'transaction-coordinator-fenced': 'TRANSACTION_COORDINATOR_FENCED',
   'storage-failed': 'KAFKA_STORAGE_ERROR',

@@ -59,6 +59,7 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'election-not-needed': 'not-stored',
   'preferred-leader-not-available': 'not-stored',
   'eligible-leaders-not-available': 'not-stored',
+  'no-reassignment-in-progress': 'not-stored',
   'not-enough-replicas-after-append': 'maybe-stored',
   'transaction-coordinator-fenced': 'not-stored',
   'storage-failed': 'not-stored',

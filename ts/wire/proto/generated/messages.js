@@ -5074,6 +5074,7 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[35] = "ERROR_CODE_ELECTION_NOT_NEEDED"] = 35;
             values[valuesById[36] = "ERROR_CODE_PREFERRED_LEADER_NOT_AVAILABLE"] = 36;
             values[valuesById[37] = "ERROR_CODE_ELIGIBLE_LEADERS_NOT_AVAILABLE"] = 37;
+            values[valuesById[38] = "ERROR_CODE_NO_REASSIGNMENT_IN_PROGRESS"] = 38;
             values[valuesById[40] = "ERROR_CODE_CORRUPT_BATCH"] = 40;
             values[valuesById[41] = "ERROR_CODE_BATCH_TOO_LARGE"] = 41;
             values[valuesById[42] = "ERROR_CODE_INVALID_TIMESTAMP"] = 42;
