@@ -75,6 +75,11 @@ const rules = [
     from: { path: '^bench/' },
     to: { path: '^ts/(broker|gateway|shard|coordinator|transactions|cluster)/' },
   },
+  {
+    name: 'streams-on-the-public-sdk',
+    from: { path: '^ts/streams/' },
+    to: { path: '^ts/(sdk|model)/', pathNot: '^ts/sdk/node/index\\.ts$' },
+  },
   { name: 'no-cycles', from: {}, to: { circular: true } },
   { name: 'resolvable', from: {}, to: { couldNotResolve: true } },
   {

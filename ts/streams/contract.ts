@@ -1,0 +1,191 @@
+import type { ConsumerHeader } from '../sdk/node/index.js';
+
+// The boundary between a topology and whatever runs it: the runtime on a cluster, or the test driver.
+//
+// A topology compiles to a Plan. The runner creates one Task for each partition of each sub-topology. A task does no I/O, and
+// calls its host only from inside `process`, `poll`, `drain` and `flush`. It keeps its durable state in stores, so a runner
+// undoes uncommitted work by closing the task, rolling the stores back and creating a new task.
+
+/** A compiled topology. All topic names are complete: those of internal topics start with the application id. */
+export interface Plan {
+  /** A sub-topology comes after those that write its repartition topics, except where a foreign-key join forms a cycle. */
+  readonly subtopologies: readonly Subtopology[];
+  readonly repartitionTopics: readonly RepartitionTopic[];
+  /** Each group lists source topics, external or internal, that must have the same number of partitions. */
+  readonly copartitionGroups: readonly (readonly string[])[];
+  readonly globalTables: readonly GlobalTableSpec[];
+}
+
+export interface Subtopology {
+  readonly id: number;
+  /** Task N reads partition N of each of these topics. No topic is read by two sub-topologies. */
+  readonly sourceTopics: readonly string[];
+  /** Every topic that the tasks may write, including repartition and dead-letter topics, but not changelogs. */
+  readonly sinks: readonly SinkSpec[];
+  readonly stores: readonly StoreSpec[];
+  createTask(host: TaskHost): Task;
+}
+
+export interface SinkSpec {
+  readonly topic: string;
+  /** A `table` topic holds the latest value of each key, so it should be compacted. */
+  readonly kind: 'stream' | 'table' | 'repartition' | 'dead-letter';
+}
+
+/**
+ * Its partition count is that of its co-partition group, or else `partitions`, or else the largest task count among the
+ * sub-topologies that write it.
+ */
+export interface RepartitionTopic {
+  readonly topic: string;
+  readonly partitions: number | undefined;
+  /** Ids of the sub-topologies that write it. */
+  readonly writers: readonly number[];
+}
+
+/** Every instance reads all partitions of the topic and keeps the latest value of each key, as bytes. */
+export interface GlobalTableSpec {
+  readonly name: string;
+  readonly topic: string;
+  /** Answers a query by key. */
+  get(table: GlobalStore, key: unknown): unknown;
+}
+
+export interface GlobalStore {
+  get(key: Uint8Array): Uint8Array | undefined;
+}
+
+/** A byte string: each character code is one byte (Buffer's `latin1`), so `<` compares keys in byte order. May be empty. */
+export type StoreKey = string;
+
+/** What a store holds under a key. Never modified after `put`, unless it is put again before the next commit. */
+export interface StoreEntry<Value = unknown> {
+  readonly value: Value;
+  readonly timestamp: number;
+}
+
+export interface ReadonlyStore<Value = unknown> {
+  get(key: StoreKey): StoreEntry<Value> | undefined;
+  /**
+   * Returns the first `limit` entries with `from <= key < to` in key order, including uncommitted writes. Without `to` there
+   * is no upper bound. Sliding windows, sessions and stream-stream joins call this for every record, on short ranges.
+   */
+  range(from: StoreKey, to: StoreKey | undefined, limit: number): [StoreKey, StoreEntry<Value>][];
+}
+
+/** An ordered map of objects. The runner owns the write-back cache and the changelog. */
+export interface Store<Value = unknown> extends ReadonlyStore<Value> {
+  put(key: StoreKey, entry: StoreEntry<Value>): void;
+  delete(key: StoreKey): void;
+}
+
+export interface StoreSpec {
+  readonly name: string;
+  /** A compacted topic. Operators delete expired entries themselves, so it needs no retention time. */
+  readonly changelogTopic: string;
+  encode(entry: StoreEntry): Uint8Array;
+  decode(bytes: Uint8Array): StoreEntry;
+  /** Undefined for the buffers of joins and suppression, which cannot be queried. */
+  readonly queries: StoreQueries | undefined;
+}
+
+export interface StoreQueries {
+  readonly isWindowed: boolean;
+  /** The bytes from which `partitionForKey` finds the task that owns a key. */
+  keyBytes(key: unknown): Uint8Array;
+  /** Returns one partition's matching rows. Those of a store without windows are ordered by serialized key. */
+  run(store: ReadonlyStore, query: StoreQuery): StoreRow[];
+}
+
+export interface StoreQuery {
+  /** Selects one key. */
+  readonly key?: unknown;
+  /** Inclusive bounds, compared as serialized keys. */
+  readonly from?: unknown;
+  readonly to?: unknown;
+  /** Selects the windows with `end >= fromTime` and `start <= toTime`. */
+  readonly fromTime?: number | undefined;
+  readonly toTime?: number | undefined;
+  readonly limit?: number | undefined;
+}
+
+export interface StoreRow<Key = unknown, Value = unknown> {
+  readonly key: Key;
+  readonly value: Value;
+  readonly timestamp: number;
+  readonly window?: { readonly start: number; readonly end: number };
+}
+
+/** A record as the consumer returns it without deserializers. */
+export interface InputRecord {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly timestamp: number;
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers: readonly ConsumerHeader[];
+}
+
+/** A deserialized input record, or the reason that it could not be deserialized. */
+export interface DecodedRecord {
+  readonly input: InputRecord;
+  /** Event time. Among a task's partitions, the runner processes the record with the lowest timestamp first. */
+  readonly timestamp: number;
+  readonly key: unknown;
+  readonly value: unknown;
+  readonly failure: { readonly cause: unknown } | undefined;
+}
+
+/** Why a record produced no result: its window had closed, it had no key or value, or the error policy handled it. */
+export type DropReason = 'late' | 'null' | 'skipped' | 'dead-letter';
+
+/** An error thrown by a host or a store bypasses the error policy and propagates out of the task. */
+export interface TaskHost {
+  readonly partition: number;
+  store(spec: StoreSpec): Store;
+  globalStore(spec: GlobalTableSpec): GlobalStore;
+  /** Writes a record to the partition that `partitionForKey` gives for its key, or to any if the key is null. */
+  emit(
+    topic: string,
+    key: Uint8Array | null,
+    value: Uint8Array | null,
+    timestamp: number,
+    headers: readonly ConsumerHeader[],
+  ): void;
+  /** `error` is set for the reasons `skipped` and `dead-letter`. */
+  dropped(reason: DropReason, operator: string, error?: Error): void;
+  /** Wall-clock time in milliseconds since the Unix epoch. */
+  now(): number;
+  /** Asks for a call to `poll`, because an asynchronous call has finished. May be called at any time before `close`. */
+  wake(): void;
+}
+
+/**
+ * A commit takes these steps:
+ *
+ * 1. `await drain()`, if the guarantee is exactly-once or `mustDrain` is set. No record may be processed meanwhile.
+ * 2. `flush()`.
+ * 3. Commit the stores, the output and, for each topic, `lowestPendingOffset(topic)` or else the next offset to process.
+ *
+ * After `process`, `poll`, `drain` or `flush` has thrown, the task must be closed without a commit.
+ */
+export interface Task {
+  /** Has no side effects and never throws, so the runner may decode records ahead of their turn. */
+  decode(input: InputRecord): DecodedRecord;
+  process(record: DecodedRecord): void;
+  /** Forwards the results of finished asynchronous calls and fires due wall-clock timers. Call it at least every 100 ms. */
+  poll(): void;
+  /** Whether `mapAsync` holds as many records as it may. The runner then processes none until a `poll` clears this. */
+  readonly isFull: boolean;
+  /** Whether asynchronous calls may depend on state or timers, so that replaying the input would not repeat them. */
+  readonly mustDrain: boolean;
+  /** Resolves when no asynchronous call is left and all results have been forwarded. */
+  drain(): Promise<void>;
+  /** Forwards the updates that operators hold back until a commit. */
+  flush(): void;
+  /** The lowest offset of a record whose asynchronous calls have not all been forwarded. */
+  lowestPendingOffset(topic: string): number | undefined;
+  /** Aborts asynchronous calls and discards their results. */
+  close(): void;
+}
