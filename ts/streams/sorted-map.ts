@@ -1,0 +1,77 @@
+/** A chunk is split above this length, so an insertion moves few elements. */
+const chunkLengthMax = 256;
+
+/** A map whose string keys can be read in order. Point reads use a hash map; the order is kept in sorted chunks. */
+export class SortedMap<Value> {
+  readonly #values = new Map<string, Value>();
+  /** No chunk is empty, and every key of a chunk is below every key of the next. */
+  readonly #chunks: string[][] = [];
+
+  get size(): number {
+    return this.#values.size;
+  }
+
+  get(key: string): Value | undefined {
+    return this.#values.get(key);
+  }
+
+  set(key: string, value: Value): void {
+    const { size } = this.#values;
+    this.#values.set(key, value);
+    if (this.#values.size === size) return;
+    const index = this.#chunkIndexOf(key);
+    const chunk = this.#chunks[index];
+    if (chunk === undefined) {
+      this.#chunks.push([key]);
+      return;
+    }
+    chunk.splice(lowerBound(chunk, key), 0, key);
+    if (chunk.length > chunkLengthMax) this.#chunks.splice(index + 1, 0, chunk.splice(chunkLengthMax / 2));
+  }
+
+  delete(key: string): void {
+    if (!this.#values.delete(key)) return;
+    const index = this.#chunkIndexOf(key);
+    const chunk = this.#chunks[index] as string[];
+    chunk.splice(lowerBound(chunk, key), 1);
+    if (chunk.length === 0) this.#chunks.splice(index, 1);
+  }
+
+  /** Returns the first `limit` entries with `from <= key < to`. Without `to` there is no upper bound. */
+  range(from: string, to: string | undefined, limit: number): [string, Value][] {
+    const entries: [string, Value][] = [];
+    const first = this.#chunkIndexOf(from);
+    for (let index = first; index < this.#chunks.length; index++) {
+      const chunk = this.#chunks[index] as string[];
+      for (let at = index === first ? lowerBound(chunk, from) : 0; at < chunk.length; at++) {
+        const key = chunk[at] as string;
+        if (entries.length >= limit || (to !== undefined && key >= to)) return entries;
+        entries.push([key, this.#values.get(key) as Value]);
+      }
+    }
+    return entries;
+  }
+
+  /** Returns the index of the last chunk that starts at or below the key, or 0. */
+  #chunkIndexOf(key: string): number {
+    let low = 0;
+    let high = this.#chunks.length - 1;
+    while (low < high) {
+      const middle = (low + high + 1) >>> 1;
+      if (((this.#chunks[middle] as string[])[0] as string) <= key) low = middle;
+      else high = middle - 1;
+    }
+    return low;
+  }
+}
+
+function lowerBound(keys: readonly string[], key: string): number {
+  let low = 0;
+  let high = keys.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((keys[middle] as string) < key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
