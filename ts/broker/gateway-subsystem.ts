@@ -21,6 +21,7 @@ import type { AcceptedConnection } from '../peer/hello.js';
 import { attach, type PeerTls } from '../peer/transport.js';
 import { ViewWatch } from './cluster-watch.js';
 import { exitOnFailure } from './fault.js';
+import { balanceMetrics } from './health/balance-metrics.js';
 import { limitMetrics } from './health/bottleneck.js';
 import { clusterMetrics } from './health/cluster-metrics.js';
 import { leaseExpired } from './health/metadata-lease.js';
@@ -195,6 +196,7 @@ export class GatewaySubsystem {
     registry.collect(() => topicMetrics(this.watch.view, this.#health.usage));
     registry.collect(() => clusterMetrics(this.watch.view));
     registry.collect(() => healthMetrics(this.#health));
+    registry.collect(() => balanceMetrics(this.#health.balance));
     registry.collect(processMetrics);
     registry.collect(() => limitMetrics(metricsBuffers));
     return registry;

@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
 import { shardOf } from '../cluster/assignments/shard-of.js';
+import type { LocalUsage } from '../cluster/balance/usage-collector.js';
 import { ControlPlane } from '../cluster/control-plane.js';
 import { defaultSettings } from '../gateway/settings.js';
 import { selectBusiest } from '../gateway/traffic.js';
@@ -186,6 +187,7 @@ export class Node {
         },
         onReady: () => this.#ready(),
         logEnds: (names, done) => void this.#logEnds(names).then(done),
+        measureUsage: (done) => void this.#measureUsage().then(done),
         onIsolated: (isIsolated) => this.#health.setIsolated(isIsolated),
         onLog: ({ level, fields, text }) => log[level](fields, text),
         onFatal: (reason, message) => onFatal({ reason, message }),
@@ -233,7 +235,8 @@ export class Node {
     });
     const groupLags = new GroupLags(config['node-id'], (topic) => this.#controlPlane.image.byName.get(topic));
     const broadcast = (health: NodeHealth) => {
-      for (const thread of this.#threads) thread.setHealth({ ...health, leaseRemainingMs: this.#lease.remainingMs });
+      const balance = this.#controlPlane.balanceCounts;
+      for (const thread of this.#threads) thread.setHealth({ ...health, balance, leaseRemainingMs: this.#lease.remainingMs });
     };
     this.#lease = this.#createLease(config['security.max.isolation.ms'], clock);
     this.#health = new HealthMonitor({ log, threadsCount: workers.length, groupLags, broadcast }, config['log-level']);
@@ -394,6 +397,11 @@ export class Node {
       names.filter(({ topicId, partition }) => shardOf(topicId, partition, this.#threads.length) === shard);
     const ends = await Promise.all(this.#threads.map((thread, shard) => thread.logEnds(shard, namesOn(shard))));
     return ends.flat();
+  }
+
+  async #measureUsage(): Promise<LocalUsage> {
+    const replicas = await Promise.all(this.#threads.map((thread) => thread.replicaUsage()));
+    return { ...this.#health.diskUsage, replicas: replicas.flat() };
   }
 
   async #command(call: CommandCall): Promise<Result<unknown, Failure>> {

@@ -1,3 +1,4 @@
+import { balanceSettings } from '../model/balance-config.js';
 import { type BrokerSettingName, toKebabCase } from '../model/broker-config.js';
 import { peerTlsSettings } from '../model/peer-tls-config.js';
 import { loginSettings } from '../model/security/login-config.js';
@@ -22,6 +23,7 @@ export const startSections: readonly HelpSection[] = [
   advanced('Logging', ['log-level']),
   advanced('Data directory', ['data-must-exist', 'disk-full-percent', 'quarantine-corrupt']),
   advanced('Replication', ['rack', 'peer-advertised', 'default.replication.factor']),
+  advanced('Balancing', Object.keys(balanceSettings) as Name[]),
   advanced('TLS', Object.keys(tlsSettings) as Name[]),
   advanced('TLS between nodes', Object.keys(peerTlsSettings) as Name[]),
   advanced('Login', Object.keys(loginSettings) as Name[]),

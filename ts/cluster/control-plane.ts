@@ -2,8 +2,12 @@ import type { HostResult, PartitionName, ShardAssignment } from '../model/assign
 import { noNode } from '../model/cluster.js';
 import type { ExitReason } from '../model/exit-codes.js';
 import type { Clock, ClusterCommands, Random } from '../model/ports.js';
+import type { BalanceCounts } from '../model/rebalance.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
 import type { Hello, Rejection, Welcome } from '../peer/hello.js';
+import { Balancing } from './balance/balancing.js';
+import { manualBalancing } from './balance/settings.js';
+import type { LocalUsage } from './balance/usage-collector.js';
 import { ControllerClient } from './controller/client.js';
 import { Controller } from './controller/controller.js';
 import { LongestLogElections } from './controller/longest-log-elections.js';
@@ -48,6 +52,8 @@ export interface ControlPlaneEvents {
   onView(change: ViewChange): void;
   /** Asks the shards where their replicas of these partitions end. */
   logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
+  /** Asks the shards for the size and lag of their replicas, and the disk for its free space. */
+  measureUsage(done: (usage: LocalUsage) => void): void;
   /** Called once, when this node is registered, hosts its partitions and has given every gateway the initial view. */
   onReady(): void;
   /** This node has lost the controller for longer than an election takes, or has found it again. */
@@ -94,6 +100,7 @@ export class ControlPlane {
   readonly #controller: Controller;
   readonly #elections: LongestLogElections;
   readonly #client: ControllerClient;
+  readonly #balancing: Balancing;
   readonly #registration: Registration;
   readonly #publisher: MetadataPublisher;
   readonly #publications: Publications;
@@ -121,7 +128,7 @@ export class ControlPlane {
       knowledge: () => ({ own: own(), image: replica.image, members: raft.members }),
       onRaftMessage: (link, message) => this.#step(link, message),
       onRequest: (...request) =>
-        serveRequest({ links, clock, controller, client, publications, logEnds: events.logEnds }, ...request),
+        serveRequest({ links, clock, controller, client, publications, balancing, logEnds: events.logEnds }, ...request),
       onChange: () => this.#review(),
     });
     const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own });
@@ -143,6 +150,19 @@ export class ControlPlane {
     this.#elections = new LongestLogElections(replica, controller, (candidate, names, done) =>
       candidate === nodeId ? events.logEnds(names, done) : requestLogEnds(links.toNode(candidate), names, done),
     );
+    const balancing: Balancing = new Balancing({
+      nodeId,
+      links,
+      controller,
+      clock,
+      settings: settings.balance ?? manualBalancing,
+      defaults: settings.defaults,
+      image: () => replica.image,
+      isController: () => raft.isActiveLeader && isServing(),
+      controllerId: () => nodeOf(client.controller),
+      measureUsage: events.measureUsage,
+      onLog: events.onLog,
+    });
     const isServing = () => this.#phase === 'opened' || this.#phase === 'ready';
     this.commands = new AdminCommands({
       nodeId,
@@ -151,6 +171,7 @@ export class ControlPlane {
       links,
       publisher,
       publications,
+      balancing,
       settings,
       clock,
       random,
@@ -163,6 +184,7 @@ export class ControlPlane {
     this.#links = links;
     this.#controller = controller;
     this.#client = client;
+    this.#balancing = balancing;
     this.#publisher = publisher;
     this.#publications = publications;
   }
@@ -174,6 +196,10 @@ export class ControlPlane {
   /** The index of the last metadata entry that has been sent to the gateways. */
   get appliedIndex(): number {
     return this.#replica.raft.appliedIndex;
+  }
+
+  get balanceCounts(): BalanceCounts {
+    return this.#balancing.counts;
   }
 
   /** What this node is waiting for, if it is not ready because of other nodes. */
@@ -273,6 +299,7 @@ export class ControlPlane {
     }
     this.#bootstrap.tick(this.#phase === 'ready');
     this.#client.tick();
+    this.#balancing.tick();
     this.#publications.tick();
     this.#elections.tick();
     this.#review();
@@ -332,6 +359,7 @@ export class ControlPlane {
     this.#controller.review();
     this.#elections.review();
     this.#client.review();
+    this.#balancing.review();
     if (this.#bootstrap.isMember) this.#registration.review();
     this.#publications.review();
     const controllerId = nodeOf(this.#client.controller);
@@ -346,6 +374,7 @@ export class ControlPlane {
   #stop(): void {
     this.#phase = 'stopped';
     this.#cancelTick?.();
+    this.#balancing.stop();
     this.#client.stop();
     this.#controller.stop();
     this.#publications.stop();

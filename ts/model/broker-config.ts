@@ -2,6 +2,7 @@
 // in the environment, or by name in millrace.config.json. Later sources override earlier ones: hardware profile, file,
 // environment, options. docs/generated/broker-configs.md is generated from this table.
 
+import { balanceSettings } from './balance-config.js';
 import { groupConfigSettings } from './group-config.js';
 import {
   gatewayProtocols,
@@ -560,6 +561,7 @@ export const brokerSettings = {
   ...loginSettings,
   ...quotaSettings,
   ...auditSettings,
+  ...balanceSettings,
   ...groupConfigSettings,
   ...topicDefaultSettings,
 } as const satisfies Readonly<Record<string, SettingRow>>;

@@ -5,9 +5,11 @@ import type { GroupConfigTable } from './group-config-table.js';
 import type { TopicId } from './ids.js';
 import type { LogLevel } from './log-level.js';
 import type { NodeSetting } from './node-settings.js';
+import type { NodeUsage, ReplicaSize } from './node-usage.js';
 import type { Offset } from './offset.js';
 import type { ProduceRules, TopicCompression } from './produce-rules.js';
 import type { Reassignment, ReassignmentRequest, ReassignmentResult } from './reassignment.js';
+import type { RebalanceLimits, RebalancePreview, RebalanceStatus } from './rebalance.js';
 import type { Result } from './result.js';
 import type { Acl, AclFilter } from './security/acl.js';
 import type { QuotaChange } from './security/quotas.js';
@@ -510,6 +512,15 @@ export interface ClusterCommands {
   /** Starts or cancels reassignments. It resolves once they are recorded, and not when they have completed. */
   reassignPartitions(request: ReassignmentRequest): Promise<Result<readonly ReassignmentResult[], Failure>>;
   describeQuorum(): Promise<Result<QuorumDescription, Failure>>;
+  /** The disks and the replication lag of the nodes that respond within two seconds. */
+  describeUsage(): Promise<Result<readonly NodeUsage[], Failure>>;
+  /** The size of each replica, on those nodes, of the partitions that are being reassigned. */
+  describeReassigningReplicas(): Promise<Result<readonly ReplicaSize[], Failure>>;
+  planRebalance(): Promise<Result<RebalancePreview, Failure>>;
+  describeRebalance(): Promise<Result<RebalanceStatus, Failure>>;
+  /** Resolves once the request is recorded. A limit that is absent keeps its current value, or gets the controller's default. */
+  startRebalance(limits: Partial<RebalanceLimits>): Promise<Result<void, Failure>>;
+  stopRebalance(): Promise<Result<void, Failure>>;
   /** Allocates a producer ID that has never been used. */
   allocateProducer(): Promise<Result<{ readonly producerId: number; readonly producerEpoch: number }, Failure>>;
 }

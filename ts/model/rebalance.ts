@@ -39,3 +39,53 @@ export interface RebalancePlan {
   readonly nodes: readonly PlannedNode[];
   readonly stuck: readonly StuckPartition[];
 }
+
+/** What a rebalance would do if it started now. */
+export interface RebalancePreview extends Pick<RebalancePlan, 'moves' | 'nodes'> {
+  /** The totals of the whole plan. `moves` may list only a part of it. */
+  readonly movesCount: number;
+  readonly copiesCount: number;
+  readonly copySize: number;
+  /** The nodes that the plan leaves as they are. */
+  readonly excluded: readonly { readonly nodeId: number; readonly reason: string }[];
+}
+
+export interface RebalanceLimits {
+  /** The most bytes per second that a node sends, or receives, for the moves. 0 means unlimited. */
+  readonly throttle: number;
+  /** The most moves that copy from or to one node at a time. */
+  readonly movesPerNodeMax: number;
+}
+
+export const movesPerNodeLimit = 1000;
+
+export interface RebalanceProgress {
+  readonly movesCount: number;
+  readonly runningCount: number;
+  /** Moves that have ended. This includes the skipped ones. */
+  readonly doneCount: number;
+  /** Moves that were cancelled, or that a change of the cluster has made impossible. */
+  readonly skippedCount: number;
+  readonly copySize: number;
+  /** The part of `copySize` that belongs to moves that have ended. */
+  readonly doneSize: number;
+}
+
+export interface RebalanceStatus extends Partial<RebalanceLimits> {
+  readonly isRunning: boolean;
+  /** Absent while the controller is planning. A new controller plans again, and counts from zero. */
+  readonly progress?: RebalanceProgress | undefined;
+}
+
+/** What a node has done for balance since it started, in its terms as the controller. */
+export interface BalanceCounts {
+  readonly electedLeaders: number;
+  readonly completedMoves: number;
+  readonly remainingMoves: number;
+  readonly remainingSize: number;
+}
+
+/** From 0 to 1. Each move counts as a mebibyte besides its bytes, so that empty partitions make progress too. */
+export function partDone({ movesCount, doneCount, copySize, doneSize }: RebalanceProgress): number {
+  return (doneSize + doneCount * 2 ** 20) / Math.max(1, copySize + movesCount * 2 ** 20);
+}

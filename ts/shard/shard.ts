@@ -4,6 +4,7 @@ import type { PartitionName } from '../model/assignment.js';
 import { withFailover } from '../model/errors.js';
 import type { LogMarker } from '../model/group-ports.js';
 import type { TopicId } from '../model/ids.js';
+import type { ReplicaUsage } from '../model/node-usage.js';
 import type { Clock, Failure } from '../model/ports.js';
 import type { IsrProposal } from '../model/replication.js';
 import type { Result } from '../model/result.js';
@@ -41,6 +42,7 @@ import { Operations } from './operations.js';
 import type { Partition } from './partition.js';
 import { Reads } from './reads.js';
 import { Removals } from './removals.js';
+import { replicaUsages } from './replica-usage.js';
 import { RequestIds } from './request-ids.js';
 import { Roles } from './roles.js';
 import { Tails } from './tails.js';
@@ -328,6 +330,10 @@ export class Shard implements LogEvents {
   /** The end offsets of these topics' partitions that have an in-sync replica on this shard. */
   endsOf(topicIds: ReadonlySet<TopicId>): readonly TopicEnds[] {
     return topicEnds(this.#ports.store, this.#partitions.values(), topicIds);
+  }
+
+  replicaUsages(): readonly ReplicaUsage[] {
+    return replicaUsages(this.#ports.store, this.#partitions.values());
   }
 
   /** Maps a rejection to the failure that the client sees, for either protocol. */

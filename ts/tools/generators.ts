@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { cleanerMetrics } from '../broker/cleaner/metrics.js';
+import { balanceMetricDefinitions } from '../broker/health/balance-metrics.js';
 import { limitMetric } from '../broker/health/bottleneck.js';
 import { clusterMetricDefinitions } from '../broker/health/cluster-metrics.js';
 import { machineMetrics } from '../broker/health/machine-metrics.js';
@@ -71,6 +72,7 @@ const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   Gateways: gatewayMetricDefinitions,
   Shards: shardMetrics,
   Cluster: clusterMetricDefinitions,
+  Balancing: balanceMetricDefinitions,
   'Topics, groups, disk and process': collectedMetrics,
   Bottleneck: { limitMetric },
 };

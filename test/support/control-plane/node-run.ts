@@ -1,5 +1,6 @@
 // One run of a node: the shipped control plane and Raft on a real directory, with stand-ins for shards and gateways.
 
+import type { BalanceSettings } from '../../../ts/cluster/balance/settings.js';
 import { ControlPlane, type ControlPlaneEvents } from '../../../ts/cluster/control-plane.js';
 import { View } from '../../../ts/cluster/view.js';
 import type { PartitionName, ShardAssignment } from '../../../ts/model/assignment.js';
@@ -28,6 +29,7 @@ export interface World {
   readonly network: Network;
   /** The node IDs in `--quorum`. Any other node joins through node 1. */
   readonly voters: readonly number[];
+  readonly balance: BalanceSettings;
   trace(nodeId: number, text: string): void;
   afterEvent(run: NodeRun): void;
   onRole(run: NodeRun, role: PartitionRole): void;
@@ -72,6 +74,7 @@ export class NodeRun {
           offsetsTopic: { configs: {} },
           transactionsTopic: { configs: {} },
           auditTopic: { configs: {} },
+          balance: world.balance,
           groupSettings: defaultGroupConfigSettings,
         },
         peers: {
@@ -109,6 +112,10 @@ export class NodeRun {
         later(() => this.controlPlane.viewApplied(change.version));
       },
       logEnds: (names, done) => later(() => done(names.map((name) => ({ ...name, leaderEpoch: -1, end: 0 })))),
+      measureUsage: (done) => {
+        const replicas = [...this.disk.hosted.values()].map(({ topicId, partition }) => ({ topicId, partition, size: 0 }));
+        later(() => done({ diskSize: 0, diskFree: 0, diskHeadroom: 0, replicas }));
+      },
       onReady: () => {
         this.isReady = true;
         world.trace(this.nodeId, 'ready');

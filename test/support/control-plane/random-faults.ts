@@ -21,6 +21,7 @@ const commands: readonly Action[] = [
   (simulation, run) => simulation.allocateProducer(run),
   (simulation, run) => simulation.command(run, 'create the offsets topic', (each) => each.createOffsetsTopic()),
   (simulation, run) => simulation.command(run, 'elect preferred leaders', (each) => each.electLeaders({ kind: 'preferred' })),
+  (simulation, run) => simulation.command(run, 'rebalance', (each) => each.startRebalance({})),
   (simulation, run, step) => {
     const set = { 'min.insync.replicas': String(1 + (step % 3)), 'log.retention.ms': String(step + 1) };
     simulation.command(run, 'alter the defaults', (each) => each.alterTopicDefaults({ set, reset: [] }, false));

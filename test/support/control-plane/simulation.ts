@@ -2,6 +2,7 @@
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { type BalanceSettings, manualBalancing } from '../../../ts/cluster/balance/settings.js';
 import type { Failure } from '../../../ts/model/errors.js';
 import type { ClusterCommands } from '../../../ts/model/ports.js';
 import type { PartitionRole } from '../../../ts/model/replication.js';
@@ -14,6 +15,7 @@ import { Scheduler, SeededRandom } from './scheduler.js';
 export interface Shape {
   readonly votersCount: number;
   readonly learnersCount: number;
+  readonly balance?: BalanceSettings;
 }
 
 /** The simulated time within which a cluster without faults must become healthy and answer every command. */
@@ -44,6 +46,7 @@ export class Simulation implements World {
   readonly network: Network;
   readonly nodes: readonly number[];
   readonly voters: readonly number[];
+  readonly balance: BalanceSettings;
   readonly events: string[] = [];
   readonly #checker = new SafetyChecker();
   /** In memory, because thousands of syncs would dominate the run time, and a simulated crash loses no synced write. */
@@ -60,7 +63,8 @@ export class Simulation implements World {
   #disksCount = 0;
   #violation: unknown;
 
-  constructor(seed: number, { votersCount, learnersCount }: Shape) {
+  constructor(seed: number, { votersCount, learnersCount, balance = manualBalancing }: Shape) {
+    this.balance = balance;
     this.random = new SeededRandom(seed);
     this.network = new Network(this.scheduler, this.random);
     this.nodes = Array.from({ length: votersCount + learnersCount }, (_, index) => index + 1);

@@ -246,6 +246,13 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     return ok([]);
   }
 
+  describeUsage = async () => ok([]);
+  describeReassigningReplicas = async () => ok([]);
+  planRebalance = async () => ok({ moves: [], nodes: [], excluded: [], movesCount: 0, copiesCount: 0, copySize: 0 });
+  describeRebalance = async () => ok({ isRunning: false });
+  startRebalance = async () => ok(undefined);
+  stopRebalance = async () => ok(undefined);
+
   async describeQuorum() {
     return ok({
       controllerId: 1,

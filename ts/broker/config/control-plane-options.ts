@@ -42,6 +42,15 @@ export function controlPlaneOptions(
       transactionsTopic: transactionsTopicSettings(config),
       auditTopic: auditTopicSettings(config),
       groupSettings: groupConfigSettingsOf(config),
+      balance: {
+        leaderCheckMs: config['auto.leader.rebalance.enable']
+          ? 1000 * config['leader.imbalance.check.interval.seconds']
+          : undefined,
+        replicaCheckMs: config['auto.replica.rebalance.enable']
+          ? 1000 * config['replica.imbalance.check.interval.seconds']
+          : undefined,
+        limits: { throttle: config['rebalance-throttle'], movesPerNodeMax: config['rebalance-moves-per-node-max'] },
+      },
       defaults: {
         partitions: config['num.partitions'],
         replicationFactor: config['default.replication.factor'],

@@ -1,5 +1,6 @@
 import type { Logger } from 'pino';
 import { isLevelEnabled, type LogLevel } from '../../model/log-level.js';
+import type { DiskUsage } from '../../model/node-usage.js';
 import type { Failure } from '../../model/ports.js';
 import type { NodeHealth, ThreadUsage } from '../threads/messages.js';
 import type { DiskHeadroom } from './disk-watch.js';
@@ -39,6 +40,10 @@ export class HealthMonitor {
   /** Why writes are rejected, or `undefined` if they are accepted. */
   get rejection(): Failure | undefined {
     return this.#storageFailure ?? this.#fullDisk;
+  }
+
+  get diskUsage(): DiskUsage {
+    return { diskFree: this.#space.freeSize, diskSize: this.#space.totalSize, diskHeadroom: this.#space.headroomSize };
   }
 
   get #storageFailure(): Failure | undefined {
@@ -122,9 +127,7 @@ export class HealthMonitor {
       reasons: reasons.filter((reason) => reason !== undefined),
       usage: [...this.#usage.values()].flatMap(({ topics }) => topics),
       groups: this.#groups,
-      diskFree: this.#space.freeSize,
-      diskSize: this.#space.totalSize,
-      diskHeadroom: this.#space.headroomSize,
+      ...this.diskUsage,
       logLevel: this.#logLevel,
       ...this.#tls,
       ...(this.#rejectedPeersCount > 0 && { rejectedPeersCount: this.#rejectedPeersCount }),

@@ -193,6 +193,11 @@ export class DataThread {
       case 'health':
         this.#setHealth(message.health);
         return;
+      case 'replica-usage': {
+        const replicas = [...this.#shards.values()].flatMap(({ shard }) => shard.replicaUsages());
+        this.#send({ kind: 'replica-usage', id: message.id, replicas });
+        return;
+      }
       case 'list-connections':
         return void this.#listConnections(message.id);
       case 'drain':

@@ -1,7 +1,9 @@
 import type { ViewChange } from '../../cluster/view.js';
 import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
 import type { LogLevel } from '../../model/log-level.js';
+import type { ReplicaUsage } from '../../model/node-usage.js';
 import type { ClusterCommands, ConnectionUsage, Failure, NodeCommands } from '../../model/ports.js';
+import type { BalanceCounts } from '../../model/rebalance.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
 import type { Result } from '../../model/result.js';
 import type { TopicUsage } from '../../native/log.js';
@@ -27,6 +29,7 @@ export interface NodeHealth {
   readonly diskHeadroom: number;
   readonly logLevel: LogLevel;
   readonly groups: GroupLagReport;
+  readonly balance?: BalanceCounts;
   /** Absent if the node has no certificate. */
   readonly tls?: TlsStatus;
   /** Absent if nodes do not use TLS. */
@@ -74,6 +77,7 @@ export type ToDataThread =
   | { readonly kind: 'listen' }
   | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
   | { readonly kind: 'health'; readonly health: NodeHealth }
+  | { readonly kind: 'replica-usage'; readonly id: number }
   | { readonly kind: 'list-connections'; readonly id: number }
   | { readonly kind: 'drain'; readonly reason: string; readonly reconnectAfterMs: number }
   | { readonly kind: 'close' };
@@ -84,6 +88,7 @@ export type FromDataThread =
   | { readonly kind: 'view-applied'; readonly version: number }
   | { readonly kind: 'listening'; readonly addresses: readonly Result<GatewayAddresses, string>[] }
   | { readonly kind: 'usage'; readonly usage: ThreadUsage }
+  | { readonly kind: 'replica-usage'; readonly id: number; readonly replicas: readonly ReplicaUsage[] }
   | { readonly kind: 'connections'; readonly id: number; readonly connections: readonly ConnectionUsage[] }
   | { readonly kind: 'command'; readonly id: number; readonly call: CommandCall }
   | { readonly kind: 'offline'; readonly shard: number; readonly reason: string }

@@ -32,6 +32,13 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   reassignPartitions: ClusterCommands['reassignPartitions'] = (...args) => this.#call('reassignPartitions', args);
   describeQuorum: ClusterCommands['describeQuorum'] = (...args) => this.#call('describeQuorum', args);
   allocateProducer: ClusterCommands['allocateProducer'] = (...args) => this.#call('allocateProducer', args);
+  describeUsage: ClusterCommands['describeUsage'] = (...args) => this.#call('describeUsage', args);
+  describeReassigningReplicas: ClusterCommands['describeReassigningReplicas'] = (...args) =>
+    this.#call('describeReassigningReplicas', args);
+  planRebalance: ClusterCommands['planRebalance'] = (...args) => this.#call('planRebalance', args);
+  describeRebalance: ClusterCommands['describeRebalance'] = (...args) => this.#call('describeRebalance', args);
+  startRebalance: ClusterCommands['startRebalance'] = (...args) => this.#call('startRebalance', args);
+  stopRebalance: ClusterCommands['stopRebalance'] = (...args) => this.#call('stopRebalance', args);
   setLogLevel: NodeCommands['setLogLevel'] = (...args) => this.#call('setLogLevel', args);
   listConnections: NodeCommands['listConnections'] = () => this.#call('listConnections', []);
   decodeRecords: RecordViews['decode'] = (...args) => this.#call('decodeRecords', args);

@@ -3,6 +3,7 @@ import { type MessagePort, Worker } from 'node:worker_threads';
 import type { ViewChange } from '../../cluster/view.js';
 import { assert } from '../../model/assert.js';
 import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
+import type { ReplicaUsage } from '../../model/node-usage.js';
 import type { ConnectionUsage, Failure } from '../../model/ports.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
 import type { Result } from '../../model/result.js';
@@ -42,6 +43,7 @@ type LifecycleStep = Exclude<
   | 'coordinator-problem'
   | 'log'
   | 'usage'
+  | 'replica-usage'
   | 'connections'
 >;
 
@@ -75,6 +77,7 @@ export class DataThreadHost {
   readonly #steps = new Map<LifecycleStep, (message: FromDataThread) => void>();
   readonly #events: ThreadEvents;
   readonly #connectionRequests = new PendingRequests<readonly ConnectionUsage[]>();
+  readonly #replicaUsageRequests = new PendingRequests<readonly ReplicaUsage[]>();
   readonly #logEndRequests = new PendingRequests<readonly ReplicaLogEnd[]>();
   readonly #cleaningRequests = new PendingRequests<unknown>();
   #isClosing = false;
@@ -128,6 +131,9 @@ export class DataThreadHost {
         return;
       case 'usage':
         this.#events.usage(this, message.usage);
+        return;
+      case 'replica-usage':
+        this.#replicaUsageRequests.complete(message.id, message.replicas);
         return;
       case 'connections':
         this.#connectionRequests.complete(message.id, message.connections);
@@ -198,6 +204,10 @@ export class DataThreadHost {
 
   setHealth(health: NodeHealth): void {
     this.#send({ kind: 'health', health });
+  }
+
+  replicaUsage(): Promise<readonly ReplicaUsage[]> {
+    return this.#replicaUsageRequests.start((id) => this.#send({ kind: 'replica-usage', id }));
   }
 
   /** Returns the thread's busiest connections over the next second. */

@@ -6,8 +6,8 @@ import { requestGateway } from './http-request.js';
 const timeoutMs = 10_000;
 const bodySizeMax = 1 << 20;
 
-interface RestRequest {
-  readonly method: 'GET' | 'PUT';
+export interface RestRequest {
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly path: string;
   readonly body?: object;
 }

@@ -6,10 +6,12 @@ import type { GroupConfigSettings } from '../../model/group-config.js';
 import { isTopicId, type TopicId } from '../../model/ids.js';
 import { auditTopic, offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
 import type { NewTopic } from '../../model/ports.js';
+import type { RebalanceLimits } from '../../model/rebalance.js';
 import { ok } from '../../model/result.js';
 import { scramMechanisms } from '../../model/security/users.js';
 import { isVersionRange } from '../../peer/hello.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, recordOf, shape } from '../../peer/json.js';
+import { type BalanceSettings, manualBalancing } from '../balance/settings.js';
 import { createAcls, deleteAcls } from '../commands/acls.js';
 import { addPartitions } from '../commands/add-partitions.js';
 import { allocateProducerIds } from '../commands/allocate-producer-ids.js';
@@ -24,6 +26,7 @@ import { failReplicas } from '../commands/fail-replicas.js';
 import { stopNode, unfenceNode } from '../commands/node-state.js';
 import { alterQuotas } from '../commands/quotas.js';
 import { reassignPartitions } from '../commands/reassign-partitions.js';
+import { startRebalance, stopRebalance } from '../commands/rebalance.js';
 import { registerNode } from '../commands/register-node.js';
 import { alterTopicDefaults } from '../commands/topic-defaults.js';
 import { alterUsers, createTokenKey, storeInitialUsers } from '../commands/users.js';
@@ -41,6 +44,8 @@ export interface ControllerSettings {
   readonly auditTopic: Omit<NewTopic, 'name'>;
   /** The defaults and bounds of group configs. */
   readonly groupSettings: GroupConfigSettings;
+  /** `manualBalancing` by default. */
+  readonly balance?: BalanceSettings;
 }
 
 /**
@@ -175,6 +180,11 @@ const decisions = {
     },
     (image, body: Parameters<typeof reassignPartitions>[1], { defaults }) => reassignPartitions(image, body, defaults),
   ),
+  startRebalance: once(
+    { throttle: optional(isNumber), movesPerNodeMax: optional(isNumber) },
+    (image, body: Partial<RebalanceLimits>, { balance = manualBalancing }) => startRebalance(image, body, balance.limits),
+  ),
+  stopRebalance: once({}, (image, _body: Record<string, never>) => stopRebalance(image)),
   allocateProducerIds: repeatable({ nodeId: isUint32 }, (image, { nodeId }: { readonly nodeId: number }) =>
     allocateProducerIds(image, nodeId),
   ),

@@ -2,6 +2,7 @@ import { type ClusterNode, noNode } from '../../model/cluster.js';
 import type { GroupConfigs } from '../../model/group-config.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Reassignment } from '../../model/reassignment.js';
+import type { RebalanceLimits } from '../../model/rebalance.js';
 import { emptySecurityTables, type SecurityTables } from '../../model/security/tables.js';
 import type { TopicConfigs, TopicDefaults } from '../../model/topic-config.js';
 import type { CompleteSettings } from '../../model/topic-settings.js';
@@ -114,6 +115,8 @@ export interface Image {
   readonly dynamicSettings: SettingValues;
   /** The defaults that result from both. The object is replaced only when one of them is set. */
   readonly topicDefaults: TopicDefaults;
+  /** Undefined unless a rebalance is running. */
+  readonly rebalance: RebalanceLimits | undefined;
   /** By group ID, for the groups that have at least one config. */
   readonly groupConfigs: ReadonlyMap<string, GroupConfigs>;
   /** ACLs, users, signing keys and quotas. It holds secrets, so it must never be logged. */
@@ -134,6 +137,7 @@ export const emptyImage: Image = {
   staticSettings: {},
   dynamicSettings: {},
   topicDefaults: {},
+  rebalance: undefined,
   groupConfigs: new Map(),
   security: emptySecurityTables(),
 };

@@ -140,6 +140,9 @@ export class Draft {
         return this.#setSecurityEntry(record);
       case 'metadata-version-set':
         return this.#setMetadataVersion(record.version);
+      case 'rebalance-set':
+        this.#image = { ...this.#image, rebalance: record.limits };
+        return undefined;
       case 'producer-ids-taken':
         return this.#takeProducerIds(record);
       case 'cluster-named':

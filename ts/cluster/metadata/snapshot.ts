@@ -21,6 +21,7 @@ export function snapshotRecords(image: Image): readonly MetadataRecord[] {
       { type: 'topic-deleted', topicId },
     ]),
     ...[...image.topics.values()].flatMap(topicRecords),
+    ...(image.rebalance === undefined ? [] : [{ type: 'rebalance-set', limits: image.rebalance } as const]),
     ...Array.from(image.groupConfigs, ([groupId, configs]) => ({ type: 'group-configs-set', groupId, configs }) as const),
     ...securityChanges(emptySecurityTables(), image.security).map((entry) => ({ type: 'security-entry-set', ...entry }) as const),
     { type: 'producer-ids-taken', nodeId: 0, end: producerIdsEnd },

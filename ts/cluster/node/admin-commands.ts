@@ -8,6 +8,7 @@ import { failed, ok, type Result } from '../../model/result.js';
 import type { Acl, AclFilter } from '../../model/security/acl.js';
 import type { QuotaChange } from '../../model/security/quotas.js';
 import type { InitialUser, UserChange } from '../../model/security/users.js';
+import type { Balancing } from '../balance/balancing.js';
 import type { FreshValues } from '../commands/users.js';
 import type { ControllerClient } from '../controller/client.js';
 import { type NewProducer, ProducerIdBlock } from '../controller/producer-ids.js';
@@ -27,6 +28,7 @@ export interface AdminCommandsPorts {
   readonly links: ControlLinks;
   readonly publisher: MetadataPublisher;
   readonly publications: Publications;
+  readonly balancing: Balancing;
   readonly settings: ControllerSettings;
   readonly clock: Clock;
   readonly random: Random;
@@ -141,6 +143,14 @@ export class AdminCommands implements ClusterCommands {
   describeQuorum(): Promise<Result<QuorumDescription, Failure>> {
     return new Promise((resolve) => this.#ports.client.call('describeQuorum', {}, ({ result }) => resolve(result)));
   }
+
+  describeUsage: ClusterCommands['describeUsage'] = () => this.#ports.balancing.describeUsage();
+  describeReassigningReplicas: ClusterCommands['describeReassigningReplicas'] = () =>
+    this.#ports.balancing.describeReassigningReplicas();
+  planRebalance: ClusterCommands['planRebalance'] = () => this.#ports.balancing.planRebalance();
+  describeRebalance: ClusterCommands['describeRebalance'] = () => this.#ports.balancing.describeRebalance();
+  startRebalance: ClusterCommands['startRebalance'] = (limits) => this.#run('startRebalance', limits);
+  stopRebalance: ClusterCommands['stopRebalance'] = () => this.#run('stopRebalance', {});
 
   allocateProducer(): Promise<Result<NewProducer, Failure>> {
     if (!this.#ports.isServing()) return Promise.resolve(failed(shuttingDown));

@@ -6,6 +6,7 @@ import type { Clock } from '../../model/ports.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
 import { failed } from '../../model/result.js';
 import { isCount, isText, listOf, shape } from '../../peer/json.js';
+import type { Balancing } from '../balance/balancing.js';
 import type { ControllerClient } from '../controller/client.js';
 import type { Controller, ControllerResponse } from '../controller/controller.js';
 import { controllerRequestOf, isPartitionNames } from '../controller/requests.js';
@@ -20,6 +21,7 @@ export interface RequestServerPorts {
   readonly controller: Controller;
   readonly client: ControllerClient;
   readonly publications: Publications;
+  readonly balancing: Balancing;
   logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
 }
 
@@ -51,7 +53,7 @@ export function serveRequest(
     ports.publications.wait((body as { index: number }).index, undefined, done);
   } else if (name === 'logEnds' && isPartitionNames(body)) {
     ports.logEnds(body as readonly PartitionName[], respond);
-  } else {
+  } else if (!ports.balancing.serve(name, body, respond)) {
     const request = controllerRequestOf(name, body);
     if (request === undefined) respond(malformed(name));
     else ports.controller.handle(request, respond);

@@ -20,6 +20,7 @@ import { openapiDocument, openapiRoute } from './openapi.js';
 import type { RecordViews, StaticFiles } from './ports.js';
 import { RestProducer } from './producer.js';
 import { quotaRoutes, withinQuotas } from './quotas.js';
+import { rebalanceRoutes } from './rebalance.js';
 import { produceRecords, readRecords } from './records.js';
 import { failure, securityHeaders, text } from './responses.js';
 import type { Route, RoutePorts } from './route.js';
@@ -62,6 +63,7 @@ export class HttpHandler {
       ...loginRoutes,
       getCluster,
       electLeaders,
+      ...rebalanceRoutes,
       ...topics,
       produceRecords,
       readRecords,

@@ -103,6 +103,7 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
     dynamicSettings: { 'min.insync.replicas': '3' },
   },
   'metadata-version-set': { type: 'metadata-version-set', version: 1 },
+  'rebalance-set': { type: 'rebalance-set', limits: { movesPerNodeMax: 4, throttle: 2 ** 32 + 1 } },
   'topic-was-buffered': { type: 'topic-was-buffered', topicId, brokerEpoch: 7 },
   'group-configs-set': { type: 'group-configs-set', groupId: 'billing', configs: { 'share.auto.offset.reset': 'earliest' } },
   'security-entry-set': { type: 'security-entry-set', table: 'users', key: 'alice', value: '{}' },

@@ -19,6 +19,7 @@ import { type PartitionsChanged, partitionsChanged } from './partitions-changed.
 import { type PartitionsPlaced, partitionsPlaced } from './partitions-placed.js';
 import { type PartitionsReassigned, partitionsReassigned } from './partitions-reassigned.js';
 import { type ProducerIdsTaken, producerIdsTaken } from './producer-ids-taken.js';
+import { type RebalanceSet, rebalanceSet } from './rebalance-set.js';
 import { type SecurityEntrySet, securityEntrySet } from './security-entry-set.js';
 import { type TopicConfigsSet, topicConfigsSet } from './topic-configs-set.js';
 import { type TopicConfigured, topicConfigured } from './topic-configured.js';
@@ -39,6 +40,7 @@ export type MetadataRecord =
   | NodeKnown
   | ProducerIdsTaken
   | ClusterNamed
+  | RebalanceSet
   | NodeRegistered
   | NodeStateChanged
   | PartitionsChanged
@@ -62,6 +64,7 @@ const kinds: { readonly [T in MetadataRecord['type']]: KindOf<T> } = {
   'node-known': nodeKnown,
   'producer-ids-taken': producerIdsTaken,
   'cluster-named': clusterNamed,
+  'rebalance-set': rebalanceSet,
   'node-registered': nodeRegistered,
   'node-state-changed': nodeStateChanged,
   'partitions-changed': partitionsChanged,

@@ -1,0 +1,116 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ExitReason } from '../../model/exit-codes.js';
+import {
+  movesPerNodeLimit,
+  partDone,
+  type RebalancePreview,
+  type RebalanceProgress,
+  type RebalanceStatus,
+} from '../../model/rebalance.js';
+import { requestAnyNode } from '../client/any-node.js';
+import { clientOptions, type GatewayAddress, jsonOption } from '../client/bootstrap.js';
+import { withGateway } from '../client/client-session.js';
+import { counted, durationText } from '../client/columns.js';
+import { Progress } from '../client/progress.js';
+import { requestNode } from '../client/rest.js';
+import { planPage } from '../cluster/plan-page.js';
+import { defineCommand, type Terminal } from '../command.js';
+import { UsageError } from '../usage-error.js';
+
+const path = '/api/v1/cluster/rebalance';
+const planRequest = { method: 'GET', path: `${path}/plan` } as const;
+const pollIntervalMs = 250;
+
+export const command = defineCommand({
+  summary: 'Show or run a plan that evens out replicas, bytes and leaders over nodes and racks',
+  example: 'millrace cluster rebalance --execute --throttle 20MiB',
+  options: {
+    execute: { kind: 'flag', help: 'run the plan and wait for it, or follow the rebalance that is already running' },
+    throttle: {
+      kind: 'size',
+      value: 'SIZE',
+      min: 0,
+      help: "bytes per second that a node sends, or receives, for the moves; 0 is unlimited (default: the controller's rebalance-throttle)",
+    },
+    'moves-per-node': {
+      kind: 'count',
+      value: 'N',
+      min: 1,
+      max: movesPerNodeLimit,
+      help: "partitions copied from or to one node at a time (default: the controller's rebalance-moves-per-node-max)",
+    },
+    stop: { kind: 'flag', help: 'start no further moves of the running rebalance' },
+    ...jsonOption,
+    ...clientOptions,
+  },
+  run({ options }, terminal) {
+    const { execute, stop, json, throttle, 'moves-per-node': movesPerNodeMax } = options;
+    if (execute && stop) throw new UsageError('--execute and --stop exclude each other');
+    if (!execute && (throttle ?? movesPerNodeMax) !== undefined)
+      throw new UsageError('--throttle and --moves-per-node require --execute');
+    return withGateway(options, terminal, async (address, others) => {
+      if (stop) {
+        const response = await requestNode(address, { method: 'DELETE', path });
+        terminal.out(json ? `${JSON.stringify(response)}\n` : 'no further moves will start; those in progress continue\n');
+        return 'done';
+      }
+      const plan = (await requestNode(address, planRequest)) as unknown as RebalancePreview;
+      if (!json) terminal.out(planPage(plan));
+      if (execute) {
+        await requestNode(address, { method: 'PUT', path, body: { throttle, movesPerNodeMax } });
+        return awaitBalance([address, ...others], plan, json, terminal);
+      }
+      if (json) terminal.out(`${JSON.stringify(plan)}\n`);
+      else terminal.out(await nextStep(address, plan));
+      return 'done';
+    });
+  },
+});
+
+async function nextStep(address: GatewayAddress, { movesCount }: RebalancePreview): Promise<string> {
+  const { isRunning } = await requestNode(address, { method: 'GET', path });
+  if (isRunning === true) return 'a rebalance is running; follow it with --execute, or end it with --stop\n';
+  return movesCount === 0 ? '' : 'to run this plan, add --execute\n';
+}
+
+/** The outcome is judged by a new plan, which also covers moves that were skipped and a rebalance that was stopped. */
+async function awaitBalance(
+  addresses: readonly GatewayAddress[],
+  plan: RebalancePreview,
+  isJson: boolean,
+  terminal: Terminal,
+): Promise<ExitReason> {
+  const startMs = performance.now();
+  if (plan.movesCount > 0) terminal.error('millrace: rebalancing; this continues after Ctrl-C, and --stop ends it\n');
+  await follow(addresses, startMs, terminal);
+  const { movesCount: remainingCount } = (await requestAnyNode(addresses, planRequest)) as unknown as RebalancePreview;
+  const elapsed = durationText(performance.now() - startMs);
+  if (isJson) terminal.out(`${JSON.stringify({ ...plan, remainingCount })}\n`);
+  else if (remainingCount === 0 && plan.movesCount > 0) terminal.out(`rebalanced in ${elapsed}\n`);
+  if (remainingCount === 0) return 'done';
+  terminal.error(
+    `millrace: the rebalance ended after ${elapsed}, but a new plan has ${counted(remainingCount, 'move')}: ` +
+      'moves were cancelled or the cluster has changed; run the command again\n',
+  );
+  return 'failed';
+}
+
+async function follow(addresses: readonly GatewayAddress[], startMs: number, terminal: Terminal): Promise<void> {
+  let latest: RebalanceProgress | undefined;
+  const snapshot = () => ({
+    count: latest?.doneCount ?? 0,
+    elapsedMs: performance.now() - startMs,
+    part: latest && partDone(latest),
+  });
+  const bar = new Progress(terminal, snapshot, { unit: 'moves' });
+  try {
+    for (;;) {
+      const status = (await requestAnyNode(addresses, { method: 'GET', path })) as unknown as RebalanceStatus;
+      if (!status.isRunning) return;
+      latest = status.progress ?? latest;
+      await sleep(pollIntervalMs);
+    }
+  } finally {
+    bar.end();
+  }
+}

@@ -1,0 +1,58 @@
+import type { Clock } from '../../model/ports.js';
+import type { RebalancePreview } from '../../model/rebalance.js';
+import type { Image } from '../metadata/image.js';
+import { planCluster } from './cluster-plan.js';
+import type { Steps } from './layout.js';
+import type { UsageCollector } from './usage-collector.js';
+
+/** The cluster thread also sends Raft's heartbeats, so it plans for this long at a time. */
+const sliceMs = 10;
+
+type OnPlan = (plan: RebalancePreview) => void;
+
+/** Collects the partitions' sizes and plans with them, one plan at a time and without blocking the thread. */
+export class BackgroundPlanner {
+  readonly #usage: Pick<UsageCollector, 'collect'>;
+  readonly #clock: Clock;
+  readonly #image: () => Image;
+  /** Requests that arrived during a plan share the next one, because the running one may be older than they are. */
+  readonly #waiting: OnPlan[] = [];
+  #isPlanning = false;
+  #isStopped = false;
+
+  constructor(usage: Pick<UsageCollector, 'collect'>, clock: Clock, image: () => Image) {
+    this.#usage = usage;
+    this.#clock = clock;
+    this.#image = image;
+  }
+
+  plan(done: OnPlan): void {
+    this.#waiting.push(done);
+    this.#startNext();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #startNext(): void {
+    if (this.#isPlanning || this.#waiting.length === 0) return;
+    this.#isPlanning = true;
+    const waiting = this.#waiting.splice(0);
+    this.#usage.collect('all', (reports) => this.#continue(planCluster(this.#image(), reports), waiting));
+  }
+
+  #continue(steps: Steps<RebalancePreview>, waiting: readonly OnPlan[]): void {
+    if (this.#isStopped) return;
+    const endMs = this.#clock.monotonicMs() + sliceMs;
+    let step = steps.next();
+    while (!step.done && this.#clock.monotonicMs() < endMs) step = steps.next();
+    if (!step.done) {
+      this.#clock.after(1, () => this.#continue(steps, waiting));
+      return;
+    }
+    this.#isPlanning = false;
+    for (const done of waiting) done(step.value);
+    this.#startNext();
+  }
+}

@@ -1,0 +1,104 @@
+import { hasFeature } from '../../model/metadata-features.js';
+import type { BalanceCounts, RebalanceStatus } from '../../model/rebalance.js';
+import { startRebalance } from '../commands/rebalance.js';
+import { restoredLeadersMax, restoreLeaders } from '../commands/restore-leaders.js';
+import type { Image } from '../metadata/image.js';
+import { tickMs } from '../quorum/network.js';
+import { reassignmentsOf } from './move-queue.js';
+import { Rebalancer, type RebalancerPorts } from './rebalancer.js';
+import type { BalanceSettings } from './settings.js';
+
+export interface BalancerPorts extends Omit<RebalancerPorts, 'onMovesCompleted' | 'onEnd'> {
+  readonly settings: BalanceSettings;
+  isController(): boolean;
+}
+
+/** Decides when the controller balances: it runs the rebalance that the metadata asks for, and the periodic checks. */
+export class Balancer {
+  readonly #ports: BalancerPorts;
+  #rebalancer: Rebalancer | undefined;
+  /** Ticks since this node became the controller. */
+  #ticks = 0;
+  #isElecting = false;
+  #isChecking = false;
+  #electedLeaders = 0;
+  #completedMoves = 0;
+
+  constructor(ports: BalancerPorts) {
+    this.#ports = ports;
+  }
+
+  get status(): RebalanceStatus {
+    const { rebalance } = this.#ports.image();
+    return rebalance === undefined
+      ? { isRunning: false }
+      : { isRunning: true, ...rebalance, progress: this.#rebalancer?.progress };
+  }
+
+  get counts(): BalanceCounts {
+    const { movesCount = 0, doneCount = 0, copySize = 0, doneSize = 0 } = this.#rebalancer?.progress ?? {};
+    return {
+      electedLeaders: this.#electedLeaders,
+      completedMoves: this.#completedMoves,
+      remainingMoves: movesCount - doneCount,
+      remainingSize: copySize - doneSize,
+    };
+  }
+
+  review(): void {
+    const { isController, image } = this.#ports;
+    if (!isController() || image().rebalance === undefined) this.stop();
+    else if (this.#rebalancer === undefined) {
+      const onMovesCompleted = (count: number) => {
+        this.#completedMoves += count;
+      };
+      this.#rebalancer = new Rebalancer({ ...this.#ports, onMovesCompleted, onEnd: () => this.stop() });
+      this.#rebalancer.start();
+    }
+  }
+
+  tick(): void {
+    const { isController, settings } = this.#ports;
+    this.#ticks = isController() ? this.#ticks + 1 : 0;
+    const isDue = (intervalMs: number | undefined) =>
+      intervalMs !== undefined && this.#ticks > 0 && this.#ticks % Math.ceil(intervalMs / tickMs) === 0;
+    if (isDue(settings.leaderCheckMs) && !this.#isElecting) this.#restoreLeaders();
+    if (isDue(settings.replicaCheckMs) && !this.#isChecking) this.#checkReplicas();
+  }
+
+  stop(): void {
+    this.#rebalancer?.stop();
+    this.#rebalancer = undefined;
+  }
+
+  #restoreLeaders(): void {
+    this.#isElecting = true;
+    this.#ports.controller.submit(restoreLeaders, ({ result }) => {
+      const count = result.ok ? result.value : 0;
+      this.#isElecting = false;
+      this.#electedLeaders += count;
+      if (count > 0) this.#ports.onLog({ level: 'info', fields: { count }, text: 'preferred leaders elected automatically' });
+      if (count === restoredLeadersMax) this.#restoreLeaders();
+    });
+  }
+
+  #checkReplicas(): void {
+    const { image, planner, controller, settings } = this.#ports;
+    if (!isSettled(image())) return;
+    this.#isChecking = true;
+    planner.plan(({ movesCount }) => {
+      this.#isChecking = false;
+      if (movesCount === 0 || !isSettled(image())) return;
+      controller.submit(
+        (latest) => startRebalance(latest, {}, settings.limits),
+        () => undefined,
+      );
+    });
+  }
+}
+
+/** A rebalance starts by itself only while nothing else is going on, such as a rolling restart or an operator's reassignment. */
+function isSettled(image: Image): boolean {
+  if (image.rebalance !== undefined || !hasFeature(image, 'reassigning partitions')) return false;
+  return [...image.nodes.values()].every(({ state }) => state === 'active') && reassignmentsOf(image).length === 0;
+}

@@ -1,0 +1,97 @@
+import { noNode } from '../../model/cluster.js';
+import type { Failure } from '../../model/errors.js';
+import type { NodeUsage, ReplicaSize } from '../../model/node-usage.js';
+import type { BalanceCounts, RebalancePreview, RebalanceStatus } from '../../model/rebalance.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import { isCount, isRecord, optional, shape } from '../../peer/json.js';
+import { withDeadline } from '../node/with-deadline.js';
+import { BackgroundPlanner } from './background-planner.js';
+import { Balancer, type BalancerPorts } from './balancer.js';
+import { nodeUsages, replicaSizes, sizeDetails, UsageCollector, type UsagePorts } from './usage-collector.js';
+
+export interface BalancingPorts extends Omit<BalancerPorts, 'planner'>, UsagePorts {
+  controllerId(): number;
+}
+
+const statusWaitMs = 2000;
+
+const isProgress = shape({
+  movesCount: isCount,
+  runningCount: isCount,
+  doneCount: isCount,
+  skippedCount: isCount,
+  copySize: isCount,
+  doneSize: isCount,
+});
+const isStatus = shape({ isRunning: (value) => typeof value === 'boolean', progress: optional(isProgress) });
+
+/** The balancing subsystem of one node. Any node can report usage and show a plan, and only the controller moves anything. */
+export class Balancing {
+  readonly #ports: BalancingPorts;
+  readonly #usage: UsageCollector;
+  readonly #planner: BackgroundPlanner;
+  readonly #balancer: Balancer;
+
+  constructor(ports: BalancingPorts) {
+    this.#ports = ports;
+    this.#usage = new UsageCollector(ports);
+    this.#planner = new BackgroundPlanner(this.#usage, ports.clock, ports.image);
+    this.#balancer = new Balancer({ ...ports, planner: this.#planner });
+  }
+
+  get counts(): BalanceCounts {
+    return this.#balancer.counts;
+  }
+
+  review(): void {
+    this.#balancer.review();
+  }
+
+  tick(): void {
+    this.#balancer.tick();
+  }
+
+  stop(): void {
+    this.#balancer.stop();
+    this.#planner.stop();
+  }
+
+  /** Responds to another node's request. Returns false if the request is not about balancing. */
+  serve(name: string, body: unknown, respond: (body: unknown) => void): boolean {
+    const detail = sizeDetails.find((known) => isRecord(body) && body['detail'] === known);
+    if (name === 'usage' && detail !== undefined) this.#usage.report(detail, respond);
+    else if (name === 'rebalanceStatus') respond(this.#balancer.status);
+    else return false;
+    return true;
+  }
+
+  describeUsage(): Promise<Result<readonly NodeUsage[], Failure>> {
+    return new Promise((resolve) => this.#usage.collect('none', (reports) => resolve(ok(nodeUsages(reports)))));
+  }
+
+  describeReassigningReplicas(): Promise<Result<readonly ReplicaSize[], Failure>> {
+    return new Promise((resolve) => this.#usage.collect('reassigning', (reports) => resolve(ok(replicaSizes(reports)))));
+  }
+
+  planRebalance(): Promise<Result<RebalancePreview, Failure>> {
+    return new Promise((resolve) => this.#planner.plan((plan) => resolve(ok(plan))));
+  }
+
+  /** Only the controller knows the progress. The metadata says whether there is any to ask for. */
+  describeRebalance(): Promise<Result<RebalanceStatus, Failure>> {
+    const { nodeId, links, clock, controllerId } = this.#ports;
+    const local = this.#balancer.status;
+    const controller = controllerId();
+    if (controller === noNode) return Promise.resolve(failed({ error: 'no-controller' }));
+    if (controller === nodeId || !local.isRunning) return Promise.resolve(ok(local));
+    return new Promise((resolve) => {
+      let status = local;
+      const finish = withDeadline(clock, statusWaitMs, () => resolve(ok(status)));
+      const isSent = links.toNode(controller)?.request('rebalanceStatus', {}, (body) => {
+        if (isStatus(body)) status = body as RebalanceStatus;
+        finish();
+      });
+      if (isSent !== true) finish();
+    });
+  }
+}

@@ -1,0 +1,62 @@
+// Plans a rebalance of the running cluster, from its metadata and the nodes' usage reports.
+
+import { noNode } from '../../model/cluster.js';
+import { targetReplicas } from '../../model/reassignment.js';
+import type { RebalancePreview } from '../../model/rebalance.js';
+import type { Image, NodeImage } from '../metadata/image.js';
+import type { PartitionDescription, Steps } from './layout.js';
+import { planningSteps } from './planner.js';
+import type { UsageReport, UsageReports } from './usage-collector.js';
+
+export function* planCluster(image: Image, reports: UsageReports): Steps<RebalancePreview> {
+  const partitions = yield* describePartitions(image, reports);
+  const excluded = new Map<number, string>();
+  for (const node of image.nodes.values()) {
+    const reason = reasonToExclude(node, reports.get(node.nodeId));
+    if (reason !== undefined) excluded.set(node.nodeId, reason);
+  }
+  for (;;) {
+    const nodes = [...image.nodes.values()].map(({ nodeId, rack }) => ({ nodeId, rack, isAvailable: !excluded.has(nodeId) }));
+    const plan = yield* planningSteps({ nodes, partitions });
+    const overfilled = plan.nodes.filter(
+      ({ nodeId, before, after }) => after.size - before.size > Math.max(0, reports.get(nodeId)?.diskHeadroom ?? 0),
+    );
+    for (const { nodeId } of overfilled) excluded.set(nodeId, 'its disk has too little free space for an even share');
+    if (overfilled.length > 0) continue;
+    const { moves } = plan;
+    return {
+      moves,
+      nodes: plan.nodes,
+      movesCount: moves.length,
+      copiesCount: moves.reduce((sum, { from, to }) => sum + to.filter((nodeId) => !from.includes(nodeId)).length, 0),
+      copySize: moves.reduce((sum, { copySize }) => sum + copySize, 0),
+      excluded: Array.from(excluded, ([nodeId, reason]) => ({ nodeId, reason })),
+    };
+  }
+}
+
+function reasonToExclude({ state }: NodeImage, report: UsageReport | undefined): string | undefined {
+  if (state !== 'active') return `it is ${state}`;
+  return report === undefined ? 'it did not report its disk usage' : undefined;
+}
+
+/** A partition is pinned while it is offline or being reassigned, and if no replica has reported its size. */
+function* describePartitions({ topics }: Image, reports: UsageReports): Steps<readonly PartitionDescription[]> {
+  const sizes = new Map([...topics.keys()].map((topicId) => [topicId as string, new Map<number, number>()]));
+  for (const report of reports.values()) {
+    for (const [topicId, pairs] of Object.entries(report.sizes)) {
+      const largest = sizes.get(topicId);
+      for (const [partition, size] of pairs) largest?.set(partition, Math.max(size, largest.get(partition) ?? 0));
+    }
+    yield;
+  }
+  const descriptions: PartitionDescription[] = [];
+  for (const { topicId, name: topic, partitions } of topics.values()) {
+    for (const [partition, state] of partitions.entries()) {
+      const size = sizes.get(topicId)?.get(partition);
+      const isPinned = size === undefined || state.leader === noNode || state.reassignment !== undefined;
+      if (descriptions.push({ topic, partition, replicas: targetReplicas(state), size: size ?? 0, isPinned }) % 1024 === 0) yield;
+    }
+  }
+  return descriptions;
+}

@@ -1,0 +1,132 @@
+import type { PartitionName } from '../../model/assignment.js';
+import type { TopicId } from '../../model/ids.js';
+import type { DiskUsage, NodeUsage, ReplicaSize, ReplicaUsage } from '../../model/node-usage.js';
+import type { Clock } from '../../model/ports.js';
+import { type Check, isCount, listOf, recordOf, shape } from '../../peer/json.js';
+import type { Image } from '../metadata/image.js';
+import { withDeadline } from '../node/with-deadline.js';
+import type { ControlLinks } from '../quorum/links.js';
+
+export interface LocalUsage extends DiskUsage {
+  readonly replicas: readonly ReplicaUsage[];
+}
+
+/** The replicas whose sizes a report lists. */
+export const sizeDetails = ['none', 'reassigning', 'all'] as const;
+type SizeDetail = (typeof sizeDetails)[number];
+
+export interface UsagePorts {
+  readonly nodeId: number;
+  readonly links: Pick<ControlLinks, 'toMembers' | 'toNode'>;
+  readonly clock: Clock;
+  image(): Image;
+  measureUsage(done: (usage: LocalUsage) => void): void;
+}
+
+type Pairs = readonly (readonly [number, number])[];
+
+/** A node's response to the request `usage`. */
+export interface UsageReport extends DiskUsage {
+  readonly dataSize: number;
+  /** For each follower node, the records that it lacks in the partitions that this node leads. */
+  readonly lags: Pairs;
+  /** By topic ID, the number and size of each partition that was requested and has a replica on this node. */
+  readonly sizes: Readonly<Record<string, Pairs>>;
+}
+
+export type UsageReports = ReadonlyMap<number, UsageReport>;
+
+const isPairs: Check = listOf((pair) => Array.isArray(pair) && pair.length === 2 && pair.every(isCount));
+const isReport = shape({
+  diskSize: isCount,
+  diskFree: isCount,
+  diskHeadroom: Number.isFinite,
+  dataSize: isCount,
+  lags: isPairs,
+  sizes: recordOf(isPairs),
+});
+
+const responseWaitMs = 2000;
+
+/** Asks every connected node for its disk usage and replication lag, and responds to their requests. */
+export class UsageCollector {
+  readonly #ports: UsagePorts;
+  /** Requests that share the running measurement. A stalled shard therefore collects no further ones. */
+  readonly #waiting = new Set<(usage: LocalUsage) => void>();
+  #isMeasuring = false;
+
+  constructor(ports: UsagePorts) {
+    this.#ports = ports;
+  }
+
+  /** This node's report, or `undefined` if a shard does not respond in time. */
+  report(detail: SizeDetail, done: (report: UsageReport | undefined) => void): void {
+    let report: UsageReport | undefined;
+    const finish = withDeadline(this.#ports.clock, responseWaitMs, () => {
+      this.#waiting.delete(onUsage);
+      done(report);
+    });
+    const onUsage = (usage: LocalUsage) => {
+      report = reportOf(usage, sizeFilter(detail, this.#ports.image()));
+      finish();
+    };
+    this.#waiting.add(onUsage);
+    if (this.#isMeasuring) return;
+    this.#isMeasuring = true;
+    this.#ports.measureUsage((usage) => {
+      this.#isMeasuring = false;
+      for (const waiter of [...this.#waiting]) waiter(usage);
+    });
+  }
+
+  /** The reports of the nodes that respond in time. */
+  collect(detail: SizeDetail, done: (reports: UsageReports) => void): void {
+    const links = new Map(this.#ports.links.toMembers.map((link) => [link.peer.nodeId, link]));
+    const missing = new Set([this.#ports.nodeId, ...links.keys()]);
+    const reports = new Map<number, UsageReport>();
+    const finish = withDeadline(this.#ports.clock, responseWaitMs, () => done(new Map(reports)));
+    const onResponse = (nodeId: number, body: unknown) => {
+      if (isReport(body)) reports.set(nodeId, body as UsageReport);
+      if (missing.delete(nodeId) && missing.size === 0) finish();
+    };
+    for (const [nodeId, link] of links)
+      if (!link.request('usage', { detail }, (body) => onResponse(nodeId, body))) onResponse(nodeId, undefined);
+    this.report(detail, (report) => onResponse(this.#ports.nodeId, report));
+  }
+}
+
+function sizeFilter(detail: SizeDetail, { topics }: Image): (name: PartitionName) => boolean {
+  if (detail !== 'reassigning') return () => detail === 'all';
+  return ({ topicId, partition }) => topics.get(topicId)?.partitions[partition]?.reassignment !== undefined;
+}
+
+function reportOf({ replicas, ...disk }: LocalUsage, isSizeWanted: (name: PartitionName) => boolean): UsageReport {
+  const lags = new Map<number, number>();
+  const sizes = new Map<string, [number, number][]>();
+  for (const { topicId, partition, size, lags: followers = [] } of replicas) {
+    for (const [nodeId, records] of followers) lags.set(nodeId, (lags.get(nodeId) ?? 0) + records);
+    if (isSizeWanted({ topicId, partition }) && sizes.get(topicId)?.push([partition, size]) === undefined)
+      sizes.set(topicId, [[partition, size]]);
+  }
+  const dataSize = replicas.reduce((sum, { size }) => sum + size, 0);
+  return { ...disk, dataSize, lags: [...lags], sizes: Object.fromEntries(sizes) };
+}
+
+export function nodeUsages(reports: UsageReports): readonly NodeUsage[] {
+  const lags = new Map<number, number>();
+  for (const report of reports.values())
+    for (const [nodeId, records] of report.lags) lags.set(nodeId, (lags.get(nodeId) ?? 0) + records);
+  return [...reports]
+    .map(([nodeId, { diskSize, diskFree, diskHeadroom, dataSize }]) => {
+      return { nodeId, diskSize, diskFree, diskHeadroom, dataSize, replicationLag: lags.get(nodeId) ?? 0 };
+    })
+    .sort((a, b) => a.nodeId - b.nodeId);
+}
+
+export function replicaSizes(reports: UsageReports): readonly ReplicaSize[] {
+  return [...reports].flatMap(([nodeId, { sizes }]) =>
+    Object.entries(sizes).flatMap(([topicId, pairs]) =>
+      pairs.map(([partition, size]) => ({ topicId: topicId as TopicId, partition, nodeId, size })),
+    ),
+  );
+}

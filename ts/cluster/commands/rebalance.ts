@@ -1,0 +1,26 @@
+// The metadata says only that a rebalance is wanted, and within which limits. The controller plans it (../balance).
+
+import { checkFeature } from '../../model/metadata-features.js';
+import { movesPerNodeLimit, type RebalanceLimits } from '../../model/rebalance.js';
+import { failed, ok } from '../../model/result.js';
+import type { Image } from '../metadata/image.js';
+import type { Decision } from './decision.js';
+
+/** Starts a rebalance, or changes the limits of the running one. */
+export function startRebalance(image: Image, request: Partial<RebalanceLimits>, defaults: RebalanceLimits): Decision<undefined> {
+  const unsupported = checkFeature(image, 'reassigning partitions');
+  if (unsupported !== undefined) return failed(unsupported);
+  const current = image.rebalance ?? defaults;
+  const { throttle = current.throttle, movesPerNodeMax = current.movesPerNodeMax } = request;
+  const error = 'invalid-request';
+  if (!Number.isSafeInteger(throttle) || throttle < 0)
+    return failed({ error, message: `the throttle must be a whole number of bytes per second, or 0 for none, not ${throttle}` });
+  if (!Number.isInteger(movesPerNodeMax) || movesPerNodeMax < 1 || movesPerNodeMax > movesPerNodeLimit)
+    return failed({ error, message: `the moves per node must be between 1 and ${movesPerNodeLimit}, not ${movesPerNodeMax}` });
+  return ok({ records: [{ type: 'rebalance-set', limits: { throttle, movesPerNodeMax } }], response: undefined });
+}
+
+/** No further move starts. Those in progress are ordinary reassignments, and continue. */
+export function stopRebalance({ rebalance }: Image): Decision<undefined> {
+  return ok({ records: rebalance === undefined ? [] : [{ type: 'rebalance-set', limits: undefined }], response: undefined });
+}
