@@ -145,14 +145,13 @@ export interface TaskHost {
   readonly partition: number;
   store(spec: StoreSpec): Store;
   globalStore(spec: GlobalTableSpec): GlobalStore;
-  /** Writes a record to the partition that `partitionForKey` gives for its key, or to any if the key is null. */
+  /** Writes a record. Without `partition`, it goes where `partitionForKey` says, or anywhere if the key is null. */
   emit(
     topic: string,
     key: Uint8Array | null,
     value: Uint8Array | null,
     timestamp: number,
-    headers: readonly ConsumerHeader[],
-  ): void;
+    headers: readonly ConsumerHeader[], partition?: number): void;
   /** `error` is set for the reasons `skipped` and `dead-letter`. */
   dropped(reason: DropReason, operator: string, error?: Error): void;
   /** Wall-clock time in milliseconds since the Unix epoch. */

@@ -1,0 +1,79 @@
+import type { SinkSpec } from '../contract.js';
+import { checkInteger } from '../errors.js';
+import type { Graph } from '../graph/graph.js';
+import { type Formats, type Lookup, type Operator, type Port, type StoreDefinition, type TopicName, topicNameOf } from '../graph/node.js';
+import { materialize, storeLookup } from '../operators/aggregate.js';
+import { keyValueQueries } from '../operators/queries.js';
+import { type AnySerde, toBytes } from '../serde.js';
+
+/** The untyped part of a stream or table: where its records come from, and how they are serialized and partitioned. */
+export interface Flow extends Formats {
+  readonly graph: Graph;
+  readonly port: Port;
+  /** The start of derived names: the source topic, or the last name that the user gave. */
+  readonly lineage: string;
+  /** The topics whose partitions the records come from. */
+  readonly topics: readonly TopicName[];
+  /** Whether the key may have changed since then, so that equal keys can be in different tasks. */
+  readonly isRekeyed: boolean;
+}
+
+export interface TableFlow extends Flow {
+  /** Undefined if the table cannot be read by key: its windows expire, or its updates are held back. */
+  readonly lookup: Lookup | undefined;
+}
+
+/** Adds an operator without state. */
+export function step(flow: Flow, kind: string, operator: (name: string) => Operator, changes: Partial<Flow> = {}): Flow {
+  const name = flow.graph.name(undefined, `${flow.lineage}-${kind}`);
+  return { ...flow, ...changes, port: flow.graph.add({ name, inputs: [flow.port], operator: operator(name) }) };
+}
+
+export function sink(flow: Flow, topic: TopicName, kind: SinkSpec['kind'], partitionOf?: (value: unknown) => number): void {
+  const operator: Operator = (context) => {
+    const name = topicNameOf(topic, context.applicationId);
+    return (key, value, timestamp) =>
+      context.emit(name, toBytes(flow.key, key, name), toBytes(flow.value, value, name), timestamp, partitionOf?.(value));
+  };
+  const name = flow.graph.name(undefined, `${topic.name}-sink`);
+  flow.graph.add({ name, inputs: [flow.port], sink: { topic, kind }, operator });
+}
+
+interface Route {
+  readonly partitions?: number | undefined;
+  readonly partitionOf?: (value: unknown) => number;
+}
+
+/** Sends the records through the internal topic `NAME-repartition`. */
+export function repartition(flow: Flow, name: string, { partitions, partitionOf }: Route = {}): Flow {
+  const { graph, key, value } = flow;
+  const topic = { name: graph.name(`${name}-repartition`, ''), isInternal: true };
+  if (partitions !== undefined) graph.partitions.set(topic, checkInteger('partitions', partitions, 1));
+  sink(flow, topic, 'repartition', partitionOf);
+  return { ...flow, port: graph.addSource({ topic, key, value }), topics: [topic], isRekeyed: false };
+}
+
+/** Returns a flow in which all records with one key, serialized with `key`, are in one task. */
+export function partitionedByKey(flow: Flow, name: string, key: AnySerde = flow.key): Flow {
+  const result = flow.isRekeyed || key !== flow.key ? repartition({ ...flow, key }, name) : flow;
+  copartition(result);
+  return result;
+}
+
+export function copartition(...flows: readonly [Flow, ...Flow[]]): TopicName[] {
+  const topics = [...new Set(flows.flatMap((flow) => flow.topics))];
+  flows[0].graph.copartitioned.push(topics);
+  return topics;
+}
+
+/** Adds an operator that keeps a table in a store of its own name. */
+export function tableStep(flow: Flow, name: string, value: AnySerde, operator: (store: StoreDefinition) => Operator = materialize): TableFlow {
+  const store = { name, key: flow.key, value, queries: keyValueQueries };
+  const port = flow.graph.add({ name, inputs: [flow.port], stores: [store], operator: operator(store) });
+  return { ...flow, port, value, lookup: storeLookup(store) };
+}
+
+/** Reserves the name of an operator with state. A name that the user gave starts a new lineage. */
+export function named(flow: Flow, given: string | undefined, kind: string): [string, Flow] {
+  return [flow.graph.name(given, `${flow.lineage}-${kind}`), { ...flow, lineage: given ?? flow.lineage }];
+}

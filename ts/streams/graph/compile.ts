@@ -1,0 +1,99 @@
+import type { GlobalTableSpec, Plan, SinkSpec, StoreSpec, Subtopology } from '../contract.js';
+import { TopologyError } from '../errors.js';
+import { bufferOf, KeyCodec, toBytes } from '../serde.js';
+import type { Graph } from './graph.js';
+import { type GlobalDefinition, type Node, type StoreDefinition, type TopicName, topicNameOf } from './node.js';
+import { GraphTask } from './task.js';
+
+export function compile(graph: Graph, applicationId: string): Plan {
+  if (graph.nodes.length === 0 && graph.globals.length === 0)
+    throw new TopologyError('the topology reads no topic; call stream() or table() first');
+  const nameOf = (topic: TopicName) => topicNameOf(topic, applicationId);
+  const globals = new Map(graph.globals.map((global) => [global, globalSpecOf(global)]));
+  const subtopologies = subtopologiesOf(graph).map((nodes, id): Subtopology => {
+    const stores = new Map(nodes.flatMap((node) => node.stores ?? []).map((store) => [store, storeSpecOf(store, applicationId)]));
+    const sinks = nodes.flatMap(({ sink }) => (sink ? [{ topic: nameOf(sink.topic), kind: sink.kind }] : []));
+    return {
+      id,
+      sourceTopics: nodes.flatMap(({ source }) => (source ? [nameOf(source.topic)] : [])),
+      sinks: [...new Map([...sinks, ...deadLetterSinks(graph)].map((sink) => [sink.topic, sink])).values()],
+      stores: [...stores.values()],
+      createTask: (host) => new GraphTask(nodes, { applicationId, policies: graph.policies, stores, globals }, host),
+    };
+  });
+  const internal = graph.nodes.flatMap(({ source }) => (source?.topic.isInternal ? [source.topic] : []));
+  const repartitionTopics = internal.map((name) => {
+    const topic = nameOf(name);
+    const writers = subtopologies.filter(({ sinks }) => sinks.some((sink) => sink.topic === topic)).map(({ id }) => id);
+    return { topic, partitions: graph.partitions.get(name), writers };
+  });
+  const copartitionGroups = connected(graph.copartitioned.map((group) => group.map(nameOf)))
+    .filter((group) => group.size > 1)
+    .map((group) => [...group].sort());
+  return { subtopologies, repartitionTopics, copartitionGroups, globalTables: [...globals.values()] };
+}
+
+/** Splits the nodes into sets that share no edge and no store. Sets and their nodes keep the order in which they were added. */
+export function subtopologiesOf({ nodes }: Graph): Node[][] {
+  const links = nodes.map((node): object[] => [
+    node,
+    ...node.inputs.map((input) => input.node),
+    ...(node.reads ? [node.reads] : []),
+    ...(node.stores ?? []),
+  ]);
+  return connected(links).map((group) => nodes.filter((node) => group.has(node)));
+}
+
+/** Merges the lists that have an item in common. */
+function connected<T>(lists: readonly (readonly T[])[]): Set<T>[] {
+  let groups: Set<T>[] = [];
+  for (const list of lists) {
+    const [first, ...others] = groups.filter((group) => list.some((item) => group.has(item)));
+    if (first === undefined) groups.push(new Set(list));
+    else for (const item of [...list, ...others.flatMap((group) => [...group])]) first.add(item);
+    groups = groups.filter((group) => !others.includes(group));
+  }
+  return groups;
+}
+
+function deadLetterSinks({ policies }: Graph): SinkSpec[] {
+  return [policies.deserialize, policies.process].flatMap((policy) =>
+    typeof policy === 'string' ? [] : [{ topic: policy.deadLetterTopic, kind: 'dead-letter' as const }],
+  );
+}
+
+/** An entry is stored as its timestamp (a big-endian double), a byte that is 1 if a value follows, and the value. */
+const entryHeaderSize = 9;
+
+function storeSpecOf({ name, key, value, queries }: StoreDefinition, applicationId: string): StoreSpec {
+  const changelogTopic = `${applicationId}-${name}-changelog`;
+  return {
+    name,
+    changelogTopic,
+    queries: queries?.(new KeyCodec(key, changelogTopic)),
+    encode: (entry) => {
+      const bytes = toBytes(value, entry.value, changelogTopic);
+      const buffer = Buffer.allocUnsafe(entryHeaderSize + (bytes?.length ?? 0));
+      buffer.writeDoubleBE(entry.timestamp);
+      buffer[8] = bytes === null ? 0 : 1;
+      if (bytes !== null) buffer.set(bytes, entryHeaderSize);
+      return buffer;
+    },
+    decode: (bytes) => ({
+      value: bytes[8] === 0 ? null : value.deserialize(bytes.subarray(entryHeaderSize), changelogTopic),
+      timestamp: bufferOf(bytes).readDoubleBE(),
+    }),
+  };
+}
+
+function globalSpecOf({ name, topic, key, value }: GlobalDefinition): GlobalTableSpec {
+  const keys = new KeyCodec(key, topic);
+  return {
+    name,
+    topic,
+    get: (table, wanted) => {
+      const bytes = table.get(keys.bytes(wanted));
+      return bytes === undefined ? undefined : value.deserialize(bytes, topic);
+    },
+  };
+}

@@ -1,0 +1,67 @@
+import type { SinkSpec, StoreEntry, StoreQueries } from '../contract.js';
+import type { AnySerde, KeyCodec } from '../serde.js';
+import type { TaskContext } from './context.js';
+
+/**
+ * Receives one record. For an update of a table, `value` is null if the key was deleted, and `old` is the previous value.
+ * The headers are those of the task's current record.
+ */
+export type Handler = (key: unknown, value: unknown, timestamp: number, old?: unknown) => void;
+
+/** Reads the current value of a table's key within one task. */
+export type Lookup = (context: TaskContext) => (key: unknown) => StoreEntry | undefined;
+
+/** Creates an operator for one task. It returns a handler for each input, and gets one for each output. */
+export type Operator = (context: TaskContext, forward: Handler, outputs: readonly Handler[]) => Handler | readonly Handler[];
+
+/** An internal topic's name lacks the application id until the topology is compiled. */
+export interface TopicName {
+  readonly name: string;
+  readonly isInternal: boolean;
+}
+
+export interface Formats {
+  readonly key: AnySerde;
+  readonly value: AnySerde;
+}
+
+export interface Source extends Formats {
+  readonly topic: TopicName;
+  readonly timestamp?: ((value: unknown, key: unknown, recordTimestamp: number) => number) | undefined;
+}
+
+export interface StoreDefinition extends Formats {
+  readonly name: string;
+  readonly queries?: (keys: KeyCodec) => StoreQueries;
+}
+
+export interface GlobalDefinition extends Formats {
+  readonly name: string;
+  readonly topic: string;
+}
+
+/** One output of a node. */
+export interface Port {
+  readonly node: Node;
+  readonly index: number;
+}
+
+/** A step of the topology. A node is always added after its inputs, so the list of nodes is in topological order. */
+export interface Node {
+  readonly name: string;
+  readonly inputs: readonly Port[];
+  readonly operator: Operator;
+  readonly outputCount?: number;
+  readonly source?: Source;
+  readonly sink?: { readonly topic: TopicName; readonly kind: SinkSpec['kind'] };
+  readonly stores?: readonly StoreDefinition[];
+  /** A table whose state this node reads, which must therefore be in the same task. */
+  readonly reads?: Node;
+  readonly global?: GlobalDefinition;
+  /** Whether the node can emit records that no input record caused. */
+  readonly emitsByItself?: boolean;
+}
+
+export function topicNameOf({ name, isInternal }: TopicName, applicationId: string): string {
+  return isInternal ? `${applicationId}-${name}` : name;
+}

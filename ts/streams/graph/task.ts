@@ -1,0 +1,130 @@
+import type { DecodedRecord, InputRecord, Task, TaskHost } from '../contract.js';
+import { checkTimestamp } from '../errors.js';
+import { type Compiled, TaskContext } from './context.js';
+import { type Handler, type Node, type Source, topicNameOf } from './node.js';
+
+interface Entry {
+  readonly name: string;
+  readonly source: Source;
+  readonly handler: Handler;
+}
+
+/** The operators of one sub-topology for one partition. A record passes through them depth first. */
+export class GraphTask implements Task {
+  readonly mustDrain: boolean;
+  readonly #context: TaskContext;
+  readonly #entries = new Map<string, Entry>();
+
+  constructor(nodes: readonly Node[], compiled: Compiled, host: TaskHost) {
+    const context = new TaskContext(compiled, host);
+    this.#context = context;
+    const outputsOf = new Map(nodes.map((node) => [node, Array.from({ length: node.outputCount ?? 1 }, (): Handler[] => [])]));
+    for (const node of nodes.toReversed()) {
+      const outputs = (outputsOf.get(node) ?? []).map(fanOut);
+      const created = node.operator(context, outputs[0] as Handler, outputs);
+      const handlerOf = (input: number) => (typeof created === 'function' ? created : (created[input] as Handler));
+      for (const [input, port] of node.inputs.entries()) {
+        outputsOf.get(port.node)?.[port.index]?.unshift(withErrorPolicy(context, node.name, handlerOf(input)));
+      }
+      const { name, source } = node;
+      if (source) this.#entries.set(topicNameOf(source.topic, compiled.applicationId), { name, source, handler: handlerOf(0) });
+    }
+    this.mustDrain = context.asyncCalls.length > 0 && (compiled.stores.size > 0 || nodes.some((node) => node.emitsByItself));
+  }
+
+  get isFull(): boolean {
+    for (const calls of this.#context.asyncCalls) if (calls.isFull) return true;
+    return false;
+  }
+
+  decode(input: InputRecord): DecodedRecord {
+    const { source } = this.#entries.get(input.topic) as Entry;
+    try {
+      const key = source.key.deserialize(input.key, input.topic);
+      const value = source.value.deserialize(input.value, input.topic);
+      const timestamp = source.timestamp && value != null ? source.timestamp(value, key, input.timestamp) : input.timestamp;
+      return { input, timestamp: checkTimestamp(timestamp), key, value, failure: undefined };
+    } catch (cause) {
+      return { input, timestamp: -1, key: null, value: null, failure: { cause } };
+    }
+  }
+
+  process({ input, timestamp, key, value, failure }: DecodedRecord): void {
+    const context = this.#context;
+    const { name, handler } = this.#entries.get(input.topic) as Entry;
+    context.setRecord(input);
+    if (failure !== undefined) {
+      context.fail(name, failure.cause, 'deserialize');
+      return;
+    }
+    if (timestamp > context.streamTime) context.streamTime = timestamp;
+    handler(key, value, timestamp);
+    context.setRecord(undefined);
+    context.streamTimers.fire(context.streamTime);
+    context.checkAlive();
+  }
+
+  poll(): void {
+    const context = this.#context;
+    this.#forwardFinished();
+    context.wallClockTimers.fire(context.host.now());
+    context.checkAlive();
+  }
+
+  async drain(): Promise<void> {
+    const context = this.#context;
+    for (;;) {
+      this.#forwardFinished();
+      // Held updates can start more calls.
+      if (this.#isIdle()) this.flush();
+      if (this.#isIdle()) return;
+      await new Promise<void>((resolve) => {
+        context.onWake = resolve;
+      });
+    }
+  }
+
+  flush(): void {
+    const context = this.#context;
+    context.setRecord(undefined);
+    for (const action of context.beforeCommit) action();
+    context.checkAlive();
+  }
+
+  lowestPendingOffset(topic: string): number | undefined {
+    return this.#context.pending.lowest(topic);
+  }
+
+  close(): void {
+    for (const calls of this.#context.asyncCalls) calls.close();
+    this.#context.onWake?.();
+  }
+
+  #isIdle(): boolean {
+    return this.#context.asyncCalls.every((calls) => calls.isIdle);
+  }
+
+  #forwardFinished(): void {
+    for (const calls of this.#context.asyncCalls) calls.forwardFinished();
+    this.#context.setRecord(undefined);
+    this.#context.checkAlive();
+  }
+}
+
+function fanOut(handlers: readonly Handler[]): Handler {
+  if (handlers.length === 1) return handlers[0] as Handler;
+  return (key, value, timestamp, old) => {
+    for (const handler of handlers) handler(key, value, timestamp, old);
+  };
+}
+
+/** An error ends the work of the operator that threw it. The operators upstream and beside it go on. */
+function withErrorPolicy(context: TaskContext, name: string, handler: Handler): Handler {
+  return (key, value, timestamp, old) => {
+    try {
+      handler(key, value, timestamp, old);
+    } catch (error) {
+      context.fail(name, error);
+    }
+  };
+}

@@ -1,0 +1,126 @@
+import { setMaxListeners } from 'node:events';
+import type { ConsumerHeader } from '../../sdk/node/index.js';
+import type { InputRecord } from '../contract.js';
+import type { AsyncCalls, TaskContext } from '../graph/context.js';
+import type { Handler, Operator } from '../graph/node.js';
+import { type AnySerde, KeyCodec } from '../serde.js';
+
+export interface AsyncMap {
+  readonly name: string;
+  readonly mapper: (value: unknown, key: unknown, signal: AbortSignal) => unknown;
+  readonly keySerde: AnySerde;
+  readonly concurrency: number;
+  readonly maxBuffered: number;
+}
+
+interface Call {
+  readonly key: unknown;
+  readonly value: unknown;
+  readonly timestamp: number;
+  readonly input: InputRecord | undefined;
+  readonly headers: readonly ConsumerHeader[];
+  /** The serialized key. Undefined for a null key, whose calls need no order. */
+  readonly id: string | undefined;
+  /** The next call with the same key. It becomes ready when this one's result has been forwarded. */
+  next: Call | undefined;
+}
+
+type Outcome = { readonly call: Call; readonly result: unknown } | { readonly call: Call; readonly error: unknown };
+
+export function mapAsync(settings: AsyncMap): Operator {
+  return (context, forward) => {
+    const calls = new OrderedCalls(settings, context, forward);
+    context.asyncCalls.unshift(calls);
+    return (key, value, timestamp) => calls.add(key, value, timestamp);
+  };
+}
+
+/** Runs calls concurrently, but one at a time for each key. Results wait for the task's next poll. */
+class OrderedCalls implements AsyncCalls {
+  readonly #settings: AsyncMap;
+  readonly #context: TaskContext;
+  readonly #forward: Handler;
+  readonly #keys: KeyCodec;
+  readonly #abort = new AbortController();
+  /** The last call of each key that has any. */
+  readonly #tails = new Map<string, Call>();
+  /** Calls that wait only for a free slot, oldest first. */
+  readonly #ready = new Set<Call>();
+  #finished: Outcome[] = [];
+  #runningCount = 0;
+  /** Calls that were added and whose results have not been forwarded. */
+  #heldCount = 0;
+
+  constructor(settings: AsyncMap, context: TaskContext, forward: Handler) {
+    this.#settings = settings;
+    this.#context = context;
+    this.#forward = forward;
+    this.#keys = new KeyCodec(settings.keySerde, settings.name);
+    setMaxListeners(0, this.#abort.signal);
+  }
+
+  get isFull(): boolean {
+    return this.#heldCount >= this.#settings.maxBuffered;
+  }
+
+  get isIdle(): boolean {
+    return this.#heldCount === 0 || this.#abort.signal.aborted;
+  }
+
+  add(key: unknown, value: unknown, timestamp: number): void {
+    const { input, headers, pending } = this.#context;
+    const id = key == null ? undefined : this.#keys.encode(key);
+    const call: Call = { key, value, timestamp, input, headers, id, next: undefined };
+    this.#heldCount++;
+    if (input !== undefined) pending.retain(input);
+    const tail = id === undefined ? undefined : this.#tails.get(id);
+    if (id !== undefined) this.#tails.set(id, call);
+    if (tail === undefined) this.#ready.add(call);
+    else tail.next = call;
+    this.#startReady();
+  }
+
+  forwardFinished(): void {
+    const context = this.#context;
+    const finished = this.#finished;
+    this.#finished = [];
+    for (const outcome of finished) {
+      const { key, timestamp, input, headers, id, next } = outcome.call;
+      context.setRecord(input, headers);
+      if ('error' in outcome) context.fail(this.#settings.name, outcome.error);
+      else this.#forward(key, outcome.result, timestamp);
+      // Released after forwarding, so the offset stays pending if a later operator has started a call of its own.
+      if (input !== undefined) context.pending.release(input);
+      this.#heldCount--;
+      if (next !== undefined) this.#ready.add(next);
+      else if (id !== undefined) this.#tails.delete(id);
+    }
+    this.#startReady();
+  }
+
+  close(): void {
+    this.#abort.abort();
+    this.#ready.clear();
+    this.#finished = [];
+  }
+
+  #startReady(): void {
+    for (const call of this.#ready) {
+      if (this.#runningCount >= this.#settings.concurrency || this.#abort.signal.aborted) return;
+      this.#ready.delete(call);
+      this.#runningCount++;
+      new Promise((resolve) => resolve(this.#settings.mapper(call.value, call.key, this.#abort.signal))).then(
+        (result) => this.#finish({ call, result }),
+        (error: unknown) => this.#finish({ call, error }),
+      );
+    }
+  }
+
+  #finish(outcome: Outcome): void {
+    if (this.#abort.signal.aborted) return;
+    this.#runningCount--;
+    this.#finished.push(outcome);
+    this.#startReady();
+    this.#context.wake();
+  }
+}

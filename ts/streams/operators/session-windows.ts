@@ -1,0 +1,34 @@
+import type { Operator } from '../graph/node.js';
+import { withoutNulls } from './aggregate.js';
+import type { WindowedAggregation } from './time-windows.js';
+import { WindowTimeline } from './window-timeline.js';
+
+/**
+ * A record joins every open session of its key that is at most `gapMs` away, which can merge two of them. A session closes
+ * when stream time passes its end plus the gap and the grace.
+ */
+export function sessionWindows(aggregation: WindowedAggregation, gapMs: number): Operator {
+  const { definition, aggregator, graceMs } = aggregation;
+  return (context, forward) => {
+    const { keys, copy } = context.open(definition);
+    const windows = new WindowTimeline(context, aggregation, gapMs, 0, forward);
+    return withoutNulls(context, definition.name, (key, value, timestamp) => {
+      const keyBytes = keys.encode(key);
+      const open = windows.closeBefore(timestamp - gapMs - graceMs);
+      const near = windows
+        .endingBetween(keyBytes, Math.max(open, timestamp - gapMs), Infinity)
+        .filter(({ start }) => start <= timestamp + gapMs);
+      const start = Math.min(timestamp, ...near.map((session) => session.start));
+      const end = Math.max(timestamp, ...near.map((session) => session.end));
+      if (end < open) return context.host.dropped('late', definition.name);
+      // User code runs before the first write, so an error leaves the sessions as they were.
+      let merged: unknown = null;
+      for (const session of near) merged = merged == null ? copy(session.value) : aggregator.merge?.(merged, copy(session.value), key);
+      const aggregate = aggregator.add(merged, value, key) ?? null;
+      // Like Kafka Streams, delete the old session first even if its bounds stay, unless it is a single point in time.
+      const isInPlace = start === end;
+      if (!isInPlace) for (const session of near) windows.remove(key, keyBytes, session);
+      windows.put(key, keyBytes, { start, end, value: aggregate, timestamp: end }, isInPlace ? near[0]?.value : undefined);
+    });
+  };
+}

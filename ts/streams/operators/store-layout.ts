@@ -1,0 +1,72 @@
+import type { ReadonlyStore, Store, StoreEntry, StoreKey } from '../contract.js';
+import type { TaskContext } from '../graph/context.js';
+
+// The keys of stores that are organized by time. Numbers are 7 bytes, big-endian, so their first byte is below 0x20.
+//
+//   tumbling and hopping windows   start | key
+//   timelines                      segment | key size | key | time | suffix
+//   time index of a timeline       0xf0 | time | suffix | key
+//   counters                       0xff | name
+
+export const numberSize = 7;
+export const indexPrefix = '\xf0';
+/** Sorts after every key that starts with a number. */
+export const afterNumbers = '\x20';
+
+export function encodeNumber(number: number): string {
+  const high = Math.floor(number / 2 ** 32);
+  const low = number >>> 0;
+  return String.fromCharCode(high >>> 16, (high >>> 8) & 255, high & 255, low >>> 24, (low >>> 16) & 255, (low >>> 8) & 255, low & 255);
+}
+
+export function decodeNumber(key: StoreKey, position: number): number {
+  let number = 0;
+  for (let index = 0; index < numberSize; index++) number = number * 256 + key.charCodeAt(position + index);
+  return number;
+}
+
+/** Prefixes a key with its size, so that no key is a prefix of another. */
+export function sized(key: StoreKey): string {
+  return encodeNumber(key.length) + key;
+}
+
+/** Returns the lowest key that is above all keys with this prefix. The prefix must have a byte below 0xff. */
+export function afterPrefix(prefix: string): StoreKey {
+  let end = prefix.length - 1;
+  while (prefix.charCodeAt(end) === 255) end--;
+  return prefix.slice(0, end) + String.fromCharCode(prefix.charCodeAt(end) + 1);
+}
+
+const pageLength = 512;
+
+/** Iterates over a range a page at a time. The caller may change the store meanwhile. */
+export function* scan(store: ReadonlyStore, from: StoreKey, to: StoreKey | undefined): Generator<[StoreKey, StoreEntry]> {
+  for (let next = from; ; ) {
+    const page = store.range(next, to, pageLength);
+    yield* page;
+    const last = page[pageLength - 1];
+    if (last === undefined) return;
+    next = `${last[0]}\0`;
+  }
+}
+
+/** A number that only grows and is saved with each commit, so that a restart does not reopen closed windows. */
+export class Counter {
+  value: number;
+
+  constructor(context: TaskContext, store: Store, name: string) {
+    const key = `\xff${name}`;
+    let saved = store.get(key)?.timestamp ?? 0;
+    this.value = saved;
+    context.beforeCommit.unshift(() => {
+      if (this.value === saved) return;
+      saved = this.value;
+      store.put(key, { value: null, timestamp: saved });
+    });
+  }
+
+  raise(value: number): number {
+    if (value > this.value) this.value = value;
+    return this.value;
+  }
+}

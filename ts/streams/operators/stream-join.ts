@@ -1,0 +1,123 @@
+import type { StoreEntry } from '../contract.js';
+import type { TaskContext } from '../graph/context.js';
+import type { Handler, Operator, StoreDefinition } from '../graph/node.js';
+import type { KeyCodec } from '../serde.js';
+import { Counter } from './store-layout.js';
+import { TimeIndex, Timeline } from './timeline.js';
+
+export type JoinKind = 'inner' | 'left' | 'outer';
+export type Joiner = (left: unknown, right: unknown, key: unknown) => unknown;
+
+export interface StreamJoin {
+  readonly name: string;
+  readonly kind: JoinKind;
+  readonly joiner: Joiner;
+  readonly stores: readonly [StoreDefinition, StoreDefinition];
+  /** A left record at time t matches the right records in [t - beforeMs, t + afterMs]. */
+  readonly beforeMs: number;
+  readonly afterMs: number;
+  readonly graceMs: number;
+}
+
+interface Side {
+  readonly isLeft: boolean;
+  readonly keys: KeyCodec;
+  readonly records: Timeline;
+  /** Records without a match so far, if this side is forwarded even without one. */
+  readonly unmatched: TimeIndex | undefined;
+  /** How far before and after a record of this side its matches lie. */
+  readonly beforeMs: number;
+  readonly afterMs: number;
+}
+
+export function streamJoin(join: StreamJoin): Operator {
+  return (context, forward) => new WindowedJoin(join, context, forward).handlers;
+}
+
+class WindowedJoin {
+  readonly handlers: readonly Handler[];
+  readonly #join: StreamJoin;
+  readonly #context: TaskContext;
+  readonly #forward: Handler;
+  readonly #sides: readonly [Side, Side];
+  readonly #retentionMs: number;
+  readonly #streamTime: Counter;
+  /** Numbers the records, because several can have the same key and time. */
+  readonly #sequence: Counter;
+
+  constructor(join: StreamJoin, context: TaskContext, forward: Handler) {
+    const { kind, stores, beforeMs, afterMs, graceMs } = join;
+    this.#join = join;
+    this.#context = context;
+    this.#forward = forward;
+    // Kafka Streams keeps before + after + grace, which is 1 ms too short if either is 0.
+    this.#retentionMs = Math.max(beforeMs + afterMs, Math.max(beforeMs, afterMs) + 1) + graceMs;
+    const sideOf = (definition: StoreDefinition, isLeft: boolean): Side => {
+      const { store, keys } = context.open(definition);
+      const unmatched = kind === 'outer' || (kind === 'left' && isLeft) ? new TimeIndex(store) : undefined;
+      const records = new Timeline(context, store, this.#retentionMs);
+      return { isLeft, keys, records, unmatched, beforeMs: isLeft ? beforeMs : afterMs, afterMs: isLeft ? afterMs : beforeMs };
+    };
+    const [left, right] = [sideOf(stores[0], true), sideOf(stores[1], false)];
+    this.#sides = [left, right];
+    const { store } = context.open(stores[0]);
+    this.#streamTime = new Counter(context, store, 'time');
+    this.#sequence = new Counter(context, store, 'sequence');
+    this.handlers = [
+      (key, value, time) => this.#receive(left, right, key, value, time),
+      (key, value, time) => this.#receive(right, left, key, value, time),
+    ];
+  }
+
+  #receive(side: Side, other: Side, key: unknown, value: unknown, time: number): void {
+    const streamTime = this.#streamTime.raise(time);
+    this.#forwardClosed(streamTime);
+    if (value == null || key == null) {
+      if (value != null && side.unmatched) this.#emit(side, key, value, null, time);
+      else this.#context.host.dropped('null', this.#join.name);
+      return;
+    }
+    const slot = { key: side.keys.encode(key), time, suffix: this.#sequence.raise(this.#sequence.value + 1) };
+    const isKept = time >= this.#firstKept(side);
+    if (isKept) side.records.put(slot, { value, timestamp: time });
+    else this.#context.host.dropped('late', this.#join.name);
+    side.records.expire(this.#firstKept(side));
+    const matches = other.records.fetch(slot.key, Math.max(time - side.beforeMs, this.#firstKept(other)), time + side.afterMs);
+    for (const match of matches) {
+      other.unmatched?.remove(match);
+      this.#emit(side, key, value, match.entry.value, Math.max(time, match.time));
+    }
+    if (matches.length > 0 || side.unmatched === undefined) return;
+    if (time + side.afterMs < streamTime) this.#emit(side, key, value, null, time);
+    else side.unmatched.add(slot);
+  }
+
+  #firstKept(side: Side): number {
+    return side.records.latest - this.#retentionMs + 1;
+  }
+
+  /** Forwards the unmatched records whose windows have closed, oldest first. */
+  #forwardClosed(streamTime: number): void {
+    const [left, right] = this.#sides;
+    const closeTime = streamTime - this.#join.graceMs;
+    for (;;) {
+      const leftSlot = left.unmatched?.peek(closeTime - left.afterMs);
+      const rightSlot = right.unmatched?.peek(closeTime - right.afterMs);
+      const slot = (rightSlot?.time ?? Infinity) < (leftSlot?.time ?? Infinity) ? rightSlot : leftSlot;
+      if (slot === undefined) return;
+      const side = slot === leftSlot ? left : right;
+      side.unmatched?.remove(slot);
+      this.#emit(side, side.keys.decode(slot.key), (side.records.get(slot) as StoreEntry).value, null, slot.time);
+    }
+  }
+
+  /** A joiner that throws loses one result, and not the other matches of the record. */
+  #emit({ isLeft }: Side, key: unknown, own: unknown, other: unknown, time: number): void {
+    const { joiner, name } = this.#join;
+    try {
+      this.#forward(key, isLeft ? joiner(own, other, key) : joiner(other, own, key), time);
+    } catch (error) {
+      this.#context.fail(name, error);
+    }
+  }
+}

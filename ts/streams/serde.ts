@@ -1,0 +1,175 @@
+import { type Deserializer, json as clientJson, type Serializer, text } from '../sdk/node/index.js';
+import type { StoreKey } from './contract.js';
+
+/** Converts keys or values to bytes and back. The client's `text` and `json` are serdes too. */
+export interface Serde<T> {
+  readonly serialize: Serializer<T>;
+  readonly deserialize: Deserializer<T>;
+}
+
+// Buffer.from takes small buffers from a pool, which makes it several times faster than TextEncoder.
+const string: Serde<string> = {
+  serialize: (value) => {
+    if (typeof value === 'string') return Buffer.from(value);
+    throw new TypeError(`expected a string but got ${typeof value}; pass a serde for this type, such as serdes.json()`);
+  },
+  deserialize: text.deserialize as Deserializer<string>,
+};
+
+const json: Serde<unknown> = {
+  serialize: (value) => Buffer.from(JSON.stringify(value)),
+  deserialize: clientJson.deserialize,
+};
+
+const bytes: Serde<Uint8Array> = {
+  serialize: (value) => value,
+  // A copy, because a view would keep its whole batch in memory for as long as a store holds the value.
+  deserialize: (value) => (value === null ? null : new Uint8Array(value)) as Uint8Array,
+};
+
+const long: Serde<number> = {
+  serialize: (value) => {
+    const buffer = Buffer.allocUnsafe(8);
+    buffer.writeBigInt64BE(BigInt(value));
+    return buffer;
+  },
+  deserialize: (value) => {
+    if (value === null) return null as unknown as number;
+    if (value.length !== 8) throw new TypeError(`a long has 8 bytes, but got ${value.length}`);
+    const number = Number(bufferOf(value).readBigInt64BE());
+    if (!Number.isSafeInteger(number)) throw new RangeError(`${number} is too large for a number; use a serde for bigint`);
+    return number;
+  },
+};
+
+/** Built-in serdes. Their types do not include null: read a topic that has tombstones with `json<T | null>()` or as a table. */
+export const serdes = {
+  /** UTF-8. The default for keys. */
+  string,
+  /** The default for values. The type argument declares the type and does not validate it. */
+  json: <T = unknown>() => json as Serde<T>,
+  bytes,
+  /** A big-endian 64-bit integer, as Java's `Serdes.Long()`. */
+  long,
+};
+
+export type AnySerde = Serde<unknown>;
+
+/** Erases a serde's type. The client's serdes map to ours, so that equal formats compare as equal. */
+export function erased<T>(serde: Serde<T> | undefined, fallback: AnySerde): AnySerde {
+  const given: unknown = serde ?? fallback;
+  if (given === text) return defaultKeySerde;
+  return given === clientJson ? json : (given as AnySerde);
+}
+
+export const defaultKeySerde = string as AnySerde;
+export const defaultValueSerde = json;
+
+/** Null and undefined are stored as null without calling the serializer. */
+export function toBytes(serde: AnySerde, value: unknown, topic: string): Uint8Array | null {
+  return value == null ? null : serde.serialize(value, topic);
+}
+
+export function bufferOf(view: Uint8Array): Buffer {
+  return Buffer.from(view.buffer, view.byteOffset, view.length);
+}
+
+const nonAscii = /[\u0080-\uffff]/;
+
+/** Converts keys to store keys and back. An ASCII string, the usual key, is its own store key. */
+export class KeyCodec {
+  readonly #serde: AnySerde;
+  readonly #topic: string;
+
+  constructor(serde: AnySerde, topic: string) {
+    this.#serde = serde;
+    this.#topic = topic;
+  }
+
+  encode(key: unknown): StoreKey {
+    const plain = this.#serde === json ? JSON.stringify(key) : this.#serde === defaultKeySerde ? key : undefined;
+    if (typeof plain === 'string' && !nonAscii.test(plain)) return plain;
+    return bufferOf(this.bytes(key)).toString('latin1');
+  }
+
+  decode(key: StoreKey): unknown {
+    if (this.#serde === defaultKeySerde && !nonAscii.test(key)) return key;
+    return this.#serde.deserialize(Buffer.from(key, 'latin1'), this.#topic);
+  }
+
+  bytes(key: unknown): Uint8Array {
+    const serialized = toBytes(this.#serde, key, this.#topic);
+    if (serialized === null) throw new TypeError('a key of a table or store must not be null');
+    return serialized;
+  }
+}
+
+/**
+ * Returns a deep copy. Stores cache objects, and windows and downstream operators share them, so user code that may modify
+ * an aggregate in place gets a copy.
+ */
+export function copyOf(value: unknown, serde: AnySerde, topic: string): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  return serde === json ? copyJson(value) : serde.deserialize(serde.serialize(value, topic), topic);
+}
+
+function copyJson(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(copyJson);
+  // A Map, a Date or a class instance would work while it is cached, and come back as something else after a restart.
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype !== Object.prototype && prototype !== null)
+    throw new TypeError(`a ${value.constructor.name} cannot be stored as JSON; use plain objects and arrays, or pass a value serde`);
+  const copy: Record<string, unknown> = { ...value };
+  for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyJson(copy[name]);
+  return copy;
+}
+
+/** Serializes an array whose items have the given serdes. Each item is a 4-byte size, or -1 for null, and its bytes. */
+export function tupleSerde(...items: readonly AnySerde[]): AnySerde {
+  return {
+    serialize: (tuple, topic) => {
+      const parts = items.map((serde, index) => toBytes(serde, (tuple as unknown[])[index], topic));
+      const buffer = Buffer.allocUnsafe(parts.reduce((size, part) => size + 4 + (part?.length ?? 0), 0));
+      let position = 0;
+      for (const part of parts) {
+        position = buffer.writeInt32BE(part?.length ?? -1, position);
+        if (part !== null) buffer.set(part, position);
+        position += part?.length ?? 0;
+      }
+      return buffer;
+    },
+    deserialize: (serialized, topic) => {
+      const buffer = bufferOf(serialized ?? new Uint8Array());
+      let position = 0;
+      return items.map((serde) => {
+        const size = buffer.readInt32BE(position);
+        position += 4 + Math.max(size, 0);
+        return size < 0 ? null : serde.deserialize(buffer.subarray(position - size, position), topic);
+      });
+    },
+  };
+}
+
+/** The key of a windowed result. `end` is exclusive for tumbling and hopping windows, and inclusive for the others. */
+export interface Windowed<Key> {
+  readonly key: Key;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** JSON if the inner key is text or JSON, so that any consumer can read it. Otherwise a tuple of key, start and end. */
+export function windowedSerde(inner: AnySerde): AnySerde {
+  if (inner === json || inner === defaultKeySerde) return json;
+  const tuple = tupleSerde(inner, long as AnySerde, long as AnySerde);
+  return {
+    serialize: (windowed, topic) => {
+      const { key, start, end } = windowed as Windowed<unknown>;
+      return tuple.serialize([key, start, end], topic);
+    },
+    deserialize: (serialized, topic) => {
+      const [key, start, end] = tuple.deserialize(serialized, topic) as unknown[];
+      return { key, start, end };
+    },
+  };
+}
