@@ -151,7 +151,9 @@ export interface TaskHost {
     key: Uint8Array | null,
     value: Uint8Array | null,
     timestamp: number,
-    headers: readonly ConsumerHeader[], partition?: number): void;
+    headers: readonly ConsumerHeader[],
+    partition?: number,
+  ): void;
   /** `error` is set for the reasons `skipped` and `dead-letter`. */
   dropped(reason: DropReason, operator: string, error?: Error): void;
   /** Wall-clock time in milliseconds since the Unix epoch. */

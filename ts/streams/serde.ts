@@ -1,4 +1,4 @@
-import { type Deserializer, json as clientJson, type Serializer, text } from '../sdk/node/index.js';
+import { json as clientJson, type Deserializer, type Serializer, text } from '../sdk/node/index.js';
 import type { StoreKey } from './contract.js';
 
 /** Converts keys or values to bytes and back. The client's `text` and `json` are serdes too. */
@@ -119,7 +119,9 @@ function copyJson(value: unknown): unknown {
   // A Map, a Date or a class instance would work while it is cached, and come back as something else after a restart.
   const prototype = Object.getPrototypeOf(value);
   if (prototype !== Object.prototype && prototype !== null)
-    throw new TypeError(`a ${value.constructor.name} cannot be stored as JSON; use plain objects and arrays, or pass a value serde`);
+    throw new TypeError(
+      `a ${value.constructor.name} cannot be stored as JSON; use plain objects and arrays, or pass a value serde`,
+    );
   const copy: Record<string, unknown> = { ...value };
   for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyJson(copy[name]);
   return copy;

@@ -1,7 +1,15 @@
 import type { SinkSpec } from '../contract.js';
 import { checkInteger } from '../errors.js';
 import type { Graph } from '../graph/graph.js';
-import { type Formats, type Lookup, type Operator, type Port, type StoreDefinition, type TopicName, topicNameOf } from '../graph/node.js';
+import {
+  type Formats,
+  type Lookup,
+  type Operator,
+  type Port,
+  type StoreDefinition,
+  type TopicName,
+  topicNameOf,
+} from '../graph/node.js';
 import { materialize, storeLookup } from '../operators/aggregate.js';
 import { keyValueQueries } from '../operators/queries.js';
 import { type AnySerde, toBytes } from '../serde.js';
@@ -67,7 +75,12 @@ export function copartition(...flows: readonly [Flow, ...Flow[]]): TopicName[] {
 }
 
 /** Adds an operator that keeps a table in a store of its own name. */
-export function tableStep(flow: Flow, name: string, value: AnySerde, operator: (store: StoreDefinition) => Operator = materialize): TableFlow {
+export function tableStep(
+  flow: Flow,
+  name: string,
+  value: AnySerde,
+  operator: (store: StoreDefinition) => Operator = materialize,
+): TableFlow {
   const store = { name, key: flow.key, value, queries: keyValueQueries };
   const port = flow.graph.add({ name, inputs: [flow.port], stores: [store], operator: operator(store) });
   return { ...flow, port, value, lookup: storeLookup(store) };

@@ -20,7 +20,11 @@ export interface WindowOptions<Value> extends StoreOptions<Value> {
 export function groupedFlow(input: Flow, given: string | undefined): Flow {
   if (!input.isRekeyed) return partitionedByKey({ ...input, lineage: given ?? input.lineage }, '');
   const [name, flow] = named(input, given, 'group');
-  const port = flow.graph.add({ name, inputs: [flow.port], operator: (context, forward) => withoutNulls(context, name, forward) });
+  const port = flow.graph.add({
+    name,
+    inputs: [flow.port],
+    operator: (context, forward) => withoutNulls(context, name, forward),
+  });
   return partitionedByKey({ ...flow, port }, name);
 }
 
@@ -39,7 +43,13 @@ export function aggregateWindows(
   const queries = windows.kind === 'hopping' ? timeWindowQueries(windows.sizeMs) : timelineQueries;
   const definition = { name, key: flow.key, value, queries };
   checkInteger('retentionMs', retentionMs, 0);
-  const operator = operatorOf(windows, { definition, aggregator, graceMs: windows.graceMs, retentionMs, isFinal: emit === 'final' });
+  const operator = operatorOf(windows, {
+    definition,
+    aggregator,
+    graceMs: windows.graceMs,
+    retentionMs,
+    isFinal: emit === 'final',
+  });
   const port = flow.graph.add({ name, inputs: [flow.port], stores: [definition], operator });
   // The results are partitioned by the inner key, and not by the windowed key that they carry.
   return { ...flow, port, key: windowedSerde(flow.key), value, isRekeyed: true, lookup: undefined };

@@ -3,7 +3,7 @@ import type { GlobalDefinition, Lookup } from '../graph/node.js';
 import { type ForeignKeyJoin, type Response, resolve, respond, subscribe } from '../operators/foreign-key-join.js';
 import { type Joiner, type JoinKind, streamJoin } from '../operators/stream-join.js';
 import { lookupJoin, tableJoin } from '../operators/table-operators.js';
-import { defaultValueSerde as json, erased, tupleSerde } from '../serde.js';
+import { erased, defaultValueSerde as json, tupleSerde } from '../serde.js';
 import { copartition, type Flow, named, partitionedByKey, repartition, type TableFlow, tableStep } from './flow.js';
 import type { StoreOptions } from './options.js';
 
@@ -38,16 +38,23 @@ export function joinTable(input: Flow, table: TableFlow, kind: JoinKind, joiner:
   const lookup = lookupOf(table);
   const [name, flow] = named(input, given, `lookup-${table.lineage}`);
   const stream = partitionedByKey(flow, name, table.key);
-  const operator = lookupJoin(name, kind, joiner, (_, key) => key, (context) => {
-    const get = lookup(context);
-    return (key) => get(key)?.value;
-  });
+  const operator = lookupJoin(
+    name,
+    kind,
+    joiner,
+    (_, key) => key,
+    (context) => {
+      const get = lookup(context);
+      return (key) => get(key)?.value;
+    },
+  );
   const port = flow.graph.add({ name, inputs: [stream.port], reads: table.port.node, operator });
   return { ...stream, port, value: json, topics: copartition(stream, table) };
 }
 
 export function joinGlobal(input: Flow, global: GlobalDefinition, kind: JoinKind, joiner: Joiner, keyOf: KeyMapper): Flow {
-  if (typeof keyOf !== 'function') throw new TopologyError(`a join with the global table "${global.name}" needs the option "foreignKey"`);
+  if (typeof keyOf !== 'function')
+    throw new TopologyError(`a join with the global table "${global.name}" needs the option "foreignKey"`);
   const [name, flow] = named(input, undefined, `lookup-${global.name}`);
   const operator = lookupJoin(name, kind, joiner, keyOf, (context) => context.openGlobal(global));
   return { ...flow, port: flow.graph.add({ name, inputs: [flow.port], global, operator }), value: json };
@@ -87,9 +94,13 @@ function joinByForeignKey(left: Flow, right: Flow, join: ForeignKeyJoin): Flow {
   copartition(subscriptions, right);
   const inputs = [subscriptions.port, right.port];
   const responded = graph.add({ name: nameOf('respond'), inputs, stores: [join.subscriptions], operator: respond(join) });
-  const responses = repartition({ ...left, port: responded, value: tupleSerde(json, right.value, json) }, `${join.name}-responses`, {
-    partitionOf: (response) => (response as Response)[2],
-  });
+  const responses = repartition(
+    { ...left, port: responded, value: tupleSerde(json, right.value, json) },
+    `${join.name}-responses`,
+    {
+      partitionOf: (response) => (response as Response)[2],
+    },
+  );
   const port = graph.add({ name: nameOf('resolve'), inputs: [responses.port], reads: left.port.node, operator: resolve(join) });
   return { ...left, port, topics: copartition(left, responses) };
 }

@@ -73,7 +73,10 @@ export class Stream<Key, Value> {
   }
 
   /** Changes the key and the value. The mapper returns `[key, value]`. */
-  map<NewKey, Result>(mapper: Mapper<Key, Value, readonly [NewKey, Result]>, ...options: KeyArguments<NewKey>): Stream<NewKey, Result> {
+  map<NewKey, Result>(
+    mapper: Mapper<Key, Value, readonly [NewKey, Result]>,
+    ...options: KeyArguments<NewKey>
+  ): Stream<NewKey, Result> {
     return this.#step('map', { ...newKeys(options), ...newValues }, (forward) => (key, value, timestamp) => {
       const pair = mapper(value as Value, key as Key);
       forward(pair[0], pair[1], timestamp);
@@ -153,7 +156,10 @@ export class Stream<Key, Value> {
     return new GroupedStream(groupedFlow(this.#flow, options.name));
   }
 
-  groupBy<NewKey>(mapper: Mapper<Key, Value, NewKey>, ...options: KeyArguments<NewKey, Named>): GroupedStream<Some<NewKey>, Some<Value>> {
+  groupBy<NewKey>(
+    mapper: Mapper<Key, Value, NewKey>,
+    ...options: KeyArguments<NewKey, Named>
+  ): GroupedStream<Some<NewKey>, Some<Value>> {
     return this.selectKey(mapper, ...(options as KeyArguments<NewKey>)).groupByKey(keyOptions<Named>(options));
   }
 
@@ -165,7 +171,11 @@ export class Stream<Key, Value> {
   }
 
   /** Joins each record with the table's current row for its key. */
-  join<Other, Result>(table: Table<Some<Key>, Other>, joiner: Join<Some<Key>, Some<Value>, Other, Result>, options?: Named): Stream<Some<Key>, Result>;
+  join<Other, Result>(
+    table: Table<Some<Key>, Other>,
+    joiner: Join<Some<Key>, Some<Value>, Other, Result>,
+    options?: Named,
+  ): Stream<Some<Key>, Result>;
   /** Joins each record with the global table's current row for the key that `foreignKey` returns. */
   join<OtherKey, Other, Result>(
     table: GlobalTable<OtherKey, Other>,
@@ -183,7 +193,11 @@ export class Stream<Key, Value> {
   }
 
   /** Like `join`, but a record without a match is joined with null. With a stream, that happens when the window closes. */
-  leftJoin<Other, Result>(table: Table<Some<Key>, Other>, joiner: Join<Key, Some<Value>, Other | null, Result>, options?: Named): Stream<Key, Result>;
+  leftJoin<Other, Result>(
+    table: Table<Some<Key>, Other>,
+    joiner: Join<Key, Some<Value>, Other | null, Result>,
+    options?: Named,
+  ): Stream<Key, Result>;
   leftJoin<OtherKey, Other, Result>(
     table: GlobalTable<OtherKey, Other>,
     joiner: Join<Key, Some<Value>, Other | null, Result>,
@@ -297,7 +311,10 @@ export class Table<Key, Value> {
     const [name, flow] = named(this.flow, keyOptions<Named>(args).name, 'group');
     const { key } = newKeys(args);
     const port = flow.graph.add({ name, inputs: [flow.port], operator: regroup(name, mapper as AnyMapper, key) });
-    return new GroupedTable({ ...repartition({ ...flow, port, key, value: tupleSerde(flow.value, flow.value) }, name), value: flow.value });
+    return new GroupedTable({
+      ...repartition({ ...flow, port, key, value: tupleSerde(flow.value, flow.value) }, name),
+      value: flow.value,
+    });
   }
 
   /** Joins rows with equal keys or, with `foreignKey`, each row with the one that it refers to. */
@@ -306,7 +323,11 @@ export class Table<Key, Value> {
     joiner: Join<Key, Value, Other, Result>,
     options: StoreOptions<Some<Result>> & ForeignKey<Key, Value, OtherKey>,
   ): Table<Key, Some<Result>>;
-  join<Other, Result>(other: Table<Key, Other>, joiner: Join<Key, Value, Other, Result>, options?: StoreOptions<Some<Result>>): Table<Key, Some<Result>>;
+  join<Other, Result>(
+    other: Table<Key, Other>,
+    joiner: Join<Key, Value, Other, Result>,
+    options?: StoreOptions<Some<Result>>,
+  ): Table<Key, Some<Result>>;
   join(other: object, joiner: unknown, options?: object): unknown {
     return this.#join('inner', other, joiner, options);
   }
@@ -371,7 +392,11 @@ export class GroupedStream<Key, Value> {
     return aggregated(this.#flow, 'reduce', aggregateStream, reducing(reducer), options);
   }
 
-  aggregate<Result>(initial: () => Result, add: Combine<Key, Value, Result>, options: StoreOptions<Result> = {}): Table<Key, Result> {
+  aggregate<Result>(
+    initial: () => Result,
+    add: Combine<Key, Value, Result>,
+    options: StoreOptions<Result> = {},
+  ): Table<Key, Result> {
     return aggregated(this.#flow, 'aggregate', aggregateStream, aggregating(initial, add), options);
   }
 
@@ -431,7 +456,11 @@ export class GroupedTable<Key, Value> {
     return aggregated(this.#flow, 'count', aggregateTable, counting, options);
   }
 
-  reduce(add: Combine<Key, Value, Value>, subtract: Combine<Key, Value, Value>, options: StoreOptions<Value> = {}): Table<Key, Value> {
+  reduce(
+    add: Combine<Key, Value, Value>,
+    subtract: Combine<Key, Value, Value>,
+    options: StoreOptions<Value> = {},
+  ): Table<Key, Value> {
     return aggregated(this.#flow, 'reduce', aggregateTable, reducing(add, subtract), options);
   }
 

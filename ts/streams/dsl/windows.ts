@@ -21,7 +21,11 @@ export function tumbling(options: Grace & { readonly sizeMs: number }): TimeWind
 }
 
 /** Windows of a fixed size, of which one starts every `advanceMs`. */
-export function hopping({ sizeMs, advanceMs, graceMs = 0 }: Grace & { readonly sizeMs: number; readonly advanceMs: number }): TimeWindows {
+export function hopping({
+  sizeMs,
+  advanceMs,
+  graceMs = 0,
+}: Grace & { readonly sizeMs: number; readonly advanceMs: number }): TimeWindows {
   checkInteger('sizeMs', sizeMs, 1);
   checkInteger('advanceMs', advanceMs, 1);
   if (advanceMs > sizeMs) throw new TopologyError(`advanceMs (${advanceMs}) must not exceed sizeMs (${sizeMs})`);

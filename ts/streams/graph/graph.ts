@@ -30,7 +30,8 @@ export class Graph {
    */
   name(given: string | undefined, derived: string): string {
     let name = given ?? derived;
-    if (given !== undefined && this.#names.has(given)) throw new TopologyError(`the name "${given}" is used twice; choose another`);
+    if (given !== undefined && this.#names.has(given))
+      throw new TopologyError(`the name "${given}" is used twice; choose another`);
     for (let number = 2; this.#names.has(name); number++) name = `${derived}-${number}`;
     if (!legalName.test(name))
       throw new TopologyError(`the name "${name}" is invalid: use up to 200 letters, digits, ".", "_" and "-"`);

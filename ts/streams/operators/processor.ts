@@ -49,7 +49,10 @@ export interface ProcessorContext<Key, Value> {
    * Starts a periodic timer and returns a function that cancels it. A stream-time timer fires after the first record, and then
    * whenever stream time reaches the next multiple of the interval.
    */
-  schedule(options: { readonly everyMs: number; readonly clock: 'stream' | 'wall' }, callback: (time: number) => void): () => void;
+  schedule(
+    options: { readonly everyMs: number; readonly clock: 'stream' | 'wall' },
+    callback: (time: number) => void,
+  ): () => void;
 }
 
 /** Called once for each task. Returns the function that handles the task's records. Neither may be asynchronous. */
@@ -130,7 +133,9 @@ class ProcessorScope implements ProcessorContext<unknown, unknown> {
   /** Work outside a record or timer would not be part of any commit. */
   #now(): number {
     if (this.#time !== undefined) return this.#time;
-    throw new Error(`${this.#name} may forward and write only while it handles a record or a timer; use mapAsync for asynchronous work`);
+    throw new Error(
+      `${this.#name} may forward and write only while it handles a record or a timer; use mapAsync for asynchronous work`,
+    );
   }
 }
 
@@ -141,7 +146,8 @@ function keyValueStore({ store, keys, copy }: OpenStore, now: () => number): Key
     delete: (key) => putOrDelete(store, keys.encode(key), null, now()),
     *entries({ from, to } = {}) {
       const end = to === undefined ? undefined : `${keys.encode(to)}\0`;
-      for (const [key, { value }] of scan(store, from === undefined ? '' : keys.encode(from), end)) yield [keys.decode(key), copy(value)];
+      for (const [key, { value }] of scan(store, from === undefined ? '' : keys.encode(from), end))
+        yield [keys.decode(key), copy(value)];
     },
   };
 }

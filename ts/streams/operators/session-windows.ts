@@ -23,7 +23,8 @@ export function sessionWindows(aggregation: WindowedAggregation, gapMs: number):
       if (end < open) return context.host.dropped('late', definition.name);
       // User code runs before the first write, so an error leaves the sessions as they were.
       let merged: unknown = null;
-      for (const session of near) merged = merged == null ? copy(session.value) : aggregator.merge?.(merged, copy(session.value), key);
+      for (const session of near)
+        merged = merged == null ? copy(session.value) : aggregator.merge?.(merged, copy(session.value), key);
       const aggregate = aggregator.add(merged, value, key) ?? null;
       // Like Kafka Streams, delete the old session first even if its bounds stay, unless it is a single point in time.
       const isInPlace = start === end;

@@ -16,7 +16,15 @@ export const afterNumbers = '\x20';
 export function encodeNumber(number: number): string {
   const high = Math.floor(number / 2 ** 32);
   const low = number >>> 0;
-  return String.fromCharCode(high >>> 16, (high >>> 8) & 255, high & 255, low >>> 24, (low >>> 16) & 255, (low >>> 8) & 255, low & 255);
+  return String.fromCharCode(
+    high >>> 16,
+    (high >>> 8) & 255,
+    high & 255,
+    low >>> 24,
+    (low >>> 16) & 255,
+    (low >>> 8) & 255,
+    low & 255,
+  );
 }
 
 export function decodeNumber(key: StoreKey, position: number): number {

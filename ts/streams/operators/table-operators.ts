@@ -1,6 +1,6 @@
 import type { TaskContext } from '../graph/context.js';
 import type { Handler, Lookup, Operator } from '../graph/node.js';
-import { KeyCodec, type AnySerde } from '../serde.js';
+import { type AnySerde, KeyCodec } from '../serde.js';
 import type { Joiner, JoinKind } from './stream-join.js';
 
 type RowMapper = (value: unknown, key: unknown) => unknown;
@@ -72,7 +72,9 @@ export function tableJoin(name: string, kind: JoinKind, joiner: Joiner, left: Lo
         if (other === undefined && (!standsAlone || (value == null && old == null))) return;
         const exists = value != null || (other !== undefined && otherStandsAlone);
         const [own, others] = [value ?? null, other?.value ?? null];
-        const joined = exists ? mapNew(context, name, () => (isLeft ? joiner(own, others, key) : joiner(others, own, key))) : null;
+        const joined = exists
+          ? mapNew(context, name, () => (isLeft ? joiner(own, others, key) : joiner(others, own, key)))
+          : null;
         forward(key, joined, Math.max(timestamp, other?.timestamp ?? 0));
       };
     };

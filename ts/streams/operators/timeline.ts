@@ -55,7 +55,12 @@ export class Timeline {
     for (let segment = this.#segmentOf(first); segment <= this.#segmentOf(last); segment++) {
       const prefix = encodeNumber(segment) + sized(key);
       for (const [found, entry] of this.#store.range(prefix + encodeNumber(first), prefix + encodeNumber(last + 1), Infinity)) {
-        rows.push({ key, time: decodeNumber(found, prefix.length), suffix: decodeNumber(found, prefix.length + numberSize), entry });
+        rows.push({
+          key,
+          time: decodeNumber(found, prefix.length),
+          suffix: decodeNumber(found, prefix.length + numberSize),
+          entry,
+        });
       }
     }
     return rows;

@@ -37,7 +37,8 @@ export class WindowTimeline {
     for (let slot = this.#unsent?.peek(open); slot !== undefined; slot = this.#unsent?.peek(open)) {
       this.#unsent?.remove(slot);
       const { value, timestamp } = this.#timeline.get(slot) as StoreEntry;
-      if (value !== null) this.#forward({ key: this.#opened.keys.decode(slot.key), start: slot.suffix, end: slot.time }, value, timestamp, null);
+      if (value !== null)
+        this.#forward({ key: this.#opened.keys.decode(slot.key), start: slot.suffix, end: slot.time }, value, timestamp, null);
     }
     this.#timeline.expire(open - this.#keptMs);
     return open;

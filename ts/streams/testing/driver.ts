@@ -1,5 +1,16 @@
 import { type ConsumerHeader, partitionForKey } from '../../sdk/node/index.js';
-import type { DropReason, InputRecord, Plan, Store, StoreKey, StoreQuery, StoreRow, StoreSpec, Task, TaskHost } from '../contract.js';
+import type {
+  DropReason,
+  InputRecord,
+  Plan,
+  Store,
+  StoreKey,
+  StoreQuery,
+  StoreRow,
+  StoreSpec,
+  Task,
+  TaskHost,
+} from '../contract.js';
 import type { Serdes, Topology } from '../dsl/topology.js';
 import { bufferOf, defaultKeySerde, defaultValueSerde, erased, toBytes } from '../serde.js';
 import { SortedMap } from '../sorted-map.js';
@@ -60,7 +71,10 @@ export class TestDriver {
     this.#partitions = partitions;
     this.#now = now;
     for (const spec of this.#plan.subtopologies.flatMap(({ stores }) => stores)) {
-      this.#stores.set(spec, Array.from({ length: partitions }, () => memoryStore(spec)));
+      this.#stores.set(
+        spec,
+        Array.from({ length: partitions }, () => memoryStore(spec)),
+      );
     }
     for (const { topic } of this.#plan.globalTables) this.#globals.set(topic, new Map());
     this.#tasks = this.#createTasks();
@@ -71,7 +85,14 @@ export class TestDriver {
     return {
       send: (key, value, { timestamp = this.#now, headers = [], partition } = {}) => {
         const keyBytes = toBytes(erased(serdes.key, defaultKeySerde), key, topic);
-        this.#append(topic, keyBytes, toBytes(erased(serdes.value, defaultValueSerde), value, topic), timestamp, headers, partition);
+        this.#append(
+          topic,
+          keyBytes,
+          toBytes(erased(serdes.value, defaultValueSerde), value, topic),
+          timestamp,
+          headers,
+          partition,
+        );
         this.#run();
       },
     };
@@ -96,7 +117,9 @@ export class TestDriver {
       },
       latest: () => {
         const last = new Map(this.#written.get(topic)?.map((record) => [record.key && storeKeyOf(record.key), record]));
-        return new Map([...last.values()].map(decode).flatMap(({ key, value }) => (value === null ? [] : [[key, value] as const])));
+        return new Map(
+          [...last.values()].map(decode).flatMap(({ key, value }) => (value === null ? [] : [[key, value] as const])),
+        );
       },
     };
   }

@@ -105,6 +105,7 @@ const otherClients: readonly Stage[] = [
   ),
   conformanceStage('differential', ['differential'], 'jvm'),
   conformanceStage('differential-acls', ['differential-acls'], 'jvm'),
+  conformanceStage('differential-streams', ['differential-streams'], 'jvm'),
   conformanceStage('kafka-static-members', ['static-members'], 'jvm'),
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'], 'jvm'),
   conformanceStage('prometheus', ['prometheus'], 'prometheus'),
