@@ -71,6 +71,8 @@ export async function runCase(test: Case, restartEvery = Infinity): Promise<Outp
 /** Outputs are compared in order, except where Kafka Streams delays unmatched records. */
 export function comparable({ topology }: Case, output: Output): string[] {
   const lines = output.map((record) => JSON.stringify(record));
+  // Kafka Streams forwards a new sliding window twice if it is both a left and a right window.
+  if (topology === 'sliding updates') return lines.filter((line, index) => line !== lines[index - 1]);
   return waitsForMatches(topology) ? lines.sort() : lines;
 }
 

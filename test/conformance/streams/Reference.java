@@ -14,11 +14,14 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
+import org.apache.kafka.common.utils.Bytes;
 import org.apache.kafka.streams.KeyValue;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.TestInputTopic;
 import org.apache.kafka.streams.TopologyTestDriver;
 import org.apache.kafka.streams.kstream.*;
+import org.apache.kafka.streams.state.SessionStore;
+import org.apache.kafka.streams.state.WindowStore;
 
 /**
  * Runs the topologies of test/support/streams-cases.ts through Kafka Streams' TopologyTestDriver. Each line of standard input
@@ -84,15 +87,15 @@ public class Reference {
             .toStream();
       case "tumbling", "hopping": {
         var windows = TimeWindows.ofSizeAndGrace(size, grace).advanceBy(name[0].equals("hopping") ? other : size);
-        return flat(stream(builder, "a").groupByKey().windowedBy(windows).emitStrategy(emit).aggregate(() -> "", APPEND));
+        return flat(stream(builder, "a").groupByKey().windowedBy(windows).emitStrategy(emit).aggregate(() -> "", APPEND, windowStore()));
       }
       case "sliding": {
         var windows = SlidingWindows.ofTimeDifferenceAndGrace(size, grace);
-        return flat(stream(builder, "a").groupByKey().windowedBy(windows).emitStrategy(emit).aggregate(() -> "", APPEND));
+        return flat(stream(builder, "a").groupByKey().windowedBy(windows).emitStrategy(emit).aggregate(() -> "", APPEND, windowStore()));
       }
       case "session": {
         // With the default retention, the store hides a session during the last millisecond in which it is open.
-        var store = Materialized.<String, String, org.apache.kafka.streams.state.SessionStore<org.apache.kafka.common.utils.Bytes, byte[]>>as("sessions")
+        var store = Materialized.<String, String, SessionStore<Bytes, byte[]>>as("sessions")
             .withRetention(size.plus(grace).plusMillis(1));
         var windows = SessionWindows.ofInactivityGapAndGrace(size, grace);
         return flat(stream(builder, "a").groupByKey().windowedBy(windows).emitStrategy(emit).aggregate(() -> "", APPEND, (key, one, two) -> one + two, store));
@@ -131,6 +134,11 @@ public class Reference {
 
   static KTable<String, String> table(StreamsBuilder builder, String topic) {
     return builder.table(topic, Materialized.as(topic + "-table"));
+  }
+
+  /** With the default retention, a window expires before its final result is forwarded if stream time jumps. */
+  static Materialized<String, String, WindowStore<Bytes, byte[]>> windowStore() {
+    return Materialized.<String, String, WindowStore<Bytes, byte[]>>as("windows").withRetention(Duration.ofHours(1));
   }
 
   static String initial(String value) {
