@@ -8,7 +8,8 @@ export interface StoreOptions<Value> {
 }
 
 /** The options of an operator that changes the key. A key that is not a string needs a serde. */
-export type KeyArguments<Key, Others = unknown> = [NonNullable<Key>] extends [string]
+// The compiler counts the arguments once before it has inferred the key, which is `unknown` then and must pass too.
+export type KeyArguments<Key, Others = unknown> = [unknown extends Key ? string : NonNullable<Key>] extends [string]
   ? [options?: Others & { readonly key?: Serde<NonNullable<Key>> }]
   : [options: Others & { readonly key: Serde<NonNullable<Key>> }];
 
