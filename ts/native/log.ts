@@ -18,6 +18,7 @@ import type {
   NodeEpoch,
   PartitionState,
   ProposedIsr,
+  RecoveredLog,
   RecoveryReport,
   Role,
   StoreCounters,
@@ -77,6 +78,8 @@ export interface DataDirectoryOptions {
   readonly tuning?: LogTuning;
   /** Id of the opening node. An unowned directory is assigned to it. If absent, any owner is accepted. */
   readonly nodeId?: number;
+  /** Without `nodeId`, also open a directory that belongs to a node of a cluster. The caller must not append to it. */
+  readonly allowsReplicated?: boolean;
   readonly trace?: IoTrace;
 }
 
@@ -125,6 +128,11 @@ export class DataDirectory {
     };
     const opened = resultOf(loadAddon().openDataDirectory(complete, trace?.native));
     return opened.ok ? ok(new DataDirectory(opened.value)) : opened;
+  }
+
+  /** The partitions of the shards that have not been opened as stores. */
+  recoveredLogs(): readonly RecoveredLog[] {
+    return this.#native.recoveredLogs();
   }
 
   topics(): readonly Topic[] {

@@ -46,6 +46,16 @@ export class Consensus {
     return snapshot;
   }
 
+  /** The stored entries after the snapshot, including those that may not be committed. */
+  entries(): readonly LogEntry[] {
+    return this.#native.entries();
+  }
+
+  /** Atomically replaces the log with that of a new cluster, which has these records and this node as its only member. */
+  foundWith(content: Uint8Array): Failure | undefined {
+    return this.#native.foundWith(content) ?? undefined;
+  }
+
   /** Starts an election now. A quorum of one becomes leader immediately. */
   campaign(): Failure | undefined {
     return this.#native.campaign() ?? undefined;

@@ -74,6 +74,7 @@ pub enum BindingMemberChangeKind {
     AddLearner,
     Promote,
     Remove,
+    Demote,
 }
 
 #[napi]
@@ -133,6 +134,20 @@ impl BindingConsensus {
         })
     }
 
+    /// The stored entries after the snapshot, including those that may not be committed.
+    #[napi]
+    pub fn entries(&self) -> Vec<BindingLogEntry> {
+        guarded(|| {
+            let entries = self.open.iter().flat_map(|(consensus, _)| &consensus.stored().entries);
+            entries.map(|entry| entry_of(entry.index, entry.term, entry.content.clone())).collect()
+        })
+    }
+
+    #[napi]
+    pub fn found_with(&mut self, content: Uint8Array) -> Option<BindingFailure> {
+        guarded(|| self.run(|consensus, io| consensus.found_with(io, content.to_vec())).err())
+    }
+
     #[napi]
     pub fn campaign(&mut self) -> Option<BindingFailure> {
         guarded(|| self.run(|consensus, _| consensus.campaign()).err())
@@ -153,6 +168,7 @@ impl BindingConsensus {
                 BindingMemberChangeKind::AddLearner => MemberChangeKind::AddLearner,
                 BindingMemberChangeKind::Promote => MemberChangeKind::Promote,
                 BindingMemberChangeKind::Remove => MemberChangeKind::Remove,
+                BindingMemberChangeKind::Demote => MemberChangeKind::Demote,
             };
             either(self.run(|consensus, _| consensus.propose_change(MemberChange { kind, member: member as u64 })), position_of)
         })

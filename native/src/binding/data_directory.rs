@@ -47,6 +47,8 @@ pub struct BindingOpenOptions {
     pub quarantine_corrupt: bool,
     /// Id of the opening node, 1 or greater. An unowned directory is assigned to it. If absent, any owner is accepted.
     pub node_id: Option<u32>,
+    /// Without a node id, also open a directory that belongs to a node of a cluster. The caller must not append to it.
+    pub allows_replicated: Option<bool>,
     #[napi(ts_type = "'auto' | 'uring' | 'fallback'")]
     pub io: String,
     /// Page cache mode for large segment writes. `auto` avoids the page cache where the kernel and the filesystem allow it.
@@ -111,6 +113,16 @@ pub struct BindingRecoveryReport {
     pub page_cache: String,
     /// The requested maximum batch size, reduced if a journal cannot hold a batch that large.
     pub batch_size_max: f64,
+}
+
+/// A partition's log as recovery left it.
+#[napi(object, js_name = "RecoveredLog")]
+pub struct BindingRecoveredLog {
+    pub topic_id: String,
+    pub partition: u32,
+    pub start: f64,
+    pub end: f64,
+    pub is_damaged: bool,
 }
 
 /// State shared by the directory object and all its stores.
@@ -217,7 +229,7 @@ fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDat
     if options.must_exist && !absent_is_empty(was_initialized(io.as_mut(), &core.data)).unwrap_or(true) {
         return Err(BindingFailure::no_data(&core.data));
     }
-    let (topics, recovered) = recover_directory(io.as_mut(), &core, node)?;
+    let (topics, recovered) = recover_directory(io.as_mut(), &core, node, options.allows_replicated == Some(true))?;
     let page_cache = page_cache_of(&options.page_cache, &core.data)?;
     let Recovered { shards, incarnation, report } = recovered;
     let directory_id = shards[0].superblock.directory;
@@ -248,15 +260,25 @@ fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDat
 }
 
 /// Locks the directory before reading its catalogue, then recovers it.
-fn recover_directory(io: &mut dyn Io, options: &OpenOptions, node: Option<u64>) -> Result<(Topics, Recovered), BindingFailure> {
+fn recover_directory(
+    io: &mut dyn Io,
+    options: &OpenOptions,
+    node: Option<u64>,
+    allows_replicated: bool,
+) -> Result<(Topics, Recovered), BindingFailure> {
     let mut io = ErrorPathIo::new(io);
-    recover_with(&mut io, options, node).map_err(|error| match error {
+    recover_with(&mut io, options, node, allows_replicated).map_err(|error| match error {
         OpenError::Io { what, error } => BindingFailure::opening(&what, io.failed_path(error), error),
         other => other.into(),
     })
 }
 
-fn recover_with(io: &mut dyn Io, options: &OpenOptions, node: Option<u64>) -> Result<(Topics, Recovered), OpenError> {
+fn recover_with(
+    io: &mut dyn Io,
+    options: &OpenOptions,
+    node: Option<u64>,
+    allows_replicated: bool,
+) -> Result<(Topics, Recovered), OpenError> {
     let failed = |what: &str| {
         let what = what.to_owned();
         move |error| OpenError::Io { what, error }
@@ -269,7 +291,7 @@ fn recover_with(io: &mut dyn Io, options: &OpenOptions, node: Option<u64>) -> Re
     }
     let fresh = is_fresh(io, &options.data)?;
     let topics = Topics::open_as(io, &options.data, fresh, node)?;
-    if node.is_none() && topics.is_replicated() {
+    if node.is_none() && !allows_replicated && topics.is_replicated() {
         return Err(OpenError::Rejected("it belongs to a node of a cluster; produce through the running cluster instead".into()));
     }
     let recovered = recover(io, options, &topics.catalog())?;
@@ -430,6 +452,25 @@ impl BindingDataDirectory {
             why_not_uring: self.why_not_uring.clone(),
             page_cache: page_cache_name(self.page_cache),
             batch_size_max: f64::from(self.batch_size_max),
+        })
+    }
+
+    /// The partitions of the shards that have not been opened as stores.
+    #[napi]
+    pub fn recovered_logs(&self) -> Vec<BindingRecoveredLog> {
+        guarded(|| {
+            let Some(directory) = &self.directory else { return Vec::new() };
+            let shards = locked(&directory.shards);
+            let partitions = shards.iter().flatten().flat_map(|shard| &shard.0.partitions);
+            partitions
+                .map(|partition| BindingRecoveredLog {
+                    topic_id: partition.id.topic.to_string(),
+                    partition: partition.id.index,
+                    start: exact(partition.log_start.0),
+                    end: exact(partition.end.0),
+                    is_damaged: partition.quarantined.is_some(),
+                })
+                .collect()
         })
     }
 

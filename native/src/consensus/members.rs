@@ -25,26 +25,31 @@ pub enum MemberChangeKind {
     AddLearner = 1,
     Promote = 2,
     Remove = 3,
+    /// Turns a voter into a learner. Needs metadata version 3.
+    Demote = 4,
 }
 
 impl MemberChangeKind {
     pub(super) fn from_code(code: u32) -> Option<Self> {
-        [Self::AddLearner, Self::Promote, Self::Remove].into_iter().find(|kind| *kind as u32 == code)
+        [Self::AddLearner, Self::Promote, Self::Remove, Self::Demote].into_iter().find(|kind| *kind as u32 == code)
     }
 }
 
 impl MemberChange {
     pub(super) fn to_raft(self) -> ConfChange {
         let change_type = match self.kind {
-            MemberChangeKind::AddLearner => ConfChangeType::AddLearnerNode,
+            MemberChangeKind::AddLearner | MemberChangeKind::Demote => ConfChangeType::AddLearnerNode,
             MemberChangeKind::Promote => ConfChangeType::AddNode,
             MemberChangeKind::Remove => ConfChangeType::RemoveNode,
         };
-        ConfChange { change_type, node_id: self.member, ..Default::default() }
+        // Raft has one type for adding a learner and for a demotion, and leaves `id` to its user.
+        let id = u64::from(self.kind == MemberChangeKind::Demote);
+        ConfChange { change_type, id, node_id: self.member, ..Default::default() }
     }
 
     pub(super) fn from_raft(change: &ConfChange) -> Self {
         let kind = match change.change_type {
+            ConfChangeType::AddLearnerNode if change.id != 0 => MemberChangeKind::Demote,
             ConfChangeType::AddLearnerNode => MemberChangeKind::AddLearner,
             ConfChangeType::AddNode => MemberChangeKind::Promote,
             ConfChangeType::RemoveNode => MemberChangeKind::Remove,
@@ -80,6 +85,7 @@ impl Members {
         match kind {
             MemberChangeKind::AddLearner => node_of(member) != 0 && !self.contains(member),
             MemberChangeKind::Promote => self.learners.contains(&member),
+            MemberChangeKind::Demote => self.voters.contains(&member) && self.voters.len() > 1,
             MemberChangeKind::Remove => self.contains(member) && self.voters != [member],
         }
     }
@@ -88,7 +94,7 @@ impl Members {
         self.voters.retain(|voter| *voter != member);
         self.learners.retain(|learner| *learner != member);
         let list = match kind {
-            MemberChangeKind::AddLearner => &mut self.learners,
+            MemberChangeKind::AddLearner | MemberChangeKind::Demote => &mut self.learners,
             MemberChangeKind::Promote => &mut self.voters,
             MemberChangeKind::Remove => return,
         };

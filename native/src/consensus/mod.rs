@@ -180,6 +180,25 @@ impl Consensus {
         Ok(())
     }
 
+    /// Replaces the whole log, in one atomic step, with that of a new cluster which this node has founded. `content` holds
+    /// the new cluster's metadata records. For use after the old quorum is lost for good.
+    ///
+    /// # Errors
+    /// Same as `process_ready`. Also fails if `content` is not a list of records.
+    pub fn found_with(&mut self, io: &mut dyn Io, content: Vec<u8>) -> Result<(), ConsensusError> {
+        self.ensure_not_failed()?;
+        let member = node_of(self.node.raft.id);
+        let (index, term) = (self.stored().last_index() + 1, self.hard_state.term + 1);
+        let stored = StoredLog::from_snapshot(Snapshot { index, term, voters: vec![member], learners: Vec::new(), content });
+        if stored.check().is_err() || stored.records().is_err() {
+            return Err(ConsensusError::Malformed);
+        }
+        self.rewrite_journal(io, &stored)?;
+        (self.hard_state, self.members) = (stored.hard_state, stored.members_at(index));
+        self.node = start_raft(member, stored, 0)?;
+        Ok(())
+    }
+
     /// The log as persisted in the journal.
     #[must_use]
     pub fn stored(&self) -> &StoredLog {

@@ -1,7 +1,7 @@
 //! Joining, replacing members and elections, on simulated disks. Node `n` is at index `n - 1`.
 
 use super::*;
-use MemberChangeKind::{AddLearner, Promote, Remove};
+use MemberChangeKind::{AddLearner, Demote, Promote, Remove};
 
 struct Node {
     disk: SimDisk,
@@ -182,6 +182,35 @@ fn an_older_copy_of_a_log_is_reported_and_can_rejoin_with_its_entries() {
     quorum.0[2].is_reachable = true;
     quorum.tick(2 * HEARTBEAT_TICKS);
     assert_eq!(quorum.0[2].delivered, [content(1), content(2)].concat());
+}
+
+#[test]
+fn a_demoted_voter_keeps_receiving_the_log_and_is_not_needed_for_a_commit() {
+    let mut quorum = Quorum::of(2);
+    quorum.change(Demote, member_id(2, 1));
+    quorum.restart(1);
+    assert_eq!(*quorum.0[1].consensus.members(), Members::new(&[1], &[member_id(2, 1)]));
+    quorum.0[1].is_reachable = false;
+    quorum.commit(0, 2);
+    assert_eq!(quorum.0[0].delivered, [content(1), content(2)].concat());
+    quorum.0[1].is_reachable = true;
+    quorum.tick(2 * HEARTBEAT_TICKS);
+    assert_eq!(quorum.0[1].delivered, quorum.0[0].delivered);
+    assert_eq!(quorum.0[0].consensus.propose_change(MemberChange { kind: Demote, member: 1 }), Err(ConsensusError::Busy));
+}
+
+#[test]
+fn a_member_that_founds_a_new_cluster_leads_it_alone_after_a_restart() {
+    let mut quorum = Quorum::of(3);
+    quorum.0.truncate(2);
+    quorum.0[0].is_reachable = false;
+    let Node { consensus, io, .. } = &mut quorum.0[1];
+    consensus.found_with(io, content(7)).expect("durable");
+    quorum.restart(1);
+    assert!(quorum.0[1].consensus.stored().is_standalone());
+    quorum.0[1].consensus.campaign().expect("no failure");
+    quorum.commit(1, 8);
+    assert_eq!(quorum.0[1].delivered, [content(7), content(8)].concat());
 }
 
 #[test]
