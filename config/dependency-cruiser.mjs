@@ -41,7 +41,7 @@ const may = {
 const exceptions = [
   { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: ['native'] },
   { from: 'ts/gateway/proxy/', also: ['peer'] },
-  { from: 'ts/cli/commands/start\\.', also: ['broker'] },
+  { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['broker'] },
   { from: 'ts/cli/(commands/(doctor|tune)\\.|doctor/|tune/)', also: ['native'] },
   { from: 'ts/cli/(commands/log-[a-z-]+\\.|log/)', also: ['native', 'ring', 'wire'] },
 ];

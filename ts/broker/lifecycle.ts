@@ -30,9 +30,17 @@ export async function runUntilSignal(
 ): Promise<ExitReason> {
   const log = openLog(config);
   // Install the signal handlers first, so that a node signalled during startup stops as soon as it is ready.
-  const stopping = waitForSignal(terminal);
+  let stop: () => void = () => undefined;
+  const stopping = new Promise<void>((resolve) => {
+    stop = resolve;
+    void waitForSignal(terminal).then(resolve);
+  });
+  const onRemoved = () => {
+    log.warn('this node was removed from the cluster, and stops; its data directory is no longer needed');
+    stop();
+  };
   const onFatal = ({ reason, message }: NodeExit) => fatal(reason, message);
-  const started = await Node.start(config, workers, { clock: systemClock(), log, stopping, onFatal });
+  const started = await Node.start(config, workers, { clock: systemClock(), log, stopping, onRemoved, onFatal });
   if (!started.ok) {
     log.fatal({ exitCode: exitCodes[started.error.reason].code }, started.error.message);
     return started.error.reason;

@@ -79,7 +79,7 @@ function logNewDirectory(config: BrokerConfig, log: Logger): void {
   else log.warn({ data, mountPoint }, `${text}, but the disk that /etc/fstab lists for ${mountPoint} is not mounted`);
 }
 
-function exitForOpenError({ code, message }: { readonly code: string; readonly message: string }): NodeExit {
+export function exitForOpenError({ code, message }: { readonly code: string; readonly message: string }): NodeExit {
   const reasons: Readonly<Record<string, ExitReason>> = {
     'in-use': 'directoryInUse',
     corrupt: 'corruption',

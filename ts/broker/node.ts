@@ -71,6 +71,8 @@ export interface NodeEnvironment {
   readonly log: Logger;
   /** Resolves when a signal asks the node to stop. */
   readonly stopping: Promise<void>;
+  /** The cluster has removed this node, which should stop. */
+  onRemoved(): void;
   onFatal(exit: NodeExit): void;
 }
 
@@ -130,9 +132,7 @@ export class Node {
     directory: DataDirectory,
     tls: NodeTls,
     workers: readonly Worker[],
-    clock: Clock,
-    log: Logger,
-    onFatal: (exit: NodeExit) => void,
+    { clock, log, onRemoved, onFatal }: NodeEnvironment,
   ) {
     this.#log = log;
     this.#data = config.data;
@@ -190,6 +190,7 @@ export class Node {
         measureUsage: (done) => void this.#measureUsage().then(done),
         onIsolated: (isIsolated) => this.#health.setIsolated(isIsolated),
         onLog: ({ level, fields, text }) => log[level](fields, text),
+        onRemoved,
         onFatal: (reason, message) => onFatal({ reason, message }),
       },
     );
@@ -265,8 +266,9 @@ export class Node {
   static async start(
     config: BrokerConfig,
     workers: readonly Worker[],
-    { clock, log, stopping, onFatal }: NodeEnvironment,
+    environment: NodeEnvironment,
   ): Promise<Result<Node, NodeExit>> {
+    const { clock, log, stopping, onFatal } = environment;
     const users = readInitialUsers(config['initial-users']);
     if (!users.ok) return users;
     const tls = await TlsFiles.load(config, 'ssl', { clock, log });
@@ -284,7 +286,7 @@ export class Node {
     const directory = opened.value;
     const bound = boundConfig(config, claims);
     for (const warning of securityWarnings(config)) log.warn({}, warning);
-    const node = new Node(bound, directory, { clients: tls.value, peers: peerTls.value }, workers, clock, log, onFatal);
+    const node = new Node(bound, directory, { clients: tls.value, peers: peerTls.value }, workers, environment);
     const running = await node.#start(bound, claims, users.value, stopping);
     // The data threads are already running and would keep the process alive.
     if (!running.ok) onFatal(running.error);

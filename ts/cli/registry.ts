@@ -43,6 +43,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'cluster status', load: () => import('./commands/cluster-status.js') },
   { commandName: 'cluster elect-leaders', load: () => import('./commands/cluster-elect-leaders.js') },
   { commandName: 'cluster rebalance', load: () => import('./commands/cluster-rebalance.js') },
+  { commandName: 'cluster recover', load: () => import('./commands/cluster-recover.js') },
   { commandName: 'cluster connections', load: () => import('./commands/cluster-connections.js') },
   { commandName: 'cluster log-level', load: () => import('./commands/cluster-log-level.js') },
   { commandName: 'doctor', load: () => import('./commands/doctor.js') },

@@ -26,7 +26,7 @@ import type { Link } from './quorum/link.js';
 import { ControlLinks } from './quorum/links.js';
 import { nodeOf } from './quorum/members.js';
 import { type ControlNetwork, type OpenChannel, tickMs } from './quorum/network.js';
-import type { RunIdentity } from './quorum/run-identity.js';
+import { type RunIdentity, removedNode } from './quorum/run-identity.js';
 import type { MetadataLog } from './raft/host.js';
 import { MetadataReplica } from './raft/metadata-replica.js';
 import type { ViewChange } from './view.js';
@@ -59,6 +59,8 @@ export interface ControlPlaneEvents {
   /** This node has lost the controller for longer than an election takes, or has found it again. */
   onIsolated(isIsolated: boolean): void;
   onLog(line: ClusterLogLine): void;
+  /** The cluster has removed this node, which should now stop as it does on a signal. */
+  onRemoved(): void;
   /** The node must exit for this reason. */
   onFatal(reason: ExitReason, message: string): void;
 }
@@ -108,6 +110,7 @@ export class ControlPlane {
   #phase: Phase = 'replaying';
   #isReviewing = false;
   #needsReview = false;
+  #isRemoved = false;
   #cancelTick: (() => void) | undefined;
 
   constructor(options: ControlPlaneOptions, events: ControlPlaneEvents) {
@@ -314,7 +317,7 @@ export class ControlPlane {
   }
 
   #onDelta(delta: Delta): void {
-    if (this.#phase === 'replaying' || this.#phase === 'stopped') return;
+    if (this.#phase === 'replaying' || this.#phase === 'stopped' || this.#bootstrap.isRemoved) return;
     if (this.#phase !== 'joining') {
       this.#log.onDelta(delta);
       // A later run of this node ID has registered. Its roles are not this run's.
@@ -352,6 +355,10 @@ export class ControlPlane {
 
   #reviewOnce(): void {
     const { raft, image } = this.#replica;
+    if (this.#bootstrap.isRemoved || this.#isRemoved) {
+      this.#onRemoved();
+      return;
+    }
     this.#bootstrap.review();
     const deadNodes = [...image.nodes.values()].filter((node) => node.state !== 'fenced' && this.#links.isProcessDead(node));
     const isLeaderDead = raft.state.leader !== 0 && deadNodes.some(({ memberId }) => memberId === raft.state.leader);
@@ -369,6 +376,13 @@ export class ControlPlane {
       this.#phase = 'ready';
       this.#events.onReady();
     }
+  }
+
+  #onRemoved(): void {
+    if (this.#isRemoved) return;
+    this.#isRemoved = true;
+    if (this.#phase === 'ready') this.#events.onRemoved();
+    else this.#fatal('wrongUsage', removedNode(this.#options.identity.nodeId).message);
   }
 
   #stop(): void {

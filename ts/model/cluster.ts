@@ -14,12 +14,20 @@ export const metadataVersions = { min: 1, max: 3 } as const;
  */
 export type NodeState = 'active' | 'stopping' | 'fenced';
 
+/**
+ * A node that is leaving gets no new replicas or leaders, and its own move to other nodes. One that is `draining` stays in the
+ * cluster when it is empty, and one that is `removing` is then removed.
+ */
+export type Departure = 'draining' | 'removing';
+
 /** A registered node. Immutable: any change creates a new object. */
 export interface ClusterNode {
   readonly nodeId: number;
   /** Increases with each registration, so it identifies one run of the node. */
   readonly brokerEpoch: number;
   readonly state: NodeState;
+  /** Absent unless the node is leaving. */
+  readonly departure?: Departure;
   readonly rack: string | undefined;
   readonly shardsCount: number;
   /** The Millrace release that the node runs. */

@@ -10,7 +10,9 @@ import type { Image } from '../metadata/image.js';
 import type { ControlLinks } from '../quorum/links.js';
 import { newestMemberOf, nextMemberChange, nextMemberOf, nodeOf } from '../quorum/members.js';
 import { silentTicksMax, tickMs } from '../quorum/network.js';
-import { duplicateNodeId, type RunIdentity } from '../quorum/run-identity.js';
+import { duplicateNodeId, type RunIdentity, removedNode } from '../quorum/run-identity.js';
+import { isAvailable, nextVoterChange, type QuorumState } from '../quorum/voters.js';
+import { hasFeature } from '../../model/metadata-features.js';
 import type { RaftHost } from '../raft/host.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import { CommandQueue } from './queue.js';
@@ -64,7 +66,7 @@ export class Controller {
     if (!this.#raft.isActiveLeader) this.#respond(respond, failed(notController));
     else if (request.name === 'admit') this.#admit(request.body, respond);
     else if (request.name === 'describeQuorum') this.#respond(respond, ok(this.#describeQuorum()));
-    else this.submit((image) => this.#checkMember(request) ?? decide(image, request, this.#ports.settings), respond);
+    else this.submit((image) => this.#checkMember(image, request) ?? decide(image, request, this.#ports.settings), respond);
   }
 
   /** Queues a decision, and responds once its records are committed. */
@@ -88,13 +90,7 @@ export class Controller {
       this.#upgradeMetadata();
     }
     this.#fenceLostNodes();
-    const change = nextMemberChange(
-      this.#raft.progress(),
-      this.#raft.state.commitIndex,
-      (member) => links.toMember(member)?.peer.quorum,
-    );
-    // If this fails, another change is in flight, and the review after it continues.
-    if (change !== undefined) this.#raft.proposeChange(change.kind, change.member, () => undefined);
+    this.#changeMembers();
   }
 
   stop(): void {
@@ -102,8 +98,35 @@ export class Controller {
     this.#queue.rejectAll({ error: 'shutting-down' });
   }
 
+  get #quorumState(): QuorumState {
+    const { links, replica, own } = this.#ports;
+    const { member: ownMember, commitIndex } = this.#raft.state;
+    const quorumOf = (member: number) => (member === ownMember ? own() : links.toMember(member)?.peer)?.quorum;
+    return { members: this.#raft.progress(), commitIndex, image: replica.image, quorumOf };
+  }
+
+  #changeMembers(): void {
+    const state = this.#quorumState;
+    const { image } = this.#ports.replica;
+    const isLeaving = (member: number) => image.nodes.get(nodeOf(member))?.departure !== undefined || image.removedNodes.has(nodeOf(member));
+    const change =
+      nextMemberChange(state.members, state.commitIndex, (member) => (isLeaving(member) ? undefined : state.quorumOf(member))) ??
+      (hasFeature(image, 'changing the voters') ? nextVoterChange(state) : undefined);
+    if (change === undefined) return;
+    if (change.member !== this.#raft.state.member) {
+      // If this fails, another change is in flight, and the review after it continues.
+      this.#raft.proposeChange(change.kind, change.member, () => undefined);
+      return;
+    }
+    // A leader cannot take its own vote away.
+    const successor = state.members.find((each) => each.isVoter && each.logEnd >= state.commitIndex && isAvailable(state, each));
+    if (successor !== undefined) this.#raft.transferLeadership(successor.member);
+  }
+
   /** A registration that was delayed until its node had joined again with another disk must not undo that. */
-  #checkMember({ name, body }: ControllerRequest): Decision<never> | undefined {
+  #checkMember({ removedNodes }: Image, { name, body }: ControllerRequest): Decision<never> | undefined {
+    if (name === 'registerNode' && removedNodes.has(body.nodeId))
+      return failed({ error: 'invalid-request', message: removedNode(body.nodeId).message });
     if (name !== 'registerNode' || body.memberId === newestMemberOf(this.#raft.members, body.nodeId)) return undefined;
     return failed({
       error: 'invalid-request',
@@ -185,9 +208,11 @@ export class Controller {
 
   #admit(joiner: Joiner, respond: Respond<Admission | Offer>): void {
     const { links, replica, own } = this.#ports;
-    const { clusterId, nodes } = replica.image;
-    if (joiner.nodeId === own().nodeId || links.isDuplicate(joiner)) {
-      this.#respond(respond, failed({ error: 'invalid-request', message: duplicateNodeId(joiner.nodeId).message }));
+    const { clusterId, nodes, removedNodes } = replica.image;
+    const isRemoved = removedNodes.has(joiner.nodeId);
+    if (isRemoved || joiner.nodeId === own().nodeId || links.isDuplicate(joiner)) {
+      const { message } = (isRemoved ? removedNode : duplicateNodeId)(joiner.nodeId);
+      this.#respond(respond, failed({ error: 'invalid-request', message }));
       return;
     }
     const memberId = nextMemberOf(this.#raft.members, joiner.nodeId);

@@ -66,6 +66,18 @@ export interface NodeImage extends ClusterNode {
   readonly metadataVersions: { readonly min: number; readonly max: number };
   /** The topic defaults among the settings that the node was started with. */
   readonly settings: SettingValues;
+  /** The throttle of the reassignments that empty a leaving node. Absent if there is none. */
+  readonly drainThrottle?: number;
+}
+
+/** What a cluster that `millrace cluster recover` has built remembers of its predecessors. */
+export interface Recovery {
+  /** Nodes that still belong to one of these clusters are told to stop. */
+  readonly formerClusterIds: readonly string[];
+  /** Producer IDs below this one may have been used with epochs that this cluster does not know. */
+  readonly producerIdsStart: number;
+  /** The topics that have not regained their replication factors yet. */
+  readonly replicationFactors: ReadonlyMap<TopicId, number>;
 }
 
 /** The number of replicas and of preferred leaders on one node, by shard. */
@@ -105,6 +117,9 @@ export interface Image {
   /** Producer IDs below this value may already be in use. */
   readonly producerIdsEnd: number;
   readonly nodes: ReadonlyMap<number, NodeImage>;
+  /** The IDs of removed nodes, which are never reused, with their last broker epochs. */
+  readonly removedNodes: ReadonlyMap<number, number>;
+  readonly recovery: Recovery | undefined;
   /** The load of each node, derived from `topics`, so that placing a partition need not scan all others. */
   readonly loads: ReadonlyMap<number, NodeLoad>;
   /** The version of the records that the cluster writes. 0 until a node has registered. */
@@ -132,6 +147,8 @@ export const emptyImage: Image = {
   partitionsCount: 0,
   producerIdsEnd: 0,
   nodes: new Map(),
+  removedNodes: new Map(),
+  recovery: undefined,
   loads: new Map(),
   metadataVersion: 0,
   staticSettings: {},
@@ -143,8 +160,8 @@ export const emptyImage: Image = {
 };
 
 /** The highest broker epoch that any node has been given. */
-export function lastBrokerEpoch({ nodes }: Pick<Image, 'nodes'>): number {
-  let last = 0;
+export function lastBrokerEpoch({ nodes, removedNodes }: Pick<Image, 'nodes' | 'removedNodes'>): number {
+  let last = Math.max(0, ...removedNodes.values());
   for (const { brokerEpoch } of nodes.values()) last = Math.max(last, brokerEpoch);
   return last;
 }
@@ -152,8 +169,8 @@ export function lastBrokerEpoch({ nodes }: Pick<Image, 'nodes'>): number {
 /** The nodes as shards and gateways see them, in order of their IDs. */
 export function clusterNodesOf({ nodes }: Image): readonly ClusterNode[] {
   return [...nodes.values()]
-    .map(({ nodeId, brokerEpoch, state, rack, shardsCount, version, peer, gateway, kafka }) => {
-      return { nodeId, brokerEpoch, state, rack, shardsCount, version, peer, gateway, kafka };
+    .map(({ nodeId, brokerEpoch, state, departure, rack, shardsCount, version, peer, gateway, kafka }) => {
+      return { nodeId, brokerEpoch, state, ...(departure && { departure }), rack, shardsCount, version, peer, gateway, kafka };
     })
     .sort((a, b) => a.nodeId - b.nodeId);
 }

@@ -48,6 +48,13 @@ export class LoadsDraft {
     }
   }
 
+  remove(nodeId: number): void {
+    this.#copy ??= new Map(this.#loads);
+    this.#copy.delete(nodeId);
+    this.#loads = this.#copy;
+    this.#owned.delete(nodeId);
+  }
+
   #mutable(nodeId: number): MutableLoad | undefined {
     const load = this.#loads.get(nodeId);
     if (load === undefined) return undefined;

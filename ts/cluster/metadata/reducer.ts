@@ -1,7 +1,7 @@
 // The metadata reducer: (image, records) → image, with the same result on every node. It never throws. Records that
 // contradict the image produce an error, which during replay means that the log is corrupt.
 
-import { noNode } from '../../model/cluster.js';
+import { type Departure, noNode } from '../../model/cluster.js';
 import type { GroupConfigs } from '../../model/group-config.js';
 import type { TopicId } from '../../model/ids.js';
 import { failed, ok, type Result } from '../../model/result.js';
@@ -20,6 +20,8 @@ import {
 import { LoadsDraft } from './loads.js';
 import { areSameNodes, epochMax, ledAlone, partitionContradiction } from './partition-state.js';
 import type { GroupConfigsSet } from './records/group-configs-set.js';
+import type { NodeDepartureSet } from './records/node-departure-set.js';
+import type { NodeRemoved } from './records/node-removed.js';
 import type { NodeStarted } from './records/node-started.js';
 import type { NodeStateChanged } from './records/node-state-changed.js';
 import type { PartitionChange } from './records/partitions-changed.js';
@@ -132,6 +134,13 @@ export class Draft {
         return this.#register(record.node);
       case 'node-state-changed':
         return this.#setNodeState(record);
+      case 'node-departure-set':
+        return this.#setDeparture(record);
+      case 'node-removed':
+        return this.#removeNode(record);
+      case 'recovery-set':
+        this.#image = { ...this.#image, recovery: record.recovery };
+        return undefined;
       case 'topic-defaults-set':
         return this.#setTopicDefaults(record);
       case 'group-configs-set':
@@ -245,9 +254,23 @@ export class Draft {
   }
 
   #register(node: NodeImage): string | undefined {
-    const known = this.#image.nodes.get(node.nodeId)?.brokerEpoch ?? 0;
+    const { brokerEpoch: known = 0, departure, drainThrottle } = this.#image.nodes.get(node.nodeId) ?? {};
     if (node.brokerEpoch <= known) return `node ${node.nodeId} registers with broker epoch ${node.brokerEpoch} after ${known}`;
-    return this.#putNode(node);
+    return this.#putNode(withDeparture(node, departure, drainThrottle));
+  }
+
+  #setDeparture({ nodeId, departure, throttle }: NodeDepartureSet): string | undefined {
+    const node = this.#image.nodes.get(nodeId);
+    return node === undefined ? `node ${nodeId} is not registered` : this.#putNode(withDeparture(node, departure, throttle));
+  }
+
+  #removeNode({ nodeId, brokerEpoch }: NodeRemoved): string | undefined {
+    if (this.#loads.current.get(nodeId)?.replicas.some((count) => count > 0)) return `node ${nodeId} is removed with its replicas`;
+    const nodes = new Map(this.#image.nodes);
+    nodes.delete(nodeId);
+    this.#loads.remove(nodeId);
+    this.#image = { ...this.#image, nodes, removedNodes: new Map(this.#image.removedNodes).set(nodeId, brokerEpoch) };
+    return undefined;
   }
 
   #setNodeState({ nodeId, brokerEpoch, state }: NodeStateChanged): string | undefined {
@@ -258,6 +281,7 @@ export class Draft {
 
   #putNode(node: NodeImage): string | undefined {
     if (node.nodeId === noNode) return 'a record has the invalid node ID 0';
+    if (this.#image.removedNodes.has(node.nodeId)) return `node ${node.nodeId} returns after its removal`;
     if (node.shardsCount === 0) return `node ${node.nodeId} has no shards`;
     this.#image = { ...this.#image, nodes: new Map(this.#image.nodes).set(node.nodeId, node) };
     this.#loads.setShardsCount(node.nodeId, node.shardsCount, this.#allTopics());
@@ -361,6 +385,11 @@ export class Draft {
     this.#byName ??= new Map(this.#image.byName);
     return this.#byName;
   }
+}
+
+function withDeparture(node: NodeImage, departure: Departure | undefined, drainThrottle: number | undefined): NodeImage {
+  const { departure: _, drainThrottle: __, ...staying } = node;
+  return departure === undefined ? staying : { ...staying, departure, ...(drainThrottle !== undefined && { drainThrottle }) };
 }
 
 function unknownTopicError(topicId: TopicId): string {

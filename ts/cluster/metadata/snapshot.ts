@@ -14,7 +14,9 @@ export function snapshotRecords(image: Image): readonly MetadataRecord[] {
     ...(clusterId === undefined ? [] : [{ type: 'cluster-named', clusterId } as const]),
     { type: 'metadata-version-set', version: metadataVersion },
     { type: 'topic-defaults-set', staticSettings, dynamicSettings },
-    ...[...image.nodes.values()].map(nodeRecord),
+    ...[...image.nodes.values()].flatMap(nodeRecords),
+    ...Array.from(image.removedNodes, ([nodeId, brokerEpoch]) => ({ type: 'node-removed', nodeId, brokerEpoch }) as const),
+    ...(image.recovery === undefined ? [] : [{ type: 'recovery-set', recovery: image.recovery } as const]),
     // Deleted topics precede the others, because a name may have been reused under a new ID.
     ...[...image.deleted].flatMap(([topicId, name]): readonly MetadataRecord[] => [
       { type: 'topic-created', topicId, name, partitions: 0, settings: logDefaults },
@@ -28,9 +30,12 @@ export function snapshotRecords(image: Image): readonly MetadataRecord[] {
   ];
 }
 
-function nodeRecord(node: NodeImage): MetadataRecord {
-  const { nodeId, startCount, brokerEpoch } = node;
-  return brokerEpoch === 0 ? { type: 'node-known', nodeId, startCount } : { type: 'node-registered', node };
+function nodeRecords(node: NodeImage): readonly MetadataRecord[] {
+  const { nodeId, startCount, brokerEpoch, departure, drainThrottle: throttle } = node;
+  return [
+    brokerEpoch === 0 ? { type: 'node-known', nodeId, startCount } : { type: 'node-registered', node },
+    ...(departure === undefined ? [] : [{ type: 'node-departure-set', nodeId, departure, throttle } as const]),
+  ];
 }
 
 function topicRecords(topic: TopicImage): readonly MetadataRecord[] {

@@ -71,20 +71,21 @@ export class Bootstrap {
    * default replication factor depends on their number. One that already has topics must not keep their replicas waiting.
    */
   get isComplete(): boolean {
-    const { nodes, topics } = this.#ports.replica.image;
-    if (nodes.size > 1 && topics.size > 0) return true;
+    const { nodes, topics, removedNodes, recovery } = this.#ports.replica.image;
+    if ((nodes.size > 1 && topics.size > 0) || removedNodes.size > 0 || recovery !== undefined) return true;
     return this.#missingVoters().length === 0 && (this.#ports.settings.join === undefined || nodes.size > 1);
   }
 
   /** The addresses to keep links to, each with the node that is expected there. */
   get targets(): ReadonlyMap<string, number> {
     const { replica, settings, identity } = this.#ports;
-    const { nodes } = replica.image;
+    const { nodes, removedNodes } = replica.image;
     const registered = [...nodes.values()].flatMap(({ nodeId, peer }) => (peer === undefined ? [] : [{ nodeId, address: peer }]));
     const isJoining = settings.join !== undefined && !(this.isComplete && this.#ports.isRegistered());
     const hints = this.#ports.isRegistered() ? [] : (this.#admission?.peers ?? []);
     const all = [...(isJoining ? [{ nodeId: noNode, address: settings.join }] : []), ...hints, ...settings.quorum, ...registered];
-    return new Map(all.filter(({ nodeId }) => nodeId !== identity.nodeId).map(({ nodeId, address }) => [address, nodeId]));
+    const others = all.filter(({ nodeId }) => nodeId !== identity.nodeId && !removedNodes.has(nodeId));
+    return new Map(others.map(({ nodeId, address }) => [address, nodeId]));
   }
 
   /** What this node is still waiting for, for the operator. */
@@ -110,6 +111,12 @@ export class Bootstrap {
       : 'this data directory already holds a cluster of its own, so --join needs an empty one';
   }
 
+  /** Whether the cluster has removed this node. The other nodes may say so before this node's own metadata does. */
+  get isRemoved(): boolean {
+    const { replica, links, identity } = this.#ports;
+    return replica.image.removedNodes.has(identity.nodeId) || links.failures.some(({ code }) => code === 'removed');
+  }
+
   /** Takes the next step. Called on every tick, and when the links or the metadata have changed. */
   review(): void {
     if (this.#needsAdmission) this.#joinOrFound();
@@ -121,17 +128,21 @@ export class Bootstrap {
 
   /** Stops the node if the other nodes keep rejecting it. A node that serves clients is stopped only if it was replaced. */
   tick(isReady: boolean): void {
-    const { links, settings, onFatal } = this.#ports;
+    const { replica, links, settings, onFatal } = this.#ports;
     const { failures } = links;
     const replaced = failures.find(({ code }) => code === 'replaced');
     if (replaced !== undefined) this.onReplaced(replaced.message);
+    const former = failures.find(({ code }) => code === 'former-cluster');
+    if (former !== undefined) onFatal('wrongUsage', former.message);
     if (isReady) return;
     const duplicate = failures.find(({ code }) => code === 'duplicate-node-id')?.message;
     const message = duplicate ?? (this.#isRejectedAsDuplicate ? this.#lastAdmissionFailure : undefined);
     this.#duplicateTicks = message === undefined ? 0 : this.#duplicateTicks + 1;
     if (message !== undefined && this.#duplicateTicks >= duplicateTicksMax) onFatal('wrongUsage', message);
     // One node that disagrees may be the one that is wrong.
-    const refusals = failures.filter(({ code }) => code === 'wrong-cluster' || code === 'unsupported-version');
+    // The nodes that a recovered cluster has left behind are wrong, however many they are.
+    const codes = replica.image.recovery === undefined ? ['wrong-cluster', 'unsupported-version'] : ['unsupported-version'];
+    const refusals = failures.filter(({ code }) => codes.includes(code));
     const voterCount = refusals.filter(({ nodeId }) => this.#quorum.includes(nodeId)).length;
     const decisive = refusals.find(({ address }) => address === settings.join || voterCount > this.#quorum.length / 2);
     if (decisive !== undefined) onFatal('wrongUsage', `cannot join the cluster at ${decisive.address}: ${decisive.message}`);

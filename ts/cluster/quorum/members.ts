@@ -8,7 +8,7 @@ export const noMember = 0;
 
 const generationStep = 2 ** 32;
 /** More voters would slow every commit without making the quorum noticeably safer. */
-const votersMax = 5;
+export const votersMax = 5;
 
 export function nodeOf(memberId: number): number {
   return memberId % generationStep;

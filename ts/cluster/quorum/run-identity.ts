@@ -62,8 +62,10 @@ export interface ClusterKnowledge {
 /** Returns why a run may not have a control link to this node, or `undefined` if it may. */
 export function rejectionOf(run: RunIdentity, { own, image, members }: ClusterKnowledge): Rejection | undefined {
   const { nodeId, clusterId, memberId, metadataVersions } = run;
+  if (image.recovery?.formerClusterIds.includes(clusterId)) return formerCluster(run, own);
   if (clusterId !== '' && own.clusterId !== '' && clusterId !== own.clusterId) return wrongCluster(run, own);
   if (nodeId === own.nodeId) return duplicateNodeId(nodeId);
+  if (image.removedNodes.has(nodeId)) return removedNode(nodeId);
   if (image.metadataVersion > metadataVersions.max) {
     const message = `node ${nodeId} reads metadata up to version ${metadataVersions.max}, but the cluster uses version ${image.metadataVersion}: upgrade the node`;
     return { rejected: 'unsupported-version', message };
@@ -84,6 +86,22 @@ function wrongCluster(other: Pick<RunIdentity, 'nodeId' | 'clusterId'>, own: Run
     message:
       `node ${other.nodeId} belongs to cluster ${other.clusterId}, but node ${own.nodeId} belongs to cluster ${own.clusterId}: ` +
       'check --data, --quorum and --join, or give the node that should join an empty data directory',
+  };
+}
+
+function formerCluster(other: RunIdentity, own: RunIdentity): Rejection {
+  return {
+    rejected: 'former-cluster',
+    message:
+      `node ${other.nodeId} belongs to cluster ${other.clusterId}, which millrace cluster recover has replaced with cluster ${own.clusterId}: ` +
+      'move its data directory away, since it may hold records that the new cluster lacks, and start the node with an empty one',
+  };
+}
+
+export function removedNode(nodeId: number): Rejection {
+  return {
+    rejected: 'removed',
+    message: `node ${nodeId} was removed from the cluster: to add this host again, start it with another --node-id, an empty data directory and --join`,
   };
 }
 

@@ -66,6 +66,12 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
     },
   },
   'node-state-changed': { type: 'node-state-changed', nodeId: 2, brokerEpoch: 7, state: 'fenced' },
+  'node-departure-set': { type: 'node-departure-set', nodeId: 2, departure: 'removing', throttle: 2 ** 33 },
+  'node-removed': { type: 'node-removed', nodeId: 2, brokerEpoch: 7 },
+  'recovery-set': {
+    type: 'recovery-set',
+    recovery: { producerIdsStart: 2 ** 32, formerClusterIds: ['old'], replicationFactors: new Map([[topicId, 3]]) },
+  },
   'partitions-changed': {
     type: 'partitions-changed',
     topicId,

@@ -11,6 +11,9 @@ import { BadField, FieldReader, FieldWriter } from './fields.js';
 import { type GroupConfigsSet, groupConfigsSet } from './group-configs-set.js';
 import type { Kind } from './kind.js';
 import { type MetadataVersionSet, metadataVersionSet } from './metadata-version-set.js';
+import { type NodeDepartureSet, nodeDepartureSet } from './node-departure-set.js';
+import { type NodeRemoved, nodeRemoved } from './node-removed.js';
+import { type RecoverySet, recoverySet } from './recovery-set.js';
 import { type NodeKnown, nodeKnown } from './node-known.js';
 import { type NodeRegistered, nodeRegistered } from './node-registered.js';
 import { type NodeStarted, nodeStarted } from './node-started.js';
@@ -43,6 +46,9 @@ export type MetadataRecord =
   | RebalanceSet
   | NodeRegistered
   | NodeStateChanged
+  | NodeDepartureSet
+  | NodeRemoved
+  | RecoverySet
   | PartitionsChanged
   | PartitionsReassigned
   | TopicDefaultsSet
@@ -67,6 +73,9 @@ const kinds: { readonly [T in MetadataRecord['type']]: KindOf<T> } = {
   'rebalance-set': rebalanceSet,
   'node-registered': nodeRegistered,
   'node-state-changed': nodeStateChanged,
+  'node-departure-set': nodeDepartureSet,
+  'node-removed': nodeRemoved,
+  'recovery-set': recoverySet,
   'partitions-changed': partitionsChanged,
   'partitions-reassigned': partitionsReassigned,
   'topic-defaults-set': topicDefaultsSet,
