@@ -38,6 +38,7 @@ export interface RecoveredPartition {
 
 export interface ClusterRecoveryReport {
   readonly nodeId: number;
+  readonly peer: string | undefined;
   readonly formerClusterId: string;
   /** Absent in a dry run. */
   readonly clusterId?: string;
@@ -53,7 +54,14 @@ export async function recoverDirectory(options: RecoveryOptions): Promise<Result
   const { data, quarantineCorrupt } = options;
   // Nothing is appended, and the node's next start sizes the journals by its own settings.
   const layout = { shards: 1, journalSize: 64 << 20, batchSizeMax: 1 << 20 };
-  const opened = DataDirectory.open({ data, ...layout, clock: systemClock(), quarantineCorrupt, mustExist: true, allowsReplicated: true });
+  const opened = DataDirectory.open({
+    data,
+    ...layout,
+    clock: systemClock(),
+    quarantineCorrupt,
+    mustExist: true,
+    allowsReplicated: true,
+  });
   if (!opened.ok) return failed(exitForOpenError(opened.error));
   const directory = opened.value;
   const log = directory.takeConsensus();
@@ -90,6 +98,7 @@ async function recover(
   if (obstacle !== undefined) return refused(obstacle);
   const report = {
     nodeId,
+    peer: survivor.peer,
     formerClusterId: image.clusterId ?? '',
     metadataIndex: lastIndex,
     formerNodes: others.map((node) => node.nodeId),
@@ -109,7 +118,8 @@ const refused = (message: string) => failed<NodeExit>({ reason: 'failed', messag
 /** Includes entries that are not known to be committed. The stored commit index lags, so the node may have acted on them. */
 function latestImage(log: Consensus): Result<Image, NodeExit> {
   const records = decodeRecords(Buffer.concat([log.snapshot(), ...log.entries()].map(({ content }) => content)));
-  if (!records.ok) return failed({ reason: records.error.reason === 'newer' ? 'failed' : 'corruption', message: records.error.message });
+  if (!records.ok)
+    return failed({ reason: records.error.reason === 'newer' ? 'failed' : 'corruption', message: records.error.message });
   const reduced = reduce(emptyImage, records.value);
   if (reduced.ok) return ok(reduced.value.after);
   return failed({ reason: 'corruption', message: `the metadata log is inconsistent: ${reduced.error}` });
@@ -142,7 +152,11 @@ async function isRunning({ peer }: NodeImage, { clusterId }: Image, nodeId: numb
   if (!isOpen) return false;
   // A blank run gets no Raft messages and no role.
   const blank = { clusterId: '', memberId: noMember, runId: 'recovery', directoryId: '', startCount: 0, quorum: [] };
-  const dialed = await dialPeer(peer, { ...introduce({ ...blank, nodeId, metadataVersions }), to: noNode, plane: { kind: 'control' } });
+  const dialed = await dialPeer(peer, {
+    ...introduce({ ...blank, nodeId, metadataVersions }),
+    to: noNode,
+    plane: { kind: 'control' },
+  });
   if (!dialed.ok) return dialed.error.code !== 'refused';
   dialed.value.socket.destroy();
   return (runOf(dialed.value.welcome)?.clusterId ?? clusterId) === clusterId;

@@ -192,6 +192,7 @@ class Node {
         this.recorded.ready += 1;
       },
       ...singleNodeEvents,
+      onRemoved: () => undefined,
       onFatal: (reason, message) => this.recorded.fatal.push([reason, message]),
     };
     const node = { log: new TestLog(disk), clock: this.clock, startCount, shardsCount, partitions: 3 };

@@ -163,6 +163,7 @@ export class ControlPlane {
       image: () => replica.image,
       isController: () => raft.isActiveLeader && isServing(),
       controllerId: () => nodeOf(client.controller),
+      voters: () => controller.settledVoters,
       measureUsage: events.measureUsage,
       onLog: events.onLog,
     });

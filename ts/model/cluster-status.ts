@@ -1,6 +1,6 @@
 // The cluster's health as operators see it. REST, the WebSocket protocol, the CLI, the console and /metrics all use these rules.
 
-import { type NodeState, noNode, type QuorumDescription } from './cluster.js';
+import { type Departure, type NodeState, noNode, type QuorumDescription } from './cluster.js';
 import type { ClusterView, PartitionRoute, TopicRoute } from './ports.js';
 import { replicationFactorOf, requiredIsrCount } from './reassignment.js';
 
@@ -27,6 +27,8 @@ export interface PartitionStatus {
 export interface NodeStatus {
   readonly nodeId: number;
   readonly state: NodeState;
+  /** Absent unless the node is being drained or removed. */
+  readonly departure?: Departure;
   readonly rack: string | undefined;
   readonly version: string;
   readonly shards: number;
@@ -146,9 +148,21 @@ function nodeStatuses(view: ClusterView): readonly NodeStatus[] {
       }
     }
   }
-  return view.nodes.map(({ nodeId, state, rack, version, shardsCount, gateway, kafka, peer }) => {
+  return view.nodes.map(({ nodeId, state, departure, rack, version, shardsCount, gateway, kafka, peer }) => {
     const { leaders = 0, replicas = 0 } = loads.get(nodeId) ?? {};
-    return { nodeId, state, rack, version, shards: shardsCount, gateway, kafka, peer, leaders, replicas };
+    return {
+      nodeId,
+      state,
+      ...(departure && { departure }),
+      rack,
+      version,
+      shards: shardsCount,
+      gateway,
+      kafka,
+      peer,
+      leaders,
+      replicas,
+    };
   });
 }
 

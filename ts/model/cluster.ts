@@ -20,6 +20,14 @@ export type NodeState = 'active' | 'stopping' | 'fenced';
  */
 export type Departure = 'draining' | 'removing';
 
+export interface DepartureRequest {
+  readonly nodeId: number;
+  /** If undefined, the node stays after all. */
+  readonly departure: Departure | undefined;
+  /** Bytes per second for each node, or 0 for no limit. By default a drain keeps its throttle, or gets `rebalance-throttle`. */
+  readonly throttle?: number | undefined;
+}
+
 /** A registered node. Immutable: any change creates a new object. */
 export interface ClusterNode {
   readonly nodeId: number;

@@ -1,4 +1,4 @@
-import type { ClusterNode, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from './cluster.js';
+import type { ClusterNode, DepartureRequest, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from './cluster.js';
 import type { Failure } from './errors.js';
 import type { GroupConfig } from './group-config.js';
 import type { GroupConfigTable } from './group-config-table.js';
@@ -511,6 +511,8 @@ export interface ClusterCommands {
   electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>>;
   /** Starts or cancels reassignments. It resolves once they are recorded, and not when they have completed. */
   reassignPartitions(request: ReassignmentRequest): Promise<Result<readonly ReassignmentResult[], Failure>>;
+  /** Starts or undoes the drain or removal of a node. It resolves once that is recorded, and not when it has completed. */
+  setDeparture(request: DepartureRequest): Promise<Result<void, Failure>>;
   describeQuorum(): Promise<Result<QuorumDescription, Failure>>;
   /** The disks and the replication lag of the nodes that respond within two seconds. */
   describeUsage(): Promise<Result<readonly NodeUsage[], Failure>>;

@@ -73,6 +73,7 @@ class BrokerRun {
         onView: (change) => setImmediate(() => this.#applyView(change)),
         onReady,
         ...singleNodeEvents,
+        onRemoved: () => undefined,
         onFatal: (reason, message) => {
           throw new Error(`${reason}: ${message}`);
         },

@@ -33,6 +33,7 @@ export interface World {
   trace(nodeId: number, text: string): void;
   afterEvent(run: NodeRun): void;
   onRole(run: NodeRun, role: PartitionRole): void;
+  onRemoved(run: NodeRun): void;
   onFatal(run: NodeRun, message: string): void;
 }
 
@@ -122,6 +123,7 @@ export class NodeRun {
       },
       onIsolated: () => undefined,
       onLog: ({ text, fields }) => world.trace(this.nodeId, `${text} ${JSON.stringify(fields)}`),
+      onRemoved: () => world.onRemoved(this),
       onFatal: (reason, message) => world.onFatal(this, `${reason}: ${message}`),
     };
   }

@@ -98,6 +98,10 @@ export class Simulation implements World {
     this.#checker.onRole(run, role);
   }
 
+  onRemoved(run: NodeRun): void {
+    this.stopCleanly(run);
+  }
+
   onFatal({ nodeId }: NodeRun, message: string): void {
     throw new Error(`node ${nodeId} stopped itself: ${message}`);
   }

@@ -251,6 +251,7 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
   planRebalance = async () => ok({ moves: [], nodes: [], excluded: [], movesCount: 0, copiesCount: 0, copySize: 0 });
   describeRebalance = async () => ok({ isRunning: false });
   startRebalance = async () => ok(undefined);
+  setDeparture = async () => ok(undefined);
   stopRebalance = async () => ok(undefined);
 
   async describeQuorum() {

@@ -139,6 +139,7 @@ export class KafkaHarness implements Peer {
         },
         onReady,
         ...singleNodeEvents,
+        onRemoved: () => undefined,
         onFatal: fatal,
       },
     );

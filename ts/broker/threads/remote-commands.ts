@@ -30,6 +30,7 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   alterQuotas: ClusterCommands['alterQuotas'] = (...args) => this.#call('alterQuotas', args);
   electLeaders: ClusterCommands['electLeaders'] = (...args) => this.#call('electLeaders', args);
   reassignPartitions: ClusterCommands['reassignPartitions'] = (...args) => this.#call('reassignPartitions', args);
+  setDeparture: ClusterCommands['setDeparture'] = (...args) => this.#call('setDeparture', args);
   describeQuorum: ClusterCommands['describeQuorum'] = (...args) => this.#call('describeQuorum', args);
   allocateProducer: ClusterCommands['allocateProducer'] = (...args) => this.#call('allocateProducer', args);
   describeUsage: ClusterCommands['describeUsage'] = (...args) => this.#call('describeUsage', args);

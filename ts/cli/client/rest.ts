@@ -16,7 +16,7 @@ export interface RestRequest {
 export async function requestNode(address: GatewayAddress, restRequest: RestRequest): Promise<Readonly<Record<string, unknown>>> {
   const { status, text } = await sendRequest(address, restRequest);
   const json = parseJsonObject(text);
-  if (status === 200 && json !== undefined) return json;
+  if ((status === 200 || status === 202) && json !== undefined) return json;
   const accessError = accessErrorIn(text);
   if (accessError !== undefined) throw accessError;
   if (status === 404)
@@ -26,6 +26,7 @@ export async function requestNode(address: GatewayAddress, restRequest: RestRequ
     );
   const { error } = json ?? {};
   const detail = typeof error === 'object' && error !== null && 'message' in error ? String(error.message) : text.trim();
+  if (status === 400) throw new ServerError('invalid-request', detail);
   throw new ServerError('unknown-error', `${formatAddress(address)} returned HTTP ${status}: ${detail}`);
 }
 

@@ -19,8 +19,11 @@ export function statusPage(report: StatusReport): string {
 }
 
 /** The node's state in the metadata, unless that is out of date and the node is known to be down. */
-export function stateOf({ unreachable }: StatusReport, { nodeId, state }: NodeStatus): string {
-  return state !== 'fenced' && unreachable.includes(nodeId) ? 'unreachable' : state;
+export function stateOf({ unreachable }: StatusReport, { nodeId, state, departure, replicas }: NodeStatus): string {
+  const known = state !== 'fenced' && unreachable.includes(nodeId) ? 'unreachable' : state;
+  if (departure === undefined) return known;
+  const step = departure === 'draining' && replicas === 0 ? 'drained' : departure;
+  return known === 'active' ? step : `${known},${step}`;
 }
 
 /** The node's role in the metadata quorum and its metadata lag. Only the controller knows them. */

@@ -16,7 +16,11 @@ export const command = defineCommand({
   async run({ options }, terminal) {
     if (options.data === undefined) throw new UsageError('--data is required: the data directory of the surviving node');
     const data = resolve(options.data);
-    const result = await recoverDirectory({ data, isDryRun: options['dry-run'], quarantineCorrupt: options['quarantine-corrupt'] });
+    const result = await recoverDirectory({
+      data,
+      isDryRun: options['dry-run'],
+      quarantineCorrupt: options['quarantine-corrupt'],
+    });
     if (!result.ok) {
       terminal.error(`millrace: cannot recover from ${data}: ${result.error.message}\n`);
       return result.error.reason;
@@ -41,7 +45,7 @@ function lossOf({ copy, end }: RecoveredPartition): string {
 }
 
 function describe(report: ClusterRecoveryReport): string {
-  const { nodeId, clusterId, formerClusterId, metadataIndex, formerNodes, partitions } = report;
+  const { nodeId, peer = 'PEER_ADDRESS', clusterId, formerClusterId, metadataIndex, formerNodes, partitions } = report;
   const rows = partitions.map((each) => {
     const { topic, partition, copy, start, end, otherReplicas } = each;
     return [topic, partition, copy, end > start ? `${start}-${end - 1}` : 'none', otherReplicas.join(',') || '-', lossOf(each)];
@@ -49,7 +53,9 @@ function describe(report: ClusterRecoveryReport): string {
   const atRisk = partitions.filter(({ copy }) => copy !== 'in-sync').length;
   const others = `node${formerNodes.length === 1 ? '' : 's'} ${formerNodes.join(', ')}`;
   const lines = [
-    rows.length > 0 ? columns(['topic', 'partition', 'copy', 'offsets kept', 'other replicas', 'may be lost'], rows) : 'no topics\n',
+    rows.length > 0
+      ? columns(['topic', 'partition', 'copy', 'offsets kept', 'other replicas', 'may be lost'], rows)
+      : 'no topics\n',
     `${atRisk} of ${counted(partitions.length, 'partition')} may have lost acknowledged records, by this node's metadata (entry ${metadataIndex}).`,
     `If the cluster kept running after node ${nodeId} had stopped or was cut off, then what it did meanwhile is lost too:`,
     'records after the offsets above, committed offsets, and changes to topics, configs, users, ACLs and quotas.',
@@ -60,7 +66,8 @@ function describe(report: ClusterRecoveryReport): string {
       : [
           `Node ${nodeId} is now the only node of the new cluster ${clusterId}, which replaces ${formerClusterId}. Next:`,
           `  1. Start node ${nodeId} with its usual command.`,
-          `  2. Start ${others}, or new ones, with empty data directories. Old directories are rejected.`,
+          `  2. Start ${others}, or new ones, with empty data directories and --join ${peer}`,
+          '     in place of --quorum. Their old directories are rejected.',
           '     Topics regain their replication factors as nodes join.',
           '  3. Restart the clients. Session tokens of the old cluster are no longer valid.',
         ]),

@@ -1,7 +1,7 @@
 import type { Clock } from '../../model/ports.js';
 import type { RebalancePreview } from '../../model/rebalance.js';
 import type { Image } from '../metadata/image.js';
-import { planCluster } from './cluster-plan.js';
+import { type PlanGoal, planCluster } from './cluster-plan.js';
 import type { Steps } from './layout.js';
 import type { UsageCollector } from './usage-collector.js';
 
@@ -15,12 +15,14 @@ export class BackgroundPlanner {
   readonly #usage: Pick<UsageCollector, 'collect'>;
   readonly #clock: Clock;
   readonly #image: () => Image;
+  readonly #goal: PlanGoal;
   /** Requests that arrived during a plan share the next one, because the running one may be older than they are. */
   readonly #waiting: OnPlan[] = [];
   #isPlanning = false;
   #isStopped = false;
 
-  constructor(usage: Pick<UsageCollector, 'collect'>, clock: Clock, image: () => Image) {
+  constructor(usage: Pick<UsageCollector, 'collect'>, clock: Clock, image: () => Image, goal: PlanGoal = 'balance') {
+    this.#goal = goal;
     this.#usage = usage;
     this.#clock = clock;
     this.#image = image;
@@ -39,7 +41,7 @@ export class BackgroundPlanner {
     if (this.#isPlanning || this.#waiting.length === 0) return;
     this.#isPlanning = true;
     const waiting = this.#waiting.splice(0);
-    this.#usage.collect('all', (reports) => this.#continue(planCluster(this.#image(), reports), waiting));
+    this.#usage.collect('all', (reports) => this.#continue(planCluster(this.#image(), reports, this.#goal), waiting));
   }
 
   #continue(steps: Steps<RebalancePreview>, waiting: readonly OnPlan[]): void {

@@ -1,8 +1,9 @@
 import { hasFeature } from '../../model/metadata-features.js';
 import type { BalanceCounts, RebalanceStatus } from '../../model/rebalance.js';
+import { replicasOn } from '../commands/place.js';
 import { startRebalance } from '../commands/rebalance.js';
 import { restoredLeadersMax, restoreLeaders } from '../commands/restore-leaders.js';
-import type { Image } from '../metadata/image.js';
+import type { Image, NodeImage } from '../metadata/image.js';
 import { tickMs } from '../quorum/network.js';
 import { reassignmentsOf } from './move-queue.js';
 import { Rebalancer, type RebalancerPorts } from './rebalancer.js';
@@ -100,5 +101,7 @@ export class Balancer {
 /** A rebalance starts by itself only while nothing else is going on, such as a rolling restart or an operator's reassignment. */
 function isSettled(image: Image): boolean {
   if (image.rebalance !== undefined || !hasFeature(image, 'reassigning partitions')) return false;
-  return [...image.nodes.values()].every(({ state }) => state === 'active') && reassignmentsOf(image).length === 0;
+  const isAtRest = ({ nodeId, state, departure }: NodeImage) =>
+    departure === undefined ? state === 'active' : replicasOn(image, nodeId) === 0;
+  return [...image.nodes.values()].every(isAtRest) && reassignmentsOf(image).length === 0;
 }

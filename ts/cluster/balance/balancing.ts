@@ -6,10 +6,11 @@ import { failed, ok, type Result } from '../../model/result.js';
 import { isCount, isRecord, optional, shape } from '../../peer/json.js';
 import { withDeadline } from '../node/with-deadline.js';
 import { BackgroundPlanner } from './background-planner.js';
-import { Balancer, type BalancerPorts } from './balancer.js';
+import { Balancer } from './balancer.js';
+import { Drainer, type DrainerPorts } from './drainer.js';
 import { nodeUsages, replicaSizes, sizeDetails, UsageCollector, type UsagePorts } from './usage-collector.js';
 
-export interface BalancingPorts extends Omit<BalancerPorts, 'planner'>, UsagePorts {
+export interface BalancingPorts extends Omit<DrainerPorts, 'planner'>, UsagePorts {
   controllerId(): number;
 }
 
@@ -31,12 +32,16 @@ export class Balancing {
   readonly #usage: UsageCollector;
   readonly #planner: BackgroundPlanner;
   readonly #balancer: Balancer;
+  readonly #drainPlanner: BackgroundPlanner;
+  readonly #drainer: Drainer;
 
   constructor(ports: BalancingPorts) {
     this.#ports = ports;
     this.#usage = new UsageCollector(ports);
     this.#planner = new BackgroundPlanner(this.#usage, ports.clock, ports.image);
     this.#balancer = new Balancer({ ...ports, planner: this.#planner });
+    this.#drainPlanner = new BackgroundPlanner(this.#usage, ports.clock, ports.image, 'drain');
+    this.#drainer = new Drainer({ ...ports, planner: this.#drainPlanner });
   }
 
   get counts(): BalanceCounts {
@@ -49,11 +54,13 @@ export class Balancing {
 
   tick(): void {
     this.#balancer.tick();
+    this.#drainer.tick();
   }
 
   stop(): void {
     this.#balancer.stop();
     this.#planner.stop();
+    this.#drainPlanner.stop();
   }
 
   /** Responds to another node's request. Returns false if the request is not about balancing. */

@@ -3,13 +3,18 @@
 import { noNode } from '../../model/cluster.js';
 import { targetReplicas } from '../../model/reassignment.js';
 import type { RebalancePreview } from '../../model/rebalance.js';
+import { leavingNodes } from '../commands/departures.js';
 import type { Image, NodeImage } from '../metadata/image.js';
 import type { PartitionDescription, Steps } from './layout.js';
 import { planningSteps } from './planner.js';
 import type { UsageReport, UsageReports } from './usage-collector.js';
 
-export function* planCluster(image: Image, reports: UsageReports): Steps<RebalancePreview> {
-  const partitions = yield* describePartitions(image, reports);
+/** A plan to `drain` moves only the replicas of leaving nodes, which a plan to `balance` leaves alone. */
+export type PlanGoal = 'balance' | 'drain';
+
+export function* planCluster(image: Image, reports: UsageReports, goal: PlanGoal = 'balance'): Steps<RebalancePreview> {
+  const partitions = yield* describePartitions(image, reports, goal);
+  const options = goal === 'drain' ? { nodesToEmpty: leavingNodes(image).map(({ nodeId }) => nodeId), isEmptyingOnly: true } : {};
   const excluded = new Map<number, string>();
   for (const node of image.nodes.values()) {
     const reason = reasonToExclude(node, reports.get(node.nodeId));
@@ -17,7 +22,7 @@ export function* planCluster(image: Image, reports: UsageReports): Steps<Rebalan
   }
   for (;;) {
     const nodes = [...image.nodes.values()].map(({ nodeId, rack }) => ({ nodeId, rack, isAvailable: !excluded.has(nodeId) }));
-    const plan = yield* planningSteps({ nodes, partitions });
+    const plan = yield* planningSteps({ nodes, partitions }, options);
     const overfilled = plan.nodes.filter(
       ({ nodeId, before, after }) => after.size - before.size > Math.max(0, reports.get(nodeId)?.diskHeadroom ?? 0),
     );
@@ -35,13 +40,14 @@ export function* planCluster(image: Image, reports: UsageReports): Steps<Rebalan
   }
 }
 
-function reasonToExclude({ state }: NodeImage, report: UsageReport | undefined): string | undefined {
+function reasonToExclude({ state, departure }: NodeImage, report: UsageReport | undefined): string | undefined {
+  if (departure !== undefined) return 'it is leaving the cluster';
   if (state !== 'active') return `it is ${state}`;
   return report === undefined ? 'it did not report its disk usage' : undefined;
 }
 
-/** A partition is pinned while it is offline or being reassigned, and if no replica has reported its size. */
-function* describePartitions({ topics }: Image, reports: UsageReports): Steps<readonly PartitionDescription[]> {
+/** An offline partition is pinned. For balancing, so is one that is being reassigned, or whose size no replica has reported. */
+function* describePartitions({ topics }: Image, reports: UsageReports, goal: PlanGoal): Steps<readonly PartitionDescription[]> {
   const sizes = new Map([...topics.keys()].map((topicId) => [topicId as string, new Map<number, number>()]));
   for (const report of reports.values()) {
     for (const [topicId, pairs] of Object.entries(report.sizes)) {
@@ -54,7 +60,8 @@ function* describePartitions({ topics }: Image, reports: UsageReports): Steps<re
   for (const { topicId, name: topic, partitions } of topics.values()) {
     for (const [partition, state] of partitions.entries()) {
       const size = sizes.get(topicId)?.get(partition);
-      const isPinned = size === undefined || state.leader === noNode || state.reassignment !== undefined;
+      const isPinned =
+        state.leader === noNode || (goal === 'balance' && (size === undefined || state.reassignment !== undefined));
       if (descriptions.push({ topic, partition, replicas: targetReplicas(state), size: size ?? 0, isPinned }) % 1024 === 0) yield;
     }
   }

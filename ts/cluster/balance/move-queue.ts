@@ -29,6 +29,10 @@ export class MoveQueue {
     return this.#waiting.length + this.#running.length === 0;
   }
 
+  get hasWaiting(): boolean {
+    return this.#waiting.length > 0;
+  }
+
   get running(): readonly PartitionTarget[] {
     return this.#running.map(targetOf);
   }

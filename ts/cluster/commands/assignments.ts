@@ -31,6 +31,8 @@ function replicasProblem(
   if (replicas.length === 0) return `an empty replica list for partition ${partition}`;
   const unknown = replicas.find((nodeId) => !nodes.has(nodeId));
   if (unknown !== undefined) return `broker ${unknown} for partition ${partition}, but no such broker is registered`;
+  const leaving = replicas.find((nodeId) => nodes.get(nodeId)?.departure !== undefined);
+  if (leaving !== undefined) return `broker ${leaving} for partition ${partition}, but that broker is leaving the cluster`;
   const repeated = replicas.find((nodeId, index) => replicas.indexOf(nodeId) < index);
   if (repeated !== undefined) return `the broker ${repeated} more than once for partition ${partition}`;
   if (replicas.length !== replicationFactor)

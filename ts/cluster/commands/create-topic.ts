@@ -6,7 +6,7 @@ import type { Assignments } from '../../model/topic-changes.js';
 import { checkTopicConfigs, topicConfigsConflict } from '../../model/topic-config.js';
 import { topicNameError } from '../../model/topic-name.js';
 import { settingsOf } from '../../model/topic-settings.js';
-import { collisionKey, type Image } from '../metadata/image.js';
+import { collisionKey, type Image, stayingNodes } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { placePartitions } from './place.js';
 
@@ -54,7 +54,10 @@ function decideCreateTopic(
   const { name, topicId, assignments } = request;
   const partitions = assignments?.length ?? request.partitions ?? defaults.partitions;
   const replicationFactor =
-    assignments?.[0]?.length ?? request.replicationFactor ?? defaults.replicationFactor ?? (image.nodes.size >= 3 ? 3 : 1);
+    assignments?.[0]?.length ??
+    request.replicationFactor ??
+    defaults.replicationFactor ??
+    (stayingNodes(image).length >= 3 ? 3 : 1);
   if (image.byName.has(name)) return failed({ error: 'topic-exists', message: `Topic '${name}' already exists.` });
   const [collision] = image.collisions.get(collisionKey(name) ?? '') ?? [];
   if (collision !== undefined) {

@@ -68,6 +68,7 @@ export class PartitionChanges {
       minInSyncReplicas: minInSyncReplicasOf(configs, topicDefaults),
       allowsUncleanElection: effectiveConfig(configs, 'unclean.leader.election.enable', topicDefaults) === 'true',
       stateOf: (nodeId) => nodes.get(nodeId)?.state,
+      isLeaving: (nodeId) => nodes.get(nodeId)?.departure !== undefined,
       choose: (candidates) => this.#balance.choose(topic, partition, candidates),
     });
     edit(draft);

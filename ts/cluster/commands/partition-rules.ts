@@ -32,6 +32,8 @@ export interface PartitionContext {
   readonly minInSyncReplicas: number;
   readonly allowsUncleanElection: boolean;
   stateOf(nodeId: number): NodeState | undefined;
+  /** Whether the node is being drained or removed. It then leads only while no other in-sync replica can. */
+  isLeaving(nodeId: number): boolean;
   /** Chooses the new leader among one or more equally safe candidates. */
   choose(candidates: readonly number[]): number;
 }
@@ -117,7 +119,7 @@ export class PartitionDraft {
   /** Moves the leadership to the preferred replica. Returns false if that replica is not in sync. */
   electPreferred(): boolean {
     const [preferred = noNode] = this.#next.replicas;
-    if (!this.#electable(this.#next.isr).includes(preferred)) return false;
+    if (!this.#electable(this.#next.isr).includes(preferred) || this.#context.isLeaving(preferred)) return false;
     this.#setLeader(preferred);
     return true;
   }
@@ -167,6 +169,7 @@ export class PartitionDraft {
     const next = this.#next;
     if (next.leader !== noNode) this.#handOver();
     if (next.leader === noNode) this.#electIfLeaderless();
+    this.#relieveLeavingLeader();
     const target = next.reassignment?.target;
     if (target !== undefined && next.leader !== noNode && this.#obstacleTo(target) === undefined) this.#endReassignment(target);
     const mayCommit = next.isr.length >= requiredIsrCount(next, this.#context.minInSyncReplicas);
@@ -229,6 +232,14 @@ export class PartitionDraft {
     if (!hasFailed && this.#context.stateOf(leader) !== 'stopping') return;
     if (this.#electable(hasFailed ? [...isr, ...elr] : isr).length > 0) this.leaveIsr(leader);
     else if (hasFailed && this.#context.allowsUncleanElection) this.electUnclean();
+  }
+
+  /** The former leader stays in sync, because the partition needs its copy until another node has one. */
+  #relieveLeavingLeader(): void {
+    const { isLeaving } = this.#context;
+    if (!isLeaving(this.#next.leader)) return;
+    const successor = this.#choose(this.#next.isr.filter((nodeId) => !isLeaving(nodeId)));
+    if (successor !== undefined) this.#setLeader(successor);
   }
 
   #electIfLeaderless(): void {

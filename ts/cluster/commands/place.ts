@@ -1,7 +1,14 @@
 import type { Failure } from '../../model/errors.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Assignments } from '../../model/topic-changes.js';
-import { type Image, type PartitionImage, type TopicImage, topicPartitionsMax, unplaced } from '../metadata/image.js';
+import {
+  type Image,
+  type PartitionImage,
+  stayingNodes,
+  type TopicImage,
+  topicPartitionsMax,
+  unplaced,
+} from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { assignmentsError } from './assignments.js';
 import type { ClusterDefaults } from './decision.js';
@@ -54,7 +61,10 @@ function factorError({ nodes }: Image, replicationFactor: number): Failure | und
     return { error, message: 'Replication factor must be larger than 0.' };
   const unreachable = `The target replication factor of ${replicationFactor} cannot be reached because`;
   if (replicationFactor > nodes.size) return { error, message: `${unreachable} only ${nodes.size} broker(s) are registered.` };
-  if ([...nodes.values()].every(({ state }) => state === 'fenced'))
+  const staying = stayingNodes({ nodes });
+  if (replicationFactor > staying.length)
+    return { error, message: `${unreachable} only ${staying.length} broker(s) are not leaving the cluster.` };
+  if (staying.every(({ state }) => state === 'fenced'))
     return { error, message: `${unreachable} all brokers are currently fenced.` };
   return undefined;
 }

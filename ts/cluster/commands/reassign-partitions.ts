@@ -87,6 +87,9 @@ class Reassigner {
     const repeated = target.find((nodeId, index) => target.indexOf(nodeId) < index);
     if (repeated !== undefined) return `node ${repeated} is listed twice`;
     const isDown = (nodeId: number) => nodes.get(nodeId)?.state !== 'active';
+    const leaving = added.find((nodeId) => nodes.get(nodeId)?.departure !== undefined);
+    if (leaving !== undefined)
+      return `node ${leaving} is leaving the cluster; first run millrace cluster drain ${leaving} --undo`;
     const down = added.find(isDown);
     if (down !== undefined) return `node ${down} is ${nodes.get(down)?.state}, so it cannot copy the partition; start it first`;
     if (leader === noNode) return 'the partition has no leader to copy from; start a node that holds it first';

@@ -6,7 +6,14 @@
 import { metadataVersions } from '../../model/cluster.js';
 import type { TopicId } from '../../model/ids.js';
 import { replicationFactorOf } from '../../model/reassignment.js';
-import { type Image, lastBrokerEpoch, type NodeImage, type PartitionImage, type TopicImage, unplaced } from '../metadata/image.js';
+import {
+  type Image,
+  lastBrokerEpoch,
+  type NodeImage,
+  type PartitionImage,
+  type TopicImage,
+  unplaced,
+} from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { snapshotRecords } from '../metadata/snapshot.js';
 
@@ -31,6 +38,7 @@ export function recoverCluster(image: Image, survivor: NodeImage, clusterId: str
     nodes: new Map([[nodeId, node]]),
     removedNodes: new Map([...image.removedNodes].filter(([removed]) => removed !== nodeId)),
     topics: new Map(topics.map((topic) => [topic.topicId, alone(topic)])),
+    rebalance: undefined,
     producerIdsEnd: producerIdsStart,
     security: { ...image.security, nodes: new Map([...image.security.nodes].filter(([key]) => key === String(nodeId))) },
     recovery: {

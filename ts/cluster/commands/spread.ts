@@ -4,7 +4,7 @@
 import type { NodeState } from '../../model/cluster.js';
 import type { Assignments } from '../../model/topic-changes.js';
 import { shardsOfTopic } from '../assignments/shard-of.js';
-import type { Image, NodeImage, NodeLoad, TopicImage } from '../metadata/image.js';
+import { type Image, type NodeImage, type NodeLoad, stayingNodes, type TopicImage } from '../metadata/image.js';
 import { cheapest, Tally } from './tally.js';
 
 const stateCosts: Readonly<Record<NodeState, number>> = { active: 0, stopping: 1, fenced: 2 };
@@ -16,7 +16,7 @@ export function spreadReplicas(
   added: number,
   replicationFactor: number,
 ): Assignments {
-  const nodes = [...image.nodes.values()].sort((a, b) => a.nodeId - b.nodeId);
+  const nodes = stayingNodes(image).toSorted((a, b) => a.nodeId - b.nodeId);
   const shardOf = shardsOfTopic(topic.topicId);
   const leaders = new Spread(image, 'leaders', shardOf);
   const replicas = new Spread(image, 'replicas', shardOf);

@@ -1,9 +1,11 @@
 import type { QuorumDescription } from '../../model/cluster.js';
 import type { Failure } from '../../model/errors.js';
+import { hasFeature } from '../../model/metadata-features.js';
 import type { Clock } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Failure as LogFailure } from '../../native/failure.js';
 import type { Decision, NodeRun } from '../commands/decision.js';
+import { refusal } from '../commands/departures.js';
 import { fenceNodes } from '../commands/node-state.js';
 import { isOffsetsTopicOutdated, upgradeOffsetsTopic } from '../commands/upgrade-offsets-topic.js';
 import type { Image } from '../metadata/image.js';
@@ -11,8 +13,7 @@ import type { ControlLinks } from '../quorum/links.js';
 import { newestMemberOf, nextMemberChange, nextMemberOf, nodeOf } from '../quorum/members.js';
 import { silentTicksMax, tickMs } from '../quorum/network.js';
 import { duplicateNodeId, type RunIdentity, removedNode } from '../quorum/run-identity.js';
-import { isAvailable, nextVoterChange, type QuorumState } from '../quorum/voters.js';
-import { hasFeature } from '../../model/metadata-features.js';
+import { isAvailable, nextVoterChange, type QuorumState, removalObstacle } from '../quorum/voters.js';
 import type { RaftHost } from '../raft/host.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import { CommandQueue } from './queue.js';
@@ -66,7 +67,12 @@ export class Controller {
     if (!this.#raft.isActiveLeader) this.#respond(respond, failed(notController));
     else if (request.name === 'admit') this.#admit(request.body, respond);
     else if (request.name === 'describeQuorum') this.#respond(respond, ok(this.#describeQuorum()));
-    else this.submit((image) => this.#checkMember(image, request) ?? decide(image, request, this.#ports.settings), respond);
+    else
+      this.submit(
+        (image) =>
+          this.#checkMember(image, request) ?? this.#checkRemoval(image, request) ?? decide(image, request, this.#ports.settings),
+        respond,
+      );
   }
 
   /** Queues a decision, and responds once its records are committed. */
@@ -98,6 +104,12 @@ export class Controller {
     this.#queue.rejectAll({ error: 'shutting-down' });
   }
 
+  /** The voters' node IDs, or `undefined` while an uncommitted entry may be changing them. */
+  get settledVoters(): readonly number[] | undefined {
+    if (this.#raft.state.lastIndex > this.#raft.appliedIndex) return undefined;
+    return this.#raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => nodeOf(member));
+  }
+
   get #quorumState(): QuorumState {
     const { links, replica, own } = this.#ports;
     const { member: ownMember, commitIndex } = this.#raft.state;
@@ -107,11 +119,9 @@ export class Controller {
 
   #changeMembers(): void {
     const state = this.#quorumState;
-    const { image } = this.#ports.replica;
-    const isLeaving = (member: number) => image.nodes.get(nodeOf(member))?.departure !== undefined || image.removedNodes.has(nodeOf(member));
-    const change =
-      nextMemberChange(state.members, state.commitIndex, (member) => (isLeaving(member) ? undefined : state.quorumOf(member))) ??
-      (hasFeature(image, 'changing the voters') ? nextVoterChange(state) : undefined);
+    const change = hasFeature(this.#ports.replica.image, 'changing the voters')
+      ? nextVoterChange(state)
+      : nextMemberChange(state.members, state.commitIndex, state.quorumOf);
     if (change === undefined) return;
     if (change.member !== this.#raft.state.member) {
       // If this fails, another change is in flight, and the review after it continues.
@@ -132,6 +142,12 @@ export class Controller {
       error: 'invalid-request',
       message: `node ${body.nodeId} has since joined the cluster with another data directory`,
     });
+  }
+
+  #checkRemoval(image: Image, { name, body }: ControllerRequest): Decision<never> | undefined {
+    if (name !== 'setDeparture' || body.departure !== 'removing') return undefined;
+    const obstacle = removalObstacle({ ...this.#quorumState, image }, body.nodeId);
+    return obstacle === undefined ? undefined : failed(refusal(body.departure, body.nodeId, obstacle));
   }
 
   #respond<A>(respond: Respond<A>, result: Result<A, Failure>): void {

@@ -1,7 +1,7 @@
 // The requests that a node sends to the controller. They cross the network as JSON, so each has a check for its shape. The
 // values are validated where the request is decided.
 
-import type { QuorumDescription } from '../../model/cluster.js';
+import type { DepartureRequest, QuorumDescription } from '../../model/cluster.js';
 import type { GroupConfigSettings } from '../../model/group-config.js';
 import { isTopicId, type TopicId } from '../../model/ids.js';
 import { auditTopic, offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
@@ -21,6 +21,7 @@ import { alterTopic } from '../commands/alter-topic.js';
 import { type CreateTopic, createInternalTopic, createTopic } from '../commands/create-topic.js';
 import type { ClusterDefaults, Decision } from '../commands/decision.js';
 import { deleteTopic } from '../commands/delete-topic.js';
+import { setDeparture } from '../commands/departures.js';
 import { electLeaders } from '../commands/elect-leaders.js';
 import { failReplicas } from '../commands/fail-replicas.js';
 import { stopNode, unfenceNode } from '../commands/node-state.js';
@@ -185,6 +186,11 @@ const decisions = {
     (image, body: Partial<RebalanceLimits>, { balance = manualBalancing }) => startRebalance(image, body, balance.limits),
   ),
   stopRebalance: once({}, (image, _body: Record<string, never>) => stopRebalance(image)),
+  setDeparture: repeatable(
+    { nodeId: isCount, departure: optional(oneOf(['draining', 'removing'])), throttle: optional(isNumber) },
+    (image, body: DepartureRequest, { defaults, balance = manualBalancing }) =>
+      setDeparture(image, body, { ...defaults, ...balance.limits }),
+  ),
   allocateProducerIds: repeatable({ nodeId: isUint32 }, (image, { nodeId }: { readonly nodeId: number }) =>
     allocateProducerIds(image, nodeId),
   ),

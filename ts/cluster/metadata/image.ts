@@ -166,6 +166,11 @@ export function lastBrokerEpoch({ nodes, removedNodes }: Pick<Image, 'nodes' | '
   return last;
 }
 
+/** The nodes that are not being drained or removed. Only they get new replicas. */
+export function stayingNodes({ nodes }: Pick<Image, 'nodes'>): readonly NodeImage[] {
+  return [...nodes.values()].filter(({ departure }) => departure === undefined);
+}
+
 /** The nodes as shards and gateways see them, in order of their IDs. */
 export function clusterNodesOf({ nodes }: Image): readonly ClusterNode[] {
   return [...nodes.values()]

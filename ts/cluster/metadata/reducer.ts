@@ -265,7 +265,8 @@ export class Draft {
   }
 
   #removeNode({ nodeId, brokerEpoch }: NodeRemoved): string | undefined {
-    if (this.#loads.current.get(nodeId)?.replicas.some((count) => count > 0)) return `node ${nodeId} is removed with its replicas`;
+    if (this.#loads.current.get(nodeId)?.replicas.some((count) => count > 0))
+      return `node ${nodeId} is removed with its replicas`;
     const nodes = new Map(this.#image.nodes);
     nodes.delete(nodeId);
     this.#loads.remove(nodeId);

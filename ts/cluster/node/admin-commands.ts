@@ -1,5 +1,5 @@
 import { assert } from '../../model/assert.js';
-import type { LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from '../../model/cluster.js';
+import type { DepartureRequest, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from '../../model/cluster.js';
 import type { Failure } from '../../model/errors.js';
 import { type TopicId, topicIdOf } from '../../model/ids.js';
 import type { Assignments, Clock, ClusterCommands, ConfigChange, NewTopic, Random, TopicRoute } from '../../model/ports.js';
@@ -138,6 +138,10 @@ export class AdminCommands implements ClusterCommands {
 
   reassignPartitions(request: ReassignmentRequest): Promise<Result<readonly ReassignmentResult[], Failure>> {
     return this.#run('reassignPartitions', request);
+  }
+
+  setDeparture(request: DepartureRequest): Promise<Result<void, Failure>> {
+    return this.#run('setDeparture', request);
   }
 
   describeQuorum(): Promise<Result<QuorumDescription, Failure>> {

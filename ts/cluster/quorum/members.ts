@@ -35,7 +35,7 @@ export interface MemberChange {
  *
  * The former voter is removed first. In the other order the node has two of four votes for a while, and if it lost its new
  * disk too, the other two nodes would never form a majority again. Only a node whose `--quorum` does not name it is promoted
- * first, because nothing else would then show that it should vote.
+ * first, because nothing else would then show that it should vote, unless the cluster fills vacant seats (voters.ts).
  *
  * `quorumOf` returns the node IDs in a connected member's `--quorum` setting, or `undefined` if it is not connected.
  */
@@ -43,6 +43,7 @@ export function nextMemberChange(
   members: readonly ConsensusMember[],
   commitIndex: number,
   quorumOf: (member: number) => readonly number[] | undefined,
+  fillsVacancies = false,
 ): MemberChange | undefined {
   const hasSuccessor = ({ member, isVoter }: ConsensusMember) =>
     members.some((other) => nodeOf(other.member) === nodeOf(member) && other.member > member && (other.isVoter || !isVoter));
@@ -55,7 +56,8 @@ export function nextMemberChange(
     const former = members.find((other) => other.isVoter && nodeOf(other.member) === nodeOf(member));
     // A node whose setting names other voters than the cluster has was started with a wrong setting.
     const isWanted = [nodeOf(member), ...voters].every((nodeId) => quorum.includes(nodeId));
-    if (former !== undefined) return isWanted ? { kind: 'remove', member: former.member } : { kind: 'promote', member };
+    if (former !== undefined)
+      return isWanted || fillsVacancies ? { kind: 'remove', member: former.member } : { kind: 'promote', member };
     if (isWanted && voters.length < votersMax) return { kind: 'promote', member };
   }
   return undefined;

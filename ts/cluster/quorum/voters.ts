@@ -1,12 +1,12 @@
 // Keeps the number of voters right while nodes join and leave. members.ts has the steps that a node's own `--quorum` asks for.
 //
-// A cluster wants three voters, or five if its voters' `--quorum` lists that many. It grows from an odd number only if it can
-// reach the next one, because two voters fail twice as often as one. A node that leaves gives up its vote while it still runs,
-// after its replacement has one.
+// A cluster wants three voters, or five if it has four or its voters' `--quorum` lists five. It grows from an odd number only
+// if it can reach the next one, because two voters fail twice as often as one. A node that leaves gives up its vote while it
+// still runs, after its replacement has one.
 
 import type { ConsensusMember } from '../../native/raft.js';
 import type { Image, NodeImage } from '../metadata/image.js';
-import { type MemberChange, newestMemberOf, nodeOf, votersMax } from './members.js';
+import { type MemberChange, newestMemberOf, nextMemberChange, nodeOf, votersMax } from './members.js';
 
 const votersDefault = 3;
 
@@ -22,7 +22,15 @@ export interface QuorumState {
 export function nextVoterChange(state: QuorumState): MemberChange | undefined {
   const removed = state.members.find(({ member }) => state.image.removedNodes.has(nodeOf(member)));
   if (removed !== undefined) return { kind: 'remove', member: removed.member };
-  return promotion(state) ?? demotion(state);
+  const quorumOf = (member: number) =>
+    state.image.nodes.get(nodeOf(member))?.departure === undefined ? state.quorumOf(member) : undefined;
+  const requested = nextMemberChange(state.members, state.commitIndex, quorumOf, true);
+  if (requested !== undefined) return requested;
+  const [promoted, demoted] = [promotion(state), demotion(state)];
+  // A voter that is down goes first. Beside it, the replacement would be one more node without which nothing commits.
+  const down = state.members.find((each) => each.isVoter && !stayingVoters(state).includes(each) && !isRunning(state, each));
+  if (promoted !== undefined && down !== undefined && isDispensable(state, down)) return { kind: 'demote', member: down.member };
+  return promoted ?? demoted;
 }
 
 /** Why the quorum could not work without the node, or `undefined` if it could. */
@@ -46,7 +54,7 @@ function promotion(state: QuorumState): MemberChange | undefined {
     (each) => !isVoting(nodeOf(each.member)) && each.logEnd >= commitIndex && isAvailable(state, each),
   );
   const quorums = votersOf(state).map(({ member }) => quorumOf(member) ?? []);
-  const wantedCount = Math.min(votersMax, Math.max(votersDefault, ...quorums.map(({ length }) => length)));
+  const wantedCount = Math.min(votersMax, Math.max(votersDefault, voters.length | 1, ...quorums.map(({ length }) => length)));
   if (voters.length >= wantedCount || (voters.length % 2 === 1 && candidates.length < 2)) return undefined;
   // A node in `--quorum` keeps its seat while it is starting for the first time, or returning with a new disk.
   const isExpected = (nodeId: number) => {
@@ -64,20 +72,18 @@ function promotion(state: QuorumState): MemberChange | undefined {
 
 /** A node that is only draining keeps its vote if the others would be left with an even number. */
 function demotion(state: QuorumState): MemberChange | undefined {
-  const voters = votersOf(state);
   const staying = stayingVoters(state);
   const isDue = (voter: ConsensusMember) =>
     staying.length % 2 === 1 ||
     nodeImageOf(state, voter)?.departure === 'removing' ||
     voter.member < newestMemberOf(state.members, nodeOf(voter.member));
-  const isSafe = (voter: ConsensusMember) =>
-    staying.length > 0 &&
-    hasMajority(
-      state,
-      voters.filter((other) => other !== voter),
-    );
-  const chosen = voters.find((voter) => !staying.includes(voter) && isDue(voter) && isSafe(voter));
+  const chosen = votersOf(state).find((voter) => !staying.includes(voter) && isDue(voter) && isDispensable(state, voter));
   return chosen && { kind: 'demote', member: chosen.member };
+}
+
+function isDispensable(state: QuorumState, voter: ConsensusMember): boolean {
+  const others = votersOf(state).filter((other) => other !== voter);
+  return stayingVoters(state).length > 0 && hasMajority(state, others);
 }
 
 function votersOf({ members }: QuorumState): readonly ConsensusMember[] {

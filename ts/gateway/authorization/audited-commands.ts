@@ -5,7 +5,14 @@ import type { Access } from './access.js';
 
 export type AuditedCommands = Pick<
   ClusterCommands,
-  'createTopic' | 'deleteTopic' | 'addPartitions' | 'alterTopic' | 'alterTopicDefaults' | 'alterGroupConfigs' | 'electLeaders'
+  | 'createTopic'
+  | 'deleteTopic'
+  | 'addPartitions'
+  | 'alterTopic'
+  | 'alterTopicDefaults'
+  | 'alterGroupConfigs'
+  | 'electLeaders'
+  | 'setDeparture'
 >;
 
 /** Wraps the commands so that each is audited as a change by this request. It authorizes nothing. */
@@ -44,6 +51,11 @@ export function auditedCommands(commands: ClusterCommands, access: Access): Audi
       audit('alter-topic-defaults', {}, validateOnly, commands.alterTopicDefaults(change, validateOnly), change),
     alterGroupConfigs: (group, change, validateOnly) =>
       audit('alter-group-configs', { group }, validateOnly, commands.alterGroupConfigs(group, change, validateOnly), change),
+    setDeparture: (request) => {
+      const { nodeId, departure, throttle } = request;
+      const change = departure === undefined ? 'undo-drain' : departure === 'draining' ? 'drain-node' : 'remove-node';
+      return audit(change, { nodeId, throttle }, false, commands.setDeparture(request));
+    },
     electLeaders: (request) =>
       audit(
         'elect-leaders',

@@ -12,6 +12,7 @@ import { arrayOf, integer, integers, objectOf, partitionStatusFields, string } f
 const nodeSchema = objectOf({
   nodeId: integer,
   state: { enum: ['active', 'stopping', 'fenced'] },
+  departure: { enum: ['draining', 'removing'], description: 'Absent unless the node is leaving the cluster' },
   rack: string,
   version: string,
   shards: integer,

@@ -11,6 +11,7 @@ import type { Admission } from './admission.js';
 import { authenticate } from './authentication.js';
 import { electLeaders, getCluster } from './cluster.js';
 import { listConnections } from './connections.js';
+import { departureRoutes } from './departures.js';
 import { groupRoutes } from './groups.js';
 import { getLogLevel, setLogLevel } from './log-level.js';
 import { loginRoutes } from './login.js';
@@ -64,6 +65,7 @@ export class HttpHandler {
       getCluster,
       electLeaders,
       ...rebalanceRoutes,
+      ...departureRoutes,
       ...topics,
       produceRecords,
       readRecords,

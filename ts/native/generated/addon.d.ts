@@ -142,6 +142,9 @@ export interface BindingConsensus {
   state(): ConsensusState | null
   /** The stored snapshot, which precedes every entry that `process_ready` delivers. */
   snapshot(): LogEntry | null
+  /** The stored entries after the snapshot, including those that may not be committed. */
+  entries(): ReadonlyArray<LogEntry>
+  foundWith(content: Uint8Array): Failure | null
   campaign(): Failure | null
   propose(content: Uint8Array): LogPosition | Failure
   proposeChange(kind: MemberChangeKind, member: number): LogPosition | Failure
@@ -162,6 +165,8 @@ export interface BindingConsensus {
 export interface BindingDataDirectory {
   get id(): number
   report(): RecoveryReport
+  /** The partitions of the shards that have not been opened as stores. */
+  recoveredLogs(): ReadonlyArray<RecoveredLog>
   topics(): ReadonlyArray<Topic>
   /**
    * Creates or updates the named topic so that it has at least `partitions` partitions and these settings. The change is
@@ -447,6 +452,8 @@ export interface BindingOpenOptions {
   readonly quarantineCorrupt: boolean
   /** Id of the opening node, 1 or greater. An unowned directory is assigned to it. If absent, any owner is accepted. */
   readonly nodeId?: number
+  /** Without a node id, also open a directory that belongs to a node of a cluster. The caller must not append to it. */
+  readonly allowsReplicated?: boolean
   readonly io: 'auto' | 'uring' | 'fallback'
   /** Page cache mode for large segment writes. `auto` avoids the page cache where the kernel and the filesystem allow it. */
   readonly pageCache: 'auto' | 'direct' | 'dontcache' | 'buffered'
@@ -996,7 +1003,8 @@ export interface LogTuning {
 export type MemberChangeKind =
   | 'add-learner'
   | 'promote'
-  | 'remove';
+  | 'remove'
+  | 'demote';
 
 /** Per-connection limits for WebSocket clients. */
 export interface MessageLimits {
@@ -1139,6 +1147,15 @@ export interface ProposedIsr {
   readonly leaderEpoch: number
   readonly partitionEpoch: number
   readonly isr: ReadonlyArray<NodeEpoch>
+}
+
+/** A partition's log as recovery left it. */
+export interface RecoveredLog {
+  readonly topicId: string
+  readonly partition: number
+  readonly start: number
+  readonly end: number
+  readonly isDamaged: boolean
 }
 
 export interface RecoveryReport {

@@ -155,6 +155,7 @@ function nodeStatusOf(node: wire.NodeStatus): NodeStatus {
   return {
     nodeId,
     state,
+    ...((node.departure === 'draining' || node.departure === 'removing') && { departure: node.departure }),
     rack: node.rack ?? undefined,
     version,
     shards,

@@ -612,6 +612,8 @@ export interface NodeStatus {
   readonly leaders: number;
   /** Partitions of which the node has a replica, including those that it leads. */
   readonly replicas: number;
+  /** "draining" or "removing". Absent unless the node is leaving the cluster. */
+  readonly departure: string | null;
 }
 
 /** The Raft group that replicates the cluster's metadata. */

@@ -5551,6 +5551,7 @@ export const millrace = $root.millrace = (() => {
             NodeStatus.prototype.peer = null;
             NodeStatus.prototype.leaders = 0;
             NodeStatus.prototype.replicas = 0;
+            NodeStatus.prototype.departure = null;
 
             // Virtual OneOf for proto3 optional field
             $Object.defineProperty(NodeStatus.prototype, "_rack", {
@@ -5569,6 +5570,16 @@ export const millrace = $root.millrace = (() => {
                     if (this.$_peer !== $undefined && this.$_peer !== member)
                         delete this[this.$_peer];
                     this.$_peer = member;
+                }
+            });
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(NodeStatus.prototype, "_departure", {
+                get: function () { return this.$_departure; },
+                set: function (member) {
+                    if (this.$_departure !== $undefined && this.$_departure !== member)
+                        delete this[this.$_departure];
+                    this.$_departure = member;
                 }
             });
 
@@ -5600,6 +5611,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(72).uint32(message.leaders);
                 if (message.replicas != null && $Object.hasOwnProperty.call(message, "replicas") && message.replicas !== 0)
                     writer.uint32(80).uint32(message.replicas);
+                if (message.departure != null && $Object.hasOwnProperty.call(message, "departure"))
+                    writer.uint32(90).string(message.departure);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -5716,6 +5729,13 @@ export const millrace = $root.millrace = (() => {
                                 message.replicas = value;
                             else
                                 delete message.replicas;
+                            continue;
+                        }
+                    case 11: {
+                            if (wireType !== 2)
+                                break;
+                            message.departure = reader.stringVerify();
+                            message._departure = "departure";
                             continue;
                         }
                     }
