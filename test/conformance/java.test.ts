@@ -7,6 +7,7 @@ import { fetch } from '../../ts/wire/kafka/schema/01-fetch.js';
 import { offsetForLeaderEpoch } from '../../ts/wire/kafka/schema/23-offset-for-leader-epoch.js';
 import { newDirectory } from '../support/directory.js';
 import type { Driver } from '../support/driver.mjs';
+import { freeze } from '../support/freeze.js';
 import { startNode } from '../support/node-process.mjs';
 import { java } from './client-libraries.js';
 import { testClient } from './client-suite.js';
@@ -91,7 +92,7 @@ test('anomaly 28: a consumer that read records lost from the log rewinds to the 
   const before = await open(first.kafka);
   await send(before, 'kept');
   // Simulate a power failure on an unsynced topic: copy the directory now, so that later writes of this epoch are lost.
-  process.kill(first.pid, 'SIGSTOP');
+  await freeze(first.pid);
   await cp(lost, data, { recursive: true, filter: (path) => !statSync(path).isSocket() });
   process.kill(first.pid, 'SIGCONT');
   await send(before, 'lost', 'lost too');

@@ -113,5 +113,11 @@ export function request<T>(
   });
 }
 
+/** Waits for space as a gateway does: an acknowledged batch stays in the ring until it has been written to its segment. */
 export const append = (port: ShardPort, handle: number, batch: Uint8Array) =>
-  request<Appended>((done) => port.append(handle, batch, done));
+  request<Appended>(function submit(done): AppendSubmitStatus {
+    const status = port.append(handle, batch, done);
+    if (status !== 'full') return status;
+    port.onSpace(() => submit(done));
+    return 'accepted';
+  });

@@ -2,6 +2,7 @@ import { afterAll, expect, test } from 'vitest';
 import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
 import { offsetFetch } from '../../../ts/wire/kafka/schema/09-offset-fetch.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { freeze } from '../../support/freeze.js';
 import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';
 import { errorName } from '../../support/kafka/transactions.js';
 import { killAll } from '../../support/node-process.mjs';
@@ -13,9 +14,7 @@ test('a coordinator that was replaced while frozen does not return its outdated 
   const cluster = await KafkaCluster.start(['--offsets-topic-num-partitions', '3']);
   await cluster.createTopic('orders', [2, 3]);
   const groupId = await cluster.groupCoordinatedBy(1, 'group');
-  const signal = (nodeIds: readonly number[], name: NodeJS.Signals) => {
-    for (const nodeId of nodeIds) process.kill(cluster.processes.node(nodeId).pid, name);
-  };
+  const pidOf = (nodeId: number) => cluster.processes.node(nodeId).pid;
   const commit = async (nodeId: number, committedOffset: number) => {
     const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: '' }] }];
     const response = await cluster.request(
@@ -28,15 +27,15 @@ test('a coordinator that was replaced while frozen does not return its outdated 
   };
   await eventually(() => commit(1, 10));
 
-  signal([1], 'SIGSTOP');
+  await freeze(pidOf(1));
   await eventually(async () => {
     const successor = await cluster.coordinatorOf(groupId, 2);
     expect([2, 3]).toContain(successor);
     await commit(successor ?? 0, 20);
   });
   // With the other nodes frozen, node 1 cannot learn that it was replaced.
-  signal([2, 3], 'SIGSTOP');
-  signal([1], 'SIGCONT');
+  await Promise.all([2, 3].map(pidOf).map(freeze));
+  process.kill(pidOf(1), 'SIGCONT');
 
   const request = { groupId, topics: [{ name: 'orders', partitionIndexes: [0] }], requireStable: true };
   const { errorCode, topics } = await cluster.request(1, offsetFetch, request, 7);

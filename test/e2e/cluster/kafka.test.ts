@@ -24,6 +24,7 @@ import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { BatchHeader } from '../../../ts/wire/records/header.js';
 import { eagerCleaner } from '../../support/compacted-topic.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { freeze } from '../../support/freeze.js';
 import { Consumer, newest } from '../../support/groups/consumer.js';
 import { eventually, KafkaCluster, untilSettled } from '../../support/kafka/cluster.js';
 import { toWireBytes } from '../../support/kafka/messages.js';
@@ -212,7 +213,7 @@ describe('a healthy cluster', () => {
       const topic = await cluster.createTopic(`timed-${path}`, [controllerId, follower], configs);
       expect(await send(controllerId, topic)).toMatchObject({ errorCode: 0 });
       const { pid } = cluster.processes.node(follower);
-      process.kill(pid, 'SIGSTOP');
+      await freeze(pid);
       try {
         expect(await send(controllerId, topic, batchOf(), { timeoutMs: 50 })).toMatchObject({
           errorCode: code('REQUEST_TIMED_OUT'),

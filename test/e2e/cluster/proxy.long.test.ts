@@ -1,5 +1,6 @@
 import { afterAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { freeze } from '../../support/freeze.js';
 import { killAll } from '../../support/node-process.mjs';
 import { ProxiedLoad, poll, startCluster } from './proxied-load.js';
 
@@ -11,7 +12,7 @@ test('clients of the other nodes see no gap, repeat or error when a leader freez
   const load = await ProxiedLoad.start(cluster, 'load');
   await load.untilProgress();
   expect((await load.describe()).map(({ leaderId }) => leaderId)).toContain(3);
-  process.kill(cluster.node(3).pid, 'SIGSTOP');
+  await freeze(cluster.node(3).pid);
   await load.untilProgress();
   process.kill(cluster.node(3).pid, 'SIGCONT');
   await poll(async () => (await load.describe()).every(({ inSyncReplicas }) => inSyncReplicas.length === 3)).toBe(true);

@@ -3,6 +3,7 @@ import { type Client, connect } from '../../../ts/sdk/node/index.js';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { freeze } from '../../support/freeze.js';
 import { killAll } from '../../support/node-process.mjs';
 import { SdkLoad } from './sdk-load.js';
 
@@ -55,7 +56,7 @@ test('a client and the commands leave a frozen node, and its late writes add no 
   await load.progress();
   const frozenId = client.nodeId ?? 0;
   const { pid, gateway } = cluster.node(frozenId);
-  process.kill(pid, 'SIGSTOP');
+  await freeze(pid);
   await load.progress();
   expect(client.nodeId).not.toBe(frozenId);
   const status = await commandsAt([gateway, ...cluster.gateways].join(',')).out(['cluster', 'status', '--json']);

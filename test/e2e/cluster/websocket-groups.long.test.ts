@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { freeze } from '../../support/freeze.js';
 import { openClient, outcomeOf, WebSocketMember } from '../../support/groups/websocket-member.js';
 import { killAll } from '../../support/node-process.mjs';
 
@@ -51,14 +52,14 @@ test('a member can commit after Goodbye, and its partitions move as soon as it d
 test("members of the other nodes keep their partitions when the coordinator's node freezes", async () => {
   const { cluster, coordinatorId, others } = await startGroup(10_000);
   const before = others.map(({ owned }) => expect.arrayContaining([...owned]));
-  process.kill(cluster.node(coordinatorId).pid, 'SIGSTOP');
+  await freeze(cluster.node(coordinatorId).pid);
   await Promise.all(others.map((member) => member.untilAssigned(3)));
   expect([others.map(({ owned }) => owned), others.map(({ ended }) => ended)]).toEqual([before, [undefined, undefined]]);
 });
 
 test('a coordinator that is cut off from the other nodes stops renewing leases', async () => {
   const { cluster, coordinatorId, local } = await startGroup(600_000);
-  for (const nodeId of cluster.nodeIds) if (nodeId !== coordinatorId) process.kill(cluster.node(nodeId).pid, 'SIGSTOP');
+  for (const nodeId of cluster.nodeIds) if (nodeId !== coordinatorId) await freeze(cluster.node(nodeId).pid);
   await expect.poll(() => local.client.request({ ping: {} }), { timeout: 30_000 }).toMatchObject({ pong: { isIsolated: true } });
   const heartbeat = local.heartbeat();
   // This request waits several seconds for the coordinator, and then fails.

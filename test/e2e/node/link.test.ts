@@ -339,6 +339,13 @@ test('reply ring capacity is returned when replies are freed, not when they are 
   expect((await request((done) => port.describe(handles[0], done))).ok).toBe(true);
 });
 
+test('appends that find the ring full are accepted once it has space', async () => {
+  const { port, handles } = await startLink(1);
+  const batch = batchOf(['x'.repeat(60_000)]);
+  const results = await Promise.all(Array.from({ length: 100 }, () => append(port, handles[0], batch)));
+  expect(results.filter(({ ok }) => ok)).toHaveLength(100);
+});
+
 test('many readers with a tiny size limit each get a whole batch', async () => {
   const { port, handles } = await startLink(1);
   const batch = batchOf(['x'.repeat(60_000)]);

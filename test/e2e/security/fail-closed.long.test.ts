@@ -5,6 +5,7 @@ import { connect } from '../../../ts/sdk/node/index.js';
 import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { freeze } from '../../support/freeze.js';
 import { eventually } from '../../support/kafka/cluster.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll } from '../../support/node-process.mjs';
@@ -81,7 +82,7 @@ test('a node that is cut off for too long serves no client, and then none that w
   const kafka = await KafkaSocket.open(node.kafka);
   await askForTopics(kafka);
 
-  process.kill(controller.pid, 'SIGSTOP');
+  await freeze(controller.pid);
   await eventually(async () => expect(reader.closed).toBeDefined());
   expect(errorNamesIn(reader.messages)).toEqual(['no-controller']);
   await eventually(() => expect(askForTopics(kafka)).rejects.toThrow());
@@ -92,7 +93,7 @@ test('a node that is cut off for too long serves no client, and then none that w
   expect(await rest(node.url, undefined, 'GET /healthz')).toMatchObject({ status: 200 });
   await eventually(async () => expect(node.log.join()).toContain('security.max.isolation.ms'));
 
-  process.kill(node.pid, 'SIGSTOP');
+  await freeze(node.pid);
   process.kill(controller.pid, 'SIGCONT');
   await eventually(async () =>
     expect(await rest(controller.url, admin, 'DELETE /api/v1/users/alice')).toMatchObject({ status: 200 }),
