@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { beforeAll, expect, test } from 'vitest';
 import { type Case, comparable, type Output, randomCase, runCase, topologies } from '../support/streams-cases.js';
+import { differences } from '../support/streams-differences.js';
 import { installedJars, quickJava } from './java.js';
 
 // Runs the same topologies and random inputs through Kafka Streams' TopologyTestDriver and ours. MILLRACE_SEEDS sets how many
@@ -14,7 +15,7 @@ const random = topologies.flatMap((topology) => seeds.map((seed) => randomCase(t
 const expected = new Map<Case, Output>();
 
 beforeAll(async () => {
-  const cases = [...recorded, ...random];
+  const cases = [...recorded, ...random, ...differences.map((difference) => difference.test)];
   const program = fileURLToPath(new URL('streams/Reference.java', import.meta.url));
   const args = [...quickJava, '-cp', join(await installedJars('streams'), '*'), program];
   const input = cases.map((each) => `${JSON.stringify(each)}\n`).join('');
@@ -24,10 +25,14 @@ beforeAll(async () => {
 
 test.each(topologies)('%s gives the same output as Kafka Streams', async (topology) => {
   for (const each of random.filter((candidate) => candidate.topology === topology)) {
-    const wanted = comparable(each, expected.get(each) ?? []);
+    const wanted = comparable(each, expected.get(each) ?? [], 'kafka');
     expect(wanted.length).toBeGreaterThan(0);
-    expect(comparable(each, await runCase(each)), JSON.stringify(each)).toEqual(wanted);
+    expect(comparable(each, await runCase(each), 'ours'), JSON.stringify(each)).toEqual(wanted);
   }
+});
+
+test.each(differences)('Kafka Streams still differs: $name', (difference) => {
+  expect(expected.get(difference.test)).toEqual(difference.kafka);
 });
 
 test('the recording that npm test replays is what Kafka Streams outputs', async () => {

@@ -10,6 +10,8 @@ export interface Case {
   /** The advance of hopping windows, or how far a join looks ahead. */
   readonly other: number;
   readonly grace: number;
+  /** Otherwise, Kafka Streams gets stores that keep every window for as long as it is needed. */
+  readonly hasDefaultRetention?: boolean;
   readonly input: readonly (readonly [topic: string, key: string | null, value: string | null, timestamp: number])[];
 }
 
@@ -18,9 +20,10 @@ export type Output = [key: string | null, value: string | null, timestamp: numbe
 const variants = (names: string[], kinds: string[]) => names.flatMap((name) => kinds.map((kind) => `${name} ${kind}`));
 
 export const topologies = [
-  ...['count', 'reduce', 'regroup'],
+  ...['stateless', 'timer', 'count', 'reduce', 'regroup'],
   ...variants(['tumbling', 'hopping', 'sliding', 'session'], ['updates', 'final']),
   ...variants(['stream-stream', 'table-table'], ['inner', 'left', 'outer']),
+  ...variants(['stream-stream'], ['left late', 'outer late']),
   ...variants(['stream-table', 'stream-global', 'foreign-key'], ['inner', 'left']),
 ];
 
@@ -37,9 +40,7 @@ export function randomCase(topology: string, seed: number, length: number): Case
   const grace = below(3) * below(9);
   const isWindowed = / (updates|final)$/.test(topology);
   const topics = isWindowed || !topology.includes(' ') ? 'a' : 'ab';
-  // Kafka Streams sometimes forwards an unmatched record long after its window has closed, and a record that is later than
-  // the grace period can match it meanwhile.
-  const delayMax = waitsForMatches(topology) ? grace : 2 * size + grace + 4;
+  const delayMax = waitsForMatches(topology) && !topology.endsWith('late') ? grace : 2 * size + grace + 4;
   let time = below(2) * 1_700_000_000_000;
   const input = Array.from({ length }, (_, index): Case['input'][number] => {
     time += below(12) === 0 ? below(3 * size) : below(4);
@@ -68,12 +69,19 @@ export async function runCase(test: Case, restartEvery = Infinity): Promise<Outp
     .map(({ key, value, timestamp }) => [key, value, timestamp]);
 }
 
-/** Outputs are compared in order, except where Kafka Streams delays unmatched records. */
-export function comparable({ topology }: Case, output: Output): string[] {
+/** Outputs are compared in full and in order, except for two of the differences in streams-differences.ts. */
+export function comparable({ topology }: Case, output: Output, source: 'kafka' | 'ours'): string[] {
   const lines = output.map((record) => JSON.stringify(record));
   // Kafka Streams forwards a new sliding window twice if it is both a left and a right window.
-  if (topology === 'sliding updates') return lines.filter((line, index) => line !== lines[index - 1]);
-  return waitsForMatches(topology) ? lines.sort() : lines;
+  if (topology === 'sliding updates' && source === 'kafka') return lines.filter((line, index) => line !== lines[index - 1]);
+  if (!waitsForMatches(topology)) return lines;
+  // Kafka Streams delays unmatched records, so only the matches have an order.
+  const isMatch = (line: string) => !/null\+|\+null/.test(line);
+  const matches = lines.filter(isMatch);
+  // During that delay, a record that is later than the grace period can still match, which cancels the unmatched result.
+  const isCancelled = (line: string) =>
+    topology.endsWith('late') && matches.join().includes(/[xyz_]\d{4}/.exec(line)?.[0] ?? '!');
+  return [...matches, ...lines.filter((line) => !isMatch(line) && !isCancelled(line)).sort()];
 }
 
 const text = { value: serdes.string };
@@ -88,6 +96,22 @@ function build(topology: Topology, { topology: name, size, other, grace: graceMs
   const isInner = variant === 'inner';
   const foreignKey = { foreignKey: initial };
   switch (family) {
+    case 'stateless': {
+      const { x, rest } = stream('a')
+        .filter((value) => value !== null)
+        .branch({ x: (value) => value.startsWith('x') });
+      const doubled = x.flatMap((value, key): [string | null, string][] => [
+        [key, value],
+        [value, `${key}`],
+      ]);
+      return doubled.merge(rest.map((value, key) => [initial(value), pair(key, value)]));
+    }
+    case 'timer':
+      return stream('a').process<string, string>((context) => {
+        let count = 0;
+        context.schedule({ everyMs: size, clock: 'stream' }, () => context.forward('count', String(count)));
+        return () => void count++;
+      });
     case 'count':
       return stream('a').groupBy(initial).count().mapValues(String).toStream();
     case 'reduce':

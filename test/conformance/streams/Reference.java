@@ -20,6 +20,10 @@ import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.TestInputTopic;
 import org.apache.kafka.streams.TopologyTestDriver;
 import org.apache.kafka.streams.kstream.*;
+import org.apache.kafka.streams.processor.PunctuationType;
+import org.apache.kafka.streams.processor.api.Processor;
+import org.apache.kafka.streams.processor.api.ProcessorContext;
+import org.apache.kafka.streams.processor.api.Record;
 import org.apache.kafka.streams.state.SessionStore;
 import org.apache.kafka.streams.state.WindowStore;
 
@@ -74,7 +78,33 @@ public class Reference {
     Duration other = Duration.ofMillis(test.get("other").asLong());
     Duration grace = Duration.ofMillis(test.get("grace").asLong());
     EmitStrategy emit = variant.equals("final") ? EmitStrategy.onWindowClose() : EmitStrategy.onWindowUpdate();
+    boolean hasDefaultRetention = test.path("hasDefaultRetention").asBoolean();
+    // With the default retention, a window expires before its final result is forwarded if stream time jumps.
+    var windowStore = Materialized.<String, String, WindowStore<Bytes, byte[]>>as("windows");
+    if (!hasDefaultRetention) windowStore.withRetention(Duration.ofHours(1));
     switch (name[0]) {
+      case "stateless": {
+        var branches = stream(builder, "a")
+            .filter((key, value) -> value != null)
+            .split(Named.as("is-"))
+            .branch((key, value) -> value.startsWith("x"), Branched.as("x"))
+            .defaultBranch(Branched.as("rest"));
+        KStream<String, String> doubled =
+            branches.get("is-x").flatMap((key, value) -> List.of(KeyValue.pair(key, value), KeyValue.pair(value, "" + key)));
+        return doubled.merge(branches.get("is-rest").map((key, value) -> KeyValue.pair(initial(value), PAIR.apply(key, value))));
+      }
+      case "timer":
+        return stream(builder, "a").process(() -> new Processor<String, String, String, String>() {
+          int count;
+
+          public void init(ProcessorContext<String, String> context) {
+            context.schedule(size, PunctuationType.STREAM_TIME, time -> context.forward(new Record<>("count", "" + count, time)));
+          }
+
+          public void process(Record<String, String> record) {
+            count++;
+          }
+        });
       case "count":
         return stream(builder, "a").groupBy((key, value) -> initial(value)).count().toStream().mapValues(String::valueOf);
       case "reduce":
@@ -87,16 +117,16 @@ public class Reference {
             .toStream();
       case "tumbling", "hopping": {
         var windows = TimeWindows.ofSizeAndGrace(size, grace).advanceBy(name[0].equals("hopping") ? other : size);
-        return flat(stream(builder, "a").groupByKey().windowedBy(windows).emitStrategy(emit).aggregate(() -> "", APPEND, windowStore()));
+        return flat(stream(builder, "a").groupByKey().windowedBy(windows).emitStrategy(emit).aggregate(() -> "", APPEND, windowStore));
       }
       case "sliding": {
         var windows = SlidingWindows.ofTimeDifferenceAndGrace(size, grace);
-        return flat(stream(builder, "a").groupByKey().windowedBy(windows).emitStrategy(emit).aggregate(() -> "", APPEND, windowStore()));
+        return flat(stream(builder, "a").groupByKey().windowedBy(windows).emitStrategy(emit).aggregate(() -> "", APPEND, windowStore));
       }
       case "session": {
         // With the default retention, the store hides a session during the last millisecond in which it is open.
-        var store = Materialized.<String, String, SessionStore<Bytes, byte[]>>as("sessions")
-            .withRetention(size.plus(grace).plusMillis(1));
+        var store = Materialized.<String, String, SessionStore<Bytes, byte[]>>as("sessions");
+        if (!hasDefaultRetention) store.withRetention(size.plus(grace).plusMillis(1));
         var windows = SessionWindows.ofInactivityGapAndGrace(size, grace);
         return flat(stream(builder, "a").groupByKey().windowedBy(windows).emitStrategy(emit).aggregate(() -> "", APPEND, (key, one, two) -> one + two, store));
       }
@@ -134,11 +164,6 @@ public class Reference {
 
   static KTable<String, String> table(StreamsBuilder builder, String topic) {
     return builder.table(topic, Materialized.as(topic + "-table"));
-  }
-
-  /** With the default retention, a window expires before its final result is forwarded if stream time jumps. */
-  static Materialized<String, String, WindowStore<Bytes, byte[]>> windowStore() {
-    return Materialized.<String, String, WindowStore<Bytes, byte[]>>as("windows").withRetention(Duration.ofHours(1));
   }
 
   static String initial(String value) {
