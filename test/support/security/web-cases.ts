@@ -51,6 +51,7 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
     needing({ unsubscribe: { subscriptionId: 1 } }),
     needing({ fetch: { topic } }, read),
     needing({ listOffsets: { topic } }, describe),
+    needing({ deleteRecords: { topic } }, onTopic(topic, 'delete')),
     needing({ metadata: { topics: [topic] } }, describe),
     needing({ metadata: { topics: [looked], createMissing: true } }, onTopic(looked, 'describe'), onTopic(looked, 'create')),
     listing({ metadata: {} }, topic, describe),

@@ -6,6 +6,7 @@ export type Assignment = ReadonlyMap<TopicId, readonly number[]>;
 export interface AssignorMember {
   readonly memberId: string;
   readonly instanceId: string | undefined;
+  readonly clientId?: string | undefined;
   /** The subscribed topics, without duplicates. Members with the same subscription may share one array, which is faster. */
   readonly topics: readonly TopicId[];
   /** The previous target assignment. It may hold partitions that no longer exist or are no longer subscribed to. */

@@ -95,6 +95,7 @@ function assignorInputOf(
       members.push({
         memberId,
         instanceId: modern.members.get(memberId)?.instanceId,
+        clientId: modern.members.get(memberId)?.clientId,
         topics,
         assignment: modern.targetOf(memberId),
       });

@@ -3,6 +3,7 @@ import type { Offset } from '../../model/offset.js';
 import type { Failure } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import { effectiveConfig, listOf } from '../../model/topic-config.js';
+import type { Leaders } from '../leaders.js';
 import type { Routing } from '../routing.js';
 
 export interface DeleteRecords {
@@ -26,6 +27,23 @@ export function deleteRecords(
   }
   const { calls, route } = found.value;
   calls.call<Offset>((port, callback) => port.raiseLogStart(route.handle, before, callback), done);
+}
+
+/** Like `deleteRecords`, for a partition that any node leads. */
+export function deleteRecordsAtLeader(
+  leaders: Leaders,
+  { topic, partition, before }: DeleteRecords,
+  done: (result: Result<Offset, Failure>) => void,
+): void {
+  leaders.withLeader<Offset>(
+    { topic, partition },
+    ({ calls, route }, onResult) => {
+      const rejection = checkDeletable(leaders.routing, topic);
+      if (rejection !== undefined) onResult(failed(rejection));
+      else calls.call<Offset>((port, callback) => port.raiseLogStart(route.handle, before, callback), onResult);
+    },
+    done,
+  );
 }
 
 function checkDeletable(routing: Routing, topic: string): Failure | undefined {

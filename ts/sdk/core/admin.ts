@@ -215,6 +215,14 @@ export class Admin {
     this.#context.recentTopics.delete(name);
   }
 
+  /** Deletes a partition's records below `offset`. */
+  async deleteRecords(topic: string, partition: number, offset: number): Promise<void> {
+    checkTopicName('deleteRecords', topic);
+    checkArgument('deleteRecords', 'the partition', partition, aCount);
+    checkArgument('deleteRecords', 'offset', offset, aCount);
+    await this.#change({ deleteRecords: { topic, partition, offset } }, 'deleteRecords');
+  }
+
   /** Increases a topic's partition count. `partitions` is the new total, not the number to add. */
   async createPartitions(name: string, partitions: number, options: ChangeOptions = {}): Promise<TopicDescription> {
     checkTopicName('createPartitions', name);

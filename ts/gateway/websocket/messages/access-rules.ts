@@ -52,6 +52,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   credit: 'own-state',
   fetch: ({ topic }) => [actions.consume(topic)],
   listOffsets: ({ topic }) => [actions.describeTopic(topic)],
+  deleteRecords: ({ topic }) => [actions.deleteRecords(topic)],
 
   metadata: 'per-resource',
   createTopic: ({ name }) => [actions.createTopic(name)],

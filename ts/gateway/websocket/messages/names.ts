@@ -14,6 +14,7 @@ const names: { readonly [Name in RequestName]: Name } = {
   credit: 'credit',
   fetch: 'fetch',
   listOffsets: 'listOffsets',
+  deleteRecords: 'deleteRecords',
   metadata: 'metadata',
   createTopic: 'createTopic',
   deleteTopic: 'deleteTopic',

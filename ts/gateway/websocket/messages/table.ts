@@ -6,6 +6,7 @@ import { allocateProducer } from './allocate-producer.js';
 import { alterTopic } from './alter-topic.js';
 import { createTopic } from './create-topic.js';
 import { credit } from './credit.js';
+import { deleteRecords } from './delete-records.js';
 import { deleteTopic } from './delete-topic.js';
 import { describeCluster } from './describe-cluster.js';
 import { describeNode } from './describe-node.js';
@@ -57,6 +58,7 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   credit,
   fetch,
   listOffsets,
+  deleteRecords,
   metadata,
   createTopic,
   deleteTopic,

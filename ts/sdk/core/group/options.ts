@@ -36,7 +36,7 @@ interface GroupOptions {
   /** Makes the member static: if it returns within the session timeout, it gets its partitions back without a rebalance. */
   readonly groupInstanceId?: string;
   /** The server-side assignor that this member votes for. Default: the group's, or else `uniform`. */
-  readonly assignor?: 'uniform' | 'range';
+  readonly assignor?: 'uniform' | 'range' | 'copartitioned';
   /** How long a revoked partition waits for records that are being processed. Default: 30 s. */
   readonly rebalanceTimeoutMs?: number;
   /** Receives the added partitions. Their records wait until it has finished, so it can `seek`. */

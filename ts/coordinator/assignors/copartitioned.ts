@@ -1,0 +1,26 @@
+import { divideNumbers } from '../../model/copartitioning.js';
+import type { Assignor } from './assignor.js';
+import { poolsOf } from './pools.js';
+import { Targets } from './targets.js';
+
+/**
+ * Gives the partitions with the same number to the same member, which joins rely on. Unlike `range`, it does so for topics with
+ * different partition counts too, and members keep their partitions when others join or leave.
+ */
+export const assignCopartitioned: Assignor = (members, partitionCounts) => {
+  const targets = new Targets(members);
+  for (const { topics, partitions, subscribers } of poolsOf(members, partitionCounts)) {
+    const candidates = Array.from(subscribers, ([member, indexes]) => ({
+      member,
+      memberId: member.memberId,
+      name: member.clientId ?? '',
+      numbers: indexes.flatMap((index) => partitions[index]?.partition ?? []),
+    }));
+    const owners = divideNumbers(candidates, [...topics.values()]);
+    for (const name of partitions) {
+      const owner = owners[name.partition];
+      if (owner !== undefined) targets.add(owner.member, name);
+    }
+  }
+  return targets.finish();
+};
