@@ -159,25 +159,20 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       throw invalidArgument("commit: with delivery 'at-most-once', the consumer commits by itself");
     if (this.#isClosing && this.#owned.length === 0) throw closedError('nothing was committed: the consumer');
     const { current, concurrency = 1 } = this.#deliveries;
-    const commits =
-      offsets === undefined
-        ? this.#prepareCommits(this.#owned)
-        : offsetList('commit', offsets).map(({ offset, leaderEpoch, ...name }) => {
-            const owned = this.#find(name.topic, name.partition);
-            if (owned === undefined) throw notOwned(name);
-            return owned.prepareCommit(owned.positionAt(offset, leaderEpoch));
-          });
+    const commits = offsets === undefined ? this.#prepareCommits(this.#owned) : this.#commitsAt('commit', offsets);
     const isCurrentLost = concurrency === 1 && current?.partition.phase === 'released' && current.partition.isPending(current);
     await this.#membership.current?.committer.commit(commits);
     if (offsets === undefined && isCurrentLost) throw notOwned(current.partition);
   }
 
   /** @internal The offsets for `Transaction.sendOffsets`. */
-  pendingOffsets(): PendingOffsets {
+  pendingOffsets(offsets?: Positions | readonly GroupOffset[]): PendingOffsets {
     if (this.#settings.autoCommit || (this.#deliveries.concurrency ?? 1) > 1)
       throw invalidArgument('sendOffsets: the consumer needs autoCommit: false, and must process one record or batch at a time');
-    for (const owned of this.#abandoned.values()) if (owned.hasUncommittedRecords) throw notOwned(owned);
-    const commits = this.#prepareCommits(this.#owned.filter((owned) => owned.hasUncommittedRecords));
+    if (!offsets) for (const owned of this.#abandoned.values()) if (owned.hasUncommittedRecords) throw notOwned(owned);
+    const commits = offsets
+      ? this.#commitsAt('sendOffsets', offsets)
+      : this.#prepareCommits(this.#owned.filter((owned) => owned.hasUncommittedRecords));
     const member = this.#membership.current?.member;
     return {
       groupId: this.#settings.group,
@@ -282,6 +277,14 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #find(topic: string, partition: number): OwnedPartition | undefined {
     const owned = this.#membership.current?.partitions.get(keyOf({ topic, partition }));
     return owned && isKnown(owned) ? owned : undefined;
+  }
+
+  #commitsAt(method: string, offsets: Positions | readonly GroupOffset[]): readonly Commit[] {
+    return offsetList(method, offsets).map(({ offset, leaderEpoch, ...name }) => {
+      const owned = this.#find(name.topic, name.partition);
+      if (owned === undefined) throw notOwned(name);
+      return owned.prepareCommit(owned.positionAt(offset, leaderEpoch));
+    });
   }
 
   #prepareCommits(partitions: readonly OwnedPartition[]): readonly Commit[] {

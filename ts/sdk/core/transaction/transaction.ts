@@ -1,4 +1,4 @@
-import { checkOptions, required, rule } from '../arguments.js';
+import { checkedLater, checkOptions, required, rule } from '../arguments.js';
 import { ClosedError, type MillraceError, transactionAborted } from '../errors.js';
 import { GroupConsumer } from '../group/group-consumer.js';
 import type { Producer } from '../producer/producer.js';
@@ -9,6 +9,8 @@ import { type ConsumedOffsets, type PendingOffsets, pendingOffsets } from './off
 
 interface MemberOffsets {
   readonly consumer: GroupConsumer<unknown, unknown>;
+  /** For an application that reads ahead of what it has processed. Default: the member's positions. */
+  readonly offsets?: ConsumedOffsets['offsets'];
 }
 
 const aMember = rule('a consumer with a group', (value) => value instanceof GroupConsumer);
@@ -129,8 +131,8 @@ export class OpenTransaction<Key, Value> {
 
   #addOffsets(consumed: MemberOffsets | ConsumedOffsets): void {
     const isMember = 'consumer' in Object(consumed);
-    if (isMember) checkOptions('sendOffsets', consumed, { consumer: required(aMember) });
-    const added = isMember ? (consumed as MemberOffsets).consumer.pendingOffsets() : pendingOffsets(consumed as ConsumedOffsets);
+    if (isMember) checkOptions('sendOffsets', consumed, { consumer: required(aMember), offsets: checkedLater });
+    const added = isMember ? (consumed as MemberOffsets).consumer.pendingOffsets(consumed.offsets) : pendingOffsets(consumed as ConsumedOffsets);
     if (added.offsets.length === 0) return;
     const key = `${added.memberId} ${added.groupId}`;
     const all = [...(this.#offsets.get(key)?.offsets ?? []), ...added.offsets];
