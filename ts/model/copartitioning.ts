@@ -31,7 +31,8 @@ export function divideNumbers<Member extends NumberOwner>(
     preferred.extendTo(end);
     for (const number of numbers) preferred.giveToHighestScore(number);
     const counts = [...actual.counts];
-    for (const number of numbers) if (previous[number] !== undefined) counts[previous[number]] = (counts[previous[number]] ?? 0) + 1;
+    for (const number of numbers)
+      if (previous[number] !== undefined) counts[previous[number]] = (counts[previous[number]] ?? 0) + 1;
     const isWanted = (number: number) => (counts[preferred.owners[number] ?? 0] ?? 0) < Math.floor(end / ordered.length);
     const rankOf = (number: number) => (preferred.owners[number] === previous[number] ? 0 : 1 + Number(isWanted(number)));
     for (const number of [...numbers].sort((a, b) => rankOf(a) - rankOf(b))) actual.offer(number, previous[number]);

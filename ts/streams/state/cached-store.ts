@@ -87,7 +87,9 @@ export class CachedStore implements Store {
       return rows.map(([key, { entry }]) => [key, entry as StoreEntry]);
     }
     for (const cached of this.#unwritten.splice(0)) this.#write(cached, this.#encode(cached));
-    return this.#table.range(from, to, limit).map(([key, bytes]) => [key, this.#cache.get(key)?.entry ?? this.#spec.decode(bytes)]);
+    return this.#table
+      .range(from, to, limit)
+      .map(([key, bytes]) => [key, this.#cache.get(key)?.entry ?? this.#spec.decode(bytes)]);
   }
 
   /** Passes the changes since the last flush to `log`, and writes them to the table. */

@@ -25,7 +25,11 @@ export class StateDatabase {
     this.#root = open({ path, noSubdir: false, maxDbs: tableNames.length + 1, noSync: !isSynced, overlappingSync: false });
     this.#checkpoints = this.#root.openDB({ name: 'checkpoints', encoding: 'json' });
     for (const name of tableNames) {
-      const database = this.#root.openDB<Uint8Array, Buffer>({ name: `table ${name}`, encoding: 'binary', keyEncoding: 'binary' });
+      const database = this.#root.openDB<Uint8Array, Buffer>({
+        name: `table ${name}`,
+        encoding: 'binary',
+        keyEncoding: 'binary',
+      });
       this.#tables.set(name, new Table(database, () => this.#beginWrite()));
     }
   }

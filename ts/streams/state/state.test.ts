@@ -16,7 +16,17 @@ const codec = {
   decode: (bytes: Uint8Array): StoreEntry => JSON.parse(Buffer.from(bytes).toString()),
 };
 const long = 'x'.repeat(1900);
-const aKey = fc.constantFrom('', '\0', 'a', 'a\0', 'a\0\0', 'b', '\xff', long, ...[...'abcd'].map((end) => long + end.repeat(200)));
+const aKey = fc.constantFrom(
+  '',
+  '\0',
+  'a',
+  'a\0',
+  'a\0\0',
+  'b',
+  '\xff',
+  long,
+  ...[...'abcd'].map((end) => long + end.repeat(200)),
+);
 const aStep = fc.record({
   kind: fc.constantFrom('put', 'put', 'put', 'delete', 'get', 'range', 'commit', 'abort', 'evict', 'load'),
   key: aKey,

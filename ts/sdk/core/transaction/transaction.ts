@@ -132,7 +132,9 @@ export class OpenTransaction<Key, Value> {
   #addOffsets(consumed: MemberOffsets | ConsumedOffsets): void {
     const isMember = 'consumer' in Object(consumed);
     if (isMember) checkOptions('sendOffsets', consumed, { consumer: required(aMember), offsets: checkedLater });
-    const added = isMember ? (consumed as MemberOffsets).consumer.pendingOffsets(consumed.offsets) : pendingOffsets(consumed as ConsumedOffsets);
+    const added = isMember
+      ? (consumed as MemberOffsets).consumer.pendingOffsets(consumed.offsets)
+      : pendingOffsets(consumed as ConsumedOffsets);
     if (added.offsets.length === 0) return;
     const key = `${added.memberId} ${added.groupId}`;
     const all = [...(this.#offsets.get(key)?.offsets ?? []), ...added.offsets];

@@ -36,6 +36,8 @@ export declare const millrace: {
     readonly PartitionUsage: Codec<PartitionUsage>;
     readonly CompactionState: Codec<CompactionState>;
     readonly FollowerLag: Codec<FollowerLag>;
+    readonly DeleteRecordsRequest: Codec<DeleteRecordsRequest>;
+    readonly DeleteRecordsResponse: Codec<DeleteRecordsResponse>;
     readonly DescribeNodeRequest: Codec<DescribeNodeRequest>;
     readonly DescribeNodeResponse: Codec<DescribeNodeResponse>;
     readonly ProduceRequest: Codec<ProduceRequest>;
@@ -193,6 +195,7 @@ export type ClientMessage = {
   | { readonly body: 'credit'; readonly credit: Credit }
   | { readonly body: 'fetch'; readonly fetch: FetchRequest }
   | { readonly body: 'listOffsets'; readonly listOffsets: ListOffsetsRequest }
+  | { readonly body: 'deleteRecords'; readonly deleteRecords: DeleteRecordsRequest }
   | { readonly body: 'metadata'; readonly metadata: MetadataRequest }
   | { readonly body: 'createTopic'; readonly createTopic: CreateTopicRequest }
   | { readonly body: 'deleteTopic'; readonly deleteTopic: DeleteTopicRequest }
@@ -255,6 +258,7 @@ export type ServerMessage = {
   | { readonly body: 'listOffsets'; readonly listOffsets: ListOffsetsResponse }
   | { readonly body: 'push'; readonly push: Push }
   | { readonly body: 'event'; readonly event: SubscriptionEvent }
+  | { readonly body: 'deleteRecords'; readonly deleteRecords: DeleteRecordsResponse }
   | { readonly body: 'metadata'; readonly metadata: MetadataResponse }
   | { readonly body: 'createTopic'; readonly createTopic: CreateTopicResponse }
   | { readonly body: 'deleteTopic'; readonly deleteTopic: DeleteTopicResponse }
@@ -503,6 +507,16 @@ export interface FollowerLag {
   /** How many offsets the follower is behind the leader's log end. */
   readonly lag: number;
 }
+
+/** Advances a partition's log start offset. Fails for a topic whose cleanup.policy is only compact. */
+export interface DeleteRecordsRequest {
+  readonly topic: string;
+  readonly partition: number;
+  /** Records below this offset are deleted. It must not exceed the high watermark. */
+  readonly offset: number;
+}
+
+export interface DeleteRecordsResponse {}
 
 export interface DescribeNodeRequest {}
 
@@ -874,7 +888,7 @@ export interface JoinGroupRequest {
   readonly topics: readonly string[];
   /** Also subscribes to every topic whose whole name matches this regular expression, in RE2 syntax. */
   readonly pattern: string;
-  /** "uniform" or "range". Empty leaves the choice to the other members and the server. */
+  /** "uniform", "range" or "copartitioned". Empty leaves the choice to the other members and the server. */
   readonly assignor: string;
   /** How long the member may take to acknowledge a revocation. 0 means 30 seconds. */
   readonly rebalanceTimeoutMs: number;

@@ -36,6 +36,7 @@ export const millrace = $root.millrace = (() => {
             ClientMessage.prototype.credit = null;
             ClientMessage.prototype.fetch = null;
             ClientMessage.prototype.listOffsets = null;
+            ClientMessage.prototype.deleteRecords = null;
             ClientMessage.prototype.metadata = null;
             ClientMessage.prototype.createTopic = null;
             ClientMessage.prototype.deleteTopic = null;
@@ -118,6 +119,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.FetchRequest.encode(message.fetch, writer.uint32(186).fork(), _depth + 1).ldelim();
                 if (message.listOffsets != null && $Object.hasOwnProperty.call(message, "listOffsets"))
                     $root.millrace.v1.ListOffsetsRequest.encode(message.listOffsets, writer.uint32(194).fork(), _depth + 1).ldelim();
+                if (message.deleteRecords != null && $Object.hasOwnProperty.call(message, "deleteRecords"))
+                    $root.millrace.v1.DeleteRecordsRequest.encode(message.deleteRecords, writer.uint32(218).fork(), _depth + 1).ldelim();
                 if (message.metadata != null && $Object.hasOwnProperty.call(message, "metadata"))
                     $root.millrace.v1.MetadataRequest.encode(message.metadata, writer.uint32(242).fork(), _depth + 1).ldelim();
                 if (message.createTopic != null && $Object.hasOwnProperty.call(message, "createTopic"))
@@ -317,6 +320,13 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.listOffsets = $root.millrace.v1.ListOffsetsRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.listOffsets);
                             message.body = "listOffsets";
+                            continue;
+                        }
+                    case 27: {
+                            if (wireType !== 2)
+                                break;
+                            message.deleteRecords = $root.millrace.v1.DeleteRecordsRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.deleteRecords);
+                            message.body = "deleteRecords";
                             continue;
                         }
                     case 30: {
@@ -650,6 +660,7 @@ export const millrace = $root.millrace = (() => {
             ServerMessage.prototype.listOffsets = null;
             ServerMessage.prototype.push = null;
             ServerMessage.prototype.event = null;
+            ServerMessage.prototype.deleteRecords = null;
             ServerMessage.prototype.metadata = null;
             ServerMessage.prototype.createTopic = null;
             ServerMessage.prototype.deleteTopic = null;
@@ -741,6 +752,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.Push.encode(message.push, writer.uint32(202).fork(), _depth + 1).ldelim();
                 if (message.event != null && $Object.hasOwnProperty.call(message, "event"))
                     $root.millrace.v1.SubscriptionEvent.encode(message.event, writer.uint32(210).fork(), _depth + 1).ldelim();
+                if (message.deleteRecords != null && $Object.hasOwnProperty.call(message, "deleteRecords"))
+                    $root.millrace.v1.DeleteRecordsResponse.encode(message.deleteRecords, writer.uint32(218).fork(), _depth + 1).ldelim();
                 if (message.metadata != null && $Object.hasOwnProperty.call(message, "metadata"))
                     $root.millrace.v1.MetadataResponse.encode(message.metadata, writer.uint32(242).fork(), _depth + 1).ldelim();
                 if (message.createTopic != null && $Object.hasOwnProperty.call(message, "createTopic"))
@@ -967,6 +980,13 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.event = $root.millrace.v1.SubscriptionEvent.decode(reader, reader.size(), $undefined, _depth + 1, message.event);
                             message.body = "event";
+                            continue;
+                        }
+                    case 27: {
+                            if (wireType !== 2)
+                                break;
+                            message.deleteRecords = $root.millrace.v1.DeleteRecordsResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.deleteRecords);
+                            message.body = "deleteRecords";
                             continue;
                         }
                     case 30: {
@@ -4128,6 +4148,178 @@ export const millrace = $root.millrace = (() => {
             };
 
             return FollowerLag;
+        })();
+
+        v1.DeleteRecordsRequest = (function() {
+
+            const DeleteRecordsRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            DeleteRecordsRequest.prototype.topic = "";
+            DeleteRecordsRequest.prototype.partition = 0;
+            DeleteRecordsRequest.prototype.offset = 0;
+
+            DeleteRecordsRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.topic != null && $Object.hasOwnProperty.call(message, "topic") && message.topic !== "")
+                    writer.uint32(10).string(message.topic);
+                if (message.partition != null && $Object.hasOwnProperty.call(message, "partition") && message.partition !== 0)
+                    writer.uint32(16).uint32(message.partition);
+                if (message.offset != null && $Object.hasOwnProperty.call(message, "offset") && (typeof message.offset === "object" ? message.offset.low || message.offset.high : message.offset !== 0))
+                    writer.uint32(24).uint64(message.offset);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            DeleteRecordsRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.DeleteRecordsRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.topic = value;
+                            else
+                                delete message.topic;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.partition = value;
+                            else
+                                delete message.partition;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.offset = value;
+                            else
+                                delete message.offset;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return DeleteRecordsRequest;
+        })();
+
+        v1.DeleteRecordsResponse = (function() {
+
+            const DeleteRecordsResponse = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            DeleteRecordsResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            DeleteRecordsResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.DeleteRecordsResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    reader.skipType(tag & 7, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return DeleteRecordsResponse;
         })();
 
         v1.DescribeNodeRequest = (function() {
