@@ -78,7 +78,7 @@ const rules = [
   {
     name: 'streams-on-the-public-sdk',
     from: { path: '^ts/streams/' },
-    to: { path: '^ts/(sdk|model)/', pathNot: '^ts/sdk/node/index\\.ts$' },
+    to: { path: '^ts/(sdk|model)/', pathNot: '^ts/(sdk/node/index|model/copartitioning)\\.ts$' },
   },
   { name: 'no-cycles', from: {}, to: { circular: true } },
   { name: 'resolvable', from: {}, to: { couldNotResolve: true } },

@@ -28,6 +28,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'txn list', load: () => import('./commands/txn-list.js') },
   { commandName: 'txn describe', load: () => import('./commands/txn-describe.js') },
   { commandName: 'txn abort', load: () => import('./commands/txn-abort.js') },
+  { commandName: 'streams reset', load: () => import('./commands/streams-reset.js') },
   { commandName: 'user create', load: () => import('./commands/user-create.js') },
   { commandName: 'user list', load: () => import('./commands/user-list.js') },
   { commandName: 'user set-password', load: () => import('./commands/user-set-password.js') },

@@ -30,6 +30,7 @@ const withNode = [
   'txn list',
   'txn describe',
   'txn abort',
+  'streams reset',
   'quota set',
   'quota list',
   'cluster status',

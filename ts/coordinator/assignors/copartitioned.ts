@@ -13,7 +13,8 @@ export const assignCopartitioned: Assignor = (members, partitionCounts) => {
     const candidates = Array.from(subscribers, ([member, indexes]) => ({
       member,
       memberId: member.memberId,
-      name: member.clientId ?? '',
+      // A Streams instance appends its address, which may change with each start.
+      name: member.clientId?.split('@')[0] ?? '',
       numbers: indexes.flatMap((index) => partitions[index]?.partition ?? []),
     }));
     const owners = divideNumbers(candidates, [...topics.values()]);

@@ -1,0 +1,163 @@
+import type { ConsumerEvent, GroupConsumer, TopicPartition } from '../../sdk/node/index.js';
+import { TopologyError } from '../errors.js';
+import { type Context, warn } from './context.js';
+import { InputQueue } from './input-queue.js';
+
+/** An input partition, for as long as this instance owns it without a break. */
+export interface Input extends TopicPartition {
+  /** The group's committed offset, or else the start of the partition. */
+  committedOffset: number;
+  /** Set when the group has asked for the partition back. */
+  isRevoked: boolean;
+  /** Set while a task reads the partition. Otherwise the partition is paused. */
+  queue: InputQueue | undefined;
+}
+
+interface AssignmentListener {
+  /** Partitions were added or revoked. */
+  onChange(): void;
+  /** The partition may already have another owner. */
+  onLost(input: Input): void;
+  onRecords(): void;
+  onFailed(error: unknown): void;
+}
+
+const keyOf = ({ topic, partition }: TopicPartition) => `${topic}-${partition}`;
+
+/** The instance's membership in the consumer group: tracks its partitions, and moves their records into the tasks' queues. */
+export class Assignment {
+  readonly consumer: GroupConsumer;
+  readonly #context: Context;
+  readonly #listener: AssignmentListener;
+  readonly #inputs = new Map<string, Input>();
+  readonly #batches: ReturnType<GroupConsumer['batches']>;
+  /** Each lets a handover continue. */
+  readonly #handovers: (() => void)[] = [];
+  #isPulling = false;
+
+  constructor(context: Context, listener: AssignmentListener) {
+    this.#context = context;
+    this.#listener = listener;
+    this.consumer = context.client.consumer({
+      group: context.settings.applicationId,
+      topics: context.plan.subtopologies.flatMap(({ sourceTopics }) => sourceTopics),
+      from: 'beginning',
+      autoCommit: false,
+      assignor: 'copartitioned',
+      onPartitionsAssigned: (partitions) => this.#add(partitions),
+      onPartitionsRevoked: (partitions) => this.#revoke(partitions),
+      // The partitions' signals report this. Unlike the callback, they also cover a loss during a handover.
+      onPartitionsLost: () => undefined,
+      onSkip: (skip) => this.#moveTo(skip, skip.nextOffset),
+      onEvent: (event) => this.#handleEvent(event),
+      onError: (error) => warn(context, `the consumer will try again: ${error.message}`),
+    });
+    this.#batches = this.consumer.batches();
+  }
+
+  get inputs(): readonly Input[] {
+    return [...this.#inputs.values()];
+  }
+
+  get hasRevoked(): boolean {
+    return this.#handovers.length > 0;
+  }
+
+  find(partition: TopicPartition): Input | undefined {
+    return this.#inputs.get(keyOf(partition));
+  }
+
+  /** Starts reading a partition at its committed offset. */
+  open(input: Input): InputQueue {
+    const { topic, partition, committedOffset: offset } = input;
+    input.queue = new InputQueue(offset, (isPaused) => this.#setPaused(input, isPaused));
+    this.consumer.seek(topic, partition, { offset });
+    this.#setPaused(input, false);
+    return input.queue;
+  }
+
+  stop(input: Input): void {
+    if (input.queue !== undefined) this.#setPaused(input, true);
+    input.queue = undefined;
+  }
+
+  /** Asks for one more batch, unless that request is already pending. */
+  pull(): void {
+    if (this.#isPulling) return;
+    this.#isPulling = true;
+    this.#batches
+      .next()
+      .then(({ done, value: batch }) => {
+        if (done) return;
+        this.#isPulling = false;
+        // The positions differ if there was a seek after the consumer returned the batch.
+        if (this.consumer.position(batch.topic, batch.partition)?.offset === batch.nextOffset)
+          this.find(batch)?.queue?.add(batch);
+        this.#listener.onRecords();
+      })
+      .catch((error: unknown) => {
+        this.#isPulling = false;
+        this.#listener.onFailed(error);
+      });
+  }
+
+  /** Hands the revoked partitions over. No task may be using them. */
+  releaseRevoked(): void {
+    for (const input of this.inputs) if (input.isRevoked) this.#inputs.delete(keyOf(input));
+    for (const resume of this.#handovers.splice(0)) resume();
+  }
+
+  /** Looks the committed offsets up again, after a commit whose outcome is unknown. */
+  async reloadOffsets(): Promise<void> {
+    const { inputs } = this;
+    const committed = await this.consumer.committed();
+    for (const input of inputs)
+      input.committedOffset = committed.get(input.topic)?.get(input.partition)?.offset ?? input.committedOffset;
+  }
+
+  async close(): Promise<void> {
+    await this.#batches.return?.();
+    await this.consumer.close();
+  }
+
+  #add(partitions: readonly TopicPartition[]): void {
+    for (const { topic, partition } of partitions) {
+      const committedOffset = this.consumer.position(topic, partition)?.offset as number;
+      const input: Input = { topic, partition, committedOffset, isRevoked: false, queue: undefined };
+      this.#inputs.set(keyOf(input), input);
+      this.#setPaused(input, true);
+      this.consumer.signal(topic, partition).addEventListener('abort', () => {
+        if (this.find(input) !== input) return;
+        this.#inputs.delete(keyOf(input));
+        this.#listener.onLost(input);
+      });
+    }
+    this.#listener.onChange();
+  }
+
+  #revoke(partitions: readonly TopicPartition[]): Promise<void> {
+    for (const input of partitions.flatMap((partition) => this.find(partition) ?? [])) input.isRevoked = true;
+    return new Promise((resolve) => {
+      this.#handovers.push(resolve);
+      this.#listener.onChange();
+    });
+  }
+
+  #setPaused(input: Input, isPaused: boolean): void {
+    if (this.find(input) === input) this.consumer[isPaused ? 'pause' : 'resume'](input.topic, [input.partition]);
+  }
+
+  #moveTo(partition: TopicPartition, offset: number): void {
+    const queue = this.find(partition)?.queue;
+    if (queue !== undefined) queue.receivedOffset = offset;
+    this.#listener.onRecords();
+  }
+
+  #handleEvent(event: ConsumerEvent): void {
+    if (event.type === 'topic-deleted' || event.type === 'topic-recreated')
+      this.#listener.onFailed(new TopologyError(`the topic ${event.topic} was deleted while the application was reading it`));
+    if (event.type !== 'offset-out-of-range' && event.type !== 'truncated') return;
+    warn(this.#context, `${keyOf(event)} no longer has offset ${event.requestedOffset}; continuing at ${event.offset}`);
+    this.#moveTo(event, event.offset);
+  }
+}

@@ -1,0 +1,108 @@
+import type {
+  BatchMetadata,
+  GroupConsumer,
+  GroupOffset,
+  Producer,
+  ProducerRecord,
+  TransactionalProducer,
+} from '../../sdk/node/index.js';
+import type { Context } from './context.js';
+
+export interface Output {
+  write(record: ProducerRecord): unknown;
+  /** Makes sure that the records written so far cannot be lost while later ones are kept. */
+  barrier(): Promise<void> | undefined;
+}
+
+/** Writes and commits. After any failure, it is closed and replaced. */
+export interface Guarantee {
+  /** Settles whatever an earlier producer of this instance left open. */
+  prepare(): Promise<void>;
+  /** Runs `work`, and commits its records and the offsets that it returns. It never settles before `work` has. */
+  commit(work: (output: Output) => Promise<readonly GroupOffset[]>): Promise<void>;
+  close(): Promise<void>;
+}
+
+export interface OutputListener {
+  onDelivery(batch: BatchMetadata): void;
+  /** The commit will fail, so `work` should stop. */
+  onFailed(error: unknown): void;
+}
+
+/** Tasks write synchronously and cannot wait for space. The worker bounds the buffer instead, by committing early. */
+const producerOptions = { maxBufferedBytes: 2 ** 31 - 1, maxBatchSize: 256 * 1024 };
+
+export const instanceNameOf = (applicationId: string, instanceId: string) => `${applicationId}-${instanceId}`;
+
+export function createGuarantee(context: Context, consumer: GroupConsumer, listener: OutputListener): Guarantee {
+  return new (context.settings.guarantee === 'exactly-once' ? ExactlyOnce : AtLeastOnce)(context, consumer, listener);
+}
+
+class AtLeastOnce implements Guarantee {
+  readonly #consumer: GroupConsumer;
+  readonly #producer: Producer;
+  #isClosed = false;
+
+  constructor({ client }: Context, consumer: GroupConsumer, { onDelivery, onFailed }: OutputListener) {
+    this.#consumer = consumer;
+    this.#producer = client.producer({
+      ...producerOptions,
+      onDelivery,
+      onError: ({ error }) => this.#isClosed || onFailed(error),
+    });
+  }
+
+  prepare(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  async commit(work: (output: Output) => Promise<readonly GroupOffset[]>): Promise<void> {
+    const producer = this.#producer;
+    const offsets = await work({ write: (record) => producer.write(record), barrier: () => producer.flush() });
+    await this.#consumer.commit(offsets);
+  }
+
+  close(): Promise<void> {
+    this.#isClosed = true;
+    this.#producer.destroy();
+    return Promise.resolve();
+  }
+}
+
+class ExactlyOnce implements Guarantee {
+  readonly #consumer: GroupConsumer;
+  readonly #producer: TransactionalProducer;
+  readonly #listener: OutputListener;
+
+  constructor({ client, settings, directory }: Context, consumer: GroupConsumer, listener: OutputListener) {
+    this.#consumer = consumer;
+    this.#listener = listener;
+    this.#producer = client.producer({
+      ...producerOptions,
+      transactionalId: instanceNameOf(settings.applicationId, directory.instanceId),
+      transactionTimeoutMs: settings.transactionTimeoutMs,
+      onDelivery: listener.onDelivery,
+    });
+  }
+
+  prepare(): Promise<void> {
+    return this.#producer.initTransactions();
+  }
+
+  async commit(work: (output: Output) => Promise<readonly GroupOffset[]>): Promise<void> {
+    let working: Promise<readonly GroupOffset[]> | undefined;
+    try {
+      await this.#producer.transaction(async (tx) => {
+        tx.signal.addEventListener('abort', () => this.#listener.onFailed(tx.signal.reason));
+        working = work({ write: tx.write, barrier: () => undefined });
+        tx.sendOffsets({ consumer: this.#consumer, offsets: await working });
+      });
+    } finally {
+      await working?.catch(() => undefined);
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#producer.close();
+  }
+}

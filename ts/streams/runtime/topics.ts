@@ -1,0 +1,128 @@
+import type { Admin, TopicDetails } from '../../sdk/node/index.js';
+import type { Plan, Subtopology } from '../contract.js';
+import { TopologyError } from '../errors.js';
+import type { Settings } from './options.js';
+
+/** Records stay until the application deletes them. Small segments let that free disk space soon. */
+const repartitionConfigs = { 'cleanup.policy': 'delete', 'retention.ms': '-1', 'segment.bytes': String(50 * 1024 * 1024) };
+/** The open segment is never compacted, so its size bounds the outdated records that a restore reads. */
+const compactedConfigs = { 'cleanup.policy': 'compact', 'segment.bytes': String(50 * 1024 * 1024) };
+
+type Counts = ReadonlyMap<string, number>;
+
+const taskCountOf = ({ sourceTopics }: Subtopology, counts: Counts) =>
+  Math.max(...sourceTopics.map((topic) => counts.get(topic) ?? 0));
+
+/**
+ * Returns the partition count of every source, repartition and changelog topic. `existing` has those of the topics in the cluster.
+ * Throws if an input is missing or inputs are not co-partitioned.
+ */
+export function partitionCounts(plan: Plan, existing: Counts): Counts {
+  const internal = new Set(plan.repartitionTopics.map(({ topic }) => topic));
+  const sources = plan.subtopologies.flatMap(({ sourceTopics }) => sourceTopics.filter((topic) => !internal.has(topic)));
+  const inputs = [...sources, ...plan.globalTables.map(({ topic }) => topic)];
+  const missing = inputs.filter((topic) => !existing.has(topic));
+  if (missing.length > 0)
+    throw new TopologyError(`the input topics ${missing.join(', ')} do not exist; create them with: millrace topic create NAME`);
+  const counts = new Map(inputs.map((topic) => [topic, existing.get(topic) as number]));
+  for (const { topic, partitions } of plan.repartitionTopics) if (partitions !== undefined) counts.set(topic, partitions);
+  const groupOf = (topic: string) => plan.copartitionGroups.find((group) => group.includes(topic)) ?? [topic];
+  for (const group of plan.copartitionGroups) {
+    const fixed = group.filter((topic) => counts.has(topic));
+    if (new Set(fixed.map((topic) => counts.get(topic))).size <= 1) continue;
+    const list = fixed.map((topic) => `${topic} has ${counts.get(topic)}`).join(', ');
+    throw new TopologyError(
+      `joined topics must have the same number of partitions, but ${list}; call repartition() on one side of the join`,
+    );
+  }
+  // Writers come before readers, except in the cycle of a foreign-key join, where a co-partition group decides the count.
+  for (const subtopology of plan.subtopologies) {
+    for (const topic of subtopology.sourceTopics) {
+      const group = groupOf(topic);
+      const writers = plan.repartitionTopics.flatMap((each) => (group.includes(each.topic) ? each.writers : []));
+      const inherited = writers.map((id) => taskCountOf(plan.subtopologies[id] as Subtopology, counts));
+      const firstIn = (known: Counts) => group.map((each) => known.get(each)).find((count) => count !== undefined);
+      counts.set(topic, firstIn(counts) ?? firstIn(existing) ?? Math.max(1, ...inherited));
+    }
+    for (const { changelogTopic } of subtopology.stores) counts.set(changelogTopic, taskCountOf(subtopology, counts));
+  }
+  return counts;
+}
+
+/** The topics of an application. */
+export class Topics {
+  readonly #admin: Admin;
+  readonly #plan: Plan;
+  readonly #settings: Settings;
+  #counts: Counts = new Map();
+  #details = new Map<string, TopicDetails>();
+
+  constructor(admin: Admin, plan: Plan, settings: Settings) {
+    this.#admin = admin;
+    this.#plan = plan;
+    this.#settings = settings;
+  }
+
+  partitionCount(topic: string): number {
+    return this.#counts.get(topic) ?? 0;
+  }
+
+  taskCount(subtopology: Subtopology): number {
+    return taskCountOf(subtopology, this.#counts);
+  }
+
+  /** How long compaction keeps the tombstones of a changelog or a global table. */
+  tombstoneRetentionMs(topic: string): number {
+    return Number(configOf(this.#details.get(topic), 'delete.retention.ms'));
+  }
+
+  /** Creates the internal and output topics that are missing, and checks the others. */
+  async prepare(): Promise<void> {
+    const { subtopologies, repartitionTopics, globalTables } = this.#plan;
+    const globals = globalTables.map(({ topic }) => topic);
+    const listed = await this.#admin.listTopics([...subtopologies.flatMap(({ sourceTopics }) => sourceTopics), ...globals]);
+    const counts = partitionCounts(this.#plan, new Map(listed.map(({ name, partitions }) => [name, partitions.length])));
+    const changelogs = subtopologies.flatMap(({ stores }) => stores.map(({ changelogTopic }) => changelogTopic));
+    const outputs = subtopologies.flatMap((subtopology) =>
+      subtopology.sinks
+        .filter(({ topic }) => !counts.has(topic))
+        .map(({ topic, kind }) => {
+          const partitions = this.#settings.partitions ?? taskCountOf(subtopology, counts);
+          return this.#ensure(topic, partitions, kind === 'table' ? compactedConfigs : {});
+        }),
+    );
+    const described = Promise.all([
+      ...repartitionTopics.map(({ topic }) => this.#ensureInternal(topic, counts, repartitionConfigs)),
+      ...changelogs.map((topic) => this.#ensureInternal(topic, counts, compactedConfigs)),
+      ...globals.map((topic) => this.#admin.describeTopic(topic)),
+    ]);
+    const [details] = await Promise.all([described, ...outputs]);
+    this.#details = new Map(details.map((topic) => [topic.name, topic]));
+    this.#counts = counts;
+  }
+
+  #ensure(topic: string, partitions: number, configs: Readonly<Record<string, string>>): Promise<unknown> {
+    const { replicationFactor } = this.#settings;
+    return this.#admin.ensureTopic(topic, { partitions, configs, ...(replicationFactor && { replicationFactor }) });
+  }
+
+  async #ensureInternal(topic: string, counts: Counts, configs: typeof compactedConfigs): Promise<TopicDetails> {
+    const count = counts.get(topic) as number;
+    await this.#ensure(topic, count, configs);
+    const details = await this.#admin.describeTopic(topic);
+    if (details.partitions.length !== count) {
+      const advice = `to rebuild the state from the input, run: millrace streams reset ${this.#settings.applicationId}`;
+      throw new TopologyError(
+        `the internal topic ${topic} has ${details.partitions.length} partitions, but the topology needs ${count}; ${advice}`,
+      );
+    }
+    const [policy, wanted] = [configOf(details, 'cleanup.policy'), configs['cleanup.policy']];
+    if (policy !== wanted) {
+      const advice = `run: millrace topic alter ${topic} --config cleanup.policy=${wanted}`;
+      throw new TopologyError(`the internal topic ${topic} has cleanup.policy=${policy}, which can lose its records; ${advice}`);
+    }
+    return details;
+  }
+}
+
+const configOf = (topic: TopicDetails | undefined, name: string) => topic?.configs.find((config) => config.name === name)?.value;
