@@ -60,6 +60,8 @@ function checkUnambiguous(id: string, topics: readonly string[], groups: readonl
 function format(id: string, items: readonly string[], isExecuted: boolean): string {
   if (items.length === 0) return `nothing to reset: there is no group ${id}, and no internal topic of it\n`;
   const lines = items.map((item) => `${isExecuted ? 'deleted' : 'would delete'} ${item}\n`).join('');
-  const outcome = isExecuted ? `${id} will process its input from the beginning` : 'dry run: nothing was changed; add --execute to reset';
+  const outcome = isExecuted
+    ? `${id} will process its input from the beginning`
+    : 'dry run: nothing was changed; add --execute to reset';
   return `${lines}${outcome}\n`;
 }
