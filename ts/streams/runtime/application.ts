@@ -12,8 +12,8 @@ import { createMetrics, type TaskStatus } from './metrics.js';
 import { type ApplicationOptions, settingsOf } from './options.js';
 import { Queries, QueryError, type QueryOptions, type TaskQuery } from './queries.js';
 import { QueryServer } from './query-server.js';
+import { TaskRunner } from './task-runner.js';
 import { Topics } from './topics.js';
-import { Worker } from './worker.js';
 
 export interface ApplicationStatus {
   /** Stays the same across restarts with the same state directory. */
@@ -67,7 +67,7 @@ export class Application {
   readonly closed: Promise<void>;
   readonly #context: Context;
   readonly #address: string;
-  readonly #worker: Worker;
+  readonly #runner: TaskRunner;
   readonly #housekeeping: Housekeeping;
   readonly #queries: Queries;
   #closeTimer: NodeJS.Timeout | undefined;
@@ -77,22 +77,22 @@ export class Application {
   constructor(context: Context, server: QueryServer) {
     this.#context = context;
     this.#address = server.address;
-    this.#worker = new Worker(context, () => void this.#housekeeping.review());
-    this.#housekeeping = new Housekeeping(context, this.#worker);
-    this.#queries = new Queries(context, this.#worker);
+    this.#runner = new TaskRunner(context, () => void this.#housekeeping.review());
+    this.#housekeeping = new Housekeeping(context, this.#runner);
+    this.#queries = new Queries(context, this.#runner);
     server.handlers = { query: (part) => this.#queries.runLocal(part as TaskQuery), metrics: () => this.metrics() };
     this.closed = this.#run(server);
   }
 
   /** @internal */
   async joined(): Promise<void> {
-    // If the consumer fails, so does the worker.
-    await Promise.race([this.#worker.assignment.consumer.ready().catch(() => this.closed), this.closed]);
+    // If the consumer fails, so does the task runner.
+    await Promise.race([this.#runner.assignment.consumer.ready().catch(() => this.closed), this.closed]);
   }
 
   /** Resolves once the global tables are loaded and all tasks that this instance has now are running. It may have none yet. */
   async ready(): Promise<void> {
-    while (!this.#hasStopped && !this.#worker.isReady) await sleep(readyPollMs);
+    while (!this.#hasStopped && !this.#runner.isReady) await sleep(readyPollMs);
     if (this.#hasStopped) await this.closed;
   }
 
@@ -114,7 +114,7 @@ export class Application {
     return {
       instanceId: directory.instanceId,
       address: this.#address,
-      tasks: this.#worker.tasks.statuses,
+      tasks: this.#runner.tasks.statuses,
       processedRecords: metrics.processed.value,
       restoredRecords: metrics.restored.value,
       commits: metrics.commits.value,
@@ -124,7 +124,7 @@ export class Application {
 
   /** The metrics in the Prometheus text format, as `/metrics` serves them. */
   metrics(): string {
-    return this.#context.metrics.text(this.#worker.tasks.statuses);
+    return this.#context.metrics.text(this.#runner.tasks.statuses);
   }
 
   /** Finishes asynchronous calls, commits and leaves the group. Rejects if that takes longer than `closeTimeoutMs`. */
@@ -132,10 +132,10 @@ export class Application {
     if (this.#hasStopped || this.#closeTimer !== undefined) return this.closed;
     const { client, settings } = this.#context;
     this.#housekeeping.stop();
-    this.#worker.stop();
+    this.#runner.stop();
     this.#closeTimer = setTimeout(() => {
       const message = `the last commit took longer than closeTimeoutMs (${settings.closeTimeoutMs} ms); its work will be repeated`;
-      this.#worker.fail(new Error(message));
+      this.#runner.fail(new Error(message));
       client.destroy();
     }, settings.closeTimeoutMs);
     return this.closed;
@@ -144,7 +144,7 @@ export class Application {
   async #run(server: QueryServer): Promise<void> {
     const { client, directory } = this.#context;
     try {
-      await this.#worker.run(() => this.#housekeeping.purge());
+      await this.#runner.run(() => this.#housekeeping.purge());
     } finally {
       this.#hasStopped = true;
       clearTimeout(this.#closeTimer);

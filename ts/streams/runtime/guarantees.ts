@@ -29,7 +29,7 @@ export interface OutputListener {
   onFailed(error: unknown): void;
 }
 
-/** Tasks write synchronously and cannot wait for space. The worker bounds the buffer instead, by committing early. */
+/** Tasks write synchronously and cannot wait for space. The task runner bounds the buffer instead, by committing early. */
 const producerOptions = { maxBufferedBytes: 2 ** 31 - 1, maxBatchSize: 256 * 1024 };
 
 export const instanceNameOf = (applicationId: string, instanceId: string) => `${applicationId}-${instanceId}`;

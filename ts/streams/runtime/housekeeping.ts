@@ -2,7 +2,7 @@ import { type Context, messageOf, warn } from './context.js';
 import { databaseNameOf } from './global-tables.js';
 import { instanceNameOf } from './guarantees.js';
 import { type Instance, instancesOf, standbyNumbers } from './instances.js';
-import type { Worker } from './worker.js';
+import type { TaskRunner } from './task-runner.js';
 
 const reviewIntervalMs = 3000;
 const purgeIntervalMs = 30_000;
@@ -12,7 +12,7 @@ const unusedStateDelayMs = 600_000;
 /** Background work of an instance. Correctness depends on none of it, so a failure is only reported, and tried again later. */
 export class Housekeeping {
   readonly #context: Context;
-  readonly #worker: Worker;
+  readonly #runner: TaskRunner;
   readonly #timers: NodeJS.Timeout[];
   /** The offset below which each repartition partition was deleted. */
   readonly #purged = new WeakMap<object, number>();
@@ -21,9 +21,9 @@ export class Housekeeping {
   #isReviewDue = false;
   #isStopped = false;
 
-  constructor(context: Context, worker: Worker) {
+  constructor(context: Context, runner: TaskRunner) {
     this.#context = context;
-    this.#worker = worker;
+    this.#runner = runner;
     this.#timers = [setInterval(() => this.review(), reviewIntervalMs), setInterval(() => this.purge(), purgeIntervalMs)];
   }
 
@@ -47,7 +47,7 @@ export class Housekeeping {
   /** Deletes the repartition records that have been processed and committed. */
   purge(): Promise<void> {
     const { client, plan } = this.#context;
-    const deletions = this.#worker.assignment.inputs.map(async (input) => {
+    const deletions = this.#runner.assignment.inputs.map(async (input) => {
       const { topic, partition, committedOffset } = input;
       if (!plan.repartitionTopics.some((each) => each.topic === topic) || committedOffset === (this.#purged.get(input) ?? 0))
         return;
@@ -59,7 +59,7 @@ export class Housekeeping {
 
   async #review(): Promise<void> {
     const { client, settings, plan, topics, directory } = this.#context;
-    const { assignment, tasks } = this.#worker;
+    const { assignment, tasks } = this.#runner;
     const inUse = new Set([...tasks.statuses.map(({ id }) => id), ...plan.globalTables.map(databaseNameOf)]);
     directory.removeUnused(inUse, unusedStateDelayMs);
     const { memberId } = assignment.consumer;

@@ -5,7 +5,7 @@ import { type Context, isFatal, messageOf, pause } from './context.js';
 import { type Instance, instancesOf } from './instances.js';
 import { sendQuery } from './query-server.js';
 import { taskIdOf } from './restorer.js';
-import type { Worker } from './worker.js';
+import type { TaskRunner } from './task-runner.js';
 
 /** A query is invalid, or a task that it needs was not running anywhere in time. */
 export class QueryError extends Error {
@@ -38,13 +38,13 @@ const retryMs = 100;
 /** Answers queries from committed state, on whichever instance runs the task. */
 export class Queries {
   readonly #context: Context;
-  readonly #worker: Worker;
+  readonly #runner: TaskRunner;
   /** Cleared when it leads to the wrong instance. */
   #instances: Promise<readonly Instance[]> | undefined;
 
-  constructor(context: Context, worker: Worker) {
+  constructor(context: Context, runner: TaskRunner) {
     this.#context = context;
-    this.#worker = worker;
+    this.#runner = runner;
   }
 
   async run(store: string, query: StoreQuery, { timeoutMs = 10_000 }: QueryOptions): Promise<StoreRow[]> {
@@ -67,7 +67,7 @@ export class Queries {
   /** Returns undefined if the task is not running here. */
   runLocal({ store, partition, query }: TaskQuery): StoreRow[] | undefined {
     const { subtopology, spec, queries } = this.#find(store);
-    const task = this.#worker.tasks.active.get(taskIdOf(subtopology, partition));
+    const task = this.#runner.tasks.active.get(taskIdOf(subtopology, partition));
     const database = task?.isRunning ? task.restorer?.database : undefined;
     return database?.withSnapshot((snapshot) => {
       const range: ReadonlyStore['range'] = (from, to, limit) =>
@@ -80,7 +80,7 @@ export class Queries {
   }
 
   async #runGlobal(spec: GlobalTableSpec, { key }: StoreQuery, signal: AbortSignal): Promise<StoreRow[]> {
-    const { globalTables } = this.#worker;
+    const { globalTables } = this.#runner;
     if (key === undefined) throw new QueryError(`the global table ${spec.name} can be queried only by key`, false);
     while (!globalTables.areLoaded) {
       if (signal.aborted) throw new QueryError(`the global table ${spec.name} is still loading`, true);

@@ -36,7 +36,7 @@ const backoffMsMax = 5000;
 
 const isRevoked = ({ inputs }: ActiveTask) => inputs.some((input) => input.isRevoked);
 
-export class Worker {
+export class TaskRunner {
   readonly assignment: Assignment;
   readonly tasks: Tasks;
   readonly globalTables: GlobalTables;
