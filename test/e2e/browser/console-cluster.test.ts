@@ -1,10 +1,10 @@
-import type { Browser, Locator } from 'playwright-core';
+import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { launch } from './chromium.js';
-import { connected, openConsole } from './console-page.js';
+import { column, connected, openConsole } from './console-page.js';
 
 removeDirectoriesAfterwards();
 
@@ -22,12 +22,6 @@ afterAll(async () => {
   await browser?.close();
   killAll();
 });
-
-/** The text of one column of a table, without the heading. */
-async function column(table: Locator, heading: string): Promise<readonly string[]> {
-  const index = (await table.getByRole('columnheader').allInnerTexts()).indexOf(heading);
-  return table.locator(`tbody tr > :nth-child(${index + 1})`).allInnerTexts();
-}
 
 test("a page's client moves to the next address when its node stops, and reads each record once", async () => {
   const page = await browser.newPage();

@@ -92,3 +92,9 @@ export async function offsetsOf(page: Page): Promise<readonly string[]> {
   const cells = await records(page).getByRole('gridcell').allInnerTexts();
   return cells.filter((_, index) => index % 5 === 2);
 }
+
+/** The text of one column of a table, without the heading. */
+export async function column(table: Locator, heading: string): Promise<readonly string[]> {
+  const index = (await table.getByRole('columnheader').allInnerTexts()).indexOf(heading);
+  return table.locator(`tbody tr > :nth-child(${index + 1})`).allInnerTexts();
+}

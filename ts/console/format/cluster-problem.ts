@@ -1,13 +1,11 @@
 import type { ClusterStatus } from '../../model/cluster-status.js';
-import { count } from './numbers.js';
+import { counted } from './numbers.js';
 
 export interface ClusterProblem {
   readonly text: string;
   /** `bad` if some requests fail, and `warning` if the cluster has only lost redundancy. */
   readonly severity: 'bad' | 'warning';
 }
-
-const counted = (number: number, noun: string) => `${count(number)} ${noun}${number === 1 ? '' : 's'}`;
 
 /** The cluster's most serious problem in a few words, or undefined if it is healthy. */
 export function clusterProblem({ controllerId, nodes, counts }: ClusterStatus): ClusterProblem | undefined {

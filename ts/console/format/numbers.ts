@@ -6,6 +6,11 @@ export function count(value: number): string {
   return Number.isFinite(value) ? whole.format(value) : none;
 }
 
+/** A count with its noun: 1 move, 1,200 moves. */
+export function counted(value: number, noun: string): string {
+  return `${count(value)} ${noun}${value === 1 ? '' : 's'}`;
+}
+
 /** Formats a number with three digits and an SI prefix: 0, 1.5, 999, 12.3 k, 4.56 M. */
 export function short(value: number): string {
   return scaled(value, 1000, ['', ' k', ' M', ' G', ' T', ' P']);

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { parseRecordForm } from './new-record.js';
 import { parseTopicForm } from './new-topic.js';
+import { throttleField } from './throttle.js';
 
 const topic = { name: 'orders', partitions: '3', replicationFactor: '', durability: 'fsync', settings: '' } as const;
 const record = { key: '', value: 'hello', encoding: 'text', hasNoValue: false, partition: '', headers: [] } as const;
@@ -61,4 +62,14 @@ test.each([
   [{ headers: [{ name: '', value: 'b' }] }, 'headers'],
 ] as const)('rejects record form %j with an error on %s', (change, field) => {
   expect(parseRecordForm({ ...record, ...change })).toMatchObject({ isValid: false, field });
+});
+
+test('a throttle may be empty, or a size with or without spaces and "/s"', () => {
+  expect([' ', '0', '20MiB', '1 KiB/s'].map(throttleField)).toEqual([
+    {},
+    { throttle: 0 },
+    { throttle: 20 << 20 },
+    { throttle: 1024 },
+  ]);
+  expect(() => throttleField('fast')).toThrow('“fast” is not a throttle');
 });

@@ -7,7 +7,7 @@ import { NodeMonitor } from './node-monitor.js';
 import { Session } from './session.js';
 import { ThemePreference } from './theme.js';
 
-export type DialogName = 'abort' | 'add' | 'create' | 'delete' | 'produce' | 'reset' | 'shortcuts';
+export type DialogName = 'abort' | 'add' | 'create' | 'delete' | 'drain' | 'produce' | 'rebalance' | 'reset' | 'shortcuts';
 
 /** Application state shared by all views. One instance exists for the lifetime of the page. */
 export class Console {

@@ -4,7 +4,7 @@
 import { isDenial } from './loaded.js';
 
 const tokenKey = 'millrace.token';
-const timeoutMs = 5_000;
+const defaultTimeoutMs = 5_000;
 
 export function storedToken(): string | undefined {
   try {
@@ -25,9 +25,11 @@ interface RequestOptions {
   readonly json?: object;
   /** Replaces the stored token. */
   readonly authorization?: string;
+  readonly timeoutMs?: number;
 }
 
-export function request(path: string, { method = 'GET', json, authorization }: RequestOptions = {}): Promise<Response> {
+export function request(path: string, options: RequestOptions = {}): Promise<Response> {
+  const { method = 'GET', json, authorization, timeoutMs = defaultTimeoutMs } = options;
   const headers = new Headers(json && { 'content-type': 'application/json' });
   const token = storedToken();
   if (authorization !== undefined || token !== undefined) headers.set('authorization', authorization ?? `Bearer ${token}`);

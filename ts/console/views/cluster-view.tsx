@@ -1,32 +1,46 @@
-import type { NodeState } from '../../model/cluster.js';
+import { useSignal } from '@preact/signals';
+import { useEffect, useMemo } from 'preact/hooks';
 import type { ClusterStatus, NodeStatus } from '../../model/cluster-status.js';
 import { clusterProblem } from '../format/cluster-problem.js';
 import { count } from '../format/numbers.js';
-import { duration } from '../format/times.js';
+import { BalanceMonitor } from '../live/balance-monitor.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { Fact } from '../parts/fact.js';
 import { Headings } from '../parts/headings.js';
 import { ReplicationCells, replicationHeadings } from '../parts/replication.js';
 import { hashOf } from '../route.js';
+import { Addresses, Nodes } from './cluster-nodes.js';
 import { useConsole } from './context.js';
+import { DrainDialog } from './drain.js';
+import { RebalanceDialog, RunningRebalance } from './rebalance.js';
 
 interface StatusProps {
   readonly status: ClusterStatus;
 }
 
-const nodeStates: Readonly<Record<NodeState, readonly [text: string, kind: string]>> = {
-  active: ['Active', 'connected'],
-  stopping: ['Stopping', 'warning'],
-  fenced: ['Fenced', 'bad'],
-};
-
 export function ClusterView() {
-  const status = useConsole().cluster.status.value;
+  const app = useConsole();
+  const status = app.cluster.status.value;
+  const monitor = useMemo(() => new BalanceMonitor(), []);
+  useEffect(() => monitor.start(), [monitor]);
+  const chosen = useSignal<NodeStatus | undefined>(undefined);
+  const onDrain = (node: NodeStatus) => {
+    chosen.value = node;
+    app.open('drain');
+  };
+  const rebalance = monitor.rebalance.value;
+  const mayRebalance = app.cluster.nodesCount.value > 1 && rebalance.is === 'ready' && !rebalance.value.isRunning;
   return (
     <section aria-labelledby="cluster-title">
       <div class="bar">
         <h1 id="cluster-title">Cluster</h1>
         {status.is === 'ready' && <Health status={status.value} />}
+        <span class="grow" />
+        {mayRebalance && (
+          <button type="button" onClick={() => app.open('rebalance')}>
+            Rebalance…
+          </button>
+        )}
       </div>
       {status.is === 'loading' && <Loading what="cluster status" />}
       {status.is === 'failed' && (
@@ -39,10 +53,14 @@ export function ClusterView() {
         <>
           {status.value.controllerId === 0 && <NoController />}
           <Facts status={status.value} />
-          <Nodes status={status.value} />
+          {rebalance.is === 'ready' && rebalance.value.isRunning && <RunningRebalance status={rebalance.value} />}
+          <Nodes status={status.value} monitor={monitor} onDrain={onDrain} />
           <Unhealthy status={status.value} />
+          <Addresses nodes={status.value.nodes} />
         </>
       )}
+      {app.dialog.value === 'rebalance' && <RebalanceDialog />}
+      {app.dialog.value === 'drain' && chosen.value && <DrainDialog node={chosen.value} />}
     </section>
   );
 }
@@ -79,74 +97,6 @@ function Facts({ status: { clusterId, controllerId, quorum, counts } }: StatusPr
       <Fact name="Cluster ID" value={clusterId} />
     </dl>
   );
-}
-
-function Nodes({ status }: StatusProps) {
-  const { nodes, counts } = status;
-  const hasRacks = nodes.some(({ rack }) => rack !== undefined);
-  return (
-    <>
-      <h2>Nodes</h2>
-      <div class="scroll">
-        <table aria-label="Nodes">
-          <thead>
-            <tr>
-              <Headings names={['Node', 'State', 'Quorum']} />
-              <Headings names={['Metadata lag', 'Leaders', 'Replicas']} isNumber />
-              <Headings names={[...(hasRacks ? ['Rack'] : []), 'Version', 'Gateway', 'Kafka', 'Peer']} />
-            </tr>
-          </thead>
-          <tbody>
-            {nodes.map((node) => (
-              <NodeRow key={node.nodeId} status={status} node={node} hasRacks={hasRacks} />
-            ))}
-          </tbody>
-        </table>
-      </div>
-      {nodes.length === 1 && <p class="muted">This cluster has a single node, so each partition has one copy.</p>}
-      {counts.notOnPreferredLeader > 0 && (
-        <p class="muted">
-          Partitions that can return to their preferred leader: {count(counts.notOnPreferredLeader)}. To move them, run{' '}
-          <code>millrace cluster elect-leaders</code>.
-        </p>
-      )}
-    </>
-  );
-}
-
-function NodeRow({ status, node, hasRacks }: StatusProps & { readonly node: NodeStatus; readonly hasRacks: boolean }) {
-  const isOwn = useConsole().link.nodeId.value === node.nodeId;
-  const member = status.quorum?.members.find(({ nodeId }) => nodeId === node.nodeId);
-  const role = member === undefined ? '–' : member.isVoter ? 'Voter' : 'Learner';
-  // Only a controller can tell that a node is down.
-  const isUnknown = status.controllerId === 0 && !isOwn && node.state !== 'fenced';
-  const [text, kind] = isUnknown ? ['Unknown', 'connecting'] : nodeStates[node.state];
-  return (
-    <tr>
-      <th scope="row">
-        {node.nodeId}
-        {isOwn && <span class="tag">this node</span>}
-      </th>
-      <td>
-        <span class={`state ${kind}`}>{text}</span>
-        {node.state === 'fenced' && member?.silentMs !== undefined && <small> (silent for {duration(member.silentMs)})</small>}
-      </td>
-      <td>{node.nodeId === status.controllerId ? 'Controller' : role}</td>
-      <td class="number">{count(member?.lag ?? Number.NaN)}</td>
-      <td class="number">{count(node.leaders)}</td>
-      <td class="number">{count(node.replicas)}</td>
-      {hasRacks && <td>{node.rack ?? '–'}</td>}
-      <td>{node.version}</td>
-      <td>{isOwn || node.state === 'fenced' ? node.gateway : <ConsoleLink gateway={node.gateway} />}</td>
-      <td>{node.kafka.join(', ') || '–'}</td>
-      <td>{node.peer ?? '–'}</td>
-    </tr>
-  );
-}
-
-/** A link to the current view in another node's console. */
-export function ConsoleLink({ gateway }: { readonly gateway: string }) {
-  return <a href={`//${gateway}/${hashOf(useConsole().route.value)}`}>{gateway}</a>;
 }
 
 function Unhealthy({ status: { unhealthy, counts } }: StatusProps) {

@@ -1,0 +1,45 @@
+import { type ReadonlySignal, signal } from '@preact/signals';
+import type { NodeUsage } from '../../model/node-usage.js';
+import type { RebalanceStatus } from '../../model/rebalance.js';
+import { rebalancePath } from './cluster-api.js';
+import { jsonOf, poll } from './http.js';
+import { type Loaded, loadFailure, loading, ready } from './loaded.js';
+import { startPolling } from './polling.js';
+
+const progressIntervalMs = 1_000;
+/** Each poll makes every shard of every node list its replicas. */
+const usageIntervalMs = 3_000;
+
+/** Polls what only the cluster view shows. A failure replaces the last value, because old progress and lag would mislead. */
+export class BalanceMonitor {
+  readonly #usage = signal<Loaded<{ readonly nodes: readonly NodeUsage[] }>>(loading);
+  readonly #rebalance = signal<Loaded<RebalanceStatus>>(loading);
+
+  get rebalance(): ReadonlySignal<Loaded<RebalanceStatus>> {
+    return this.#rebalance;
+  }
+
+  /** Undefined if the node has not responded. */
+  usageOf(nodeId: number): NodeUsage | undefined {
+    const usage = this.#usage.value;
+    return usage.is === 'ready' ? usage.value.nodes.find((node) => node.nodeId === nodeId) : undefined;
+  }
+
+  start(): () => void {
+    const stops = [
+      follow('/api/v1/cluster/usage', usageIntervalMs, this.#usage),
+      follow(rebalancePath, progressIntervalMs, this.#rebalance),
+    ];
+    return () => {
+      for (const stop of stops) stop();
+    };
+  }
+}
+
+function follow<T>(path: string, intervalMs: number, target: { value: Loaded<T> }): () => void {
+  return startPolling(intervalMs, async () => {
+    target.value = await poll(path)
+      .then(jsonOf<T>)
+      .then(ready, loadFailure);
+  });
+}

@@ -1,0 +1,25 @@
+// The requests behind the cluster view's actions. Each throws the node's error.
+
+import type { RebalanceLimits, RebalancePreview } from '../../model/rebalance.js';
+import { jsonOf, request } from './http.js';
+
+export const rebalancePath = '/api/v1/cluster/rebalance';
+
+/** A change may wait for an election, and the plan for a large cluster takes seconds. */
+const timeoutMs = 60_000;
+
+async function call<T>(method: string, path: string, json?: object): Promise<T> {
+  return jsonOf<T>(await request(path, { method, timeoutMs, ...(json && { json }) }));
+}
+
+export const planRebalance = () => call<RebalancePreview>('GET', `${rebalancePath}/plan`);
+
+export const startRebalance = (limits: Partial<RebalanceLimits>) => call<unknown>('PUT', rebalancePath, limits);
+
+export const stopRebalance = () => call<unknown>('DELETE', rebalancePath);
+
+const drainPath = (nodeId: number) => `/api/v1/cluster/nodes/${nodeId}/drain`;
+
+export const drainNode = (nodeId: number, body: { readonly throttle?: number }) => call<unknown>('PUT', drainPath(nodeId), body);
+
+export const undoDrain = (nodeId: number) => call<unknown>('DELETE', drainPath(nodeId));
