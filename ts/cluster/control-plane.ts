@@ -311,7 +311,7 @@ export class ControlPlane {
   }
 
   #step(link: Link, message: Uint8Array): void {
-    const failure = this.#links.toMembers.includes(link) ? this.#replica.raft.step(link.peer.memberId, message) : undefined;
+    const failure = this.#links.isToMember(link) ? this.#replica.raft.step(link.peer.memberId, message) : undefined;
     if (failure?.code === 'log-went-back') this.#bootstrap.onReplaced(failure.message);
     else if (failure !== undefined) link.close(failure.message);
     else this.#campaigner.onRaftMessage(link.peer.memberId);

@@ -1,7 +1,7 @@
 // One run of a node: the shipped control plane and Raft on a real directory, with stand-ins for shards and gateways.
 
 import type { BalanceSettings } from '../../../ts/cluster/balance/settings.js';
-import { ControlPlane, type ControlPlaneEvents } from '../../../ts/cluster/control-plane.js';
+import { ControlPlane, type ControlPlaneEvents, type ControlPlaneOptions } from '../../../ts/cluster/control-plane.js';
 import { View } from '../../../ts/cluster/view.js';
 import type { PartitionName, ShardAssignment } from '../../../ts/model/assignment.js';
 import { metadataVersions } from '../../../ts/model/cluster.js';
@@ -37,6 +37,13 @@ export interface World {
   onFatal(run: NodeRun, message: string): void;
 }
 
+/** Replaces parts of a run. */
+export interface Variation {
+  readonly process?: Process | undefined;
+  options?(usual: ControlPlaneOptions): ControlPlaneOptions;
+  events?(usual: ControlPlaneEvents): ControlPlaneEvents;
+}
+
 const shardsCount = 2;
 const proposeIntervalMs = 300;
 
@@ -52,19 +59,20 @@ export class NodeRun {
   readonly #world: World;
   readonly #directory: DataDirectory;
 
-  constructor(world: World, nodeId: number, disk: Disk) {
+  constructor(world: World, nodeId: number, disk: Disk, variation: Variation = {}) {
+    const { options = (usual) => usual, events = (usual) => usual } = variation;
     const { network, random, voters } = world;
     this.#world = world;
     this.nodeId = nodeId;
     this.disk = disk;
-    this.process = new Process(world.scheduler, () => world.afterEvent(this));
+    this.process = variation.process ?? new Process(world.scheduler, () => world.afterEvent(this));
     this.view = new View({ nodeId, autoCreateTopics: false });
     this.#directory = openDirectory(disk.path, { nodeId, journalSize: 1 << 20, batchSizeMax: 1 << 16 });
     this.log = opened(this.#directory.takeConsensus());
     const isVoter = voters.includes(nodeId);
     const addresses = { peer: addressOf(nodeId), gateway: '', kafka: [] };
     this.controlPlane = new ControlPlane(
-      {
+      options({
         log: this.log,
         clock: this.process,
         random,
@@ -83,8 +91,8 @@ export class NodeRun {
           quorum: isVoter ? voters.map((voter) => ({ nodeId: voter, address: addressOf(voter) })) : [],
           join: isVoter ? undefined : addressOf(1),
         },
-      },
-      this.#events(),
+      }),
+      events(this.#events()),
     );
   }
 
@@ -149,6 +157,7 @@ export class NodeRun {
     this.process.after(proposeIntervalMs, () => this.#proposeIsrs());
     const proposals = [...this.roles.values()].flatMap((role) => {
       const { topicId, partition, leader, leaderEpoch, partitionEpoch, replicas, isr } = role;
+      if (isr.length === replicas.length) return [];
       const added = this.view.nodes.filter(
         ({ nodeId, state }) => state === 'active' && replicas.includes(nodeId) && !isr.includes(nodeId),
       );

@@ -27,9 +27,10 @@ export class SeededRandom implements Random {
   }
 }
 
-interface ScheduledEvent {
+/** The events of one time, in the order in which they were added. */
+interface Moment {
   readonly atMs: number;
-  readonly action: () => void;
+  readonly actions: (() => void)[];
 }
 
 /** More events than this in one millisecond mean that the code under test is looping. */
@@ -37,23 +38,29 @@ const eventsPerMsMax = 20_000;
 
 export class Scheduler {
   nowMs = 0;
-  /** Ordered by time, with the next event last. Events of the same time run in the order in which they were added. */
-  readonly #events: ScheduledEvent[] = [];
-  #eventsThisMs = 0;
+  /** Ordered by time, with the next one last. */
+  readonly #moments: Moment[] = [];
+  readonly #byTime = new Map<number, Moment>();
 
   after(delayMs: number, action: () => void): void {
     const atMs = this.nowMs + delayMs;
-    this.#events.splice(this.#events.findLastIndex((event) => event.atMs > atMs) + 1, 0, { atMs, action });
+    if (this.#byTime.get(atMs)?.actions.push(action) !== undefined) return;
+    const moment = { atMs, actions: [action] };
+    this.#byTime.set(atMs, moment);
+    this.#moments.splice(this.#moments.findLastIndex((other) => other.atMs > atMs) + 1, 0, moment);
   }
 
   advance(durationMs: number): void {
     const endMs = this.nowMs + durationMs;
-    for (let next = this.#events.at(-1); next !== undefined && next.atMs <= endMs; next = this.#events.at(-1)) {
-      this.#events.pop();
-      this.#eventsThisMs = next.atMs === this.nowMs ? this.#eventsThisMs + 1 : 0;
-      if (this.#eventsThisMs > eventsPerMsMax) throw new Error(`time stands still at ${this.nowMs} ms`);
+    for (let next = this.#moments.at(-1); next !== undefined && next.atMs <= endMs; next = this.#moments.at(-1)) {
       this.nowMs = next.atMs;
-      next.action();
+      // This also runs the events that are added meanwhile.
+      for (const [index, action] of next.actions.entries()) {
+        if (index > eventsPerMsMax) throw new Error(`time stands still at ${this.nowMs} ms`);
+        action();
+      }
+      this.#moments.pop();
+      this.#byTime.delete(next.atMs);
     }
     this.nowMs = endMs;
   }

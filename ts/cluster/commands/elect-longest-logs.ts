@@ -2,9 +2,10 @@
 // the controller asks them all for their log ends and elects the one that has the most.
 
 import type { PartitionName } from '../../model/assignment.js';
+import { noNode } from '../../model/cluster.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
 import { ok } from '../../model/result.js';
-import type { Image } from '../metadata/image.js';
+import type { Image, TopicImage } from '../metadata/image.js';
 import type { Decision } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
 import { logEndCandidates } from './partition-rules.js';
@@ -22,10 +23,19 @@ export interface LogEndReport extends ReplicaLogEnd {
   readonly partitionEpoch: number;
 }
 
+/** Topics in which every partition has a leader. The controller checks after each entry, and most topics are unchanged by it. */
+const onlineTopics = new WeakSet<TopicImage>();
+
 export function partitionsAwaitingLogEnds({ topics, nodes }: Image): readonly AwaitingPartition[] {
   const stateOf = (nodeId: number) => nodes.get(nodeId)?.state;
   const awaiting: AwaitingPartition[] = [];
-  for (const { topicId, partitions } of topics.values()) {
+  for (const topic of topics.values()) {
+    const { topicId, partitions } = topic;
+    if (onlineTopics.has(topic)) continue;
+    if (partitions.every(({ leader }) => leader !== noNode)) {
+      onlineTopics.add(topic);
+      continue;
+    }
     for (const [partition, state] of partitions.entries()) {
       const candidates = logEndCandidates(state, stateOf);
       if (candidates.length > 0) awaiting.push({ topicId, partition, partitionEpoch: state.partitionEpoch, candidates });

@@ -46,7 +46,7 @@ export function serveRequest(
   if (name === 'join' && isJoinRequest(body)) {
     // The joiner may know only this node's address, so this node asks the controller on its behalf.
     ports.client.call('admit', { nodeId, runId, memberId: (body as { memberId: number }).memberId }, respond);
-  } else if (!ports.links.toMembers.includes(link)) {
+  } else if (!ports.links.isToMember(link)) {
     link.close('it sent a request before it was a member');
   } else if (name === 'published' && isPublishedRequest(body)) {
     const done = withDeadline(ports.clock, publishWaitMs, () => respond({}));

@@ -39,6 +39,7 @@ export class Bootstrap {
   readonly #ports: BootstrapPorts;
   readonly #raft: RaftHost;
   readonly #quorum: readonly number[];
+  #own: RunIdentity | undefined;
   #needsAdmission = false;
   #isAsking = false;
   #offeredMemberId = noMember;
@@ -59,7 +60,9 @@ export class Bootstrap {
   get own(): RunIdentity {
     const clusterId = this.#ports.replica.image.clusterId ?? this.#admission?.clusterId ?? '';
     const memberId = this.#needsAdmission ? noMember : this.#raft.state.member;
-    return { ...this.#ports.identity, clusterId, memberId, quorum: this.#quorum };
+    if (this.#own?.clusterId !== clusterId || this.#own.memberId !== memberId)
+      this.#own = { ...this.#ports.identity, clusterId, memberId, quorum: this.#quorum };
+    return this.#own;
   }
 
   get isMember(): boolean {

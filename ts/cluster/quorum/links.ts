@@ -4,6 +4,7 @@ import type { HandshakeFailure } from '../../peer/handshake.js';
 import type { Hello, Rejection, Welcome } from '../../peer/hello.js';
 import type { NodeImage } from '../metadata/image.js';
 import { Link, type LinkEvents } from './link.js';
+import { nodeOf } from './members.js';
 import type { ControlNetwork, OpenChannel } from './network.js';
 import {
   areFellowMembers,
@@ -52,6 +53,8 @@ export class ControlLinks {
   readonly #events: LinksEvents;
   readonly #targets = new Map<string, Target>();
   readonly #links = new Set<Link>();
+  /** The same links by node ID. Every tick looks up every node, and every Raft message its receiver. */
+  readonly #byNode = new Map<number, readonly Link[]>();
   /** For each node that had a link as a member, the tick of its last frame on a link that is now closed. */
   readonly #lastHeardTicks = new Map<number, number>();
   #ticks = 0;
@@ -73,18 +76,23 @@ export class ControlLinks {
     return this.all.filter(({ peer }) => areFellowMembers(own, peer));
   }
 
+  /** Whether the link is one of `toMembers`. */
+  isToMember(link: Link): boolean {
+    return this.#links.has(link) && areFellowMembers(this.#events.knowledge().own, link.peer);
+  }
+
   toMember(memberId: number): Link | undefined {
-    return this.toMembers.find(({ peer }) => peer.memberId === memberId);
+    return this.#memberLinksTo(nodeOf(memberId)).find(({ peer }) => peer.memberId === memberId);
   }
 
   toNode(nodeId: number): Link | undefined {
-    return this.toMembers.find(({ peer }) => peer.nodeId === nodeId);
+    return this.#memberLinksTo(nodeId)[0];
   }
 
   /** Ticks since the node's last frame, or `undefined` if it has never had a link as a member. */
   silentTicksOf(nodeId: number): number | undefined {
     const lastHeardTick = this.#lastHeardTicks.get(nodeId);
-    const open = this.toMembers.filter(({ peer }) => peer.nodeId === nodeId).map((link) => link.silentTicks);
+    const open = this.#memberLinksTo(nodeId).map((link) => link.silentTicks);
     const all = lastHeardTick === undefined ? open : [...open, this.#ticks - lastHeardTick];
     return all.length === 0 ? undefined : Math.min(...all);
   }
@@ -98,7 +106,7 @@ export class ControlLinks {
    * Load cannot imitate either, because the kernel accepts connections for a stalled process.
    */
   isProcessDead({ nodeId, runId, peer }: Pick<NodeImage, 'nodeId' | 'runId' | 'peer'>): boolean {
-    if (this.all.some((link) => link.peer.runId === runId)) return false;
+    if (this.#linksTo(nodeId).some((link) => link.peer.runId === runId)) return false;
     const target = this.#targets.get(peer ?? '');
     const hasSuccessor = target?.link !== undefined || this.toNode(nodeId) !== undefined;
     return hasSuccessor || target?.failure?.code === 'refused';
@@ -139,8 +147,7 @@ export class ControlLinks {
 
   /** Whether another run with this run's node ID is alive and a member. */
   isDuplicate({ nodeId, runId }: Pick<RunIdentity, 'nodeId' | 'runId'>): boolean {
-    const isOtherRun = ({ peer }: Link) => peer.nodeId === nodeId && peer.runId !== runId;
-    return this.toMembers.some((link) => isOtherRun(link) && link.silentTicks < aliveTicksMax);
+    return this.#memberLinksTo(nodeId).some((link) => link.peer.runId !== runId && link.silentTicks < aliveTicksMax);
   }
 
   /** Closes the links of runs that the metadata now rules out. They learn why when they dial again. */
@@ -167,6 +174,14 @@ export class ControlLinks {
     for (const link of this.all) link.close('this node is shutting down');
   }
 
+  #linksTo(nodeId: number): readonly Link[] {
+    return this.#byNode.get(nodeId) ?? [];
+  }
+
+  #memberLinksTo(nodeId: number): readonly Link[] {
+    return this.#linksTo(nodeId).filter((link) => this.isToMember(link));
+  }
+
   #rejectionOf(run: RunIdentity): Rejection | undefined {
     return rejectionOf(run, this.#events.knowledge()) ?? (this.isDuplicate(run) ? duplicateNodeId(run.nodeId) : undefined);
   }
@@ -175,6 +190,7 @@ export class ControlLinks {
     const { onRaftMessage, onRequest } = this.#events;
     const link = new Link(run, open, { onRaftMessage, onRequest, onClose: () => this.#remove(link) });
     this.#links.add(link);
+    this.#byNode.set(run.nodeId, [...this.#linksTo(run.nodeId), link]);
     if (target !== undefined) target.link = link;
     for (const each of this.#targets.values()) if (each === target || each.nodeId === run.nodeId) each.failure = undefined;
     this.#events.onChange();
@@ -182,9 +198,12 @@ export class ControlLinks {
 
   #remove(link: Link): void {
     const { nodeId } = link.peer;
-    if (this.toMembers.includes(link))
+    if (this.isToMember(link))
       this.#lastHeardTicks.set(nodeId, Math.max(this.#lastHeardTicks.get(nodeId) ?? 0, this.#ticks - link.silentTicks));
     this.#links.delete(link);
+    const remaining = this.#linksTo(nodeId).filter((other) => other !== link);
+    if (remaining.length === 0) this.#byNode.delete(nodeId);
+    else this.#byNode.set(nodeId, remaining);
     for (const target of this.#targets.values()) if (target.link === link) target.link = undefined;
     if (this.#isClosed) return;
     this.#dialAll();

@@ -14,9 +14,17 @@ export function nodeOf(memberId: number): number {
   return memberId % generationStep;
 }
 
+/** For each list of members, the highest member ID by node. Callers ask for every node in turn. */
+const newestMembers = new WeakMap<readonly ConsensusMember[], ReadonlyMap<number, number>>();
+
 /** The highest member ID that the node has, or `noMember`. Any lower one belongs to a disk that it has lost. */
 export function newestMemberOf(members: readonly ConsensusMember[], nodeId: number): number {
-  return Math.max(noMember, ...members.filter(({ member }) => nodeOf(member) === nodeId).map(({ member }) => member));
+  const known = newestMembers.get(members);
+  if (known !== undefined) return known.get(nodeId) ?? noMember;
+  const newest = new Map<number, number>();
+  for (const { member } of members) newest.set(nodeOf(member), Math.max(member, newest.get(nodeOf(member)) ?? noMember));
+  newestMembers.set(members, newest);
+  return newest.get(nodeId) ?? noMember;
 }
 
 /** The member ID for a node that joins. A member is removed only after its successor was added, so no ID is issued twice. */
@@ -46,14 +54,16 @@ export function nextMemberChange(
   fillsVacancies = false,
 ): MemberChange | undefined {
   const hasSuccessor = ({ member, isVoter }: ConsensusMember) =>
+    member < newestMemberOf(members, nodeOf(member)) &&
     members.some((other) => nodeOf(other.member) === nodeOf(member) && other.member > member && (other.isVoter || !isVoter));
   const replaced = members.find(hasSuccessor);
   if (replaced !== undefined) return { kind: 'remove', member: replaced.member };
-  const voters = members.filter(({ isVoter }) => isVoter).map(({ member }) => nodeOf(member));
+  const voting = members.filter(({ isVoter }) => isVoter);
+  const voters = voting.map(({ member }) => nodeOf(member));
   for (const { member, isVoter, logEnd } of members) {
     const quorum = quorumOf(member);
     if (isVoter || quorum === undefined || logEnd < commitIndex) continue;
-    const former = members.find((other) => other.isVoter && nodeOf(other.member) === nodeOf(member));
+    const former = voting.find((other) => nodeOf(other.member) === nodeOf(member));
     // A node whose setting names other voters than the cluster has was started with a wrong setting.
     const isWanted = [nodeOf(member), ...voters].every((nodeId) => quorum.includes(nodeId));
     if (former !== undefined)

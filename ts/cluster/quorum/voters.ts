@@ -49,7 +49,8 @@ export function removalObstacle(state: QuorumState, nodeId: number): string | un
 function promotion(state: QuorumState): MemberChange | undefined {
   const { members, commitIndex, image, quorumOf } = state;
   const voters = stayingVoters(state);
-  const isVoting = (nodeId: number) => votersOf(state).some(({ member }) => nodeOf(member) === nodeId);
+  const voting = votersOf(state).map(({ member }) => nodeOf(member));
+  const isVoting = (nodeId: number) => voting.includes(nodeId);
   const candidates = members.filter(
     (each) => !isVoting(nodeOf(each.member)) && each.logEnd >= commitIndex && isAvailable(state, each),
   );
