@@ -22,7 +22,9 @@ export function ClusterView() {
   const app = useConsole();
   const status = app.cluster.status.value;
   const monitor = useMemo(() => new BalanceMonitor(), []);
-  useEffect(() => monitor.start(), [monitor]);
+  // These requests need the same permission as the status, and the node audits each denial.
+  const isAllowed = status.is === 'ready';
+  useEffect(() => (isAllowed ? monitor.start() : undefined), [monitor, isAllowed]);
   const chosen = useSignal<NodeStatus | undefined>(undefined);
   const onDrain = (node: NodeStatus) => {
     chosen.value = node;
