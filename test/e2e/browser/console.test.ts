@@ -75,7 +75,9 @@ test('the cluster page shows a single node as its own healthy controller', async
   await page.keyboard.press('l');
   await page.getByRole('status', { name: 'Cluster health' }).filter({ hasText: 'Healthy' }).waitFor();
   const rows = await page.getByRole('table', { name: 'Nodes' }).getByRole('row').allInnerTexts();
-  expect(rows.slice(1)).toEqual([expect.stringMatching(new RegExp(`this node\\s+Active\\s+Controller\\s.*${node.kafka}`, 's'))]);
+  expect(rows.slice(1)).toEqual([expect.stringMatching(/this node\s+Active\s+Controller\s/)]);
+  const addresses = await page.getByRole('table', { name: 'Versions and addresses' }).getByRole('row').allInnerTexts();
+  expect(addresses.slice(1)).toEqual([expect.stringContaining(node.kafka)]);
 });
 
 test('creates a topic, lists it with its usage, and deletes it', async () => {
