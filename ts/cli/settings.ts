@@ -50,8 +50,14 @@ function readConfigFile(explicitPath: string | undefined) {
       ? resolve(dirname(name)) + value.slice(configDirectoryVariable.length)
       : value;
   try {
-    return { name, content: JSON.parse(text, expand) as unknown };
+    return { name, content: JSON.parse(toPlainJson(text), expand) as unknown };
   } catch (error) {
     throw new UsageError(`${name} is not valid JSON: ${(error as Error).message}`);
   }
+}
+
+/** Blanks out `//` comments and trailing commas, which keeps the positions in syntax errors. Strings are matched to skip them. */
+function toPlainJson(text: string): string {
+  const blank = (match: string) => (match.startsWith('"') ? match : ' '.repeat(match.length));
+  return text.replace(/"(?:[^"\\]|\\.)*"|\/\/.*/g, blank).replace(/"(?:[^"\\]|\\.)*"|,(?=\s*\})/g, blank);
 }

@@ -29,6 +29,7 @@ const scripts = {
   fuzz: ['tools/campaign.js', 'fuzz'],
   mutants: ['tools/mutants.js'],
   sanitize: ['tools/sanitize.js'],
+  package: ['tools/package.js'],
   bench: ['bench/runner.js'],
   generate: ['tools/generate.js'],
 };

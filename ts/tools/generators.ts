@@ -130,7 +130,7 @@ function brokerConfigsPage(): string {
     return `| \`${name}\` | \`${option}\` | \`${variable}\` | ${value} | ${fallback} | ${help} |\n`;
   });
   const intro =
-    'A setting can be given in `millrace.config.json`, in the environment, or as an option of `millrace start`. Options override the\nenvironment, which overrides the file. In the file, a name may be written with dashes, with dots or in camel case, and a path may start with `$CONFIG_DIR/`,\nwhich is the directory of the file. A boolean option needs no\nvalue: `--insecure` means `--insecure=true`, and `--insecure=false` overrides the file.\n\n';
+    'A setting can be given in `millrace.config.json`, in the environment, or as an option of `millrace start`. Options override the\nenvironment, which overrides the file. In the file, a name may be written with dashes, with dots or in camel case, and a path may start with `$CONFIG_DIR/`,\nwhich is the directory of the file. The file may have `//` comments and a trailing comma. A boolean option needs no\nvalue: `--insecure` means `--insecure=true`, and `--insecure=false` overrides the file.\n\n';
   const head = '| setting | option | environment | value | default | description |\n|---|---|---|---|---|---|\n';
   return page('Broker settings', 'ts/model/broker-config.ts', `${intro}${head}${rows.join('')}`);
 }

@@ -1,10 +1,12 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { exitCodes } from '../../../ts/model/exit-codes.js';
+import { writeProgramTree } from '../../../ts/tools/release/program-tree.js';
 import { root } from '../../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 
@@ -12,17 +14,18 @@ removeDirectoriesAfterwards();
 
 const page = (name: string) => readFileSync(join(root, 'docs/operating', name), 'utf8');
 
-test('the files that the installation guide packs are enough to run a node', async () => {
-  const [pack = ''] = /tar cf millrace\.tar (?:.*\\\n)*.*\n/.exec(page('install.md')) ?? [];
+test('the files of a release are enough to run a node', async () => {
+  // Outside the repository, where no import can find its node_modules.
+  const installed = mkdtempSync(join(tmpdir(), 'millrace-release-'));
+  onTestFinished(() => rmSync(installed, { recursive: true }));
+  writeProgramTree(installed);
   const folder = await newDirectory();
-  const installed = join(folder, 'opt');
-  mkdirSync(installed);
-  const script = `set -o pipefail; ${pack.trim().replace('millrace.tar', '-')} | tar x -C "${installed}"`;
-  expect(spawnSync('bash', ['-c', script], { cwd: root, encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });
   const command = join(folder, 'millrace');
-  symlinkSync(join(installed, 'dist/cli/main.js'), command);
+  symlinkSync(join(installed, 'bin/millrace'), command);
   const args = [
     'start',
+    '--config',
+    join(installed, 'share/millrace.config.json'),
     '--data',
     join(folder, 'data'),
     '--gateway',
@@ -82,7 +85,7 @@ test('the troubleshooting guide documents every exit code', () => {
 });
 
 test('the systemd unit restarts a node unless the exit code needs operator action', () => {
-  const unit = readFileSync(join(root, 'examples/millrace.service'), 'utf8');
+  const unit = readFileSync(join(root, 'packaging/millrace.service'), 'utf8');
   const [, codes = ''] = /^RestartPreventExitStatus=(.*)$/m.exec(unit) ?? [];
   const { wrongUsage, corruption, diskOffline } = exitCodes;
   // directoryInUse is not listed: a node may crash while an operator is running `millrace log verify`.

@@ -4,9 +4,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './command-wrapper.js';
 
-/** Extracts the shell code blocks from a section of the README, without its subsections. */
-export function blocksOf(heading: string): readonly string[] {
-  const [, section = ''] = readFileSync(join(root, 'README.md'), 'utf8').split(`## ${heading}\n`);
+/** Extracts the shell code blocks from a section of a document, without its subsections. */
+export function blocksOf(heading: string, document = 'README.md'): readonly string[] {
+  const [, section = ''] = readFileSync(join(root, document), 'utf8').split(`## ${heading}\n`);
   const [body = ''] = section.split(/\n##+ /);
   return [...body.matchAll(/```sh\n([\s\S]*?)```/g)].map(([, block = '']) => block);
 }

@@ -45,6 +45,11 @@ ${campaign}`,
     example: 'npm run mutants -- --seconds 60',
   },
   sanitize: { text: 'Tests the native binding under AddressSanitizer, including worker threads.', example: 'npm run sanitize' },
+  package: {
+    text: `Writes the release to dist/release: a tarball and a .deb of the broker, and the npm tarballs of the client libraries.
+The broker's packages include the Node.js that runs this command.`,
+    example: 'npm run package',
+  },
   generate: {
     text: 'Regenerates docs/generated, the protocol code and the types of the native addon.',
     example: 'npm run generate',

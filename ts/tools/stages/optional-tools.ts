@@ -39,6 +39,11 @@ export const optionalTools = {
     probe: ['unshare', '--net', '--pid', '--fork', '--mount-proc', 'sh', '-ec', clusterFaultsProbe],
     install: 'root; apt-get install nftables iproute2 util-linux maven default-jdk-headless python3-venv, Python 3.11 to 3.14',
   },
+  // A Debian system that boots in a container, and the clients that test/packages points at it.
+  debianContainer: {
+    probe: ['unshare', '--mount', 'sh', '-ec', 'debootstrap --version; systemd-nspawn --version; promtool --version; kcat -V'],
+    install: 'root on Debian; apt-get install debootstrap systemd-container prometheus kcat',
+  },
   // Java sources are run directly, and jars are downloaded.
   jvm: {
     probe: ['sh', '-c', 'mvn --version && javac -version'],

@@ -165,6 +165,8 @@ export const allStages: readonly Stage[] = [
   { name: 'typescript-long', command: vitest('long'), ...vitestResults },
   ...otherClients,
   { name: 'cluster-faults', command: vitest('cluster-faults'), ...vitestResults, needs: 'clusterFaults', secondsMax: 900 },
+  { name: 'package', command: [process.execPath, 'dist/tools/package.js'], count: byExitCode, secondsMax: 600 },
+  { name: 'packages', command: vitest('packages'), ...vitestResults, needs: 'debianContainer', secondsMax: 1800 },
   ...campaigns.map(sliceOf),
   // Runs as many mutants as can start within the time limit. `npm run mutants` runs all of them.
   {

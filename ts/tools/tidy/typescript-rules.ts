@@ -32,13 +32,15 @@ export const clockAndRandom: Rule = (tree) =>
   });
 
 /**
- * Two other files are exempt: the sanitizer tool, which replaces the addon, and the server library check, which names that
- * library's binaries.
+ * Three other files are exempt: the sanitizer tool, which replaces the addon, the release tool, which copies it, and the
+ * server library check, which names that library's binaries.
  */
 export const addonImporter: Rule = (tree) =>
   matchingLines(tree, {
     in: typescript,
-    notIn: new RegExp(`^ts/(native/(load|server-library)|tools/sanitize)\\.ts$|${testFile.source}|${ownPatterns.source}`),
+    notIn: new RegExp(
+      `^ts/(native/(load|server-library)|tools/(sanitize|release/program-tree))\\.ts$|${testFile.source}|${ownPatterns.source}`,
+    ),
     pattern: /\bcreateRequire\b|process\.dlopen|\.node['"`]/,
     text: 'only ts/native/load.ts may load the addon',
   });

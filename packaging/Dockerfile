@@ -1,0 +1,23 @@
+# An image made from the release tarball. This file has not been run with a Docker engine: see docs/operating/install.md.
+#
+#   npm run package && docker build --tag millrace --file packaging/Dockerfile dist/release
+#
+# The base image needs a C library at least as new as that of the machine that ran "npm run package".
+ARG BASE=debian:stable-slim
+
+FROM ${BASE} AS unpacked
+ADD millrace-*-linux-*.tar.gz /opt/
+RUN mv /opt/millrace-* /opt/millrace
+
+FROM ${BASE}
+COPY --from=unpacked /opt/millrace /opt/millrace
+RUN useradd --uid 9092 --user-group --home-dir /var/lib/millrace --shell /usr/sbin/nologin millrace \
+  && install -d -o millrace -g millrace -m 700 /var/lib/millrace \
+  && ln -s /opt/millrace/bin/millrace /usr/local/bin/millrace
+USER 9092:9092
+WORKDIR /var/lib/millrace
+ENV MILLRACE_DATA=/var/lib/millrace
+VOLUME /var/lib/millrace
+EXPOSE 9080 9092 9192
+ENTRYPOINT ["millrace"]
+CMD ["start"]

@@ -1,0 +1,70 @@
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { root } from '../support/cli/command-wrapper.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { killAll, startNode } from '../support/node-process.mjs';
+import { releaseFile } from './release.js';
+
+// The npm tarballs in an empty project outside the repository. npm gets their dependencies from its registry.
+
+const project = mkdtempSync(join(tmpdir(), 'millrace-project-'));
+removeDirectoriesAfterwards();
+afterAll(killAll);
+afterAll(() => rmSync(project, { recursive: true }));
+
+const run = (command: string, ...args: string[]) =>
+  execFileSync(command, args, { cwd: project, encoding: 'utf8', timeout: 240_000 });
+
+beforeAll(() => {
+  writeFileSync(join(project, 'package.json'), '{"type":"module"}');
+  for (const tarball of [/^millrace-client/, /^millrace-streams/])
+    run('npm', 'install', '--no-audit', '--no-fund', releaseFile(tarball));
+});
+
+/** Both JavaScript and TypeScript. */
+const program = `
+import { connect, text } from '@millrace/client';
+import { serdes, TestDriver, Topology } from '@millrace/streams';
+
+const bootstrap = process.argv[2] ?? '';
+const client = await connect(bootstrap);
+await client.producer({ compression: 'zstd' }).send({ topic: 'lines', value: 'to be or not to be' });
+
+const topology = new Topology();
+topology
+  .stream('lines', { value: serdes.string })
+  .flatMapValues((line) => line.split(' '))
+  .groupBy((word) => word)
+  .count({ name: 'counts' })
+  .to('word-counts');
+
+const driver = new TestDriver(topology);
+for await (const { value } of client.consumer({ topics: ['lines'], from: 'beginning', valueDeserializer: text.deserialize })) {
+  driver.input('lines', { value: serdes.string }).send(null, value ?? '');
+  break;
+}
+console.log(driver.output('word-counts').latest().get('be'));
+await client.close();
+`;
+
+test('a program that uses both libraries counts the words that it has produced to a node', async () => {
+  const node = await startNode(await newDirectory(), []);
+  writeFileSync(join(project, 'program.js'), program);
+  expect(run(process.execPath, 'program.js', node.url.replace('http://', ''))).toBe('2\n');
+});
+
+test("that program type-checks, and so do the libraries' declarations", () => {
+  writeFileSync(join(project, 'program.ts'), program);
+  const options = ['--noEmit', '--strict', '--target', 'es2023', '--module', 'nodenext', '--types', 'node'];
+  const args = [
+    join(root, 'node_modules/typescript/bin/tsc'),
+    ...options,
+    '--typeRoots',
+    join(root, 'node_modules/@types'),
+    'program.ts',
+  ];
+  expect(spawnSync(process.execPath, args, { cwd: project, encoding: 'utf8' })).toMatchObject({ stdout: '', status: 0 });
+});

@@ -1,0 +1,65 @@
+import { cpSync, mkdirSync, renameSync, rmdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { root } from '../stages/spawn-stage.js';
+import { run } from './run.js';
+import type { SystemLibraries } from './system-libraries.js';
+
+const configFile = 'etc/millrace/millrace.config.json';
+/** packaging/debian/postinst links `current` to a copy of this folder. */
+const programFolder = 'usr/lib/millrace/package';
+
+/** Where the package puts the entries of the release's `share` folder. */
+const sharedFiles = {
+  'millrace.config.json': configFile,
+  'millrace.service': 'lib/systemd/system/millrace.service',
+  'millrace.bash': 'usr/share/bash-completion/completions/millrace',
+  doc: 'usr/share/doc/millrace',
+};
+
+export interface DebianPackage {
+  /** The content of the release tarball. It is moved into the package. */
+  readonly tree: string;
+  readonly version: string;
+  readonly libraries: SystemLibraries;
+}
+
+/** Builds the .deb in the `output` folder. */
+export function buildDebianPackage({ tree, version, libraries }: DebianPackage, output: string): void {
+  const stage = `${tree}.debian`;
+  const create = (path: string) => {
+    mkdirSync(dirname(join(stage, path)), { recursive: true });
+    return join(stage, path);
+  };
+  for (const [name, path] of Object.entries(sharedFiles)) renameSync(join(tree, 'share', name), create(path));
+  rmdirSync(join(tree, 'share'));
+  renameSync(tree, create(programFolder));
+  symlinkSync('../lib/millrace/current/bin/millrace', create('usr/bin/millrace'));
+  writeFileSync(create(`${sharedFiles.doc}/copyright`), copyright);
+  const depends = libraries.debianPackages.map((name) => (name === 'libc6' ? `libc6 (>= ${libraries.glibc})` : name));
+  const control = {
+    Package: 'millrace',
+    // A tilde sorts a pre-release before its release.
+    Version: version.replace('-', '~'),
+    Architecture: run('dpkg', ['--print-architecture']).trim(),
+    Maintainer: process.env['DEBEMAIL'] ?? 'Millrace maintainers <maintainers@millrace.invalid>',
+    'Installed-Size': Number.parseInt(run('du', ['--summarize', '--apparent-size', '-k', stage]), 10),
+    Depends: [...depends, 'passwd'].join(', '),
+    Section: 'net',
+    Priority: 'optional',
+    Description: `event-streaming broker for Kafka clients and browsers
+ A replicated, crash-safe broker with a web console and a REST API.
+ It includes Node.js ${process.versions.node}.`,
+  };
+  cpSync(join(root, 'packaging/debian'), create('DEBIAN'), { recursive: true });
+  const fields = Object.entries(control).map(([name, value]) => `${name}: ${value}\n`);
+  writeFileSync(create('DEBIAN/control'), fields.join(''));
+  writeFileSync(create('DEBIAN/conffiles'), `/${configFile}\n`);
+  const checksums = run('sh', ['-ec', 'cd "$0"; find lib usr -type f -exec md5sum {} +', stage]);
+  writeFileSync(create('DEBIAN/md5sums'), checksums);
+  run('chmod', ['-R', 'u=rwX,go=rX', stage]);
+  run('dpkg-deb', ['--root-owner-group', '-Zgzip', '-z6', '--build', stage, output]);
+}
+
+const copyright = `Copyright the Millrace authors. Licensed under the Apache License 2.0: see /usr/share/common-licenses/Apache-2.0.
+third-party-licenses.txt has the licenses of Node.js and of the libraries that are included.
+`;

@@ -1,0 +1,41 @@
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { root } from '../stages/spawn-stage.js';
+import { run } from './run.js';
+
+/** The npm packages, each with the function that lays it out in a new folder, ready for `npm pack`. */
+export const libraryPackages = { client: writeClientPackage, streams: writeStreamsPackage };
+
+export function writeClientPackage(target: string): void {
+  compile('config/tsconfig.client.json', target);
+  for (const file of ['messages.js', 'messages.d.ts']) {
+    cpSync(join(root, 'ts/wire/proto/generated', file), join(target, 'lib/wire/proto/generated', file));
+  }
+  copyDescription('ts/sdk', target);
+}
+
+/** The SDK is a peer dependency and not a copy, so that an application has only one `MillraceError` class. */
+function writeStreamsPackage(target: string): void {
+  compile('config/tsconfig.streams.json', target);
+  for (const folder of ['sdk', 'wire']) rmSync(join(target, 'lib', folder), { recursive: true });
+  mkdirSync(join(target, 'lib/sdk/node'), { recursive: true });
+  for (const file of ['index.js', 'index.d.ts']) {
+    writeFileSync(join(target, 'lib/sdk/node', file), "export * from '@millrace/client';\n");
+  }
+  copyDescription('ts/streams', target);
+  const peerDependencies = { '@millrace/client': readManifest(join(root, 'ts/sdk')).version };
+  writeFileSync(join(target, 'package.json'), JSON.stringify({ ...readManifest(target), peerDependencies }, undefined, 2));
+}
+
+export function readManifest(folder: string): { readonly version: string; readonly dependencies?: object } {
+  return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
+}
+
+function compile(configuration: string, target: string): void {
+  run(process.execPath, ['node_modules/typescript/bin/tsc', '-p', configuration, '--outDir', join(target, 'lib')]);
+}
+
+function copyDescription(source: string, target: string): void {
+  const paths = [join(source, 'package.json'), join(source, 'README.md'), 'LICENSE'].map((path) => join(root, path));
+  for (const path of paths.filter(existsSync)) cpSync(path, join(target, basename(path)));
+}
