@@ -29,6 +29,7 @@ import { auditAppender } from './audit/audit-topic.js';
 import { AuditWriter } from './audit/audit-writer.js';
 import { createAuthorization } from './authorization/authorization.js';
 import { type Deadline, Deadlines } from './deadlines.js';
+import { FollowerReads } from './follower-reads.js';
 import { Admission } from './http/admission.js';
 import { HttpHandler } from './http/http.js';
 import type { HttpRequest, HttpResponse } from './http/message.js';
@@ -147,6 +148,7 @@ export class Gateway implements Deadline {
   readonly #shards: readonly ShardCalls[];
   readonly #tails = new Tails();
   readonly #leaders: Leaders;
+  readonly #followerReads: FollowerReads;
   readonly #proxyClient: ProxyClient;
   readonly #proxyServer: ProxyServer;
   readonly #sendBudget: SendBudget;
@@ -189,6 +191,7 @@ export class Gateway implements Deadline {
       onConnected: () => this.#leaders.wake(),
     });
     this.#leaders = new Leaders({ ...proxy, routing, remotes: this.#proxyClient, waitingSizeMax: settings.waitingSizeMax });
+    this.#followerReads = new FollowerReads(routing, settings.hasFollowerReads, this.#metrics.followerReads);
     this.#sendBudget = new SendBudget(sendBudgetSettings(settings), ports.clock, this.#deadlines);
     this.#subscriptions = this.#createSubscriptions(new Framer((routed, batches, done) => this.#reread(routed, batches, done)));
     this.#fetchMemory = new MemoryBudget(settings.fetchMemoryMax);
@@ -363,6 +366,7 @@ export class Gateway implements Deadline {
     for (const connection of [...this.#connections]) connection.onTime(nowMs);
     this.#listener.onTime?.(nowMs);
     this.kafkaServer?.closeStalled();
+    if (this.#followerReads.sampleIsolation()) this.#subscriptions.moveFeeds();
     this.#tails.sweep();
     this.#metricsSampler.sample();
     if (!this.#isClosed) this.#deadlines.add(sweepMs, this);
@@ -388,6 +392,7 @@ export class Gateway implements Deadline {
     const { limits, readsMax, partitionsPerConnectionMax } = this.#settings;
     return new Subscriptions({
       leaders: this.#leaders,
+      followerReads: this.#followerReads,
       tails: this.#tails,
       sendBudget: this.#sendBudget,
       deadlines: this.#deadlines,
@@ -449,6 +454,7 @@ export class Gateway implements Deadline {
       quotaEnforcer: new QuotaEnforcer(this.#settings.quotas, { security, clock, count: this.#metrics.quotas }),
       routing,
       leaders,
+      followerReads: this.#followerReads,
       commands,
       nodeCommands,
       missing,
@@ -494,8 +500,8 @@ export class Gateway implements Deadline {
     const { cluster } = this.#ports;
     const { batchSizeMax } = limits;
     const countRejected = this.#metrics.produce.rejected;
-    const { authorizer, quotaEnforcer } = operations;
-    const fastPathPorts = { cluster, authorizer, quotaEnforcer, wake: kafka.wake, batchSizeMax, countRejected };
+    const { authorizer, quotaEnforcer, followerReads } = operations;
+    const fastPathPorts = { cluster, followerReads, authorizer, quotaEnforcer, wake: kafka.wake, batchSizeMax, countRejected };
     const fastPath = kafka.fastPath && new KafkaFastPath({ ...kafka.fastPath, ...fastPathPorts });
     return new KafkaServer({
       ...kafka,

@@ -2,6 +2,7 @@ import { noNode } from '../model/cluster.js';
 import type { Clock, Failure, PartitionRoute, TopicRoute } from '../model/ports.js';
 import { failed, type Result } from '../model/result.js';
 import type { Deadlines } from './deadlines.js';
+import { isAtFollower } from './follower-reads.js';
 import { isLeaderFailure, LeaderWaits, leaderWaitMs } from './leader-waits.js';
 import type { RoutedPartition, Routing } from './routing.js';
 
@@ -76,10 +77,12 @@ export class Leaders {
     return route.replicas.length > 1 ? failed({ error: 'leader-not-available' }) : this.routing.findInTopic(topic, partition);
   }
 
-  /** Whether the partition still has the leader and leader epoch that it had when it was resolved. */
-  isCurrent({ topic, route }: RoutedPartition): boolean {
+  /** Whether the partition still has the leader and leader epoch that it was resolved with, and a follower is still in sync. */
+  isCurrent(routed: RoutedPartition): boolean {
+    const { topic, route } = routed;
     const now = this.routing.topic(topic.name)?.partitions[route.partition];
     if (now?.topicId !== route.topicId || now.leader !== route.leader || now.leaderEpoch !== route.leaderEpoch) return false;
+    if (isAtFollower(routed)) return now.followerHandle === route.handle && now.isr.includes(this.routing.view.nodeId);
     return route.shard === remoteShard || now.handle === route.handle;
   }
 

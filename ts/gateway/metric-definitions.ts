@@ -16,6 +16,8 @@ export const copySites = ['kafka-receive', 'waiting', 'shard', 'frame', 'library
 
 export const deniedResourceTypes = ['topic', 'group', 'cluster', 'transactional-id'] as const;
 
+export const redirectTargets = ['follower', 'leader'] as const;
+
 export const proxyRoles = ['sent', 'served'] as const;
 export const proxyDirections = ['sent', 'received'] as const;
 
@@ -210,6 +212,22 @@ export const gatewayMetricDefinitions = {
     'gateway_proxy_connections_lost',
     'none',
     'Connections to a leader on another node that ended or fell silent while requests or subscriptions used them.',
+  ),
+  fetchRedirects: counter(
+    'gateway_kafka_fetch_redirects',
+    'none',
+    "Partitions that Kafka consumers were told to fetch elsewhere. follower: this leader named a replica in the consumer's rack. leader: this follower could not serve the fetch.",
+    valuesOf('to', redirectTargets),
+  ),
+  followerFetched: counter(
+    'gateway_kafka_follower_fetch',
+    'bytes',
+    'Bytes of batches that Kafka consumers fetched from followers on this node.',
+  ),
+  followerFeeds: gauge(
+    'gateway_follower_feeds',
+    'none',
+    "Partitions whose WebSocket subscribers are served from this node's follower instead of the leader, counted once per thread and isolation level.",
   ),
   sharePartitions: gauge(
     'gateway_share_partitions',

@@ -1,3 +1,4 @@
+import { isAtFollower } from './follower-reads.js';
 import type { FastPathCounters } from './kafka/fast-path.js';
 import type { KafkaServer, NetCounters } from './kafka/server.js';
 import type { GatewayMetrics } from './metrics.js';
@@ -73,6 +74,7 @@ export class MetricsSampler {
     const { metrics, kafkaServer, sendBudget, subscriptions, fetch, connectionsCount } = this.#sources;
     metrics.set('connections', connectionsCount());
     metrics.set('subscriptions', subscriptions.count);
+    metrics.set('followerFeeds', [...subscriptions.feeds].filter(({ routed }) => isAtFollower(routed)).length);
     metrics.set('unsent', sendBudget.used);
     metrics.set('stalled', sendBudget.stalledCount);
     metrics.set('kafkaRequestMemory', kafkaServer?.requestMemorySize ?? 0);

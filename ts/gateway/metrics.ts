@@ -7,6 +7,7 @@ import { type LoginCounts, loginOutcomes } from '../security/authenticator.js';
 import { sessionEndReasons } from '../security/sessions.js';
 import { closeCodes } from '../wire/websocket/frames.js';
 import type { AuditCounts } from './audit/audit-writer.js';
+import type { FollowerReadCounts } from './follower-reads.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
 import type { FastPathCounters } from './kafka/fast-path.js';
 import type { KafkaServerMetrics, NetCounters } from './kafka/server.js';
@@ -16,6 +17,7 @@ import {
   gatewayMetricDefinitions,
   proxyDirections,
   proxyRoles,
+  redirectTargets,
   rejectionErrors,
 } from './metric-definitions.js';
 import type { ProduceCounts } from './operations/produce.js';
@@ -59,6 +61,7 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly quotas: QuotaCounts;
   readonly audit: AuditCounts;
   readonly proxy: ProxyCounts;
+  readonly followerReads: FollowerReadCounts;
   readonly shareRecords: CountRecords;
   /** Bytes of fast-path messages already added to the `received` counter. */
   #messagesSize = 0;
@@ -84,6 +87,11 @@ export class GatewayMetrics implements ConnectionCounts {
     this.quotas = quotaCounts(writer);
     this.audit = auditCounts(writer);
     this.proxy = proxyCounts(writer);
+    const followerFetched = writer.counter('followerFetched');
+    this.followerReads = {
+      redirected: labeledCounter(writer, 'fetchRedirects', redirectTargets),
+      fetched: (size) => followerFetched.add(size),
+    };
     const shareRecords = recordEvents.map((_, index) => writer.counter('shareRecords', index));
     this.shareRecords = (event, count) => shareRecords[recordEvents.indexOf(event)]?.add(count);
   }

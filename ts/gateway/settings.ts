@@ -108,6 +108,8 @@ export interface GatewaySettings {
   readonly fetchMemoryMax: number;
   /** Allows fetched data to be sent zero-copy from files to sockets. */
   readonly sendsFiles: boolean;
+  /** Whether this node sends Kafka consumers to followers, and serves its subscribers from its own. */
+  readonly hasFollowerReads: boolean;
   /** Maximum number of in-flight catch-up reads for subscribers. */
   readonly readsMax: number;
   /** Maximum number of fetches waiting for data. */
@@ -155,6 +157,7 @@ export const defaultSettings: GatewaySettings = {
   largeReadSizeMax: 16 * mebibyte,
   fetchMemoryMax: 32 * mebibyte,
   sendsFiles: true,
+  hasFollowerReads: true,
   readsMax: 32,
   waitingFetchesMax: 20_000,
   partitionsPerConnectionMax: 10_000,

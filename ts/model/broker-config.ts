@@ -111,7 +111,12 @@ export const brokerSettings = {
   rack: {
     kind: 'text',
     value: 'NAME',
-    help: "Rack or availability zone of this node. A partition's replicas are placed in different racks where possible.",
+    help: "Rack or availability zone of this node. A partition's replicas are placed in different racks where possible, and Kafka consumers with the same client.rack read from this node. Kafka calls it broker.rack.",
+  },
+  'follower-reads': {
+    kind: 'flag',
+    default: true,
+    help: "Send Kafka consumers to an in-sync replica in their client.rack, and serve WebSocket subscribers from this node's in-sync replicas. If false, both read from leaders.",
   },
   profile: {
     kind: 'text',

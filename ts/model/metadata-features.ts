@@ -7,6 +7,7 @@ import type { Failure } from './errors.js';
 export const metadataFeatures = {
   security: 2,
   'setting group configs': 2,
+  'reading from followers': 3,
   'reassigning partitions': 3,
   'changing the voters': 3,
   'draining or removing a node': 3,

@@ -19,6 +19,7 @@ export interface NodeSetting {
 /** Kafka's names for settings that Millrace names differently. Kafka tools look settings up by these names. */
 const kafkaNames: Readonly<Partial<Record<BrokerSettingName, readonly string[]>>> = {
   'node-id': ['node.id', 'broker.id'],
+  rack: ['broker.rack'],
   data: ['log.dirs', 'log.dir'],
   kafka: ['listeners'],
   'kafka-advertised': ['advertised.listeners'],

@@ -266,6 +266,11 @@ export class LogStore {
     return this.#native.lowWatermark(handle) ?? undefined;
   }
 
+  /** Whether this replica is the leader, or a follower that consumers may read from. */
+  servesConsumers(handle: number): boolean {
+    return this.#native.servesConsumers(handle);
+  }
+
   /** The frequently changing fields of `partition`, for callers that poll them often. */
   extent(handle: number): Extent | undefined {
     const words = this.#readWords;

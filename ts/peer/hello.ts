@@ -12,8 +12,11 @@
 import { failed, ok, type Result } from '../model/result.js';
 import { isCount, isRecord, isText, parseJson } from './json.js';
 
-/** The versions of the peer protocol that this release speaks. A connection uses the highest that both ends speak. */
-export const peerVersions: VersionRange = { min: 2, max: 2 };
+/**
+ * The versions of the peer protocol that this release speaks. A connection uses the highest that both ends speak.
+ * Version 3 lets a follower tell its leader that it has consumers.
+ */
+export const peerVersions: VersionRange = { min: 2, max: 3 };
 
 export interface VersionRange {
   readonly min: number;

@@ -52,9 +52,10 @@ export class Replication {
       ...ports,
       dial: (address, hello) => dialPeer(address, hello, ports.peerTls),
       missingLinks: () => this.#native?.missingLinks() ?? [],
-      adopt: (socket, leader, brokerEpoch) => {
+      adopt: (socket, leader, brokerEpoch, version) => {
         const connection = detach(socket);
-        return connection === undefined ? 'the connection was lost' : this.#open().adopt(connection, false, leader, brokerEpoch);
+        if (connection === undefined) return 'the connection was lost';
+        return this.#open().adopt({ ...connection, version }, false, leader, brokerEpoch);
       },
     });
   }

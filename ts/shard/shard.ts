@@ -53,6 +53,13 @@ const requestsPerTick = 256;
 /** Interval between retention checks. */
 const retentionIntervalMs = 10_000;
 const noSpaceIntervalMs = 1000;
+/** The requests that an in-sync follower serves too. */
+const consumerRequests: ReadonlySet<number> = new Set([
+  requestKind.read,
+  requestKind.largeRead,
+  requestKind.epochEnd,
+  requestKind.watch,
+]);
 
 export interface ShardPorts {
   readonly store: LogStore;
@@ -196,7 +203,7 @@ export class Shard implements LogEvents {
       if (kind !== requestKind.unwatch) gateway.failed(handle, requestId, this.#missingPartition());
       return;
     }
-    if (!partition.isLeader && kind !== requestKind.describe && kind !== requestKind.unwatch) {
+    if (!partition.isLeader && !this.#isServedByFollower(handle, kind)) {
       gateway.failed(handle, requestId, { error: 'not-leader' });
       return;
     }
@@ -235,6 +242,11 @@ export class Shard implements LogEvents {
       default:
         assert(false, `unknown request kind ${kind}`);
     }
+  }
+
+  #isServedByFollower(handle: number, kind: number): boolean {
+    if (kind === requestKind.describe || kind === requestKind.unwatch) return true;
+    return consumerRequests.has(kind) && this.#ports.store.servesConsumers(handle);
   }
 
   #read(gateway: ShardEnd, partition: Partition, slot: RingSlot): void {

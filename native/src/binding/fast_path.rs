@@ -203,6 +203,8 @@ pub struct BindingTopicPolicy {
     /// Shard, handle and leader epoch of each partition, in partition order. A negative handle means that the partition is
     /// not served.
     pub partitions: Vec<f64>,
+    /// Fetches from clients in these racks take the slow path, which may send them to a follower.
+    pub follower_racks: Option<Vec<String>>,
 }
 
 #[napi(object, js_name = "ProducePolicy")]
@@ -617,7 +619,13 @@ fn policy_of(id: TopicId, policy: BindingTopicPolicy) -> TopicPolicy {
         let route = PartitionRoute { shard: *shard as u32, handle: *handle as u32, leader_epoch: *leader_epoch as i32 };
         (*handle >= 0.0).then_some(route)
     });
-    TopicPolicy { id, name: policy.name, produce, partitions: partitions.collect() }
+    TopicPolicy {
+        id,
+        name: policy.name,
+        produce,
+        partitions: partitions.collect(),
+        follower_racks: policy.follower_racks.unwrap_or_default(),
+    }
 }
 
 fn binding_rejection(Rejection { connection, request, outline, outcomes }: Rejection) -> BindingRejection {

@@ -238,6 +238,7 @@ impl BindingReplication {
         is_leader: bool,
         peer: BindingPeerShard,
         broker_epoch: f64,
+        version: u32,
     ) -> Option<String> {
         guarded(|| {
             // SAFETY: the caller owns the open descriptor and does not use it again.
@@ -247,7 +248,7 @@ impl BindingReplication {
                 session => session.flatten(),
             };
             let side = if is_leader { Side::Leader } else { Side::Follower };
-            let peer = Peer { node: peer.node_id, broker_epoch: broker_epoch as u64, shard: peer.shard };
+            let peer = Peer { node: peer.node_id, broker_epoch: broker_epoch as u64, shard: peer.shard, version };
             let adopted = self.change(|replicator, store, now| {
                 let socket = replicator.sockets().adopt(descriptor)?;
                 let number = replicator.add_link(store, now, side, socket, peer)?;

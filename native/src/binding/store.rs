@@ -476,6 +476,12 @@ impl BindingStore {
         })
     }
 
+    /// Whether this replica is the leader, or a follower that consumers may read from.
+    #[napi]
+    pub fn serves_consumers(&mut self, partition: u32) -> bool {
+        guarded(|| self.enter().is_some_and(|store| store.partition(partition).is_some_and(|log| log.replica.serves_consumers())))
+    }
+
     /// Reads the newly committed batches of watched partitions in a single N-API call. `wanted` has three words per partition:
     /// handle, start offset and maximum bytes. For each, `words` receives the log start offset (-1 if not served here), the
     /// high watermark, the last stable offset, 1 if the batches are committed, and the number of batches in ring memory,

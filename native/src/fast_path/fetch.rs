@@ -144,6 +144,9 @@ impl FastPath {
         for topic in &request.topics {
             let policy =
                 self.routing.topic(frame, &topic.name).filter(|policy| self.grants.allows(number, policy.id, Access::Read))?;
+            if policy.follower_racks.iter().any(|rack| rack.as_bytes() == &frame[request.rack.clone()]) {
+                return None;
+            }
             for requested in &request.partitions[topic.partitions.clone()] {
                 let route = policy.partition(requested.index).filter(|route| route.shard == self.links.local_shard)?;
                 let is_epoch_current = requested.current_leader_epoch < 0 || requested.current_leader_epoch == route.leader_epoch;

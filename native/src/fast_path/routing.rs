@@ -17,6 +17,8 @@ pub struct TopicPolicy {
     pub produce: Option<ProducePolicy>,
     /// Indexed by partition. `None` if this node does not serve the partition.
     pub partitions: Vec<Option<PartitionRoute>>,
+    /// TypeScript may send a consumer in one of these racks to a follower.
+    pub follower_racks: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -107,7 +109,13 @@ mod tests {
 
     fn policy(id: u8, name: &str) -> TopicPolicy {
         let partition = PartitionRoute { shard: 0, handle: u32::from(id), leader_epoch: 1 };
-        TopicPolicy { id: TopicId([id; 16]), name: name.to_owned(), produce: None, partitions: vec![None, Some(partition)] }
+        TopicPolicy {
+            id: TopicId([id; 16]),
+            name: name.to_owned(),
+            produce: None,
+            partitions: vec![None, Some(partition)],
+            follower_racks: Vec::new(),
+        }
     }
 
     fn handle_of(routing: &RoutingTable, name: &str) -> Option<u32> {

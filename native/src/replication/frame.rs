@@ -14,8 +14,8 @@
 //!                          record batches as stored, or none
 //!  7 Heartbeat   either    empty
 //! ```
-//! The flags are `RESET` and `REBUILD` on `Batches`, and `BUFFERED`, `PAUSED` and `PREDATES_UNCLEAN` on `Open`. Frames have no
-//! checksum, because every record batch has its own.
+//! The flags are `RESET` and `REBUILD` on `Batches`, and `BUFFERED`, `PAUSED` and `PREDATES_UNCLEAN` on `Open`. From version 3
+//! of the peer protocol, an `Ack` may have `HAS_CONSUMERS`. Frames have no checksum, because every record batch has its own.
 
 use crate::protocol::records::batch::OFFSET_MAX;
 use crate::storage::log::leader_epochs::LeaderEpochs;
@@ -45,6 +45,10 @@ const BUFFERED: u16 = 2;
 const PAUSED: u16 = 4;
 const PREDATES_UNCLEAN: u16 = 8;
 const REBUILD: u16 = 16;
+const HAS_CONSUMERS: u16 = 32;
+
+/// The first version of the peer protocol whose leaders accept `HAS_CONSUMERS`.
+pub const HAS_CONSUMERS_SINCE: u32 = 3;
 
 /// Identifies one attempt to follow one partition. The follower chooses it, and the ids on a link ascend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -104,6 +108,8 @@ pub enum Frame {
         session: SessionId,
         durable_end: Offset,
         log_start: Offset,
+        /// Consumers are waiting on the follower, so the leader should send each new high watermark at once.
+        has_consumers: bool,
     },
     /// The leader may start a `Batches` frame while the batch bytes it has sent on this link total less than `limit`.
     Credit {
@@ -193,6 +199,7 @@ impl Frame {
                     + u16::from(*predates_unclean_election) * PREDATES_UNCLEAN
             }
             Self::Batches { header, .. } => u16::from(header.is_reset) * RESET + u16::from(header.is_rebuild) * REBUILD,
+            Self::Ack { has_consumers, .. } => u16::from(*has_consumers) * HAS_CONSUMERS,
             _ => 0,
         }
     }
@@ -204,7 +211,7 @@ impl Frame {
                 encode_open(open, out);
                 return OPEN;
             }
-            Self::Ack { session, durable_end, log_start } => (ACK, &[session.0, durable_end.0, log_start.0]),
+            Self::Ack { session, durable_end, log_start, .. } => (ACK, &[session.0, durable_end.0, log_start.0]),
             Self::Credit { limit } => (CREDIT, &[*limit]),
             Self::Close { session } => (CLOSE, &[session.0]),
             Self::Truncate { session, to } => (TRUNCATE, &[session.0, to.0]),
@@ -239,7 +246,12 @@ fn encode_open(open: &Open, out: &mut Vec<u8>) {
 fn decode_body(kind: u8, flags: u16, body: &mut FieldReader<'_>) -> Option<Frame> {
     Some(match kind {
         OPEN => Frame::Open(decode_open(flags, body)?),
-        ACK => Frame::Ack { session: SessionId(body.u64()?), durable_end: offset(body)?, log_start: offset(body)? },
+        ACK => Frame::Ack {
+            session: SessionId(body.u64()?),
+            durable_end: offset(body)?,
+            log_start: offset(body)?,
+            has_consumers: flags & HAS_CONSUMERS != 0,
+        },
         CREDIT => Frame::Credit { limit: body.u64()? },
         CLOSE => Frame::Close { session: SessionId(body.u64()?) },
         TRUNCATE => Frame::Truncate { session: SessionId(body.u64()?), to: offset(body)? },

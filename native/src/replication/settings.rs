@@ -13,7 +13,7 @@ pub struct ReplicationSettings {
     pub frame_size: usize,
     /// The largest batch that any partition may hold.
     pub batch_size_max: usize,
-    /// How long a new high watermark or log start may wait for a batch to carry it to the followers.
+    /// How long a new high watermark or log start may wait for a batch to carry it to a follower that has no consumers.
     pub offsets_delay_ms: u64,
     /// How long a follower waits before it opens a failed session again.
     pub reopen_delay_ms: u64,

@@ -204,7 +204,7 @@ pub struct ReadBytes {
     pub next: Offset,
     /// If nonzero, the first batch has this size, exceeds the requested size and was not read. Retry with a larger limit.
     pub required_size: usize,
-    /// The position of the batches in their segment.
+    /// The position of the batches in their segment, if they were read from it.
     pub at: FilePosition,
     /// The generation of the log in which reading these offsets again returns the same bytes.
     pub generation: Generation,

@@ -22,7 +22,7 @@ const SWEEP_LATE_MS: u64 = 1000;
 pub struct SharedReplicaState {
     /// The unfenced nodes and their broker epochs.
     active_nodes: Vec<(NodeId, u64)>,
-    /// Led partitions whose high watermark moved since events were last taken.
+    /// Partitions that serve consumers, and whose high watermark moved since events were last taken.
     pub advanced: HandleSet,
     /// Replicated partitions whose `ReplicaStatus` changed since replication last asked.
     pub changed: HandleSet,
@@ -186,7 +186,7 @@ pub fn on_follower_changed(env: &mut Environment, state: &mut Partition, handle:
 pub fn advance(env: &mut Environment, state: &mut Partition, handle: u32) {
     let log = state.log_ends();
     let has_moved = with_replica(env, state, handle, |replica, release| replica.advance(log, release));
-    if has_moved && state.replica.is_leader() {
+    if has_moved && state.replica.serves_consumers() {
         env.replicas.advanced.insert(handle);
     }
     if !state.replica.is_replicated() {

@@ -55,6 +55,7 @@ export function gatewaySettings(
       memory: { buckets: createSharedTable(), connections: createSharedTable() },
     },
     hasAuditTopic: config['security.enable'] && config['audit.log.enable'],
+    hasFollowerReads: config['follower-reads'],
     httpServer: config['http-server'],
     messagesSizeMax: memory.messagesPoolSize,
     kafka: {

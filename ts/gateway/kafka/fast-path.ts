@@ -1,10 +1,11 @@
 import type { ErrorName } from '../../model/errors.js';
-import type { ClusterWatch } from '../../model/ports.js';
+import type { ClusterWatch, TopicRoute } from '../../model/ports.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { FastPathConnection, FastPathCounters, FastPathRejection } from '../../native/fast-path.js';
 import { encodeResponse, readRequestHeader } from '../../wire/kafka/frames.js';
 import { Reader } from '../../wire/kafka/reader.js';
 import { produce } from '../../wire/kafka/schema/00-produce.js';
+import type { FollowerReads } from '../follower-reads.js';
 import type { ReplaceAllowance } from '../quotas/connection-quota.js';
 import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';
 import { FastPathGrants } from '../sockets/fast-path-grants.js';
@@ -17,6 +18,7 @@ export type { FastPathCounters };
 
 export interface FastPathPorts extends FastPathSockets {
   readonly cluster: ClusterWatch;
+  readonly followerReads: FollowerReads;
   readonly authorizer: Authorizer;
   readonly quotaEnforcer: QuotaEnforcer;
   /** Schedules a tick of the Kafka sockets. */
@@ -50,10 +52,14 @@ export class KafkaFastPath {
     const { quotaEnforcer } = ports;
     fastPath.requireAllowances(quotaEnforcer.isActive);
     quotaEnforcer.onChange(() => fastPath.requireAllowances(quotaEnforcer.isActive));
+    const racksOf = ({ partitions }: TopicRoute) =>
+      partitions.flatMap((route) =>
+        route.handle < 0 ? [] : ports.followerReads.followersOf(route).flatMap(({ rack }) => rack ?? []),
+      );
     const policiesOf = (names: Iterable<string>) =>
       [...new Set(names)].flatMap((name) => {
         const topic = cluster.view.topic(name);
-        return topic === undefined ? [] : (topicPolicyOf(topic, batchSizeMax) ?? []);
+        return topic === undefined ? [] : (topicPolicyOf(topic, batchSizeMax, racksOf(topic)) ?? []);
       });
     fastPath.setPolicies(policiesOf([...cluster.view.topics()].map(({ name }) => name)));
     cluster.onChange((changed) => {

@@ -181,6 +181,7 @@ const notSent = -1;
 function hasChanged(partition: Partition | undefined, response: PartitionResponse): boolean {
   const { errorCode, highWatermark, logStartOffset = notSent, records, divergingEpoch } = response;
   if (partition === undefined || errorCode !== 0 || divergingEpoch !== undefined || hasRecords(records)) return true;
+  if ((response.preferredReadReplica ?? -1) >= 0) return true;
   return highWatermark !== partition.highWatermark || logStartOffset !== partition.logStart;
 }
 

@@ -2,6 +2,7 @@ import type { Clock, ClusterCommands, NodeCommands, NodeView } from '../../model
 import type { AuditLog } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Authenticator } from '../../model/security/login.js';
+import type { FollowerReads } from '../follower-reads.js';
 import type { Leaders } from '../leaders.js';
 import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';
 import type { Routing } from '../routing.js';
@@ -28,6 +29,7 @@ export interface Operations {
   readonly quotaEnforcer: QuotaEnforcer;
   readonly routing: Routing;
   readonly leaders: Leaders;
+  readonly followerReads: FollowerReads;
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly missing: MissingTopics;

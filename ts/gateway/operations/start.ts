@@ -3,6 +3,7 @@ import type { Offset } from '../../model/offset.js';
 import type { Failure, FoundOffset, Isolation, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { offsetsOf, visibleEndOf } from '../isolation.js';
+import type { Leaders } from '../leaders.js';
 import type { RoutedPartition } from '../routing.js';
 
 /** A consumer's position. `offset` is the next offset to read. */
@@ -73,6 +74,30 @@ export function findStart(lookup: StartLookup, ends: PartitionOffsets, done: Don
   routed.calls.call<PartitionDescription>(
     (port, callback) => port.describe(routed.route.handle, callback),
     (newest) => (newest.ok ? findStartWithin(lookup, newest.value, done) : done(newest)),
+  );
+}
+
+/** Whether the start is an offset in this part of the log, so that a follower can resolve it as its leader would. */
+export function isStartWithin(start: Start, { logStart, highWatermark }: PartitionOffsets): boolean {
+  return start.at === 'position' && start.position.offset >= logStart && start.position.offset <= highWatermark;
+}
+
+/** Like `findStart`, for a reader of a follower. The leader resolves the start, and `done` also gets the leader's offsets. */
+export function findStartAtLeader(
+  leaders: Pick<Leaders, 'find'>,
+  lookup: StartLookup,
+  done: (result: Result<ResolvedStart, Failure>, ends?: PartitionOffsets) => void,
+): void {
+  const found = leaders.find(lookup.routed.topic.name, lookup.routed.route.partition);
+  if (!found.ok) {
+    done(found);
+    return;
+  }
+  const routed = found.value;
+  routed.calls.call<PartitionDescription>(
+    (port, callback) => port.describe(routed.route.handle, callback),
+    (log) =>
+      log.ok ? findStartWithin({ ...lookup, routed }, log.value, (start) => done(start, offsetsOf(log.value))) : done(log),
   );
 }
 

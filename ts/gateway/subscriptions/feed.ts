@@ -1,6 +1,7 @@
 import type { Offset } from '../../model/offset.js';
 import type { Batches, Failure, Isolation, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
+import { isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';
 import { offsetsOf, visibleEndOf } from '../isolation.js';
 import { remoteShard } from '../leaders.js';
@@ -74,7 +75,7 @@ const delegatedPushesMin = 8;
  *
  * Everything below `next` has been sent to the readers that were live at the time. A reader that reaches `next` joins the
  * live set. A reader that cannot accept a publish leaves before it and catches up by offset. Each reader therefore gets
- * every batch once and in order, regardless of the others. A feed reads from one leader in one leader epoch. When that ends,
+ * every batch once and in order, regardless of the others. A feed reads from one replica in one leader epoch. When that ends,
  * it fails, and its readers continue on a new feed.
  *
  * ```text
@@ -265,7 +266,8 @@ export class Feed implements TailFollower {
   #tryDelegate(): void {
     const { delegate } = this.#ports;
     if (delegate === undefined || this.#live.count === 0 || this.#ahead.size > 0) return;
-    if (this.#isReading || this.#next !== this.#ends?.highWatermark) return;
+    // Native code pushes from ring memory, which holds no follower's batches.
+    if (isAtFollower(this.routed) || this.#isReading || this.#next !== this.#ends?.highWatermark) return;
     // Native code stops at every batch that is not committed yet.
     if (this.hasTransactions || this.isolation === 'read_committed') return;
     // With so many readers that each gets only a small grant, the feed would be recalled after every push.

@@ -2,6 +2,7 @@ import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
 import type { Batches, Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
 import type { Deadlines } from '../deadlines.js';
+import type { FollowerReads } from '../follower-reads.js';
 import type { Frame } from '../frame.js';
 import type { Leaders } from '../leaders.js';
 import type { Divergence } from '../operations/start.js';
@@ -13,6 +14,7 @@ import type { ReadScheduler } from './read-scheduler.js';
 /** Dependencies shared by the readers of all subscriptions. */
 export interface SubscriptionsPorts {
   readonly leaders: Leaders;
+  readonly followerReads: FollowerReads;
   readonly sendBudget: SendBudget;
   readonly readScheduler: ReadScheduler;
   readonly deadlines: Deadlines;

@@ -3,16 +3,18 @@ import { errorRow } from '../../model/errors.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
 import type { Failure, Isolation, PartitionDescription, PartitionOffsets, ReadResult, TopicRoute } from '../../model/ports.js';
-import type { Result } from '../../model/result.js';
+import { ok, type Result } from '../../model/result.js';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadline } from '../deadlines.js';
+import { isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';
-import { visibleEndOf } from '../isolation.js';
+import { hasAdvanced, visibleEndOf } from '../isolation.js';
 import { isLeaderFailure } from '../leader-waits.js';
 import { mustWait, waitKeyOf } from '../leaders.js';
 import { withoutAborted } from '../operations/aborted-batches.js';
 import type { Divergence, ResolvedStart, Start } from '../operations/start.js';
-import { findStart, readableEndOf } from '../operations/start.js';
+import { findStart, findStartAtLeader, isStartWithin, readableEndOf } from '../operations/start.js';
+import type { RoutedPartition } from '../routing.js';
 import type { CatchUpReader, Flow } from './backpressure.js';
 import type { Feed, FeedMember } from './feed.js';
 import type { SubscriptionsPorts } from './ports.js';
@@ -75,7 +77,8 @@ export interface ReaderOwner {
  * Delivers one partition of one subscription. It is either live, receiving its feed's publishes, or catching up by reading
  * from its own offset.
  *
- * When the partition's leader changes, the reader starts again from its position, as a client would with a resume token.
+ * It reads from this node's replica if that is in sync, and otherwise from the leader. When that or the leader changes, it
+ * starts again from its position, as a client would with a resume token.
  */
 export class Reader implements FeedMember, CatchUpReader, Deadline {
   readonly subscription: ReaderOwner;
@@ -130,7 +133,11 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
 
   /** The newest known offsets of the partition. `undefined` if the reader has never reached its leader. */
   get ends(): PartitionOffsets | undefined {
-    return this.#attachedFeed?.ends ?? this.#startEnds;
+    const [feed, atStart] = [this.#attachedFeed, this.#startEnds];
+    // A follower may not have reached the offsets that the leader reported at the start.
+    const isBehind =
+      feed?.ends !== undefined && atStart !== undefined && isAtFollower(feed.routed) && hasAdvanced(atStart, feed.ends);
+    return isBehind ? atStart : (feed?.ends ?? atStart);
   }
 
   /** Where the reader will start. `undefined` while it is running. */
@@ -150,9 +157,14 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   /** Attaches to the partition's feed, or waits for a leader. */
   open(): void {
     if (this.#state !== 'waiting-for-leader') return;
-    const found = this.#ports.leaders.find(this.#topic.name, this.partition);
+    const found = this.#findReplica();
     if (found.ok) this.#attach(this.#ports.acquire(found.value, this.#feedIsolation));
     else this.fail(found.error);
+  }
+
+  #findReplica(): Result<RoutedPartition, Failure> {
+    const follower = this.#ports.followerReads.findForSubscribers(this.#topic.name, this.partition);
+    return follower === undefined ? this.#ports.leaders.find(this.#topic.name, this.partition) : ok(follower);
   }
 
   #attach(feed: Feed): void {
@@ -185,16 +197,21 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#isResolvingStart = true;
     const number = this.#readNumber;
     const hasCaughtUp = this.#ports.leaders.hasCaughtUp(this.#createdMs);
-    findStart({ routed, start, isolation: this.subscription.isolation, hasCaughtUp }, ends, (result) => {
+    const lookup = { routed, start, isolation: this.subscription.isolation, hasCaughtUp };
+    const done = (result: Result<ResolvedStart, Failure>, leaderEnds?: PartitionOffsets) => {
       if (number !== this.#readNumber) return;
       this.#isResolvingStart = false;
-      if (result.ok) this.#onStart(start, result.value);
+      if (result.ok) this.#onStart(start, result.value, leaderEnds ?? this.#feed.ends);
       else this.fail(result.error);
-    });
+    };
+    // A follower's high watermark lags, and a new subscriber must learn of every record that was acknowledged before it came.
+    const needsLeader = isAtFollower(routed) && !(this.subscription.isStarted && isStartWithin(start, ends));
+    if (needsLeader) findStartAtLeader(this.#ports.leaders, lookup, done);
+    else findStart(lookup, ends, done);
   }
 
-  #onStart(start: Start, { offset, divergence }: ResolvedStart): void {
-    const { ends, routed } = this.#feed;
+  #onStart(start: Start, { offset, divergence }: ResolvedStart, ends: PartitionOffsets | undefined): void {
+    const { routed } = this.#feed;
     // An offset that the client gave may be above this leader's high watermark, and is then not known to be in its log.
     const given = start.at === 'position' ? start.position.leaderEpoch : undefined;
     const isGiven = divergence === undefined && (start.at === 'position' || start.at === 'offset');
@@ -383,6 +400,13 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
       this.#handleOutOfRange();
       return;
     }
+    const { routed } = this.#feed;
+    if (isAtFollower(routed) && failure.error !== 'overloaded') {
+      // The leader may be able to read what this replica cannot.
+      if (!isLeaderFailure(failure)) this.#ports.followerReads.avoid(routed);
+      this.#waitForLeader(failure);
+      return;
+    }
     if (isLeaderFailure(failure) || !this.#mayRetry(failure)) {
       this.fail(failure);
       return;
@@ -480,7 +504,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     const { name } = this.#topic;
     this.#suspend();
     const resume = () => {
-      if (mustWait(leaders.find(name, this.partition))) return false;
+      if (mustWait(this.#findReplica())) return false;
       this.#leaderWait = undefined;
       this.open();
       return true;

@@ -1,6 +1,7 @@
 import type { Batches, Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { Deadlines } from '../deadlines.js';
+import { type FollowerReads, isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';
 import type { Leaders } from '../leaders.js';
 import type { RoutedPartition, Routing } from '../routing.js';
@@ -29,6 +30,7 @@ export interface SubscriptionLimits {
 
 export interface SubscriptionsOptions {
   readonly leaders: Leaders;
+  readonly followerReads: FollowerReads;
   readonly tails: Tails;
   readonly sendBudget: SendBudget;
   readonly deadlines: Deadlines;
@@ -40,6 +42,7 @@ export interface SubscriptionsOptions {
 /** All subscriptions on this gateway, and the feeds that serve them. */
 export class Subscriptions implements SubscriptionsPorts {
   readonly leaders: Leaders;
+  readonly followerReads: FollowerReads;
   readonly sendBudget: SendBudget;
   readonly readScheduler: ReadScheduler;
   readonly deadlines: Deadlines;
@@ -54,6 +57,7 @@ export class Subscriptions implements SubscriptionsPorts {
   constructor(options: SubscriptionsOptions) {
     this.#options = options;
     this.leaders = options.leaders;
+    this.followerReads = options.followerReads;
     this.sendBudget = options.sendBudget;
     this.deadlines = options.deadlines;
     this.limits = options.limits;
@@ -110,9 +114,24 @@ export class Subscriptions implements SubscriptionsPorts {
   }
 
   /** Called when topics were created, changed or deleted in the cluster view. */
-  onTopicsChanged(names: Iterable<string>): void {
-    for (const name of new Set(names)) {
+  onTopicsChanged(changed: Iterable<string>): void {
+    const names = new Set(changed);
+    if (names.size > 0) this.moveFeeds(names);
+    for (const name of names) {
       for (const subscription of [...(this.#byTopic.get(name) ?? [])]) subscription.onTopicChanged();
+    }
+  }
+
+  /**
+   * Ends the feeds that no longer read from the nearest replica: of these topics, or of all. Their readers continue on a new
+   * feed, as after a change of leader.
+   */
+  moveFeeds(names?: ReadonlySet<string>): void {
+    for (const feed of [...this.#feeds.values()]) {
+      const { topic, route } = feed.routed;
+      if (feed.isClosed || names?.has(topic.name) === false) continue;
+      const hasFollower = this.followerReads.findForSubscribers(topic.name, route.partition) !== undefined;
+      if (hasFollower !== isAtFollower(feed.routed)) feed.onOpened(failed({ error: 'not-leader' }));
     }
   }
 

@@ -496,7 +496,7 @@ export interface BindingReplication {
    * Takes over a connection with its detached TLS session, if it has one, and closes both on failure. `is_leader` is true if
    * the other end dialled. Returns an error message on failure.
    */
-  adopt(descriptor: number, tlsSession: number | undefined | null, isLeader: boolean, peer: PeerShard, brokerEpoch: number): string | null
+  adopt(descriptor: number, tlsSession: number | undefined | null, isLeader: boolean, peer: PeerShard, brokerEpoch: number, version: number): string | null
   takeNotices(): ReadonlyArray<ReplicationNotice>
   /** Whether a partition has been found without a link since the last call of `missingLinks`. */
   mayLackLinks(): boolean
@@ -662,6 +662,8 @@ export interface BindingStore {
   extent(partition: number, words: BorrowedArray): boolean
   /** The offset below which every in-sync replica has deleted its records. Null unless this node leads the partition. */
   lowWatermark(partition: number): number | null
+  /** Whether this replica is the leader, or a follower that consumers may read from. */
+  servesConsumers(partition: number): boolean
   /**
    * Reads the newly committed batches of watched partitions in a single N-API call. `wanted` has three words per partition:
    * handle, start offset and maximum bytes. For each, `words` receives the log start offset (-1 if not served here), the
@@ -1290,6 +1292,8 @@ export interface TopicPolicy {
    * not served.
    */
   readonly partitions: ReadonlyArray<number>
+  /** Fetches from clients in these racks take the slow path, which may send them to a follower. */
+  readonly followerRacks?: ReadonlyArray<string>
 }
 
 /** One topic's disk usage on a shard. */

@@ -137,7 +137,13 @@ impl Fixture {
             is_replicated: false,
             compression: None,
         };
-        let mut policy = TopicPolicy { id: TOPIC, name: "t".into(), produce: Some(produce), partitions: partitions.collect() };
+        let mut policy = TopicPolicy {
+            id: TOPIC,
+            name: "t".into(),
+            produce: Some(produce),
+            partitions: partitions.collect(),
+            follower_racks: Vec::new(),
+        };
         change(&mut policy);
         self.fast_path.routing.insert(policy);
     }

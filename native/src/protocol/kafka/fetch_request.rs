@@ -12,6 +12,7 @@
 use super::reader::Reader;
 use super::request::FETCH;
 use super::topics::{read_topics, RequestedTopic, TopicName};
+use std::ops::Range;
 
 /// A decoded Fetch request. Reused across requests, so decoding does not allocate once the vectors have grown.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -29,6 +30,8 @@ pub struct FetchRequest {
     pub session_epoch: i32,
     /// Whether the request lists partitions to remove from its fetch session.
     pub has_forgotten_topics: bool,
+    /// Where the client's rack lies in the frame. Empty if it has none.
+    pub rack: Range<usize>,
     pub topics: Vec<RequestedTopic>,
     /// The partitions of all topics, in request order.
     pub partitions: Vec<FetchPartition>,
@@ -66,10 +69,7 @@ impl FetchRequest {
         let read_partition = |reader: &mut Reader<'_>| read_partition(reader, version);
         read_topics(&mut reader, version, &mut self.topics, &mut self.partitions, read_partition)?;
         self.has_forgotten_topics = version >= 7 && skip_forgotten(&mut reader, version)?;
-        if version >= 11 {
-            // Skip the rack id, which must not be null.
-            reader.string()??;
-        }
+        self.rack = if version >= 11 { reader.string()?? } else { 0..0 };
         let replica_id = &mut self.replica_id;
         reader.tagged(|tag, field| match tag {
             0 => {

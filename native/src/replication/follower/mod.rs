@@ -2,7 +2,7 @@
 
 mod session;
 
-use super::frame::{BatchesHeader, FollowerTerms, Frame, Open, SessionId};
+use super::frame::{BatchesHeader, FollowerTerms, Frame, Open, SessionId, HAS_CONSUMERS_SINCE};
 use super::link::{Link, LinkError, LinkId, Peer, RECEIVES_MAX};
 use super::receive_memory::ReceiveMemory;
 use super::{request_id, Context, NodeInfo, Notice, ReplicationSettings, REQUEST_BIT};
@@ -141,9 +141,10 @@ impl Follower {
         if session.terms != terms(cx.store, partition, self.is_paused) {
             return self.open(cx, partition);
         }
-        let Some((ack, size)) = session.acknowledge(&status) else { return };
-        *is_failing &= size == 0;
         let leader = self.links.get_mut(&session.link).expect("a link outlives its sessions");
+        let has_consumers = leader.link.peer.version >= HAS_CONSUMERS_SINCE && cx.store.watchers_count(partition) > 0;
+        let Some((ack, size)) = session.acknowledge(&status, has_consumers) else { return };
+        *is_failing &= size == 0;
         leader.settled_size += size as u64;
         leader.link.outbox.push(&ack);
     }

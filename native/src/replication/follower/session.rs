@@ -125,7 +125,7 @@ impl Session {
     }
 
     /// If the leader must be told these offsets, returns the acknowledgement and the batch bytes that have become durable.
-    pub fn acknowledge(&mut self, status: &ReplicaStatus) -> Option<(Frame, usize)> {
+    pub fn acknowledge(&mut self, status: &ReplicaStatus, has_consumers: bool) -> Option<(Frame, usize)> {
         let (LogOffsets { log_start, .. }, durable_end) = (status.offsets, status.recoverable_end);
         let count = self.in_flight.partition_point(|(next, _)| *next <= status.offsets.durable_end);
         if !self.is_accepted
@@ -134,6 +134,6 @@ impl Session {
             return None;
         }
         let size = self.in_flight.drain(..count).map(|(_, size)| size).sum();
-        Some((Frame::Ack { session: self.id, durable_end, log_start }, size))
+        Some((Frame::Ack { session: self.id, durable_end, log_start, has_consumers }, size))
     }
 }

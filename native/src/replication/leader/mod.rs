@@ -110,8 +110,9 @@ impl Leader {
     fn on_frame<S>(&mut self, cx: &mut Context<'_, S>, id: LinkId, frame: Frame) -> Result<(), LinkError> {
         match frame {
             Frame::Open(open) => return self.on_open(cx, id, open),
-            Frame::Ack { session, durable_end, log_start } => {
-                return self.follower(id).on_ack(cx, session, durable_end, log_start)
+            Frame::Ack { session, durable_end, log_start, has_consumers } => {
+                self.follower(id).sender.set_has_consumers(session, has_consumers);
+                return self.follower(id).on_ack(cx, session, durable_end, log_start);
             }
             Frame::Credit { limit } => self.follower(id).sender.grant(limit),
             Frame::Close { session } => self.end_session(cx, id, session),

@@ -84,6 +84,12 @@ impl Sender {
         Some(stream)
     }
 
+    pub fn set_has_consumers(&mut self, session: SessionId, has_consumers: bool) {
+        if let Some(stream) = self.streams.get_mut(&session) {
+            stream.has_consumers = has_consumers;
+        }
+    }
+
     pub fn grant(&mut self, limit: u64) {
         self.credit_limit = self.credit_limit.max(limit);
     }
@@ -95,9 +101,9 @@ impl Sender {
         if stream.has_batches_to_send(&log) && !std::mem::replace(&mut stream.is_queued, true) {
             self.ready.push_back(session);
         }
-        if stream.needs_offsets(&log) && !std::mem::replace(&mut stream.is_offsets_queued, true) {
-            self.changed_offsets.push(session);
-            let due_ms = cx.now_ms + if stream.has_started() { cx.settings.offsets_delay_ms } else { 0 };
+        if stream.needs_offsets(&log) {
+            self.changed_offsets.extend((!std::mem::replace(&mut stream.is_offsets_queued, true)).then_some(session));
+            let due_ms = cx.now_ms + if stream.has_started() && !stream.has_consumers { cx.settings.offsets_delay_ms } else { 0 };
             self.offsets_due_ms = Some(self.offsets_due_ms.map_or(due_ms, |known| known.min(due_ms)));
         }
         true

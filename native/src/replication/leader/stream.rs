@@ -34,6 +34,8 @@ pub struct Stream {
     pub is_queued: bool,
     /// The session is listed among those with changed offsets.
     pub is_offsets_queued: bool,
+    /// Consumers are waiting on the follower, as of its last acknowledgement.
+    pub has_consumers: bool,
 }
 
 impl Stream {
@@ -49,6 +51,7 @@ impl Stream {
             oversize: 0,
             is_queued: false,
             is_offsets_queued: false,
+            has_consumers: false,
         }
     }
 

@@ -411,7 +411,7 @@ impl PartitionOps {
         let last_stable = state.last_stable();
         state.log_start = state.log_start.max(to);
         state.producers.transactions.aborted.forget_below(state.log_start);
-        if state.replica.is_leader() && state.last_stable() > last_stable {
+        if state.replica.serves_consumers() && state.last_stable() > last_stable {
             cx.env.replicas.advanced.insert(handle);
         }
         state.durable.sequence = state.durable.sequence.max(after.sequence);

@@ -10,8 +10,10 @@ use crate::storage::{ReadBytes, ReadError};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reader {
-    /// Reads up to the high watermark.
+    /// Reads up to the high watermark, from the leader or an in-sync follower.
     Consumer,
+    /// Like `Consumer`, but only from the leader. The fast path leaves a follower's consumers to TypeScript.
+    LeadersConsumer,
     /// Reads up to the log end.
     Follower,
 }

@@ -1,14 +1,15 @@
 //! Reads for followers. They go up to the log end, so that a batch travels to the followers while the leader syncs it. They pin
-//! no memory: a follower that falls behind reads from the files.
+//! no memory: a follower that falls behind reads from the files. `copy_received` serves the consumers of a follower.
 
+use super::file_read::FileRead;
 use super::hot::{hot, HotSlice};
-use crate::io::RawSlice;
+use crate::io::{RawSlice, ReadBuffers};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::log::partition::Partition;
 use crate::storage::partitions::Partitions;
 use crate::storage::rings::Rings;
-use crate::storage::types::{BatchOffsets, Offset};
-use crate::storage::ReadError;
+use crate::storage::types::{BatchOffsets, FilePosition, Offset};
+use crate::storage::{ReadBytes, ReadError};
 
 /// A whole batch in the store's memory.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +44,26 @@ pub fn batches_in_memory(
         batches.extend(hot.iter().map(|&HotSlice { slice, base, next, .. }| StoredBatch { slice, base, next }));
     }
     batches
+}
+
+/// On a follower, copies the requested batches if they are not in their segment yet. They lie in no ring, so each read of the
+/// tail would otherwise force a small segment write and then read it back.
+pub fn copy_received(state: &Partition, read: &FileRead, buffers: &ReadBuffers) -> Option<ReadBytes> {
+    if state.replica.is_leader() || read.generation.is_some() {
+        return None;
+    }
+    let mut batches = unwritten_batches(state, read.offset, read.size_max);
+    batches.retain(|batch| batch.next <= read.limit);
+    let (next, size) = (batches.last()?.next, batches.iter().map(|batch| batch.slice.size()).sum());
+    if size > read.size_max {
+        return Some(ReadBytes::none(read.offset, size));
+    }
+    let (buffer, mut at) = (buffers.take(size), 0);
+    for StoredBatch { slice, .. } in batches {
+        buffer.io_slice(0, size).write(at, slice.bytes());
+        at += slice.size();
+    }
+    Some(ReadBytes { buffer, size, next, required_size: 0, at: FilePosition::START, generation: state.generation() })
 }
 
 /// The batches that are not in their segment yet, from the one that contains `offset`. This finds those that are in no ring.

@@ -30,7 +30,7 @@ use crate::storage::log::verified::{BatchStart, VerifiedRange, VerifiedRangeBuil
 use crate::storage::types::{BatchOffsets, Generation, Offset, RequestId};
 use batch_verifier::BatchOrder;
 use file_read::{read_batches, FileRead, ReadTask, Reader};
-use follower::{batches_in_memory, FollowerRead};
+use follower::{batches_in_memory, copy_received, FollowerRead};
 use hot::{hot, HotSlice};
 use parked::{Parked, ParkedRequests};
 use read_ahead::{ReadAheadJobs, WaitingRead};
@@ -138,6 +138,10 @@ impl ReadPath {
             return ReadOutcome::Hot(hot);
         }
         let read = FileRead { limit, ..read };
+        if let Some(bytes) = copy_received(cx.partitions.live(partition), &read, &self.buffers) {
+            cx.env.events.push(Event::Read { partition, request_id: read.request_id, result: Ok(bytes) });
+            return ReadOutcome::Pending;
+        }
         let region = if may_use_files { self.start_zero_copy_read(cx, read) } else { self.start_copying_read(cx, read) };
         region.map_or(ReadOutcome::Pending, ReadOutcome::FileRegion)
     }
@@ -181,6 +185,7 @@ impl ReadPath {
 
     /// See `Store::try_read`.
     pub fn try_read(&mut self, cx: &mut Context<'_>, read: FileRead, may_use_files: bool) -> TryRead {
+        let read = FileRead { reader: Reader::LeadersConsumer, ..read };
         let FileRead { partition, offset, size_max, .. } = read;
         let limit = match readable_until(cx.partitions, &read) {
             Ok(limit) if offset < limit => limit,
@@ -445,7 +450,9 @@ fn readable_until(partitions: &Partitions, read: &FileRead) -> Result<Offset, Re
     if state.is_quarantined() {
         return Err(ReadError::Damaged);
     }
-    if !state.replica.is_leader() {
+    // Only the leader knows whether an offset beyond a follower's log exists.
+    let is_served_by_follower = reader == Reader::Consumer && state.replica.serves_consumers() && offset <= state.end;
+    if !state.replica.is_leader() && !is_served_by_follower {
         return Err(ReadError::NotLeader);
     }
     if offset < state.log_start || offset > state.end || is_generation_gone(state, read) {

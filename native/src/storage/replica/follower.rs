@@ -7,6 +7,8 @@ pub struct Follower {
     pub leader: NodeId,
     pub leader_high_watermark: Offset,
     pub held_by_all: Offset,
+    /// The leader has accepted this log as a prefix of its own.
+    pub is_prefix: bool,
     /// The leader has asked for a reset because this log has missed tombstones.
     pub must_rebuild: bool,
     leader_log_start: Offset,
@@ -20,6 +22,7 @@ impl Follower {
             leader,
             leader_high_watermark: Offset(0),
             held_by_all: Offset(0),
+            is_prefix: false,
             must_rebuild: false,
             leader_log_start: Offset(0),
             log_start_needs: Offset(0),
@@ -27,6 +30,7 @@ impl Follower {
     }
 
     pub fn on_offsets(&mut self, high_watermark: Offset, log_start: Offset) {
+        self.is_prefix = true;
         self.leader_high_watermark = self.leader_high_watermark.max(high_watermark);
         if log_start > self.leader_log_start {
             (self.leader_log_start, self.log_start_needs) = (log_start, high_watermark.max(log_start));

@@ -109,6 +109,8 @@ pub struct Replica {
     unclean_epoch: i32,
     /// The latest role lists this replica in the ISR or among the eligible leader replicas.
     is_eligible: bool,
+    /// The latest role lists this replica in the ISR.
+    is_in_sync: bool,
     /// The partition has other replicas.
     is_replicated: bool,
     /// A truncation is running, so the log end is about to move back. A replica that is elected meanwhile commits nothing.
@@ -126,6 +128,7 @@ impl Replica {
             partition_epoch: -1,
             unclean_epoch: -1,
             is_eligible: false,
+            is_in_sync: false,
             is_replicated,
             is_truncating: false,
         }
@@ -156,6 +159,17 @@ impl Replica {
     #[must_use]
     pub fn is_leader(&self) -> bool {
         matches!(self.state, State::Alone | State::Leader(_))
+    }
+
+    /// Whether consumers may read up to the high watermark here (rule 26). A follower must be in sync, and its leader must have
+    /// accepted its log in this epoch, because an unclean election can undo records below an earlier high watermark.
+    #[must_use]
+    pub fn serves_consumers(&self) -> bool {
+        match &self.state {
+            State::None => false,
+            State::Alone | State::Leader(_) => true,
+            State::Follower(follower) => follower.is_prefix && self.is_in_sync && !self.is_truncating,
+        }
     }
 
     #[must_use]
@@ -280,7 +294,8 @@ impl Replica {
         self.leader_epoch = assignment.leader_epoch;
         self.partition_epoch = assignment.partition_epoch;
         self.unclean_epoch = assignment.unclean_epoch;
-        self.is_eligible = assignment.isr.contains(&node) || assignment.elr.contains(&node);
+        self.is_in_sync = assignment.isr.contains(&node);
+        self.is_eligible = self.is_in_sync || assignment.elr.contains(&node);
         self.is_replicated = is_replicated;
     }
 

@@ -103,7 +103,11 @@ fn act(world: &mut World, action: Action, node: NodeId, partition: usize) -> Res
     let other = 1 + (node + world.random.below(nodes_count as u64 - 1) as NodeId) % nodes_count;
     match action {
         Action::Produce => produce(world, partition),
-        Action::Consume => return world.find_leader(partition).map_or(Ok(()), |leader| world.consume(leader, partition)),
+        Action::Consume => {
+            let serves = world.node(node).log(partition).is_some_and(|log| log.replica.serves_consumers());
+            let replica = if serves { Some(node) } else { world.find_leader(partition) };
+            return replica.map_or(Ok(()), |replica| world.consume(replica, partition));
+        }
         Action::DeleteRecords => delete_records(world, partition),
         Action::Retention => {
             let node = world.find_leader(partition).unwrap_or(node);

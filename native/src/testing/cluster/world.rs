@@ -13,7 +13,7 @@ use super::transactor::Transactor;
 use crate::io::disk::sim::Random;
 use crate::protocol::records::batch::{split_batches, validate, BatchRules};
 use crate::replication::{Peer, Side};
-use crate::storage::replica::{IsrProposal, NodeId};
+use crate::storage::replica::{IsrProposal, NodeId, Role};
 use crate::storage::types::{Acks, BatchOffsets, Offset, RequestId};
 use crate::storage::{AppendError, Event, PartitionOp, ReadOutcome};
 use std::collections::BTreeMap;
@@ -297,7 +297,7 @@ impl World {
             [(Side::Follower, from, dialled, to, to_epoch), (Side::Leader, to, accepted, from, from_epoch)]
         {
             let process = self.node(own.0).process.as_mut().expect("both nodes are running");
-            process.shards[own.1 as usize].connections.push((side, socket, Peer { node, broker_epoch, shard }));
+            process.shards[own.1 as usize].connections.push((side, socket, Peer { node, broker_epoch, shard, version: 3 }));
             process.due_ms = 0;
         }
     }
@@ -339,7 +339,10 @@ impl World {
             ReadOutcome::Hot(slices) => {
                 slices.iter().try_for_each(|slice| self.on_read(partition, status.leader_epoch, slice.slice.bytes()))?;
             }
-            ReadOutcome::Pending => drop(self.read_epochs.insert(request_id, status.leader_epoch)),
+            ReadOutcome::Pending => {
+                self.stats.add("reads from followers", u64::from(status.role != Role::Leader));
+                self.read_epochs.insert(request_id, status.leader_epoch);
+            }
             _ => {}
         }
         Ok(())

@@ -65,7 +65,7 @@ pub fn seeds() -> Vec<Seed> {
         header: BatchesHeader { session, base: Offset(5), is_reset: true, is_rebuild: true, offsets },
         size: 70,
     };
-    let ack = Frame::Ack { session, durable_end: Offset(50), log_start: Offset(5) };
+    let ack = Frame::Ack { session, durable_end: Offset(50), log_start: Offset(5), has_consumers: true };
     vec![
         seed("follower", encoded(&[open, Frame::Credit { limit: 1 << 20 }, ack, Frame::Close { session }])),
         seed(

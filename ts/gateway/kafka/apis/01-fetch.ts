@@ -7,6 +7,8 @@ import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { fetch as fetchApi } from '../../../wire/kafka/schema/01-fetch.js';
 import type { Access } from '../../authorization/access.js';
+import { type FollowerReads, isAtFollower } from '../../follower-reads.js';
+import { isLeaderFailure } from '../../leader-waits.js';
 import type { Fetch } from '../../operations/fetch.js';
 import type { FetchEntry, FetchResult } from '../../operations/fetch-types.js';
 import type { RoutedPartition, Routing } from '../../routing.js';
@@ -14,10 +16,16 @@ import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse }
 import { spanOf } from '../outbox.js';
 import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';
 import { findLed, LeaderHints, readFailureOf } from './leadership.js';
+import { ReadReplicas } from './read-replica.js';
 import { resolveTopicName } from './topics.js';
 
 /** Cap on the fetch wait time. A client that wants to wait longer fetches again. */
 const waitMsMax = 300_000;
+/**
+ * How long a follower holds a response that only sends the client back to the leader. The leader may not know yet that this
+ * follower cannot serve, and clients follow a redirect without a pause.
+ */
+const redirectDelayMs = 100;
 const topicIdsFrom = 13;
 const leaderHintsFrom = 16;
 
@@ -42,15 +50,15 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       respond({ sessionId: isIncremental ? request.sessionId : 0, responses: [] });
       return noop;
     }
-    const plan = planOf(context, fetchContext.value.topics, version);
+    const plan = planOf(context, fetchContext.value.topics, version, request.rackId);
     const isolation = isolationOf(request.isolationLevel);
-    const hasErrors = plan.hasRejections;
+    const isImmediate = plan.isImmediate || plan.entries.length === 0;
     const fetchRequest = {
       entries: plan.entries,
       isolation,
       sizeMax: Math.max(Math.min(request.maxBytes, quotaSizeMax), 1),
-      sizeMin: hasErrors || plan.entries.length === 0 ? 0 : request.minBytes,
-      waitMs: plan.entries.length === 0 || hasErrors ? 0 : Math.min(request.maxWaitMs, waitMsMax),
+      sizeMin: isImmediate ? 0 : request.minBytes,
+      waitMs: isImmediate ? 0 : Math.min(request.maxWaitMs, waitMsMax),
     };
     if (access.isEnforced && request.sessionId === 0)
       grants.offer(
@@ -68,7 +76,9 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       // A client that may read nothing gets no session, which would displace others and make small requests expensive.
       const isSessionless = access.isEnforced && request.sessionEpoch === 0 && plan.entries.length === 0;
       const response = isSessionless ? { responses } : fetchContext.value.buildResponse(responses, clock.monotonicMs());
-      respond({ ...response, nodeEndpoints }, release);
+      const send = () => respond({ ...response, nodeEndpoints }, release);
+      if (plan.replicas.hasSentBack && sizeOf(results) === 0) clock.after(redirectDelayMs, send);
+      else send();
     });
     return stop;
   });
@@ -108,33 +118,40 @@ function isZstd(view: ClusterView, name: string): boolean {
   return effectiveConfig(view.configsOf(name) ?? {}, 'compression.type', view.topicDefaults) === 'zstd';
 }
 
-/** The source of a partition's response: the index of a fetch entry, or an error code determined before reading. */
-type ResponseSource = { readonly entry: number } | { readonly code: number };
+/** The source of a partition's response: the index of a fetch entry, or an error code or a redirect determined before reading. */
+type ResponseSource =
+  | { readonly entry: number; readonly preferredReplica: number | undefined }
+  | { readonly code: number; readonly preferredReplica?: number | undefined };
 
-function planOf({ operations: { routing, fetch }, access }: RequestContext, topics: readonly TopicRequest[], version: number) {
+function planOf(context: RequestContext, topics: readonly TopicRequest[], version: number, rack: string) {
+  const { access } = context;
+  const { routing, fetch, followerReads } = context.operations;
+  const replicas = new ReadReplicas(context, rack);
   const entries: FetchEntry[] = [];
   /** For each requested topic, its name if the client may read it. */
   const allowedNames: (string | undefined)[] = [];
-  let hasRejections = false;
-  /** Adds a fetch entry and returns 0, or returns an error code. */
-  const add = (name: string, partitionRequest: PartitionRequest): number => {
+  const add = (name: string, partitionRequest: PartitionRequest): ResponseSource => {
     const { partition, fetchOffset, partitionMaxBytes, currentLeaderEpoch, lastFetchedEpoch } = partitionRequest;
-    const found = findLed(routing, name, partition, currentLeaderEpoch);
-    if (!found.ok) return found.error;
-    if (version < zstdSince && isZstd(routing.view, name)) return zstdUnsupported;
-    if (fetchOffset < 0) return kafkaErrors.OFFSET_OUT_OF_RANGE.code;
-    const sizeMax = Math.max(partitionMaxBytes, 1);
-    entries.push({ routed: found.value, offset: fetchOffset as Offset, sizeMax, lastEpoch: lastFetchedEpoch });
-    return 0;
+    const found = replicas.plan(name, partition, currentLeaderEpoch);
+    if (!found.ok) return { code: found.error };
+    const { routed, preferredReplica } = found.value;
+    if (routed === undefined) return { code: 0, preferredReplica };
+    if (version < zstdSince && isZstd(routing.view, name)) return { code: zstdUnsupported };
+    if (fetchOffset < 0) return { code: kafkaErrors.OFFSET_OUT_OF_RANGE.code };
+    // Before a redirect, the read only checks the offset.
+    const sizeMax = preferredReplica === undefined ? Math.max(partitionMaxBytes, 1) : 1;
+    entries.push({ routed, offset: fetchOffset as Offset, sizeMax, lastEpoch: lastFetchedEpoch });
+    return { entry: entries.length - 1, preferredReplica };
   };
+  /** Whether there is an error or a redirect to report. */
+  let isImmediate = false;
   const sources = topics.map(({ topic: name, topicId, partitions }) => {
     const topic = readable(access, resolveTopicName(routing, { name, topicId, isById: version >= topicIdsFrom }));
     allowedNames.push(topic.ok ? topic.value : undefined);
     return partitions.map((partition): ResponseSource => {
-      const code = topic.ok ? add(topic.value, partition) : codeOf(topic.error);
-      if (code === 0) return { entry: entries.length - 1 };
-      hasRejections = true;
-      return { code };
+      const source = topic.ok ? add(topic.value, partition) : { code: codeOf(topic.error) };
+      isImmediate ||= 'code' in source || source.preferredReplica !== undefined;
+      return source;
     });
   });
   const mapResults = (results: FetchResult['results'], isolation: Isolation): readonly TopicResponse[] =>
@@ -143,14 +160,14 @@ function planOf({ operations: { routing, fetch }, access }: RequestContext, topi
       const name = allowedNames[at];
       const denial = name === undefined ? undefined : access.check(actions.consume(name));
       const sourceOf = (index: number) => (denial === undefined ? sources[at]?.[index] : { code: codeOf(denial) });
-      const outcome = { routing, fetch, entries, results, isolation };
+      const outcome = { routing, fetch, followerReads, replicas, entries, results, isolation };
       return {
         topic,
         topicId,
         partitions: partitions.map((partition, index) => partitionResponse(outcome, partition, sourceOf(index))),
       };
     });
-  return { entries, hasRejections, mapResults };
+  return { entries, isImmediate, replicas, mapResults };
 }
 
 function readable(access: Access, topic: Result<string, Failure>): Result<string, Failure> {
@@ -161,24 +178,40 @@ function readable(access: Access, topic: Result<string, Failure>): Result<string
 interface Outcome {
   readonly routing: Routing;
   readonly fetch: Fetch;
+  readonly followerReads: FollowerReads;
+  readonly replicas: ReadReplicas;
   readonly entries: readonly FetchEntry[];
   readonly results: FetchResult['results'];
   readonly isolation: Isolation;
 }
 
 function partitionResponse(
-  { routing, fetch, entries, results, isolation }: Outcome,
+  outcome: Outcome,
   { partition: partitionIndex, currentLeaderEpoch }: PartitionRequest,
   source: ResponseSource | undefined,
 ): PartitionResponse {
-  if (source === undefined || 'code' in source) return empty(partitionIndex, source?.code ?? -1);
+  const { routing, fetch, followerReads, entries, results, isolation } = outcome;
+  if (source === undefined) return empty(partitionIndex, -1);
+  if ('code' in source)
+    return source.code === 0 ? sendBack(outcome, partitionIndex, source.preferredReplica) : empty(partitionIndex, source.code);
   const routed = entries[source.entry]?.routed;
   const movedCode = routed === undefined ? 0 : codeIfLeaderChanged(routing, routed, currentLeaderEpoch);
   if (movedCode !== 0) return empty(partitionIndex, movedCode);
   const result = results[source.entry];
   if (result === undefined) return empty(partitionIndex, -1);
+  if (routed !== undefined && isAtFollower(routed)) {
+    if (needsLeader(result))
+      return sendBack(outcome, partitionIndex, outcome.replicas.leaderOf(routed.topic.name, partitionIndex));
+    if (result.ok) followerReads.count.fetched(result.value.batches?.size ?? 0);
+  }
   if (!result.ok) return empty(partitionIndex, consumerCodeOf(readFailureOf(routing.view, routed?.route, result.error)));
   const { logStart, highWatermark, lastStable, batches, aborted = [], divergence } = result.value;
+  const preferredReadReplica = divergence === undefined ? source.preferredReplica : undefined;
+  if (preferredReadReplica !== undefined) {
+    followerReads.count.redirected('follower');
+    const offsets = { highWatermark, lastStableOffset: lastStable, logStartOffset: logStart };
+    return { ...empty(partitionIndex, 0), ...offsets, preferredReadReplica };
+  }
   return {
     partitionIndex,
     errorCode: 0,
@@ -189,6 +222,19 @@ function partitionResponse(
     abortedTransactions: isolation === 'read_committed' ? aborted : null,
     records: batches === undefined || routed === undefined ? none : spanOf(fetch, routed, batches),
   };
+}
+
+/** Only the leader may tell a consumer that its position is not in the log. */
+function needsLeader(result: FetchResult['results'][number]): boolean {
+  if (result.ok) return result.value.divergence !== undefined;
+  return result.error.error === 'offset-out-of-range' || isLeaderFailure(result.error);
+}
+
+function sendBack({ followerReads, replicas }: Outcome, partitionIndex: number, leader: number | undefined): PartitionResponse {
+  if (leader === undefined) return empty(partitionIndex, kafkaErrors.NOT_LEADER_OR_FOLLOWER.code);
+  followerReads.count.redirected('leader');
+  replicas.hasSentBack = true;
+  return { ...empty(partitionIndex, 0), preferredReadReplica: leader };
 }
 
 /** Returns the error that a new fetch would get if the leader epoch changed while this one waited, and otherwise 0. */

@@ -99,6 +99,7 @@ fn decodes_fetch_requests_encoded_by_kafka() {
             session_id: i64_or(value, "sessionId", 0) as i32,
             session_epoch: i64_or(value, "sessionEpoch", -1) as i32,
             has_forgotten_topics: value.get("forgottenTopicsData").is_some_and(|topics| !topics.as_array().unwrap().is_empty()),
+            rack: request.rack.clone(),
             topics: request.topics.clone(),
             partitions: check_topics(&frame, &request.topics, array(value, "topics"), ["topic", "partitions"])
                 .iter()

@@ -105,9 +105,11 @@ proptest! {
             session_id: if version >= 7 { 77 } else { 0 },
             session_epoch: since_version(7, 3),
             has_forgotten_topics: version >= 7 && !forgotten.is_empty(),
+            rack: request.rack.clone(),
             topics: request.topics.clone(),
             partitions: partitions.collect(),
         };
+        prop_assert_eq!(&frame[request.rack.clone()], if version >= 11 { "rack" } else { "" }.as_bytes());
         prop_assert_eq!(request, expected);
     }
 }

@@ -26,7 +26,7 @@ fn attack(side: Side, bytes: &[u8]) -> Vec<Notice> {
     let mut sends = [Send { socket: own, slices: 0..1, has_more: false, result: Ok(0) }];
     world.network.sockets((9, 0)).send(&[buffer.io_slice(0, bytes.len())], &mut sends);
     world.run_for(100).unwrap();
-    let peer = Peer { node: impersonated, broker_epoch: impersonated as u64, shard: 0 };
+    let peer = Peer { node: impersonated, broker_epoch: impersonated as u64, shard: 0, version: 3 };
     let node = world.node(victim);
     let (now, process) = (node.harness.now(), node.process.as_mut().unwrap());
     process.due_ms = 0;
@@ -84,7 +84,10 @@ fn a_follower_that_breaks_the_protocol_loses_its_link() {
     });
     assert_link_is_closed(
         Side::Leader,
-        &encoded(&[open.clone(), Frame::Ack { session: SESSION, durable_end: Offset(1), log_start: Offset(0) }], &[]),
+        &encoded(
+            &[open.clone(), Frame::Ack { session: SESSION, durable_end: Offset(1), log_start: Offset(0), has_consumers: false }],
+            &[],
+        ),
     );
     assert_link_is_closed(Side::Leader, &encoded(&[open.clone(), open], &[]));
     assert_link_is_closed(Side::Leader, &batches_frame(1, false, &[]));

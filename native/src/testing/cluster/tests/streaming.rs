@@ -83,3 +83,18 @@ fn an_idle_link_stays_open_and_one_that_has_gone_silent_is_replaced() {
     let stats = finish(world);
     assert_eq!((stats.count("silent links"), stats.count("ISR shrinks for lag")), (1, 0));
 }
+
+#[test]
+fn a_follower_with_consumers_is_sent_the_high_watermark_without_delay() {
+    let mut plan = Plan::simple(1, Durability::Fsync);
+    plan.replication.offsets_delay_ms = 400;
+    let mut world = started(plan);
+    world.run_for(1000).unwrap();
+    let now_ms = world.now_ms;
+    let (store, handle) = world.node(2).store_for(0, now_ms).unwrap();
+    store.set_watchers_count(handle, 1);
+    produce(&mut world, 1, 100);
+    await_that(&mut world, 1000, "node 2 knows of the commit", |world| offsets(world, 2).high_watermark == Offset(2));
+    world.run_for(100).unwrap();
+    assert_eq!(offsets(&world, 3).high_watermark, Offset(1), "the other follower waits for a batch to carry it");
+}

@@ -1,11 +1,11 @@
 //! A store that follows another node's log (durability.md rules 30 and 31).
 
-use super::fixture::{batch_of, buffered, id, sequenced, Fixture, Response};
+use super::fixture::{batch_of, buffered, contents_of, id, sequenced, Fixture, Response};
 use super::replica_fixture::role;
 use crate::storage::log::config::LogConfig;
 use crate::storage::replica::{Role, RoleAssignment};
 use crate::storage::types::Offset;
-use crate::storage::{AppendError, PartitionOp, StoreError};
+use crate::storage::{AppendError, PartitionOp, ReadError, StoreError};
 use crate::testing::sim::harness::small_log;
 
 fn follower(seed: u64, config: LogConfig) -> Fixture {
@@ -183,4 +183,44 @@ fn replica_that_returns_is_created_only_once_its_tombstone_is_gone() {
         fixture.reopen_after_power_loss(seed);
         assert_eq!(elect(&mut fixture, 3), [0, 1, 2]);
     }
+}
+
+#[test]
+fn consumers_read_up_to_the_high_watermark_from_memory_and_from_files() {
+    for config in [small_log(), buffered()] {
+        let mut fixture = follower(20, config);
+        fixture.copy(0..4, 100);
+        fixture.leader_reports(2, 0);
+        assert_eq!(contents_of(&fixture.read(id(1), 0).unwrap()), [0, 1]);
+        fixture.checkpoint();
+        assert_eq!(contents_of(&fixture.read(id(1), 0).unwrap()), [0, 1]);
+        assert_eq!([2, 4, 5].map(|offset| fixture.read(id(1), offset)), [Ok(vec![]), Ok(vec![]), Err(ReadError::NotLeader)]);
+    }
+}
+
+#[test]
+fn a_consumer_at_the_tail_forces_no_segment_write() {
+    let mut fixture = follower(21, small_log());
+    fixture.copy(0..1, 100);
+    fixture.receive(1, 1, 100);
+    fixture.receive(2, 1, 100);
+    assert!(fixture.run_until(|fixture| fixture.offsets().durable_end == Offset(3)));
+    fixture.leader_reports(2, 0);
+    assert_eq!(contents_of(&fixture.read(id(1), 1).unwrap()), [1]);
+    assert!(fixture.partition(id(1)).written.offset <= Offset(1));
+}
+
+#[test]
+fn consumers_are_served_only_in_the_isr_and_after_the_leader_has_accepted_the_log() {
+    let mut fixture = follower(22, small_log());
+    fixture.copy(0..2, 100);
+    fixture.leader_reports(2, 0);
+    let is_served = |fixture: &mut Fixture| fixture.read(id(1), 0) != Err(ReadError::NotLeader);
+    assert!(is_served(&mut fixture));
+    fixture.assign(&RoleAssignment { isr: vec![2, 3], partition_epoch: 11, ..role(2, 1) });
+    assert!(!is_served(&mut fixture));
+    fixture.assign(&role(3, 2));
+    assert!(!is_served(&mut fixture));
+    fixture.leader_reports(2, 0);
+    assert!(is_served(&mut fixture));
 }
