@@ -81,8 +81,8 @@ export class FollowerReads {
   /** On a leader: the follower for a Kafka consumer in this rack. Several in one rack share the partitions. */
   preferredReplica(route: PartitionRoute, rack: string, isReachable: (nodeId: number) => boolean): number | undefined {
     const { view } = this.#routing;
-    // A follower of an earlier release would reject the fetch.
-    if (rack === '' || !hasFeature(view, 'reading from followers')) return undefined;
+    // A follower would not serve the fetch if it runs an earlier release, or if there is no controller.
+    if (rack === '' || !hasFeature(view, 'reading from followers') || isIsolated(view)) return undefined;
     const isRunning = ({ nodeId, state }: ClusterNode) => state === 'active' && !view.deadNodes.includes(nodeId);
     const near = this.followersOf(route).filter((node) => node.rack === rack && isRunning(node) && isReachable(node.nodeId));
     return near[route.partition % near.length]?.nodeId;

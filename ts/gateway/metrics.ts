@@ -124,6 +124,7 @@ export class GatewayMetrics implements ConnectionCounts {
     gauge:
       | 'connections'
       | 'subscriptions'
+      | 'followerFeeds'
       | 'unsent'
       | 'stalled'
       | 'unreadSockets'

@@ -300,6 +300,7 @@ public final class KafkaClient {
     static Member join(String group, String topic, JsonNode args) {
       Map<String, Object> settings = new HashMap<>(Map.of("group.id", group, "auto.offset.reset", "earliest", "enable.auto.commit", false));
       if (args.has("instance")) settings.put("group.instance.id", args.get("instance").asText());
+      if (args.has("rack")) settings.putAll(Map.of("client.rack", args.get("rack").asText(), "isolation.level", "read_committed"));
       if (args.has("assignor")) settings.put("partition.assignment.strategy", args.get("assignor").asText());
       if (args.has("remoteAssignor")) settings.put("group.remote.assignor", args.get("remoteAssignor").asText());
       if (args.has("protocol")) {

@@ -25,7 +25,7 @@ import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
 import { quietAuthorization } from '../../support/gateway/authorization.js';
-import { localLeaders } from '../../support/gateway/local-leaders.js';
+import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { quietLoginOperations } from '../../support/gateway/login.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
@@ -78,6 +78,7 @@ class Harness implements Socket {
     const leaders = localLeaders(routing, deadlines, clock);
     this.subscriptions = new Subscriptions({
       leaders,
+      followerReads: quietFollowerReads(routing),
       tails,
       sendBudget,
       deadlines,
@@ -132,6 +133,7 @@ class Harness implements Socket {
         ...quietAuthorization(cluster.security, cluster),
         routing,
         leaders,
+        followerReads: this.subscriptions.followerReads,
         commands: cluster,
         nodeCommands,
         missing,

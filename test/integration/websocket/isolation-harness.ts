@@ -14,7 +14,7 @@ import { type Offset, offset } from '../../../ts/model/offset.js';
 import type { Isolation } from '../../../ts/model/ports.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import { concatBytes } from '../../../ts/wire/concat.js';
-import { localLeaders } from '../../support/gateway/local-leaders.js';
+import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard, type StoredBatch } from '../../support/gateway/memory-shard.js';
 import { recordsIn, storeMarker, storeValues } from '../../support/gateway/transactional-batches.js';
@@ -173,6 +173,7 @@ export class IsolationHarness {
     this.fetch = new Fetch({ tails, deadlines, memory, sizeMax: frameSizeMax, waitingMax: 100, allowsZeroCopy: false });
     this.subscriptions = new Subscriptions({
       ...{ leaders, tails, sendBudget, deadlines },
+      followerReads: quietFollowerReads(leaders.routing),
       limits: { subscriptionsMax: 1, partitionsMax: 1, creditMax: 1 << 30, readsMax: 3 },
       countCaughtUp: () => undefined,
       feeds: {

@@ -12,7 +12,7 @@ import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subs
 import { Tails } from '../../../ts/gateway/tails.js';
 import type { Offset } from '../../../ts/model/offset.js';
 import type { PartitionRoute, TopicRoute } from '../../../ts/model/ports.js';
-import { localLeaders } from '../../support/gateway/local-leaders.js';
+import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 
@@ -268,8 +268,10 @@ class Harness {
     const calls = new ShardCalls(this.shard, { sizeMax: 1 << 20, countMax: 1000 });
     const settings = { sizeMax: options.budget, roundSizeMax: options.round, stallMsMin: 1000, unreadSizeMax: 1000 };
     this.sendBudget = new SendBudget(settings, this.clock, this.deadlines);
+    const routing = new Routing(this.cluster, [calls]);
     this.subscriptions = new Subscriptions({
-      leaders: localLeaders(new Routing(this.cluster, [calls]), this.deadlines, this.clock),
+      leaders: localLeaders(routing, this.deadlines, this.clock),
+      followerReads: quietFollowerReads(routing),
       tails: this.tails,
       sendBudget: this.sendBudget,
       deadlines: this.deadlines,

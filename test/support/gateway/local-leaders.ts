@@ -1,4 +1,5 @@
 import type { Deadlines } from '../../../ts/gateway/deadlines.js';
+import { FollowerReads } from '../../../ts/gateway/follower-reads.js';
 import { Leaders } from '../../../ts/gateway/leaders.js';
 import type { Routing } from '../../../ts/gateway/routing.js';
 import type { Clock } from '../../../ts/model/ports.js';
@@ -8,4 +9,9 @@ import { failed } from '../../../ts/model/result.js';
 export function localLeaders(routing: Routing, deadlines: Deadlines, clock: Clock): Leaders {
   const remotes = { find: () => failed({ error: 'leader-not-available' } as const) };
   return new Leaders({ routing, remotes, deadlines, clock, waitingSizeMax: 1 << 20 });
+}
+
+/** Creates `FollowerReads` without metrics. */
+export function quietFollowerReads(routing: Routing, isEnabled = true): FollowerReads {
+  return new FollowerReads(routing, isEnabled, { redirected: () => undefined, fetched: () => undefined });
 }

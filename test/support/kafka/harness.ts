@@ -46,7 +46,7 @@ import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js
 import { Reader } from '../../../ts/wire/kafka/reader.js';
 import { FakeGroupCluster } from '../fake-group-cluster.js';
 import { quietAuthorization } from '../gateway/authorization.js';
-import { localLeaders } from '../gateway/local-leaders.js';
+import { localLeaders, quietFollowerReads } from '../gateway/local-leaders.js';
 import { quietLoginOperations } from '../gateway/login.js';
 import { newProduce } from '../gateway/produce-operation.js';
 import { openDirectory, opened } from '../store.js';
@@ -173,6 +173,7 @@ export class KafkaHarness implements Peer {
     this.operations = {
       routing,
       leaders,
+      followerReads: quietFollowerReads(routing),
       commands,
       ...quietAuthorization(watch.view.security, commands, gatewaySettings(config.value, memory, 1).authorization),
       nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) },

@@ -45,6 +45,7 @@ export class SecuredListener {
         ...noMetrics,
         cluster: watch,
         batchSizeMax,
+        followerReads: harness.operations.followerReads,
         authorizer: harness.operations.authorizer,
         quotaEnforcer: harness.operations.quotaEnforcer,
         wake: this.#kafka.wake,

@@ -8,7 +8,6 @@ import { noTopicId } from '../../../wire/kafka/field.js';
 import { fetch as fetchApi } from '../../../wire/kafka/schema/01-fetch.js';
 import type { Access } from '../../authorization/access.js';
 import { type FollowerReads, isAtFollower } from '../../follower-reads.js';
-import { isLeaderFailure } from '../../leader-waits.js';
 import type { Fetch } from '../../operations/fetch.js';
 import type { FetchEntry, FetchResult } from '../../operations/fetch-types.js';
 import type { RoutedPartition, Routing } from '../../routing.js';
@@ -224,10 +223,9 @@ function partitionResponse(
   };
 }
 
-/** Only the leader may tell a consumer that its position is not in the log. */
+/** Only the leader may tell a consumer that its position is not in the log, and it may be able to read what a follower cannot. */
 function needsLeader(result: FetchResult['results'][number]): boolean {
-  if (result.ok) return result.value.divergence !== undefined;
-  return result.error.error === 'offset-out-of-range' || isLeaderFailure(result.error);
+  return result.ok ? result.value.divergence !== undefined : result.error.error !== 'overloaded';
 }
 
 function sendBack({ followerReads, replicas }: Outcome, partitionIndex: number, leader: number | undefined): PartitionResponse {

@@ -17,8 +17,8 @@ export interface ReadPlan {
  * Chooses the replica for each partition of one Fetch request (KIP-392). A leader sends the consumer to an in-sync follower in
  * its rack, and a follower sends it back whenever it cannot serve the fetch.
  *
- * A follower does so by naming the leader as the preferred replica, never with an error. librdkafka stays with a follower for
- * five minutes after NOT_LEADER_OR_FOLLOWER, and OFFSET_OUT_OF_RANGE could make a consumer reset a valid position.
+ * A follower does so by naming the leader as the preferred replica, never with an error. Older librdkafka stays with a follower
+ * for five minutes after NOT_LEADER_OR_FOLLOWER, and OFFSET_OUT_OF_RANGE could make a consumer reset a valid position.
  */
 export class ReadReplicas {
   /** Whether the response sends the client back to a leader. */

@@ -1,0 +1,195 @@
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { TopicId } from '../../../ts/model/ids.js';
+import { connect, type Client as Sdk } from '../../../ts/sdk/node/index.js';
+import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
+import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
+import { fetch as kafkaFetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
+import { describeLogDirs } from '../../../ts/wire/kafka/schema/35-describe-log-dirs.js';
+import { isolations } from '../../../ts/wire/proto/enums.js';
+import { BatchPlan } from '../../../ts/wire/records/build.js';
+import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { Client } from '../../support/gateway/client.js';
+import { recordsIn } from '../../support/gateway/transactional-batches.js';
+import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';
+import { KafkaSocket } from '../../support/kafka/socket.js';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
+import { killAll } from '../../support/node-process.mjs';
+
+// Reads from followers on three real nodes. Node N is in the rack "rack-N". The tests share one cluster and run in order.
+
+let cluster: KafkaCluster;
+let sdk: Sdk;
+let subscribers: Client[] = [];
+
+removeDirectoriesAfterwards();
+beforeAll(async () => {
+  const fewPartitions = ['--offsets-topic-num-partitions', '3', '--transaction-state-log-num-partitions', '3'];
+  cluster = await KafkaCluster.start([...fewPartitions, '--auto-leader-rebalance-enable=false']);
+  sdk = await connect(cluster.processes.gateways);
+});
+afterAll(async () => {
+  closeSubscribers();
+  await sdk?.destroy();
+  killAll();
+});
+
+function closeSubscribers(): void {
+  for (const client of subscribers) client.close();
+  subscribers = [];
+}
+
+const metricOf = async (nodeId: number, name: string, label?: string) =>
+  totalOf(`millrace_gateway_${name}`, await currentMetricsOf(cluster.processes.node(nodeId).url), label);
+const untilFollowerFeeds = (nodeId: number, count: number) =>
+  eventually(async () => expect(await metricOf(nodeId, 'follower_feeds')).toBe(count));
+const untilValues = (client: Client, values: readonly string[]) => eventually(async () => expect(client.values).toEqual(values));
+
+async function createTopic(name: string, configs: Readonly<Record<string, string>> = {}): Promise<TopicId> {
+  return (await cluster.createTopic(name, [1, 2, 3], configs)).topicId;
+}
+
+async function write(topicId: TopicId, value: string, acks = -1, nodeId = 1): Promise<void> {
+  const plan = new BatchPlan([{ timestamp: Date.now(), key: null, value: Buffer.from(value) }]);
+  const records = new Uint8Array(plan.size);
+  plan.write(records, crc32c);
+  const topicData = [{ topicId, partitionData: [{ index: 0, records }] }];
+  const { responses } = await cluster.request(nodeId, produce, { transactionalId: null, acks, timeoutMs: 30_000, topicData });
+  expect(responses[0]?.partitionResponses[0]?.errorCode).toBe(0);
+}
+
+/** A fetch from a consumer in node 2's rack, on a connection of its own. */
+async function fetchFrom(nodeId: number, topicId: TopicId, fetchOffset = 0, fields: object = {}) {
+  const socket = await KafkaSocket.open(cluster.addressOf(nodeId));
+  const topics = [{ topicId, partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 1 << 20 }] }];
+  const { responses } = await socket.request(kafkaFetch, 17, { maxWaitMs: 0, minBytes: 1, rackId: 'rack-2', topics, ...fields });
+  socket.close();
+  const { records, ...rest } = responses[0]?.partitions[0] ?? {};
+  return { ...rest, values: recordsIn(records ?? new Uint8Array(0)).map(({ value }) => value) };
+}
+
+const untilFetched = (expected: object, ...args: Parameters<typeof fetchFrom>) =>
+  eventually(async () => expect(await fetchFrom(...args)).toMatchObject({ errorCode: 0, ...expected }));
+
+async function subscribe(nodeId: number, topic: string, level: keyof typeof isolations, start = 'beginning') {
+  const [host = '', port] = cluster.processes.addressesOf(nodeId).gateway.split(':');
+  const client = await Client.open(Number(port), { host });
+  subscribers.push(client);
+  const request = { subscriptionId: 1, topic, start: { [start]: {} }, credit: 1 << 24, isolation: isolations[level] };
+  expect((await client.request({ subscribe: request })).body).toBe('subscribe');
+  return client;
+}
+
+async function replicaSize(nodeId: number, topic: string): Promise<number | undefined> {
+  const { results } = await cluster.request(nodeId, describeLogDirs, { topics: [{ topic, partitions: [0] }] });
+  return results[0]?.topics[0]?.partitions[0]?.partitionSize;
+}
+
+test('the leader sends a consumer to the follower in its rack, and serves all other consumers itself', async () => {
+  const topicId = await createTopic('racks');
+  await write(topicId, 'a');
+  expect(await fetchFrom(1, topicId)).toMatchObject({ errorCode: 0, preferredReadReplica: 2, highWatermark: 1, values: [] });
+  expect(await fetchFrom(1, topicId, 0, { rackId: 'rack-3' })).toMatchObject({ preferredReadReplica: 3, values: [] });
+  for (const rackId of ['', 'rack-1', 'elsewhere'])
+    expect(await fetchFrom(1, topicId, 0, { rackId })).toMatchObject({ preferredReadReplica: -1, values: ['a'] });
+  await untilFetched({ preferredReadReplica: -1, values: ['a'] }, 2, topicId);
+  expect(await fetchFrom(2, topicId, 0, { rackId: '' })).toMatchObject({ errorCode: kafkaErrors.NOT_LEADER_OR_FOLLOWER.code });
+  expect(await metricOf(1, 'kafka_fetch_redirects_total', 'to="follower"')).toBe(2);
+  expect(await metricOf(2, 'kafka_follower_fetch_bytes_total')).toBeGreaterThan(0);
+
+  const waiting = fetchFrom(2, topicId, 1, { maxWaitMs: 300_000 });
+  await eventually(async () => expect(await metricOf(2, 'delayed_fetches')).toBe(1));
+  await write(topicId, 'b');
+  expect(await waiting).toMatchObject({ values: ['b'], highWatermark: 2 });
+});
+
+test('only the leader reports that an offset is out of range', async () => {
+  const topicId = await createTopic('range');
+  await write(topicId, 'a');
+  expect(await fetchFrom(2, topicId, 5)).toMatchObject({ errorCode: 0, preferredReadReplica: 1 });
+  const outOfRange = { errorCode: kafkaErrors.OFFSET_OUT_OF_RANGE.code, preferredReadReplica: -1 };
+  expect(await fetchFrom(1, topicId, 5)).toMatchObject(outOfRange);
+});
+
+test("subscribers are served from their node's follower, and one that starts at the end misses nothing and repeats nothing", async () => {
+  const topicId = await createTopic('fan-out');
+  const early = await subscribe(2, 'fan-out', 'read_uncommitted');
+  await untilFollowerFeeds(2, 1);
+  const proxiedSize = () => metricOf(2, 'proxy_bytes_total', 'direction="received"');
+  const [before, large] = [await proxiedSize(), 'x'.repeat(500_000)];
+  await write(topicId, large);
+  const late = await subscribe(2, 'fan-out', 'read_uncommitted', 'end');
+  await write(topicId, 'b');
+  await untilValues(early, [large, 'b']);
+  await untilValues(late, ['b']);
+  expect((await proxiedSize()) - before).toBeLessThan(large.length / 10);
+  closeSubscribers();
+  await untilFollowerFeeds(2, 0);
+});
+
+test('a follower holds back an open transaction, and lists or drops an aborted one', async () => {
+  const topic = 'transactions';
+  const topicId = await createTopic(topic);
+  const [committed, all] = [await subscribe(2, topic, 'read_committed'), await subscribe(2, topic, 'read_uncommitted')];
+  await untilFollowerFeeds(2, 2);
+  const producer = sdk.producer({ transactionalId: topic });
+  const aborted = producer.transaction(async (tx) => {
+    await tx.send({ topic, value: 'aborted' });
+    await write(topicId, 'plain');
+    await untilValues(all, ['aborted', 'plain']);
+    await untilFetched({ values: [], highWatermark: 2, lastStableOffset: 0 }, 2, topicId, 0, { isolationLevel: 1 });
+    expect(committed.values).toEqual([]);
+    throw new Error('abort it');
+  });
+  await expect(aborted).rejects.toThrow('abort it');
+  await producer.transaction((tx) => tx.send({ topic, value: 'committed' }));
+  await untilValues(committed, ['plain', 'committed']);
+  await untilValues(await subscribe(2, topic, 'read_committed'), ['plain', 'committed']);
+  const listed = { abortedTransactions: [{ firstOffset: 0 }], values: ['aborted', 'plain', 'committed'] };
+  await untilFetched(listed, 2, topicId, 0, { isolationLevel: 1 });
+  closeSubscribers();
+  await untilFollowerFeeds(2, 0);
+});
+
+test('a follower does not deliver a record that it stores until the record is committed', async () => {
+  const topic = 'uncommitted';
+  const topicId = await createTopic(topic, { 'min.insync.replicas': '3' });
+  await write(topicId, 'a');
+  const subscriber = await subscribe(2, topic, 'read_uncommitted');
+  await cluster.kill(3);
+  await cluster.untilPartition(topic, { isrNodes: [1, 2] });
+  await write(topicId, 'b', 1);
+  await eventually(async () => expect(await replicaSize(2, topic)).toBe(await replicaSize(1, topic)));
+  await untilFetched({ values: ['a'], highWatermark: 1 }, 2, topicId);
+  expect(await fetchFrom(2, topicId, 1, { maxWaitMs: 500 })).toMatchObject({ errorCode: 0, values: [] });
+  await untilFollowerFeeds(2, 1);
+  expect(subscriber.values).toEqual(['a']);
+  expect(await fetchFrom(1, topicId, 0, { rackId: 'rack-3' })).toMatchObject({ preferredReadReplica: -1, values: ['a'] });
+
+  await cluster.restart(3);
+  await untilValues(subscriber, ['a', 'b']);
+  await untilFetched({ values: ['b'] }, 2, topicId, 1);
+  await untilFetched({ preferredReadReplica: 3 }, 1, topicId, 0, { rackId: 'rack-3' });
+});
+
+test("subscribers on a follower continue through the leader's death", async () => {
+  const topic = 'failover';
+  const topicId = await createTopic(topic);
+  const clients = [await subscribe(2, topic, 'read_uncommitted'), await subscribe(3, topic, 'read_committed')];
+  await write(topicId, 'a');
+  await cluster.kill(1);
+  await sdk.producer().send({ topic, value: 'b' });
+  for (const client of clients) await untilValues(client, ['a', 'b']);
+  await cluster.restart(1);
+});
+
+test('without a controller, the leader serves consumers itself although a dead follower is still listed as in sync', async () => {
+  closeSubscribers();
+  const topic = 'no-quorum';
+  const { topicId } = await cluster.createTopic(topic, [1, 2]);
+  await write(topicId, 'a');
+  await untilFetched({ preferredReadReplica: 2 }, 1, topicId);
+  await cluster.kill(3);
+  await cluster.kill(2);
+  await untilFetched({ preferredReadReplica: -1, values: ['a'] }, 1, topicId);
+});
