@@ -155,7 +155,7 @@ def is_fatal(error):
 class Member:
     """A cooperative group member that consumes and commits on its own thread until it leaves."""
 
-    def __init__(self, group, topic, sessionMs, instance=None, protocol="classic", remoteAssignor=None, regex=None):
+    def __init__(self, group, topic, sessionMs, instance=None, protocol="classic", remoteAssignor=None, regex=None, rack=None):
         named = {} if instance is None else {"group.instance.id": instance}
         classic = {
             "session.timeout.ms": sessionMs,
@@ -163,6 +163,8 @@ class Member:
             "partition.assignment.strategy": "cooperative-sticky",
         }
         chosen = classic if protocol == "classic" else {"group.protocol": protocol}
+        if rack is not None:
+            chosen["client.rack"] = rack
         if remoteAssignor is not None:
             chosen["group.remote.assignor"] = remoteAssignor
         self.consumer = consumer(**named, **chosen, **{"group.id": group, "auto.offset.reset": "earliest"})

@@ -23,8 +23,16 @@ const partitions = [0, 1, 2, 3];
 const directoryOf = (nodeId: number) => join(root, `node-${nodeId}`);
 const portsOf = (nodeId: number) =>
   Object.entries({ kafka: 19100, gateway: 19200, peer: 19300 }).map(([name, base]) => `--${name}-port=${base + nodeId}`);
+// Without follower reads, a subscriber's records also cross the network.
 const start = (nodeId: number) =>
-  startInitialized(directoryOf(nodeId), '--shards', '2', '--peer-advertised', taps[nodeId - 1]?.address ?? '');
+  startInitialized(
+    directoryOf(nodeId),
+    '--shards',
+    '2',
+    '--follower-reads=false',
+    '--peer-advertised',
+    taps[nodeId - 1]?.address ?? '',
+  );
 
 removeDirectoriesAfterwards();
 afterAll(async () => {

@@ -124,10 +124,10 @@ export class KafkaCluster {
     return find();
   }
 
-  async kill(nodeId: number): Promise<void> {
+  async kill(nodeId: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     this.socket(nodeId).close();
     this.#sockets.delete(nodeId);
-    await this.processes.node(nodeId).kill('SIGKILL');
+    await this.processes.node(nodeId).kill(signal);
   }
 
   async restart(nodeId: number): Promise<void> {

@@ -115,7 +115,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('cluster-node', ['cluster-node'], 'kcat'),
   conformanceStage('cluster-python', ['cluster-python'], 'python311'),
   conformanceStage('cluster-go', ['cluster-go'], 'go'),
-  conformanceStage('follower-reads', ['follower-reads'], 'jvmAndKcat'),
+  conformanceStage('follower-reads', ['follower-reads'], 'everyClient'),
   conformanceStage('consumer-protocol', ['consumer-protocol'], 'everyClient'),
   conformanceStage('share-groups', ['share-java'], 'jvm'),
   conformanceStage('mixed-group', ['mixed-group'], 'jvmAndChromium'),

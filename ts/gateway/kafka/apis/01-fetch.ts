@@ -14,7 +14,7 @@ import type { RoutedPartition, Routing } from '../../routing.js';
 import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse } from '../fetch-session.js';
 import { spanOf } from '../outbox.js';
 import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';
-import { findLed, LeaderHints, readFailureOf } from './leadership.js';
+import { findLed, LeaderHints, readFailureOf, routeIn } from './leadership.js';
 import { ReadReplicas } from './read-replica.js';
 import { resolveTopicName } from './topics.js';
 
@@ -199,7 +199,9 @@ function partitionResponse(
   const result = results[source.entry];
   if (result === undefined) return empty(partitionIndex, -1);
   if (routed !== undefined && isAtFollower(routed)) {
-    if (needsLeader(result))
+    // A follower that is stopping has left the ISR, and this is its last chance to redirect the consumer.
+    const hasLeftIsr = routeIn(routing.view, routed.topic.name, partitionIndex)?.isr.includes(routing.view.nodeId) !== true;
+    if (hasLeftIsr || needsLeader(result))
       return sendBack(outcome, partitionIndex, outcome.replicas.leaderOf(routed.topic.name, partitionIndex));
     if (result.ok) followerReads.count.fetched(result.value.batches?.size ?? 0);
   }
