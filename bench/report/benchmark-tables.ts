@@ -121,6 +121,25 @@ export const tables: readonly Table[] = [
   },
 ];
 
+/** Shown for any baseline that has its cases. */
+export const streams: Table = {
+  title: 'Streams: Nexmark, against Kafka Streams',
+  description:
+    'Both libraries process JSON from 4 partitions of the same Millrace node, on one thread, and commit every second. The rate is in thousands of input records per CPU-second of the application, after a warm-up, so a higher ratio is better. Memory is the peak resident size in MiB; the JVM has a heap of at most 512 MiB. Resume is the time in ms from a restart after `kill -9` to the first record processed.',
+  columns: {
+    ...{ Rate: 'ours_krecords_per_cpu_s', 'Kafka: rate': 'kafka_krecords_per_cpu_s', 'Rate ratio': 'efficiency_ratio' },
+    ...{ Memory: 'ours_peak_mib', 'Memory ratio': 'memory_ratio', Resume: 'ours_resume_ms', 'Kafka: resume': 'kafka_resume_ms' },
+  },
+  rows: {
+    'nexmark/q1': 'Convert every price',
+    'nexmark/q2': 'Filter bids',
+    'nexmark/q5': 'Most bids, hopping windows',
+    'nexmark/q7': 'Highest bid, tumbling windows',
+    'nexmark/q8': 'New sellers, join within 10 s',
+    'nexmark/q8-large exactly-once': 'The same join keeps all 1.5 million records, exactly once',
+  },
+};
+
 /** Three nodes of each system on one machine, with three replicas, `min.insync.replicas=2` and `acks=all`. */
 export const clusterTables: readonly Table[] = [
   {

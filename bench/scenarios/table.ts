@@ -3,6 +3,13 @@ import type { Scenario } from './definition.js';
 import { kafkaScenarios } from './kafka-scenarios.js';
 import { nodeScenarios } from './node-scenarios.js';
 import { produceScenarios } from './produce-scenarios.js';
+import { streamsScenarios } from './streams-scenarios.js';
 
 /** All scenarios, in the order in which they run. */
-export const scenarios: readonly Scenario[] = [...nodeScenarios, ...produceScenarios, ...kafkaScenarios, ...clusterScenarios];
+export const scenarios: readonly Scenario[] = [
+  ...nodeScenarios,
+  ...produceScenarios,
+  ...kafkaScenarios,
+  ...streamsScenarios,
+  ...clusterScenarios,
+];
