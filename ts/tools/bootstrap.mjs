@@ -20,6 +20,7 @@ import { usageOf } from './bootstrap/usage.mjs';
 const scripts = {
   start: ['cli/main.js', 'start'],
   cluster: ['tools/cluster.js'],
+  example: ['tools/example.js'],
   build: [],
   check: ['tools/check.js'],
   test: ['tools/test.js'],

@@ -18,6 +18,10 @@ export const usages = {
 Other options go to millrace start. Each node has one shard unless --shards is given.`,
     example: 'npm run cluster -- --shards 2',
   },
+  example: {
+    text: `Runs examples/clickstream until Ctrl-C: a temporary node, simulated visitors, a Streams application and a live dashboard.`,
+    example: 'npm run example',
+  },
   build: { text: 'Installs dependencies and builds whatever is out of date.', example: 'npm run build' },
   check: {
     text: `Runs the static checks: formatting, types, import rules, unused exports, repository rules and clippy.\n\n${stages}`,
