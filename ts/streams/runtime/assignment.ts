@@ -22,6 +22,9 @@ interface AssignmentListener {
   onFailed(error: unknown): void;
 }
 
+/** Small batches are taken together, up to this size. */
+const pullSize = 64 * 1024;
+
 const keyOf = ({ topic, partition }: TopicPartition) => `${topic}-${partition}`;
 
 /** The instance's membership in the consumer group: tracks its partitions, and moves their records into the tasks' queues. */
@@ -34,6 +37,7 @@ export class Assignment {
   /** Each lets a handover continue. */
   readonly #handovers: (() => void)[] = [];
   #isPulling = false;
+  #pullSizeLeft = 0;
 
   constructor(context: Context, listener: AssignmentListener) {
     this.#context = context;
@@ -81,24 +85,10 @@ export class Assignment {
     input.queue = undefined;
   }
 
-  /** Asks for one more batch, unless that request is already pending. */
+  /** Moves the next batches into their queues, as they arrive. */
   pull(): void {
-    if (this.#isPulling) return;
-    this.#isPulling = true;
-    this.#batches
-      .next()
-      .then(({ done, value: batch }) => {
-        if (done) return;
-        this.#isPulling = false;
-        // The positions differ if there was a seek after the consumer returned the batch.
-        if (this.consumer.position(batch.topic, batch.partition)?.offset === batch.nextOffset)
-          this.find(batch)?.queue?.add(batch);
-        this.#listener.onRecords();
-      })
-      .catch((error: unknown) => {
-        this.#isPulling = false;
-        this.#listener.onFailed(error);
-      });
+    this.#pullSizeLeft = pullSize;
+    if (!this.#isPulling) this.#pull().catch(this.#listener.onFailed);
   }
 
   /** Hands the revoked partitions over. No task may be using them. */
@@ -118,6 +108,22 @@ export class Assignment {
   async close(): Promise<void> {
     await this.#batches.return?.();
     await this.consumer.close();
+  }
+
+  async #pull(): Promise<void> {
+    this.#isPulling = true;
+    try {
+      while (this.#pullSizeLeft > 0) {
+        const { done, value: batch } = await this.#batches.next();
+        if (done) return;
+        // The positions differ if there was a seek after the consumer returned the batch.
+        const isCurrent = this.consumer.position(batch.topic, batch.partition)?.offset === batch.nextOffset;
+        if (isCurrent) this.#pullSizeLeft -= this.find(batch)?.queue?.add(batch) ?? 0;
+        this.#listener.onRecords();
+      }
+    } finally {
+      this.#isPulling = false;
+    }
   }
 
   #add(partitions: readonly TopicPartition[]): void {

@@ -37,8 +37,10 @@ export class InputQueue {
     return this.endOffset === undefined || this.receivedOffset < this.endOffset;
   }
 
-  add({ records, nextOffset, highWatermark }: ConsumerBatch): void {
-    if (nextOffset <= this.receivedOffset) return;
+  /** Returns the size by which the queue grew. */
+  add({ records, nextOffset, highWatermark }: ConsumerBatch): number {
+    if (nextOffset <= this.receivedOffset) return 0;
+    const sizeBefore = this.#size;
     const batch: InputRecord[] = [];
     for (const record of records) {
       batch.push(record);
@@ -48,6 +50,7 @@ export class InputQueue {
     this.receivedOffset = nextOffset;
     this.endOffset = highWatermark;
     if (!this.#isPaused && this.#size > pauseSize) this.#pause(true);
+    return this.#size - sizeBefore;
   }
 
   peek(task: Pick<Task, 'decode'>): DecodedRecord | undefined {

@@ -55,6 +55,7 @@ export class TaskRunner {
   #isAwake = false;
   #resume: (() => void) | undefined;
   #yieldedAt = 0;
+  #lastCommitMs = 0;
 
   constructor(context: Context, onAssignment: () => void) {
     const wake = () => this.#wake();
@@ -130,7 +131,9 @@ export class TaskRunner {
     let offsets: readonly GroupOffset[] = [];
     await guarantee.commit(async (output) => {
       this.#output = output;
-      await this.#process(performance.now() + settings.commitIntervalMs);
+      // Slow commits would otherwise leave almost no time for processing.
+      const stretchedMs = Math.min(this.#lastCommitMs, settings.transactionTimeoutMs / 10);
+      await this.#process(performance.now() + Math.max(settings.commitIntervalMs, stretchedMs));
       pausedAt = performance.now();
       isLast = this.#stopping.signal.aborted;
       offsets = await this.#flush(output, isLast);
@@ -140,9 +143,10 @@ export class TaskRunner {
       task.confirm((topic, partition) => this.#writtenEnds.get(`${topic}-${partition}`));
     this.#writtenEnds.clear();
     this.#outputSize = 0;
+    this.#lastCommitMs = performance.now() - pausedAt;
     if (offsets.length > 0) {
       metrics.commits.add();
-      metrics.commitTime.observe((performance.now() - pausedAt) / 1000);
+      metrics.commitTime.observe(this.#lastCommitMs / 1000);
     }
     this.#closeTasks(isRevoked);
     this.tasks.balanceCache();
