@@ -11,6 +11,7 @@ import {
 } from '../../ts/streams/index.js';
 import { newDirectory } from './directory.js';
 import { killAll, startNode } from './node-process.mjs';
+import { password, securityOptions } from './security/secured-node.js';
 import { smallInternalTopics } from './transactions.js';
 
 export const patience = { timeout: 60_000, interval: 50 };
@@ -47,10 +48,14 @@ export class StreamsFixture {
   }
 
   /** `topics` gives the partition count of each. */
-  static async create(topics: Readonly<Record<string, number>>): Promise<StreamsFixture> {
+  static async create(topics: Readonly<Record<string, number>>, isSecured = false): Promise<StreamsFixture> {
     const directory = await newDirectory();
-    const { gateway } = await startNode(join(directory, 'node'), smallInternalTopics);
-    const fixture = new StreamsFixture(await connect(gateway), gateway, join(directory, 'state'));
+    const { gateway } = await startNode(join(directory, 'node'), [
+      ...smallInternalTopics,
+      ...(isSecured ? await securityOptions() : []),
+    ]);
+    const client = await connect(gateway, { auth: isSecured ? { username: 'admin', password } : undefined });
+    const fixture = new StreamsFixture(client, gateway, join(directory, 'state'));
     StreamsFixture.#open.push(fixture);
     for (const [name, partitions] of Object.entries(topics)) await fixture.client.admin.createTopic(name, { partitions });
     return fixture;

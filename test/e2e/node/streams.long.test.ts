@@ -1,9 +1,12 @@
-import { rmSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { type Application, RecordError, serdes, Topology, tumbling } from '../../../ts/streams/index.js';
 import { runCommand } from '../../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { password } from '../../support/security/secured-node.js';
 import { patience, StreamsFixture, wordCount } from '../../support/streams.js';
 import { holdOpen } from '../../support/transactions.js';
 
@@ -313,4 +316,63 @@ test('repartition records are purged, and after a reset the application rebuilds
   await expect.poll(() => second.status().processedRecords, patience).toBe(4);
   await expect.poll(() => second.query('counts'), patience).toMatchObject([{ value: 2 }, { value: 1 }]);
   expect(fixture.events.map(({ message }) => message).join()).toContain('rebuilding the local state of 1_0');
+});
+
+test('the documented permissions are enough, and a missing one stops the application', long, async () => {
+  const fixture = await StreamsFixture.create({ lines: 1, 'word-counts': 1 }, true);
+  const { admin } = fixture.client;
+  const principal = 'User:alice';
+  const toWrite = { principal, operation: 'write', resourceType: 'topic', resourceName: 'word-counts' } as const;
+  const own = { principal, operation: 'all', resourceName: 'app', patternType: 'prefixed' } as const;
+  await admin.createAcls([
+    ...(['topic', 'group', 'transactional-id'] as const).map((resourceType) => ({ ...own, resourceType })),
+    { principal, operation: 'read', resourceType: 'topic', resourceName: 'lines' },
+    toWrite,
+  ]);
+  const options = { guarantee: 'exactly-once', standbyReplicas: 1, client: { auth: { username: 'alice', password } } } as const;
+  const [first, second] = [await fixture.start(wordCount(), options), await fixture.start(wordCount(), options)];
+  const failures = Promise.all([first, second].map(({ closed }) => closed.catch((error: unknown) => error)));
+  await fixture.send('lines', [[null, 'a b a']]);
+  for (const application of [first, second]) await expect.poll(() => sumOf(application, 'counts'), patience).toBe(3);
+  await first.close();
+  expect(fixture.events.filter(({ type }) => type === 'warning')).toEqual([]);
+  await admin.deleteAcls(toWrite);
+  await fixture.send('lines', [[null, 'c']]);
+  expect(await failures).toMatchObject([undefined, { code: 'topic-authorization-failed' }]);
+});
+
+test('the program in running.md keeps its state through kill -9, ends on SIGTERM, and fails loudly', long, async () => {
+  const fixture = await StreamsFixture.create({ lines: 4 });
+  const page = readFileSync(new URL('../../../docs/streams/running.md', import.meta.url), 'utf8');
+  const report = `setInterval(async () => {
+    const [row] = await app.query('counts', { key: 'be' }).catch(() => []);
+    console.log(row?.value, 'restored', app.status().restoredRecords);
+  }, 100).unref();`;
+  const program = `${/```js\n([^`]*)```/.exec(page)?.[1]}${report}`
+    .replace('@millrace/streams', new URL('../../../dist/streams/index.js', import.meta.url).href)
+    .replace('127.0.0.1:9080', fixture.gateway);
+  mkdirSync(fixture.stateDirectory);
+  const launch = () => {
+    const child = spawn(process.execPath, ['--input-type=module', '-e', program], { cwd: fixture.stateDirectory });
+    const run = { child, output: '', exited: once(child, 'close') };
+    for (const stream of [child.stdout, child.stderr])
+      stream.on('data', (text) => Object.assign(run, { output: run.output + text }));
+    onTestFinished(() => void child.kill('SIGKILL'));
+    return run;
+  };
+  await fixture.send('lines', [[null, 'To be']]);
+  const first = launch();
+  await expect.poll(() => first.output, patience).toContain('1 restored 0');
+  first.child.kill('SIGKILL');
+  await first.exited;
+  await fixture.send('lines', [[null, 'be']]);
+  const second = launch();
+  await expect.poll(() => second.output, patience).toContain('2 restored 0');
+  second.child.kill('SIGTERM');
+  expect(await second.exited).toEqual([0, null]);
+  const third = launch();
+  await expect.poll(() => third.output, patience).toContain('2 restored 0');
+  await fixture.client.admin.createPartitions('word-count-lines-group-repartition', 5);
+  expect(await third.exited).toEqual([1, null]);
+  expect(third.output).toContain('millrace streams reset word-count');
 });

@@ -70,6 +70,8 @@ export class Application {
   readonly #runner: TaskRunner;
   readonly #housekeeping: Housekeeping;
   readonly #queries: Queries;
+  /** Waiting for `closed` itself would mark its rejection as handled. */
+  readonly #running: Promise<void>;
   #closeTimer: NodeJS.Timeout | undefined;
   #hasStopped = false;
 
@@ -81,13 +83,14 @@ export class Application {
     this.#housekeeping = new Housekeeping(context, this.#runner);
     this.#queries = new Queries(context, this.#runner);
     server.handlers = { query: (part) => this.#queries.runLocal(part as TaskQuery), metrics: () => this.metrics() };
-    this.closed = this.#run(server);
+    this.#running = this.#run(server);
+    this.closed = this.#running.then();
   }
 
   /** @internal */
   async joined(): Promise<void> {
     // If the consumer fails, so does the task runner.
-    await Promise.race([this.#runner.assignment.consumer.ready().catch(() => this.closed), this.closed]);
+    await Promise.race([this.#runner.assignment.consumer.ready(), this.#running]).catch(() => this.closed);
   }
 
   /** Resolves once the global tables are loaded and all tasks that this instance has now are running. It may have none yet. */

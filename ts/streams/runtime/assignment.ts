@@ -1,6 +1,6 @@
 import type { ConsumerEvent, GroupConsumer, TopicPartition } from '../../sdk/node/index.js';
 import { TopologyError } from '../errors.js';
-import { type Context, warn } from './context.js';
+import { type Context, isFatal, messageOf, warn } from './context.js';
 import { InputQueue } from './input-queue.js';
 
 /** An input partition, for as long as this instance owns it without a break. */
@@ -88,7 +88,7 @@ export class Assignment {
   /** Moves the next batches into their queues, as they arrive. */
   pull(): void {
     this.#pullSizeLeft = pullSize;
-    if (!this.#isPulling) this.#pull().catch(this.#listener.onFailed);
+    if (!this.#isPulling) void this.#pull();
   }
 
   /** Hands the revoked partitions over. No task may be using them. */
@@ -121,6 +121,9 @@ export class Assignment {
         if (isCurrent) this.#pullSizeLeft -= this.find(batch)?.queue?.add(batch) ?? 0;
         this.#listener.onRecords();
       }
+    } catch (cause) {
+      // The consumer retries whatever can be retried, so this is always fatal.
+      this.#listener.onFailed(isFatal(cause) ? cause : new Error(`cannot read the input: ${messageOf(cause)}`, { cause }));
     } finally {
       this.#isPulling = false;
     }

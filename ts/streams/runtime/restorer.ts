@@ -171,6 +171,7 @@ export class Restorer {
 
   #reportProgress(total: number, elapsedMs: number): void {
     const [name, remainingOffsets] = [this.#name, this.#remainingOffsets];
+    if (remainingOffsets === 0) return;
     const restoredOffsets = total - remainingOffsets;
     const remainingMs = restoredOffsets > 0 ? Math.round((elapsedMs * remainingOffsets) / restoredOffsets) : undefined;
     const estimate = remainingMs === undefined ? '' : `, about ${Math.ceil(remainingMs / 1000)} s left`;

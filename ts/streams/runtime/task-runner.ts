@@ -103,7 +103,7 @@ export class TaskRunner {
       await afterLastCommit();
     } finally {
       this.#stopping.abort();
-      this.tasks.setStandbys([]);
+      this.tasks.closeStandbys();
       this.#closeTasks(() => true);
       await Promise.all([this.#guarantee?.close(), this.assignment.close()]);
     }
@@ -201,7 +201,8 @@ export class TaskRunner {
     const tasks = [...this.tasks.active.values()];
     const drainsAll = isLast || this.#context.settings.guarantee === 'exactly-once';
     this.#throwIfFailed();
-    await Promise.all(tasks.map((task) => task.drain(drainsAll || isRevoked(task))));
+    // A failure ends the other drains too. All must have ended before a rollback, because they can write to LMDB.
+    await Promise.all(tasks.map((task) => task.drain(drainsAll || isRevoked(task))?.catch((error: unknown) => this.fail(error))));
     this.#throwIfFailed();
     for (const task of tasks) task.flushOperators();
     // If the state were stored and its output lost, processing the input again might not repeat that output.

@@ -17,6 +17,7 @@ export class Tasks {
   readonly active = new Map<string, ActiveTask>();
   readonly #standbys = new Map<string, Standby>();
   readonly #host: ActiveTaskHost;
+  #areStandbysClosed = false;
 
   constructor(host: ActiveTaskHost) {
     this.#host = host;
@@ -64,6 +65,7 @@ export class Tasks {
 
   /** Keeps copies of the state of the tasks with these partition numbers. */
   setStandbys(partitions: readonly number[]): void {
+    if (this.#areStandbysClosed) return;
     const { context, onFailed } = this.#host;
     const wanted = new Set<string>();
     for (const subtopology of context.plan.subtopologies.filter(({ stores }) => stores.length > 0)) {
@@ -78,6 +80,11 @@ export class Tasks {
       }
     }
     for (const id of this.#standbys.keys()) if (!wanted.has(id)) this.#stopStandby(id);
+  }
+
+  closeStandbys(): void {
+    this.setStandbys([]);
+    this.#areStandbysClosed = true;
   }
 
   /** Call it after a commit, when no store has changes. The largest stores shrink first, so that small ones stay fully cached. */

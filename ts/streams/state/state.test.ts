@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
@@ -97,4 +97,22 @@ test('instances get separate directories, and a restarted one gets its id and st
   again.removeUnused(new Set(), 0);
   expect(again.database('0_0', []).checkpoint('counts', 0)).toBeUndefined();
   await Promise.all([again.close(), second.close()]);
+});
+
+test('state that was in use survives a killed process, but not a reboot', async () => {
+  const running = await StateDirectory.open(join(folder, 'running'), 'first boot');
+  running.database('0_0', []).setCheckpoint('counts', 0, { topicId: 't', offset: 7, currentAtMs: 1 });
+  running.database('0_0', []).commit();
+  running.database('0_0', []).setCheckpoint('counts', 0, { topicId: 't', offset: 8, currentAtMs: 1 });
+  for (const [bootId, offset] of [
+    ['first boot', 7],
+    ['second boot', undefined],
+  ] as const) {
+    cpSync(join(folder, 'running'), join(folder, bootId), { recursive: true, filter: (path) => !path.endsWith('lock.mdb') });
+    const copy = await StateDirectory.open(join(folder, bootId), bootId);
+    expect(copy.instanceId).toBe(running.instanceId);
+    expect(copy.database('0_0', []).checkpoint('counts', 0)?.offset).toBe(offset);
+    await copy.close();
+  }
+  await running.close();
 });
