@@ -24,10 +24,11 @@ beforeAll(() => {
     run('npm', 'install', '--no-audit', '--no-fund', releaseFile(tarball));
 });
 
-/** Both JavaScript and TypeScript. */
+/** Valid as JavaScript and as TypeScript. */
 const program = `
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, text } from '@millrace/client';
-import { serdes, TestDriver, Topology } from '@millrace/streams';
+import { serdes, start, Topology } from '@millrace/streams';
 
 const bootstrap = process.argv[2] ?? '';
 const client = await connect(bootstrap);
@@ -41,12 +42,15 @@ topology
   .count({ name: 'counts' })
   .to('word-counts');
 
-const driver = new TestDriver(topology);
-for await (const { value } of client.consumer({ topics: ['lines'], from: 'beginning', valueDeserializer: text.deserialize })) {
-  driver.input('lines', { value: serdes.string }).send(null, value ?? '');
-  break;
+const application = await start(topology, { applicationId: 'word-count', bootstrap });
+for await (const { key, value } of client.consumer({ topics: ['word-counts'], from: 'beginning', keyDeserializer: text.deserialize, valueDeserializer: text.deserialize })) {
+  if (key === 'be' && value === '2') break;
 }
-console.log(driver.output('word-counts').latest().get('be'));
+// A query sees only what has been committed.
+const countOf = async () => (await application.query('counts', { key: 'be' }))[0]?.value;
+while ((await countOf()) === undefined) await sleep(100);
+console.log(await countOf());
+await application.close();
 await client.close();
 `;
 
