@@ -75,7 +75,7 @@ export class Application {
   #closeTimer: NodeJS.Timeout | undefined;
   #hasStopped = false;
 
-  /** Internal. Use `start`. */
+  /** @internal Use `start`. */
   constructor(context: Context, server: QueryServer) {
     this.#context = context;
     this.#address = server.address;

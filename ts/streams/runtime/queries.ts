@@ -35,7 +35,10 @@ export interface TaskQuery {
 const unlimitedRowsMax = 10_000;
 const retryMs = 100;
 
-/** Answers queries from committed state, on whichever instance runs the task. */
+/**
+ * Answers queries from committed state, on whichever instance runs the task.
+ * @internal Its declaration would pull in those of lmdb, which do not compile in an ES module.
+ */
 export class Queries {
   readonly #context: Context;
   readonly #runner: TaskRunner;
