@@ -27,5 +27,5 @@ export async function openJava(program: string, ...args: readonly string[]): Pro
     await mkdir(home, { recursive: true });
     await run('javac', ['-Xlint:-options', '-d', home, '-cp', jars, ...sources]);
   });
-  return new Driver('java', [...quickJava, '-cp', `${classes}:${jars}`, program, ...args]);
+  return new Driver('java', [...quickJava, '-cp', `${classes}:${jars}`, program, ...args], {}, { secondsMax: 900 });
 }

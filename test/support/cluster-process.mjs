@@ -95,9 +95,13 @@ export class ProcessCluster {
     ];
   }
 
-  /** Starts or restarts a node, and resolves once it is ready. @param {number} nodeId */
-  async start(nodeId) {
-    const node = await startNode(this.dataOf(nodeId), this.optionsOf(nodeId));
+  /**
+   * Starts or restarts a node, and resolves once it is ready.
+   * @param {number} nodeId
+   * @param {import('./node-process.mjs').ProcessOptions & { options?: readonly string[] }} [run] Applies to this run only.
+   */
+  async start(nodeId, { options = [], ...processOptions } = {}) {
+    const node = await startNode(this.dataOf(nodeId), [...this.optionsOf(nodeId), ...options], processOptions);
     this.#nodes.set(nodeId, node);
     return node;
   }

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 
-const main = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
+const currentMain = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 
 /**
  * @typedef {object} RunningNode
@@ -25,6 +25,7 @@ const running = new Set();
  * @typedef {object} ProcessOptions
  * @property {number} [filesMax] Limit on open descriptors, including sockets.
  * @property {boolean} [choosesShards] Whether the node picks its own number of shards, from its profile or the cores.
+ * @property {string} [main] The `millrace` script of another release.
  */
 
 const anyPorts = { '--gateway': '127.0.0.1:0', '--kafka': '127.0.0.1:0' };
@@ -39,7 +40,7 @@ const severalShards = { '--shards': '3' };
  * @param {readonly string[]} options
  * @param {ProcessOptions} [processOptions]
  */
-function spawnNode(data, options, { filesMax, choosesShards = false } = {}) {
+function spawnNode(data, options, { filesMax, choosesShards = false, main = currentMain } = {}) {
   // A config file has its own addresses.
   const defaults = { ...(!options.includes('--config') && anyPorts), ...(!choosesShards && severalShards) };
   const added = Object.entries(defaults).flatMap(([name, value]) => (options.includes(name) ? [] : [name, value]));

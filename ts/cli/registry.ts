@@ -42,6 +42,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'quota set', load: () => import('./commands/quota-set.js') },
   { commandName: 'quota list', load: () => import('./commands/quota-list.js') },
   { commandName: 'cluster status', load: () => import('./commands/cluster-status.js') },
+  { commandName: 'cluster versions', load: () => import('./commands/cluster-versions.js') },
   { commandName: 'cluster elect-leaders', load: () => import('./commands/cluster-elect-leaders.js') },
   { commandName: 'cluster rebalance', load: () => import('./commands/cluster-rebalance.js') },
   { commandName: 'cluster drain', load: () => import('./commands/cluster-drain.js') },

@@ -22,7 +22,7 @@ export const startSections: readonly HelpSection[] = [
   common('Topics', ['num.partitions', 'auto.create.topics.enable', ...commonTopicDefaults]),
   advanced('Logging', ['log-level']),
   advanced('Data directory', ['data-must-exist', 'disk-full-percent', 'quarantine-corrupt']),
-  advanced('Replication', ['rack', 'follower-reads', 'peer-advertised', 'default.replication.factor']),
+  advanced('Replication', ['rack', 'follower-reads', 'metadata-version-max', 'peer-advertised', 'default.replication.factor']),
   advanced('Balancing', Object.keys(balanceSettings) as Name[]),
   advanced('TLS', Object.keys(tlsSettings) as Name[]),
   advanced('TLS between nodes', Object.keys(peerTlsSettings) as Name[]),

@@ -3,6 +3,7 @@
 // environment, options. docs/generated/broker-configs.md is generated from this table.
 
 import { balanceSettings } from './balance-config.js';
+import { metadataVersions } from './cluster.js';
 import { groupConfigSettings } from './group-config.js';
 import {
   gatewayProtocols,
@@ -112,6 +113,15 @@ export const brokerSettings = {
     kind: 'text',
     value: 'NAME',
     help: "Rack or availability zone of this node. A partition's replicas are placed in different racks where possible, and Kafka consumers with the same client.rack read from this node. Kafka calls it broker.rack.",
+  },
+  'metadata-version-max': {
+    kind: 'count',
+    value: 'N',
+    default: metadataVersions.max,
+    // Access control needs version 2, and no release that forms clusters stops below it.
+    min: 2,
+    max: metadataVersions.max,
+    help: "Highest metadata version that this node accepts. During an upgrade, set it to the cluster's current one to keep a rollback possible after the last node is upgraded.",
   },
   'follower-reads': {
     kind: 'flag',

@@ -40,6 +40,8 @@ export interface ClusterNode {
   readonly shardsCount: number;
   /** The Millrace release that the node runs. */
   readonly version: string;
+  /** The metadata versions that the node can read. */
+  readonly metadataVersions: { readonly min: number; readonly max: number };
   /** The advertised peer address, as HOST:PORT. A node that was started without `--peer` has none. */
   readonly peer: string | undefined;
   /** The advertised address of each gateway listener as `formatListener` writes it, separated by commas. */

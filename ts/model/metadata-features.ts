@@ -1,6 +1,7 @@
 // The metadata version gates everything that a node of an older release would not understand: kinds of metadata records,
 // requests between nodes and new fields in them. The cluster raises it once all its nodes support the next one.
 
+import type { ClusterNode } from './cluster.js';
 import type { Failure } from './errors.js';
 
 /** The first metadata version that has each feature. A key completes the sentence "… needs metadata version N". */
@@ -35,6 +36,27 @@ export function checkMetadataVersion({ metadataVersion }: Versioned, needed: num
   if (metadataVersion >= needed) return undefined;
   return {
     error: 'unsupported-version',
-    message: `${subject} needs metadata version ${needed}, but the cluster uses ${metadataVersion}; upgrade every node (\`millrace cluster status\` shows their versions)`,
+    message: `${subject} needs metadata version ${needed}, but the cluster uses ${metadataVersion}; upgrade every node (see \`millrace cluster versions\`)`,
+  };
+}
+
+/** Which release each node runs, and how far an upgrade has come. */
+export interface ClusterVersions extends Versioned {
+  /** All registered nodes. `metadataVersionMax` is the highest that the node's release and settings allow. */
+  readonly nodes: readonly { readonly nodeId: number; readonly version: string; readonly metadataVersionMax: number }[];
+  /** The features of the responding node's release that need a higher metadata version. */
+  readonly unavailableFeatures: readonly string[];
+}
+
+export function clusterVersions(cluster: Versioned & { readonly nodes: readonly ClusterNode[] }): ClusterVersions {
+  const features = Object.keys(metadataFeatures) as MetadataFeature[];
+  return {
+    metadataVersion: cluster.metadataVersion,
+    nodes: cluster.nodes.map(({ nodeId, version, metadataVersions }) => ({
+      nodeId,
+      version,
+      metadataVersionMax: metadataVersions.max,
+    })),
+    unavailableFeatures: features.filter((feature) => !hasFeature(cluster, feature)),
   };
 }

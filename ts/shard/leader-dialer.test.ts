@@ -12,7 +12,8 @@ type DialResult = Awaited<ReturnType<typeof dialPeer>>;
 function clusterWith(leaderBrokerEpoch: number) {
   const node = (nodeId: number, brokerEpoch: number): ClusterNode => {
     const addresses = { peer: `node-${nodeId}:9093`, gateway: '', kafka: [] };
-    return { nodeId, brokerEpoch, state: 'active', rack: undefined, shardsCount: 2, version: '', ...addresses };
+    const versions = { version: '', metadataVersions: { min: 1, max: 1 } };
+    return { nodeId, brokerEpoch, state: 'active', rack: undefined, shardsCount: 2, ...versions, ...addresses };
   };
   return { clusterId: 'cluster', nodeId: 1, nodes: [node(1, 10), node(2, leaderBrokerEpoch)] };
 }

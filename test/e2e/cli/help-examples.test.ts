@@ -34,6 +34,7 @@ const withNode = [
   'quota set',
   'quota list',
   'cluster status',
+  'cluster versions',
   'cluster elect-leaders',
   'cluster connections',
   'cluster log-level',

@@ -46,6 +46,7 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
           rack: undefined,
           shardsCount: this.shards,
           version: '0',
+          metadataVersions: { min: 1, max: 3 },
           peer: undefined,
           gateway: '127.0.0.1:9080',
           kafka: [],

@@ -52,6 +52,7 @@ class MemoryNode {
       rack: undefined,
       shardsCount: 1,
       version: '0',
+      metadataVersions: { min: 1, max: 3 },
       peer,
       gateway: '',
       kafka: [],

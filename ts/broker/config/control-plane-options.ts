@@ -26,7 +26,12 @@ export function controlPlaneOptions(
   );
   const peer = config.peer && (config['peer-advertised'] ?? config.peer);
   return {
-    identity: { nodeId: config['node-id'], directoryId: report.directoryId, startCount: report.incarnation, metadataVersions },
+    identity: {
+      nodeId: config['node-id'],
+      directoryId: report.directoryId,
+      startCount: report.incarnation,
+      metadataVersions: { min: metadataVersions.min, max: config['metadata-version-max'] },
+    },
     description: {
       shardsCount,
       version,

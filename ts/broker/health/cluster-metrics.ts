@@ -26,6 +26,11 @@ export const clusterMetricDefinitions = {
     'none',
     '1 if the nodes differ in security.enable, super.users or allow.everyone.if.no.acl.found. The log says how.',
   ),
+  metadataVersion: gauge(
+    'cluster_metadata_version',
+    'none',
+    'The metadata version that the cluster uses. It rises when the last node is upgraded. See millrace cluster versions.',
+  ),
   isController: gauge('active_controller', 'none', '1 if this node is the controller. The sum over all nodes should be 1.'),
   knowsController: gauge(
     'controller_known',
@@ -65,6 +70,7 @@ export function clusterMetrics(view: ClusterView): readonly Collected[] {
     single(metrics.offline, all.offline),
     single(metrics.notOnPreferredLeader, all.notOnPreferredLeader),
     single(metrics.securityDiffers, Number(differences.length > 0)),
+    single(metrics.metadataVersion, view.metadataVersion),
     single(metrics.isController, Number(controllerId === nodeId)),
     single(metrics.knowsController, Number(controllerId !== noNode)),
     single(metrics.leaders, led.partitions),

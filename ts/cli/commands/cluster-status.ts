@@ -5,6 +5,7 @@ import { checkTableOptions, clientOptions, type GatewayAddress, tableOptions } f
 import { withClientOf, withGateway } from '../client/client-session.js';
 import { plainRows } from '../client/columns.js';
 import { probe } from '../client/probe.js';
+import { awaitHealth } from '../cluster/await-health.js';
 import { quorumCells, type StatusReport, stateOf, statusPage } from '../cluster/status-page.js';
 import { defineCommand } from '../command.js';
 
@@ -13,12 +14,20 @@ const reachTimeoutMs = 1_000;
 export const command = defineCommand({
   summary: "Show the cluster's nodes, controller and unhealthy partitions, and the status of the node at --bootstrap",
   example: 'millrace cluster status',
-  options: { ...tableOptions, ...clientOptions },
+  options: {
+    wait: {
+      kind: 'flag',
+      help: 'first wait until every node is active and every replica is in sync, as between the steps of a rolling restart',
+    },
+    ...tableOptions,
+    ...clientOptions,
+  },
   run({ options }, terminal) {
     checkTableOptions(options);
     // The client gets only the address that responded. Without a controller, it would first look for a better node.
-    return withGateway(options, terminal, (address) =>
-      withClientOf([address], terminal, async ({ admin }) => {
+    return withGateway(options, terminal, async (address, otherAddresses) => {
+      if (options.wait) await awaitHealth([address, ...otherAddresses], terminal);
+      return withClientOf([address], terminal, async ({ admin }) => {
         const [cluster, node] = await Promise.all([admin.describeCluster(), admin.describeNode()]);
         const others = cluster.nodes.filter(({ nodeId }) => nodeId !== node.nodeId);
         const report = {
@@ -29,8 +38,8 @@ export const command = defineCommand({
         if (options.json) terminal.out(`${JSON.stringify(jsonOf(report))}\n`);
         else terminal.out(options.tsv ? plainRows(rowsOf(report)) : statusPage(report));
         return 'done';
-      }),
-    );
+      });
+    });
   },
 });
 

@@ -18,7 +18,7 @@ import { mergeStaticSettings, reconcileSettings } from './topic-defaults.js';
 /** What a starting node tells the controller. Plain JSON data. */
 export interface NodeRegistration
   extends Omit<ClusterNode, 'brokerEpoch' | 'state'>,
-    Pick<NodeImage, 'directoryId' | 'memberId' | 'runId' | 'startCount' | 'metadataVersions'> {
+    Pick<NodeImage, 'directoryId' | 'memberId' | 'runId' | 'startCount'> {
   /** Becomes the cluster ID if the cluster has none yet. */
   readonly freshClusterId: string;
   /** The topic defaults in the node's own settings. */
@@ -95,7 +95,10 @@ function rejectionOf({ metadataVersion }: Image, previous: NodeImage | undefined
   const { nodeId, startCount, version, metadataVersions } = node;
   const { min, max } = metadataVersions;
   if (metadataVersion > 0 && (metadataVersion < min || metadataVersion > max)) {
-    const advice = metadataVersion > max ? 'upgrade this node' : 'first upgrade every node to a release that supports both';
+    const advice =
+      metadataVersion > max
+        ? 'upgrade this node, or raise its metadata-version-max'
+        : 'first upgrade every node to a release that supports both';
     return {
       error: 'unsupported-version',
       message: `the cluster uses metadata version ${metadataVersion}, but node ${nodeId} runs Millrace ${version}, which supports versions ${min} to ${max}; ${advice}`,

@@ -62,8 +62,6 @@ export interface NodeImage extends ClusterNode {
   readonly runId: string;
   /** The start count from the directory's superblock. */
   readonly startCount: number;
-  /** The metadata versions that the node's release can read. */
-  readonly metadataVersions: { readonly min: number; readonly max: number };
   /** The topic defaults among the settings that the node was started with. */
   readonly settings: SettingValues;
   /** The throttle of the reassignments that empty a leaving node. Absent if there is none. */
@@ -174,8 +172,20 @@ export function stayingNodes({ nodes }: Pick<Image, 'nodes'>): readonly NodeImag
 /** The nodes as shards and gateways see them, in order of their IDs. */
 export function clusterNodesOf({ nodes }: Image): readonly ClusterNode[] {
   return [...nodes.values()]
-    .map(({ nodeId, brokerEpoch, state, departure, rack, shardsCount, version, peer, gateway, kafka }) => {
-      return { nodeId, brokerEpoch, state, ...(departure && { departure }), rack, shardsCount, version, peer, gateway, kafka };
+    .map(({ nodeId, brokerEpoch, state, departure, rack, shardsCount, version, metadataVersions, peer, gateway, kafka }) => {
+      return {
+        nodeId,
+        brokerEpoch,
+        state,
+        ...(departure && { departure }),
+        rack,
+        shardsCount,
+        version,
+        metadataVersions,
+        peer,
+        gateway,
+        kafka,
+      };
     })
     .sort((a, b) => a.nodeId - b.nodeId);
 }

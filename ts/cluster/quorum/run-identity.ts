@@ -67,7 +67,7 @@ export function rejectionOf(run: RunIdentity, { own, image, members }: ClusterKn
   if (nodeId === own.nodeId) return duplicateNodeId(nodeId);
   if (image.removedNodes.has(nodeId)) return removedNode(nodeId);
   if (image.metadataVersion > metadataVersions.max) {
-    const message = `node ${nodeId} reads metadata up to version ${metadataVersions.max}, but the cluster uses version ${image.metadataVersion}: upgrade the node`;
+    const message = `node ${nodeId} reads metadata up to version ${metadataVersions.max}, but the cluster uses version ${image.metadataVersion}: upgrade the node, or raise its metadata-version-max`;
     return { rejected: 'unsupported-version', message };
   }
   if (memberId === noMember) return undefined;

@@ -1,5 +1,6 @@
 import type { LeaderElectionRequest } from '../../model/cluster.js';
 import { withGatewaysFor } from '../../model/listeners.js';
+import { clusterVersions } from '../../model/metadata-features.js';
 import { actions } from '../../model/security/actions.js';
 import { visibleCluster } from '../authorization/web-rules.js';
 import { describeCluster } from '../operations/describe-cluster.js';
@@ -49,6 +50,24 @@ export const getCluster: Route = {
     const cluster = visibleCluster(access, await describeCluster(operations));
     return json(200, { ...cluster, nodes: withGatewaysFor(transport, cluster.nodes) });
   },
+};
+
+export const getVersions: Route = {
+  method: 'GET',
+  path: '/api/v1/cluster/versions',
+  summary: "Get each node's release and the cluster's metadata version",
+  access: () => [actions.describeCluster],
+  replies: {
+    200: {
+      description: 'The cluster uses the highest metadata version that all its nodes accept',
+      schema: objectOf({
+        metadataVersion: integer,
+        nodes: arrayOf(objectOf({ nodeId: integer, version: string, metadataVersionMax: integer })),
+        unavailableFeatures: { ...arrayOf(string), description: "Features of this node's release that need a higher version" },
+      }),
+    },
+  },
+  handle: async ({ operations }) => json(200, clusterVersions(operations.routing.view)),
 };
 
 const partitionFields = { topic: string, partition: integer };

@@ -9,7 +9,7 @@ import type { GatewaySettings } from '../settings.js';
 import { aclRoutes } from './acls.js';
 import type { Admission } from './admission.js';
 import { authenticate } from './authentication.js';
-import { electLeaders, getCluster } from './cluster.js';
+import { electLeaders, getCluster, getVersions } from './cluster.js';
 import { listConnections } from './connections.js';
 import { departureRoutes } from './departures.js';
 import { groupRoutes } from './groups.js';
@@ -63,6 +63,7 @@ export class HttpHandler {
       ...nodeRoutes,
       ...loginRoutes,
       getCluster,
+      getVersions,
       electLeaders,
       ...rebalanceRoutes,
       ...departureRoutes,

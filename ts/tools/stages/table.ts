@@ -116,6 +116,8 @@ const otherClients: readonly Stage[] = [
   conformanceStage('cluster-python', ['cluster-python'], 'python311'),
   conformanceStage('cluster-go', ['cluster-go'], 'go'),
   conformanceStage('follower-reads', ['follower-reads'], 'everyClient'),
+  // The first run builds the previous release.
+  { ...conformanceStage('upgrade', ['upgrade'], 'jvm'), secondsMax: 2400 },
   conformanceStage('consumer-protocol', ['consumer-protocol'], 'everyClient'),
   conformanceStage('share-groups', ['share-java'], 'jvm'),
   conformanceStage('mixed-group', ['mixed-group'], 'jvmAndChromium'),
