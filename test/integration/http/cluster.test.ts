@@ -164,3 +164,12 @@ test("a partition's replication state is in the metrics of its leader only, and 
   });
   expect(metricsOf(3)).toMatchObject({ millrace_replicas: '3', millrace_in_sync_replicas: '0' });
 });
+
+test('the versions show which node holds the metadata version back, and the features that wait for it', async () => {
+  const nodes = view.nodes.map((node) => (node.nodeId === 3 ? { ...node, metadataVersions: { min: 1, max: 2 } } : node));
+  view = { ...view, nodes, metadataVersion: 2 };
+  const { unavailableFeatures, ...versions } = (await get('/cluster/versions')) as { unavailableFeatures: readonly string[] };
+  expect(versions).toMatchObject({ metadataVersion: 2, nodes: [3, 3, 2].map((metadataVersionMax) => ({ metadataVersionMax })) });
+  expect(unavailableFeatures).toContain('reassigning partitions');
+  expect(unavailableFeatures).not.toContain('security');
+});
