@@ -55,6 +55,9 @@ export const { electLeaders } = (await load(
 export const { incrementalAlterConfigs } = (await load(
   `${apis}/44-incremental-alter-configs.js`,
 )) as typeof import('../../ts/wire/kafka/schema/44-incremental-alter-configs.js');
+export const { alterPartitionReassignments } = (await load(
+  `${apis}/45-alter-partition-reassignments.js`,
+)) as typeof import('../../ts/wire/kafka/schema/45-alter-partition-reassignments.js');
 export const { describeQuorum } = (await load(
   `${apis}/55-describe-quorum.js`,
 )) as typeof import('../../ts/wire/kafka/schema/55-describe-quorum.js');

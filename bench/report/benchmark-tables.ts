@@ -196,6 +196,16 @@ export const clusterTables: readonly Table[] = [
     rows: { 'cluster/rebalance': '6 partitions, 3 replicas' },
   },
   {
+    title: 'Three nodes: reassignment',
+    description:
+      'End-to-end p99 latency in ms of a topic with three replicas at 1000 records/s, while another topic moves between two nodes. The slowdown divides it by the p99 without a move.',
+    columns: {
+      ...{ p99: 'ours_p99_ms', Slowdown: 'ours_slowdown_ratio', 'Copied MB/s': 'ours_mb_per_s' },
+      ...{ 'Kafka: p99': 'kafka_p99_ms', 'Kafka: slowdown': 'kafka_slowdown_ratio', 'Kafka: MB/s': 'kafka_mb_per_s' },
+    },
+    rows: { 'cluster/reassignment': '5 GB, throttled to 100 MB/s' },
+  },
+  {
     title: 'Three nodes: idle',
     description: 'CPU per node without clients, in percent of one core.',
     columns: { Millrace: 'ours_core_percent', Kafka: 'kafka_core_percent', 'CPU ratio': 'cpu_ratio' },

@@ -8,6 +8,7 @@ import { kafkaJars } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 import { type ClusterCase, Clusters } from './cluster/clusters.js';
 import { measureFreeze, measureKill, measureRollingRestart } from './cluster/failover.js';
+import { measureReassignment } from './cluster/reassignment.js';
 import { measureRebalance } from './cluster/rebalance.js';
 import { measureIdle, measureLatency, measureProduceRate } from './cluster/steady-state.js';
 import { measureTransactions } from './cluster/transactions.js';
@@ -19,6 +20,7 @@ const measurements = new Map<string, ClusterCase>([
   ['idle', measureIdle],
   ['transactions', measureTransactions],
   ['rebalance', measureRebalance],
+  ['reassignment', measureReassignment],
   ['kill', (clusters) => measureKill(clusters, { partitions: 6, rounds: 20 })],
   ['freeze', measureFreeze],
   ['rolling restart', measureRollingRestart],

@@ -1,7 +1,6 @@
 import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
-import { shardOf } from '../cluster/assignments/shard-of.js';
 import type { LocalUsage } from '../cluster/balance/usage-collector.js';
 import { ControlPlane } from '../cluster/control-plane.js';
 import { defaultSettings } from '../gateway/settings.js';
@@ -181,6 +180,7 @@ export class Node {
       {
         onAssignment: (number, assignment) => this.#hostOf(assignment.shard).assign(number, assignment),
         onRoles: (update) => this.#hostOf(update.shard).roles(update),
+        handOver: (shard, call) => this.#hostOf(shard).handOver(shard, call),
         onView: (change) => {
           for (const { topicId } of change.removed) this.#cleaner.forgetTopic(topicId);
           for (const thread of this.#threads) thread.view(change);
@@ -395,8 +395,7 @@ export class Node {
   }
 
   async #logEnds(names: readonly PartitionName[]): Promise<readonly ReplicaLogEnd[]> {
-    const namesOn = (shard: number) =>
-      names.filter(({ topicId, partition }) => shardOf(topicId, partition, this.#threads.length) === shard);
+    const namesOn = (shard: number) => names.filter((name) => this.#controlPlane.shardOf(name) === shard);
     const ends = await Promise.all(this.#threads.map((thread, shard) => thread.logEnds(shard, namesOn(shard))));
     return ends.flat();
   }

@@ -4,12 +4,14 @@ import type { ExitReason } from '../model/exit-codes.js';
 import type { Clock, ClusterCommands, Random } from '../model/ports.js';
 import type { BalanceCounts } from '../model/rebalance.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
+import type { HandoverCall, HandoverResult, ShardMove } from '../model/shard-moves.js';
 import type { Hello, Rejection, Welcome } from '../peer/hello.js';
 import { Balancing } from './balance/balancing.js';
 import { manualBalancing } from './balance/settings.js';
 import type { LocalUsage } from './balance/usage-collector.js';
 import { ControllerClient } from './controller/client.js';
 import { Controller } from './controller/controller.js';
+import { InternalTopicGrowth } from './controller/internal-topic-growth.js';
 import { LongestLogElections } from './controller/longest-log-elections.js';
 import type { ControllerSettings } from './controller/requests.js';
 import type { Image } from './metadata/image.js';
@@ -50,6 +52,8 @@ export interface ControlPlaneEvents {
   onRoles(update: RoleUpdate): void;
   /** Sends a view change to the gateways. Once all of them route by it, the caller calls `viewApplied` with its version. */
   onView(change: ViewChange): void;
+  /** Has a shard take one step in the move of a replica between shards. */
+  handOver(shard: number, call: HandoverCall): Promise<HandoverResult>;
   /** Asks the shards where their replicas of these partitions end. */
   logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
   /** Asks the shards for the size and lag of their replicas, and the disk for its free space. */
@@ -101,6 +105,7 @@ export class ControlPlane {
   readonly #campaigner: Campaigner;
   readonly #controller: Controller;
   readonly #elections: LongestLogElections;
+  readonly #growth: InternalTopicGrowth;
   readonly #client: ControllerClient;
   readonly #balancing: Balancing;
   readonly #registration: Registration;
@@ -120,6 +125,8 @@ export class ControlPlane {
     this.#events = events;
     const onFatal = (reason: ExitReason, message: string) => this.#fatal(reason, message);
     const own = () => this.#bootstrap.own;
+    // A replica that is between two shards would be reported as empty.
+    const logEnds: ControlPlaneEvents['logEnds'] = (names, done) => publisher.afterShardMoves(() => events.logEnds(names, done));
     const replica = new MetadataReplica(options.log, clock, {
       onDelta: (delta) => this.#onDelta(delta),
       onProgress: () => this.#onProgress(),
@@ -130,13 +137,16 @@ export class ControlPlane {
     const links: ControlLinks = new ControlLinks(peers?.network, clock, {
       knowledge: () => ({ own: own(), image: replica.image, members: raft.members }),
       onRaftMessage: (link, message) => this.#step(link, message),
-      onRequest: (...request) =>
-        serveRequest({ links, clock, controller, client, publications, balancing, logEnds: events.logEnds }, ...request),
+      onRequest: (...request) => serveRequest({ links, clock, controller, client, publications, balancing, logEnds }, ...request),
       onChange: () => this.#review(),
     });
     const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own });
     const client = new ControllerClient(raft, links, controller, 2 * capacity);
-    const publisher = new MetadataPublisher({ nodeId, shardsCount: description.shardsCount, clock }, events);
+    const publisher = new MetadataPublisher(
+      { nodeId, shardsCount: description.shardsCount, clock },
+      { ...events, onShardMoveFailed: (move, reason) => this.#onShardMoveFailed(move, reason) },
+    );
+    this.#growth = new InternalTopicGrowth(replica, controller, settings);
     const publications = new Publications(raft, publisher);
     this.#bootstrap = new Bootstrap({
       replica,
@@ -151,7 +161,7 @@ export class ControlPlane {
       peers === undefined ? onFatal('corruption', message) : onFatal('wrongUsage', message);
     this.#registration = new Registration({ replica, client, links, clock, description, freshClusterId, own, onRejected });
     this.#elections = new LongestLogElections(replica, controller, (candidate, names, done) =>
-      candidate === nodeId ? events.logEnds(names, done) : requestLogEnds(links.toNode(candidate), names, done),
+      candidate === nodeId ? logEnds(names, done) : requestLogEnds(links.toNode(candidate), names, done),
     );
     const balancing: Balancing = new Balancing({
       nodeId,
@@ -270,7 +280,13 @@ export class ControlPlane {
   /** Reports the shards that are offline or stalled, so that other replicas take over their partitions. */
   setFailedShards(shards: ReadonlySet<number>): void {
     this.#registration.failedReplicas.setShards(shards);
+    this.#publisher.setFailedShards(shards);
     this.#review();
+  }
+
+  /** The shard that holds this node's replica of the partition now. */
+  shardOf(name: PartitionName): number {
+    return this.#publisher.shardOf(name);
   }
 
   proposeIsrs(proposals: readonly IsrProposal[]): void {
@@ -286,6 +302,16 @@ export class ControlPlane {
   close(): void {
     this.#stop();
     this.#replica.close();
+  }
+
+  /** If the controller does not get the request, the move fails again and repeats it. */
+  #onShardMoveFailed(move: ShardMove, reason: string): void {
+    this.#events.onLog({
+      level: 'warn',
+      text: 'a replica could not be moved, and stays on its shard',
+      fields: { ...move, reason },
+    });
+    this.#client.call('moveToShards', { moves: [move] }, () => undefined);
   }
 
   #tickLater(): void {
@@ -306,6 +332,7 @@ export class ControlPlane {
     this.#balancing.tick();
     this.#publications.tick();
     this.#elections.tick();
+    this.#growth.tick();
     this.#review();
     this.#log.tick(this.#client.controller !== 0, this.obstacle, this.#links.failures);
   }

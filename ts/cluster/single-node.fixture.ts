@@ -45,8 +45,9 @@ export function singleNodeOptions(node: SingleNode): ControlPlaneOptions {
 }
 
 /** The events that concern only clusters of several nodes. */
-export const singleNodeEvents: Pick<ControlPlaneEvents, 'logEnds' | 'measureUsage' | 'onIsolated' | 'onLog'> = {
+export const singleNodeEvents: Pick<ControlPlaneEvents, 'handOver' | 'logEnds' | 'measureUsage' | 'onIsolated' | 'onLog'> = {
   logEnds: (_, done) => done([]),
+  handOver: () => Promise.reject(new Error('no replica changes its shard')),
   measureUsage: (done) => done({ diskSize: 0, diskFree: 0, diskHeadroom: 0, replicas: [] }),
   onIsolated: () => undefined,
   onLog: () => undefined,

@@ -2,6 +2,7 @@ import { type ClusterNode, noNode } from '../model/cluster.js';
 import type { GroupConfig, GroupConfigSettings } from '../model/group-config.js';
 import { type GroupConfigChanges, GroupConfigTable } from '../model/group-config-table.js';
 import type { TopicId } from '../model/ids.js';
+import type { NodeConfigs } from '../model/node-configs.js';
 import type { ClusterView, TopicRoute } from '../model/ports.js';
 import { type SecurityChange, SecurityReplica } from '../model/security/tables.js';
 import type { TopicConfigs, TopicDefaults } from '../model/topic-config.js';
@@ -9,7 +10,7 @@ import type { TopicConfigs, TopicDefaults } from '../model/topic-config.js';
 /** The part of the view that does not belong to a topic. */
 export type ViewedCluster = Pick<
   ClusterView,
-  'clusterId' | 'nodes' | 'controllerId' | 'deadNodes' | 'metadataVersion' | 'topicDefaults'
+  'clusterId' | 'nodes' | 'controllerId' | 'deadNodes' | 'metadataVersion' | 'topicDefaults' | 'ownConfigs'
 >;
 
 export interface ViewedTopic {
@@ -48,6 +49,7 @@ export class View implements ClusterView {
   deadNodes: readonly number[] = [];
   metadataVersion = 0;
   topicDefaults: TopicDefaults = {};
+  ownConfigs: NodeConfigs = {};
   readonly #byId = new Map<TopicId, ViewedTopic>();
   readonly #byName = new Map<string, ViewedTopic>();
 

@@ -436,7 +436,7 @@ export const brokerSettings = {
     value: 'N',
     min: 1,
     max: 32_767,
-    help: 'Replication factor of __consumer_offsets, which is created when the first group needs it. Defaults to 3 in a cluster of three or more nodes, and otherwise to 1.',
+    help: 'Replication factor of __consumer_offsets, which is created when the first group needs it. By default it has one replica, and three as soon as the cluster has three nodes.',
   },
   'offsets.topic.segment.bytes': {
     kind: 'size',
@@ -499,7 +499,7 @@ export const brokerSettings = {
     value: 'N',
     min: 1,
     max: 32_767,
-    help: 'Replication factor of __transaction_state, which is created when the first transaction needs it. Defaults to 3 in a cluster of three or more nodes, and otherwise to 1.',
+    help: 'Replication factor of __transaction_state, which is created when the first transaction needs it. By default it has one replica, and three as soon as the cluster has three nodes.',
   },
   'transaction.state.log.segment.bytes': {
     kind: 'size',

@@ -4,17 +4,19 @@ import type { GroupConfig } from './group-config.js';
 import type { GroupConfigTable } from './group-config-table.js';
 import type { TopicId } from './ids.js';
 import type { LogLevel } from './log-level.js';
+import type { NodeConfigs } from './node-configs.js';
 import type { NodeSetting } from './node-settings.js';
 import type { NodeUsage, ReplicaSize } from './node-usage.js';
 import type { Offset } from './offset.js';
 import type { ProduceRules, TopicCompression } from './produce-rules.js';
-import type { Reassignment, ReassignmentRequest, ReassignmentResult } from './reassignment.js';
+import type { Reassignment, ReassignmentRequest, ReassignmentResult, ReplicationFactorChange } from './reassignment.js';
 import type { RebalanceLimits, RebalancePreview, RebalanceStatus } from './rebalance.js';
 import type { Result } from './result.js';
 import type { Acl, AclFilter } from './security/acl.js';
 import type { QuotaChange } from './security/quotas.js';
 import type { SecurityView } from './security/tables.js';
 import type { InitialUser, UserChange } from './security/users.js';
+import type { ReplicaShards, ShardMove } from './shard-moves.js';
 import type { Assignments, ConfigChange } from './topic-changes.js';
 import type { TopicConfigs, TopicDefaults } from './topic-config.js';
 import type { Durability } from './topic-settings.js';
@@ -76,6 +78,7 @@ export interface PartitionRoute {
   readonly elr: readonly number[];
   /** Present while the replicas are changing. */
   readonly reassignment?: Reassignment;
+  readonly shards?: ReplicaShards;
   /** Why the shard could not open the partition. */
   readonly offlineReason?: Failure;
   /**
@@ -513,6 +516,16 @@ export interface ClusterCommands {
   reassignPartitions(request: ReassignmentRequest): Promise<Result<readonly ReassignmentResult[], Failure>>;
   /** Starts or undoes the drain or removal of a node. It resolves once that is recorded, and not when it has completed. */
   setDeparture(request: DepartureRequest): Promise<Result<void, Failure>>;
+  /** Starts the reassignments that are needed, and returns their number. */
+  changeReplicationFactor(change: ReplicationFactorChange, validateOnly: boolean): Promise<Result<number, Failure>>;
+  /** Records all of the moves or none. A node that cannot carry one out takes it back, and logs why. */
+  moveToShards(moves: readonly ShardMove[]): Promise<Result<void, Failure>>;
+  /** The shard that the metadata gives each replica of the topic. */
+  describeShards(topic: string): Promise<Result<readonly ShardMove[], Failure>>;
+  /** The moves that would even out the replicas over each node's shards. */
+  planShardMoves(): Promise<Result<readonly ShardMove[], Failure>>;
+  /** Changes the configs of node-configs.ts for one node. */
+  alterNodeConfigs(nodeId: number, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
   describeQuorum(): Promise<Result<QuorumDescription, Failure>>;
   /** The disks and the replication lag of the nodes that respond within two seconds. */
   describeUsage(): Promise<Result<readonly NodeUsage[], Failure>>;
@@ -572,6 +585,8 @@ export interface ClusterView {
   readonly deadNodes: readonly number[];
   /** The version of the metadata records that the cluster writes. Every registered node can read it. */
   readonly metadataVersion: number;
+  /** The dynamic configs of this node. */
+  readonly ownConfigs: NodeConfigs;
   readonly autoCreateTopics: boolean;
   /** The cluster's defaults for configs that a topic does not set. */
   readonly topicDefaults: TopicDefaults;

@@ -66,3 +66,31 @@ export function replicationFactorOf({ replicas, reassignment }: Replicated): num
 export function requiredIsrCount(partition: Replicated, minInSyncReplicas: number): number {
   return Math.min(minInSyncReplicas, replicationFactorOf(partition));
 }
+
+export interface ReplicationFactorChange {
+  readonly topic: string;
+  readonly replicationFactor: number;
+  /** See `Reassignment.throttle`. */
+  readonly throttle?: number | undefined;
+}
+
+/** A reassignment in progress, as operators see it. */
+export interface ReassignmentProgress extends Reassignment {
+  readonly topic: string;
+  readonly partition: number;
+  readonly adding: readonly number[];
+  readonly removing: readonly number[];
+  /** The replicas of `target` that are not in sync. The reassignment is waiting for them. */
+  readonly catchingUp: readonly number[];
+  /** The leader's size, once for each new replica. It grows while producers write. */
+  readonly totalBytes: number;
+  readonly copiedBytes: number;
+}
+
+export interface ReassignmentList {
+  /** The totals also cover the reassignments that are not listed. */
+  readonly count: number;
+  readonly totalBytes: number;
+  readonly copiedBytes: number;
+  readonly reassignments: readonly ReassignmentProgress[];
+}

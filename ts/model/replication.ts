@@ -9,6 +9,8 @@ export interface PartitionRole extends PartitionName {
   readonly leader: number;
   /** The shard that holds the partition on the leader's node. */
   readonly leaderShard: number;
+  /** `leaderShard` may not be the partition's default shard. */
+  readonly hasLeaderMoved?: true;
   readonly leaderEpoch: number;
   /** Increases with every committed change to the partition, including a rejected ISR proposal. */
   readonly partitionEpoch: number;
@@ -42,6 +44,16 @@ export interface RoleUpdate {
   /** All registered nodes, including this one. */
   readonly nodes: readonly ClusterNode[];
   readonly roles: readonly PartitionRole[];
+  /** If present, it replaces all throttles of the shard. */
+  readonly throttles?: readonly LinkThrottle[];
+}
+
+/** Limits what a shard sends to one shard of a follower, for these partitions together. It spares a follower that is in sync. */
+export interface LinkThrottle {
+  readonly nodeId: number;
+  readonly shard: number;
+  readonly bytesPerSecond: number;
+  readonly partitions: readonly PartitionName[];
 }
 
 /**

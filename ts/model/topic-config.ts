@@ -66,7 +66,6 @@ export type TopicConfigRow = IntegerRow | ChoiceRow | ListRow | DoubleRow | Bool
 const longMin = -(2n ** 63n);
 const unlimited = String(longMax);
 
-const noThrottle = 'Replication is not throttled.';
 const noTieredStorage = 'Remote storage is not supported, so the whole log is local.';
 
 export const topicConfigs = {
@@ -152,9 +151,8 @@ export const topicConfigs = {
     type: 'list',
     of: 'replicas',
     default: '',
-    reader: 'none',
-    why: noThrottle,
-    doc: 'Follower replicas whose replication is throttled. The value is * or a list of PARTITION:BROKER.',
+    reader: 'controller',
+    doc: 'Replicas that receive at most follower.replication.throttled.rate while they are not in sync. The value is * or a list of PARTITION:BROKER.',
   },
   'index.interval.bytes': {
     type: 'int',
@@ -168,9 +166,8 @@ export const topicConfigs = {
     type: 'list',
     of: 'replicas',
     default: '',
-    reader: 'none',
-    why: noThrottle,
-    doc: 'Leader replicas whose replication is throttled. The value is * or a list of PARTITION:BROKER.',
+    reader: 'controller',
+    doc: 'Replicas that, as leaders, send at most leader.replication.throttled.rate to followers that are not in sync. The value is * or a list of PARTITION:BROKER.',
   },
   'local.retention.bytes': {
     type: 'long',

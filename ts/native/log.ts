@@ -25,6 +25,7 @@ import type {
   Topic,
   TopicUsage,
 } from './generated/addon.js';
+import { StoreHandovers } from './handovers.js';
 import { loadAddon } from './load.js';
 import { deliverEvents, eventWords, headerWords, type LogEvents, type StoreFailure, storeFailureOf } from './log-events.js';
 import { Consensus } from './raft.js';
@@ -213,6 +214,7 @@ const slicesMax = 256;
 export class LogStore {
   readonly transactions: StoreTransactions;
   readonly cleaning: StoreCleaning;
+  readonly handovers: StoreHandovers;
   readonly #native: BindingStore;
   readonly #clock: LogClock;
   readonly #words = new Float64Array(headerWords + eventsPerCall * eventWords);
@@ -227,6 +229,7 @@ export class LogStore {
   private constructor(native: BindingStore, clock: LogClock) {
     this.#native = native;
     this.cleaning = new StoreCleaning(native);
+    this.handovers = new StoreHandovers(native);
     this.#tails = new TailReader(native);
     this.transactions = new StoreTransactions(native);
     this.#clock = clock;

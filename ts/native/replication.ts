@@ -1,4 +1,6 @@
 import { assert } from '../model/assert.js';
+import type { PartitionName } from '../model/assignment.js';
+import type { LinkThrottle } from '../model/replication.js';
 import type {
   BindingReplication,
   BindingStore,
@@ -34,6 +36,16 @@ export class NativeReplication {
   /** Stops or resumes taking batches from leaders. Paused replicas still follow their leaders' log starts. */
   setPaused(isPaused: boolean): void {
     this.#native.setPaused(isPaused);
+  }
+
+  /** Replaces all throttles of this shard. */
+  setThrottles(throttles: readonly LinkThrottle[]): void {
+    this.#native.setThrottles(throttles);
+  }
+
+  /** Sets the shard that holds a partition on its leader. Without one, it is the partition's default shard. */
+  setLeaderShard({ topicId, partition }: PartitionName, shard: number | undefined): void {
+    this.#native.setLeaderShard(topicId, partition, shard);
   }
 
   /** Whether a partition has been found without a link since the last call of `missingLinks`, which scans all partitions. */

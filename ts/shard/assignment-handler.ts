@@ -103,6 +103,26 @@ export class AssignmentHandler {
     pending.end();
   }
 
+  handleOf(name: PartitionName): number | undefined {
+    return this.#byName.get(keyOf(name))?.handle;
+  }
+
+  /** Called when a partition has left for another shard. */
+  released(name: PartitionName): void {
+    this.#byHandle.delete(this.handleOf(name) ?? -1);
+    this.#byName.delete(keyOf(name));
+    this.#roles.deleted(name);
+  }
+
+  /** Called when a partition has arrived from another shard. */
+  adopted(handle: number, { topicId, partition, compaction }: HostedPartition): HostResult {
+    const state = this.#store.partition(handle);
+    assert(state !== undefined, `partition ${handle} was just adopted`);
+    this.#store.configureCompaction(handle, compaction);
+    this.#add(state);
+    return { topicId, partition, handle };
+  }
+
   /** The partitions of these topics that the shard holds but is not to host. */
   #leftovers(topics: ReadonlySet<TopicId>, host: readonly PartitionName[]): readonly PartitionName[] {
     if (topics.size === 0) return [];
@@ -130,7 +150,12 @@ export class AssignmentHandler {
       hosted.map(({ topicId, partition, settings }) => ({ topic: topicId, index: partition, config: settings })),
     );
     if (!created.ok) {
-      for (const _ of hosted) this.#ended(requestId);
+      // The files of an earlier replica may still be waiting for their removal.
+      const failure: Failure = { error: 'storage-failed', message: created.error.message, retry: 'later' };
+      for (const name of hosted) {
+        if (created.error.code === 'busy') pending.failures.set(keyOf(name), failure);
+        this.#ended(requestId);
+      }
       return;
     }
     for (const [index, handle] of created.value.entries()) {

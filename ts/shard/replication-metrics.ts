@@ -5,6 +5,11 @@ import type { ReplicationCounters } from '../native/replication.js';
 const counters = {
   sentBatches: counter('replication_sent_batches', 'none', 'Batches sent to followers, counted once per follower.'),
   sentSize: counter('replication_sent', 'bytes', 'Bytes of batches sent to followers.'),
+  throttledSize: counter(
+    'replication_throttled',
+    'bytes',
+    'Bytes of batches sent under a throttle to followers that were not in sync.',
+  ),
   receivedBatches: counter('replication_received_batches', 'none', 'Batches received from leaders.'),
   receivedSize: counter('replication_received', 'bytes', 'Bytes of batches received from leaders.'),
   fileReads: counter('replication_file_reads', 'none', 'Segment reads for followers too far behind to be served from memory.'),

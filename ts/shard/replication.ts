@@ -1,12 +1,13 @@
 import type { MetricsBuffer } from '../metrics/buffer.js';
 import type { Clock, DebugLog } from '../model/ports.js';
-import type { RoleUpdate } from '../model/replication.js';
+import type { PartitionRole, RoleUpdate } from '../model/replication.js';
 import type { LogStore } from '../native/log.js';
 import type { NativeReplication, ReplicationNotice } from '../native/replication.js';
 import { dialPeer } from '../peer/dial.js';
 import type { AcceptedConnection } from '../peer/hello.js';
 import { detach, discard, type PeerTls } from '../peer/transport.js';
 import { LeaderDialer } from './leader-dialer.js';
+import { keyOf } from './partition.js';
 import { ReplicationMetrics } from './replication-metrics.js';
 
 export interface ReplicationPorts {
@@ -40,6 +41,8 @@ export class Replication {
   readonly #ports: ReplicationPorts;
   readonly #metrics: ReplicationMetrics;
   readonly #dialer: LeaderDialer;
+  /** The partitions whose leader is not on their default shard. */
+  readonly #movedLeaders = new Set<string>();
   #native: NativeReplication | undefined;
   #update: RoleUpdate | undefined;
   #isPaused = false;
@@ -67,7 +70,18 @@ export class Replication {
     this.#update = { ...update, roles: [] };
     if (haveNodesChanged) this.#setNodes();
     if (update.roles.some(({ replicas }) => replicas.length > 1)) this.#open();
+    if (update.throttles !== undefined) this.#open().setThrottles(update.throttles);
+    for (const role of update.roles) this.#setLeaderShard(role);
     this.#dialer.setCluster(this.#update);
+  }
+
+  #setLeaderShard(role: PartitionRole): void {
+    if (role.hasLeaderMoved && role.replicas.length > 1 && !role.isRemoved) {
+      this.#movedLeaders.add(keyOf(role));
+      this.#open().setLeaderShard(role, role.leaderShard);
+    } else if (this.#movedLeaders.size > 0 && this.#movedLeaders.delete(keyOf(role))) {
+      this.#native?.setLeaderShard(role, undefined);
+    }
   }
 
   /**

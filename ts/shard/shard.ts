@@ -35,6 +35,7 @@ import type { RingSlot } from '../ring/reader.js';
 import { AssignmentHandler } from './assignment-handler.js';
 import { Cleaning } from './cleaning.js';
 import { failureOfRejection } from './failures.js';
+import { Handovers } from './handovers.js';
 import { InternalLogs } from './internal-logs.js';
 import { LogStarts } from './log-starts.js';
 import { MetricsSampler } from './metrics-sampler.js';
@@ -88,6 +89,7 @@ export interface ShardPorts {
  */
 export class Shard implements LogEvents {
   readonly assignments: AssignmentHandler;
+  readonly handovers: Handovers;
   readonly roles: Roles;
   readonly internalLogs: InternalLogs;
   readonly cleaning: Cleaning;
@@ -126,6 +128,7 @@ export class Shard implements LogEvents {
       removals: this.#removals,
       roles: this.roles,
     });
+    this.handovers = new Handovers({ ...ports, requestIds, assignments: this.assignments });
     this.internalLogs = new InternalLogs(ports.store, this.#partitions, requestIds, ports.wake, ports.rings);
     this.cleaning = new Cleaning(ports.store.cleaning, this.#partitions, ports.wake);
     this.#reads = new Reads(ports.store, ports.rings, requestIds);
@@ -145,6 +148,7 @@ export class Shard implements LogEvents {
     this.#operations.tick();
     this.#logStarts.tick();
     isBusy = this.#ports.store.tick(this) || isBusy;
+    this.handovers.tick();
     this.internalLogs.deliverMarkers();
     this.#applyRetentionIfDue();
     isBusy = this.#reads.recall() || isBusy;
@@ -166,6 +170,7 @@ export class Shard implements LogEvents {
     return Math.min(
       storeDeadlineMs,
       this.#retentionDueMs,
+      this.handovers.deadlineMs(),
       this.#removals.deadlineMs(),
       this.#operations.deadlineMs(),
       this.#logStarts.deadlineMs(),
@@ -381,11 +386,11 @@ export class Shard implements LogEvents {
   }
 
   done(_partition: number, requestId: number): void {
-    this.assignments.done(requestId);
+    if (!this.handovers.ended(requestId)) this.assignments.done(requestId);
   }
 
   operationFailed(partition: number, requestId: number, failure: StoreFailure): void {
-    this.assignments.failed(partition, requestId, failure);
+    if (!this.handovers.ended(requestId, failure)) this.assignments.failed(partition, requestId, failure);
   }
 
   read(partition: number, requestId: number, result: Result<FileRead, StoreFailure>): void {

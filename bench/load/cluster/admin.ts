@@ -1,6 +1,13 @@
 // Observes a cluster over the Kafka protocol, so that Millrace and Apache Kafka receive the same requests.
 
-import { describeQuorum, electLeaders, listOffsets, metadata } from '../../harness/product.js';
+import {
+  alterPartitionReassignments,
+  describeQuorum,
+  electLeaders,
+  incrementalAlterConfigs,
+  listOffsets,
+  metadata,
+} from '../../harness/product.js';
 import { KafkaConnection } from '../kafka/connection.js';
 
 export interface PartitionState {
@@ -20,7 +27,7 @@ export interface QuorumState {
 }
 
 /** Versions that both brokers support. */
-const versions = { metadata: 9, listOffsets: 5, describeQuorum: 0, electLeaders: 2 } as const;
+const versions = { metadata: 9, listOffsets: 5, describeQuorum: 0, electLeaders: 2, reassign: 0, alterConfigs: 1 } as const;
 const requestMsMax = 5000;
 const electionMsMax = 30_000;
 const preferredElection = 0;
@@ -92,6 +99,33 @@ export async function quorumStateAt(address: string): Promise<QuorumState> {
 export async function electPreferredLeaders(address: string): Promise<void> {
   const request = { electionType: preferredElection, topicPartitions: null, timeoutMs: electionMsMax };
   await withConnection(address, electionMsMax, (connection) => connection.request(electLeaders, versions.electLeaders, request));
+}
+
+/** Starts to move the first `count` partitions of the topic. Metadata shows the outcome. */
+export async function reassign(address: string, name: string, count: number, replicas: readonly number[]): Promise<void> {
+  const topics = [{ name, partitions: Array.from({ length: count }, (_, partitionIndex) => ({ partitionIndex, replicas })) }];
+  const response = await withConnection(address, requestMsMax, (connection) =>
+    connection.request(alterPartitionReassignments, versions.reassign, { topics }),
+  );
+  const rejected = [response, ...response.responses.flatMap(({ partitions }) => partitions)].find(
+    ({ errorCode }) => errorCode !== 0,
+  );
+  if (rejected !== undefined) throw new Error(`failed to reassign ${name}: ${rejected.errorMessage ?? rejected.errorCode}`);
+}
+
+/** Limits the bytes per second that the node sends and receives for the replicas that their topics list as throttled. */
+export async function throttleNode(address: string, nodeId: number, rate: number): Promise<void> {
+  const [brokerResource, set] = [4, 0];
+  const configs = ['leader', 'follower'].map((side) => ({
+    name: `${side}.replication.throttled.rate`,
+    configOperation: set,
+    value: String(rate),
+  }));
+  const resources = [{ resourceType: brokerResource, resourceName: String(nodeId), configs }];
+  const { responses } = await withConnection(address, requestMsMax, (connection) =>
+    connection.request(incrementalAlterConfigs, versions.alterConfigs, { resources, validateOnly: false }),
+  );
+  if (responses[0]?.errorCode !== 0) throw new Error(`failed to throttle node ${nodeId}: ${responses[0]?.errorMessage}`);
 }
 
 /** The time limit also covers connecting, because a node may be frozen or unreachable. */

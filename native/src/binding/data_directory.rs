@@ -12,6 +12,7 @@ use super::consensus::BindingConsensus;
 use super::event_abi::exact;
 use super::failure::{BindingFailure, FailureCode};
 use super::guarded;
+use super::handover::MovedPartitions;
 use super::trace::BindingTrace;
 use super::tuning::BindingTuning;
 use crate::io::disk::task::{block_on, Files};
@@ -129,6 +130,7 @@ pub struct BindingRecoveredLog {
 pub(super) struct Directory {
     shards: Mutex<Vec<Option<SendableShard>>>,
     io: Mutex<LockedIo>,
+    moved: Mutex<MovedPartitions>,
     pub shards_count: u32,
     pub store: StoreConfig,
     pub choice: IoChoice,
@@ -164,6 +166,10 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Directory {
+    pub fn moved(&self) -> std::sync::MutexGuard<'_, MovedPartitions> {
+        locked(&self.moved)
+    }
+
     /// Runs `work` with the `Io` that holds the lock. Only for the thread that opened the directory.
     pub fn with_io<T>(&self, work: impl FnOnce(&mut dyn Io) -> T) -> T {
         work(locked(&self.io).0.as_mut())
@@ -238,6 +244,7 @@ fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDat
     let directory = Arc::new(Directory {
         shards: Mutex::new(shards.into_iter().map(|shard| Some(SendableShard(shard))).collect()),
         io: Mutex::new(LockedIo(io)),
+        moved: Mutex::default(),
         shards_count: core.shards,
         store: options.tuning.unwrap_or_default().applied_to(core.journal),
         choice,

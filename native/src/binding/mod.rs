@@ -16,6 +16,7 @@ pub mod doctor;
 pub mod event_abi;
 pub mod failure;
 pub mod fast_path;
+pub mod handover;
 pub mod inspection;
 pub mod net;
 pub mod net_abi;

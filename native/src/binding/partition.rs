@@ -82,6 +82,7 @@ pub fn parse_operation(name: &str, to: Offset) -> Result<PartitionOp, BindingFai
         "log-start" => Ok(PartitionOp::LogStart { to }),
         "reset" => Ok(PartitionOp::Reset { to }),
         "delete" => Ok(PartitionOp::Delete),
+        "release" => Ok(PartitionOp::Release),
         _ => durability(name)
             .map(PartitionOp::Durability)
             .map_err(|_| BindingFailure::new(FailureCode::WrongSetting, format!("unknown partition operation {name}"))),

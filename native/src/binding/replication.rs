@@ -6,6 +6,7 @@
 //! ```
 
 use super::clocks::Clocks;
+use super::data_directory::partition_id;
 use super::event_abi::exact;
 use super::fast_path::DriverSlot;
 use super::guarded;
@@ -15,7 +16,9 @@ use super::wakeup::BindingWakeup;
 use crate::io::socket::tls::TlsSockets;
 use crate::io::socket::{EpollSockets, Sockets};
 use crate::io::{IoResult, Timer};
-use crate::replication::{is_replication_event, LinkError, NodeInfo, Notice, Peer, ReplicationSettings, Replicator, Side};
+use crate::replication::{
+    is_replication_event, LinkError, NodeInfo, Notice, Peer, ReplicationSettings, Replicator, Side, Throttle,
+};
 use crate::storage::{Now, Store};
 use napi::bindgen_prelude::{Either, Env, Function};
 use napi_derive::napi;
@@ -108,6 +111,21 @@ pub struct BindingPeerShard {
     pub shard: u32,
 }
 
+#[napi(object, js_name = "ThrottledPartition")]
+pub struct BindingThrottledPartition {
+    pub topic_id: String,
+    pub partition: u32,
+}
+
+/// See `LinkThrottle` in ts/model/replication.ts.
+#[napi(object, js_name = "Throttle")]
+pub struct BindingThrottle {
+    pub node_id: i32,
+    pub shard: u32,
+    pub bytes_per_second: f64,
+    pub partitions: Vec<BindingThrottledPartition>,
+}
+
 /// Something for the operator's log.
 #[napi(object, js_name = "ReplicationNotice")]
 pub struct BindingNotice {
@@ -130,6 +148,7 @@ pub struct BindingNotice {
 pub struct BindingReplicationCounters {
     pub sent_batches: f64,
     pub sent_size: f64,
+    pub throttled_size: f64,
     pub received_batches: f64,
     pub received_size: f64,
     pub file_reads: f64,
@@ -219,6 +238,29 @@ impl BindingReplication {
         guarded(|| self.change(|replicator, store, now| replicator.set_paused(store, now, is_paused)));
     }
 
+    /// Replaces all throttles of this shard.
+    #[napi]
+    pub fn set_throttles(&self, throttles: Vec<BindingThrottle>) {
+        guarded(|| {
+            let throttle_of = |BindingThrottle { node_id, shard, bytes_per_second, partitions }| Throttle {
+                node: node_id,
+                shard,
+                bytes_per_second: (bytes_per_second as u64).max(1),
+                partitions: partitions.iter().filter_map(|name| partition_id(&name.topic_id, name.partition).ok()).collect(),
+            };
+            self.change(|replicator, _, _| replicator.set_throttles(throttles.into_iter().map(throttle_of).collect()));
+        });
+    }
+
+    /// Sets the shard that holds a partition on its leader. Without one, it is the partition's default shard.
+    #[napi]
+    pub fn set_leader_shard(&self, topic: String, index: u32, shard: Option<u32>) {
+        guarded(|| {
+            let Ok(id) = partition_id(&topic, index) else { return };
+            self.change(|replicator, store, now| replicator.set_leader_shard(store, now, id, shard));
+        });
+    }
+
     /// The shards that lead partitions of this one and must be dialled.
     #[napi]
     pub fn missing_links(&self) -> Vec<BindingPeerShard> {
@@ -280,6 +322,7 @@ impl BindingReplication {
                 BindingReplicationCounters {
                     sent_batches: exact(counters.sent_batches),
                     sent_size: exact(counters.sent_size),
+                    throttled_size: exact(counters.throttled_size),
                     received_batches: exact(counters.received_batches),
                     received_size: exact(counters.received_size),
                     file_reads: exact(counters.file_reads),

@@ -29,7 +29,7 @@ use crate::ring::RingReader;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::transactions::aborted::AbortedList;
 use crate::storage::types::{Acks, Offset, RequestId};
-use crate::storage::{shard_of, Event, Now, ReadBytes, Store, StoreConfig, StoreError};
+use crate::storage::{Event, Now, ReadBytes, Store, StoreConfig, StoreError};
 use napi::bindgen_prelude::{Either, Env, Function};
 use napi_derive::napi;
 use std::cell::{Cell, RefCell, RefMut};
@@ -50,8 +50,8 @@ pub struct BindingStore {
     pub(super) driver: DriverSlot,
     pub(super) replication: ReplicationSlot,
     pub(super) passes: Passes,
-    directory: Option<Arc<Directory>>,
-    shard: u32,
+    pub(super) directory: Option<Arc<Directory>>,
+    pub(super) shard: u32,
     events: VecDeque<Event>,
     /// Completed file reads, kept until JavaScript has copied them.
     reads: HashMap<(u32, u64), ReadBytes>,
@@ -201,12 +201,12 @@ impl BindingStore {
             return Err(BindingFailure::closed());
         };
         for (id, ..) in &wanted {
-            // The next start would assign the partition to its home shard, which knows nothing of what this shard wrote.
-            let home = shard_of(id, directory.shards_count);
-            if home != self.shard {
-                return Err(BindingFailure::new(FailureCode::WrongSetting, format!("partition {id:?} belongs to shard {home}")));
+            // Two shards must never write to one directory.
+            let owner = directory.moved().owner_of(id, directory.shards_count);
+            if let Some(owner) = owner.filter(|owner| *owner != self.shard) {
+                return Err(BindingFailure::new(FailureCode::WrongSetting, format!("partition {id:?} belongs to shard {owner}")));
             }
-            if store.handle(id).is_some() {
+            if owner.is_none() || store.handle(id).is_some() {
                 return Err(BindingFailure::new(FailureCode::Busy, format!("partition {id:?} already exists")));
             }
         }
@@ -244,7 +244,8 @@ impl BindingStore {
         &mut self,
         partition: u32,
         request_id: f64,
-        #[napi(ts_arg_type = "'truncate' | 'log-start' | 'reset' | 'delete' | 'fsync' | 'buffered'")] operation: String,
+        #[napi(ts_arg_type = "'truncate' | 'log-start' | 'reset' | 'delete' | 'release' | 'fsync' | 'buffered'")]
+        operation: String,
         to: f64,
     ) -> Option<BindingFailure> {
         guarded(|| {

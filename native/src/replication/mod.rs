@@ -22,6 +22,7 @@ mod receive_memory;
 mod report;
 mod settings;
 
+pub use leader::Throttle;
 pub use link::{LinkError, Peer};
 pub use report::{Notice, ReplicationCounters};
 pub use settings::ReplicationSettings;
@@ -29,7 +30,7 @@ pub use settings::ReplicationSettings;
 use crate::io::socket::{Readiness, SocketId, SocketNumber, Sockets};
 use crate::io::IoResult;
 use crate::storage::replica::NodeId;
-use crate::storage::types::RequestId;
+use crate::storage::types::{PartitionId, RequestId};
 use crate::storage::{Event, Now, Store};
 use follower::Follower;
 use leader::Leader;
@@ -137,6 +138,17 @@ impl<S: Sockets> Replicator<S> {
     pub fn set_paused(&mut self, store: &mut Store, now: Now, is_paused: bool) {
         let (_, follower, mut cx) = self.parts(store, now);
         follower.set_paused(&mut cx, is_paused);
+    }
+
+    /// Replaces all throttles. Call `run` afterwards.
+    pub fn set_throttles(&mut self, throttles: Vec<Throttle>) {
+        self.leader.set_throttles(throttles);
+    }
+
+    /// Sets the shard that holds the partition on its leader, if that is not its default shard. Call `run` afterwards.
+    pub fn set_leader_shard(&mut self, store: &mut Store, now: Now, id: PartitionId, shard: Option<u32>) {
+        let (_, follower, mut cx) = self.parts(store, now);
+        follower.set_leader_shard(&mut cx, id, shard);
     }
 
     /// The nodes and shards that lead partitions of this shard and have no link yet, in ascending order. The owner dials them.

@@ -12,6 +12,8 @@ const NOTICES_MAX: usize = 256;
 pub struct ReplicationCounters {
     pub sent_batches: u64,
     pub sent_size: u64,
+    /// The part of `sent_size` that was subject to a throttle.
+    pub throttled_size: u64,
     pub received_batches: u64,
     pub received_size: u64,
     /// Reads from segment files, for followers that are too far behind to be served from memory.

@@ -38,6 +38,11 @@ const withNode = [
   'cluster elect-leaders',
   'cluster connections',
   'cluster log-level',
+  'reassignment list',
+  'reassignment throttle',
+  'reassignment cancel',
+  'shard list',
+  'shard move',
   'doctor',
   'topic delete',
 ];
@@ -46,11 +51,12 @@ const withoutNode = ['init', 'certificate renew', 'log append', 'log dump', 'log
  * Commands tested elsewhere. `start` does not exit, and the README test runs it. `bench` takes minutes and compiles its
  * clients. `bench save-baseline` writes into the source tree, so bench/report/subcommands.test.ts runs it with another
  * destination. `tune` measures for half a minute, so it is in help-examples.long.test.ts. security.test.ts runs
- * the commands that need a secured node.
+ * the commands that need a secured node, and reassignment.long.test.ts the one that needs several nodes.
  */
 const elsewhere = [
   'start',
   'tune',
+  'reassignment start',
   'bench',
   'bench save-baseline',
   ...registry.map(({ commandName }) => commandName).filter((name) => /^(user|acl|token) /.test(name)),

@@ -1,6 +1,7 @@
 // What must hold at every moment of a control-plane simulation, and what must hold once its faults have healed.
 
 import { isDeepStrictEqual } from 'node:util';
+import { shardOf } from '../../../ts/cluster/assignments/shard-of.js';
 import type { Image } from '../../../ts/cluster/metadata/image.js';
 import { nodeOf } from '../../../ts/cluster/quorum/members.js';
 import { noNode } from '../../../ts/model/cluster.js';
@@ -77,7 +78,10 @@ export function describeMembers(members: readonly ConsensusMember[]): string {
     .join(', ');
 }
 
-function nodeProblem({ nodeId, isReady, view, roles, disk, controlPlane }: NodeRun, controller: NodeRun): string | undefined {
+function nodeProblem(
+  { nodeId, isReady, view, roles, throttles, disk, controlPlane }: NodeRun,
+  controller: NodeRun,
+): string | undefined {
   const { image } = controlPlane;
   if (!isReady) return 'is not ready';
   if (view.controllerId !== controller.nodeId) return `takes node ${view.controllerId} for the controller`;
@@ -85,9 +89,10 @@ function nodeProblem({ nodeId, isReady, view, roles, disk, controlPlane }: NodeR
   if (view.nodes.some(({ state }) => state !== 'active')) return 'sees a node that is not active';
   if (!isDeepStrictEqual(image, controller.controlPlane.image)) return 'has another image than the controller';
   if ([...view.topics()].length !== image.topics.size) return 'has other topics in its view than in its image';
+  if ([...throttles.values()].flat().length > 0) return 'still throttles a follower';
   let replicasCount = 0;
   for (const { topicId, partitions } of image.topics.values()) {
-    for (const [partition, { leader, isr, replicas, partitionEpoch }] of partitions.entries()) {
+    for (const [partition, { leader, isr, replicas, partitionEpoch, shards }] of partitions.entries()) {
       const key = keyOf({ topicId, partition });
       const route = view.topicById(topicId)?.partitions[partition];
       if (route?.leader !== leader || !isDeepStrictEqual(route.isr, isr) || route.handle >= 0 !== (leader === nodeId))
@@ -96,6 +101,8 @@ function nodeProblem({ nodeId, isReady, view, roles, disk, controlPlane }: NodeR
       replicasCount += 1;
       if (roles.get(key)?.partitionEpoch !== partitionEpoch || !disk.hosted.has(key))
         return `lacks the role or the files of ${key}`;
+      const shard = shards?.[nodeId] ?? shardOf(topicId, partition, image.nodes.get(nodeId)?.shardsCount ?? 1);
+      if (disk.hosted.get(key)?.shard !== shard || route.shard !== shard) return `does not have ${key} on shard ${shard}`;
     }
   }
   return disk.hosted.size === replicasCount ? undefined : 'holds files of partitions that do not exist';

@@ -1,12 +1,15 @@
 // One run of a node: the shipped control plane and Raft on a real directory, with stand-ins for shards and gateways.
 
+import { shardOf } from '../../../ts/cluster/assignments/shard-of.js';
 import type { BalanceSettings } from '../../../ts/cluster/balance/settings.js';
 import { ControlPlane, type ControlPlaneEvents, type ControlPlaneOptions } from '../../../ts/cluster/control-plane.js';
 import { View } from '../../../ts/cluster/view.js';
 import type { PartitionName, ShardAssignment } from '../../../ts/model/assignment.js';
 import { metadataVersions } from '../../../ts/model/cluster.js';
 import { defaultGroupConfigSettings } from '../../../ts/model/group-config.js';
-import type { PartitionRole, RoleUpdate } from '../../../ts/model/replication.js';
+import type { LinkThrottle, PartitionRole, RoleUpdate } from '../../../ts/model/replication.js';
+import { failed, ok } from '../../../ts/model/result.js';
+import type { HandoverCall, HandoverResult } from '../../../ts/model/shard-moves.js';
 import type { DataDirectory } from '../../../ts/native/log.js';
 import type { Consensus } from '../../../ts/native/raft.js';
 import { openDirectory, opened } from '../store.js';
@@ -45,6 +48,8 @@ export interface Variation {
 }
 
 const shardsCount = 2;
+/** The shard of a replica that one shard has released and the next has not adopted yet. */
+const noShard = -1;
 const proposeIntervalMs = 300;
 
 export class NodeRun {
@@ -55,6 +60,8 @@ export class NodeRun {
   readonly controlPlane: ControlPlane;
   readonly view: View;
   readonly roles = new Map<string, PartitionRole>();
+  /** By shard. */
+  readonly throttles = new Map<number, readonly LinkThrottle[]>();
   isReady = false;
   readonly #world: World;
   readonly #directory: DataDirectory;
@@ -65,6 +72,9 @@ export class NodeRun {
     this.#world = world;
     this.nodeId = nodeId;
     this.disk = disk;
+    // Recovery puts every replica on its default shard.
+    for (const [key, name] of disk.hosted)
+      disk.hosted.set(key, { ...name, shard: shardOf(name.topicId, name.partition, shardsCount) });
     this.process = variation.process ?? new Process(world.scheduler, () => world.afterEvent(this));
     this.view = new View({ nodeId, autoCreateTopics: false });
     this.#directory = openDirectory(disk.path, { nodeId, journalSize: 1 << 20, batchSizeMax: 1 << 16 });
@@ -120,6 +130,7 @@ export class NodeRun {
         this.view.apply(change);
         later(() => this.controlPlane.viewApplied(change.version));
       },
+      handOver: (shard, call) => this.#handOver(shard, call),
       logEnds: (names, done) => later(() => done(names.map((name) => ({ ...name, leaderEpoch: -1, end: 0 })))),
       measureUsage: (done) => {
         const replicas = [...this.disk.hosted.values()].map(({ topicId, partition }) => ({ topicId, partition, size: 0 }));
@@ -138,6 +149,7 @@ export class NodeRun {
 
   #assign(number: number, { shard, host, remove, knownTopics = [] }: ShardAssignment): void {
     const { hosted } = this.disk;
+    for (const name of [...host, ...remove]) this.#checkOwner(shard, name, 'an assignment');
     const known = [...hosted.values()].filter((name) => name.shard === shard && knownTopics.includes(name.topicId));
     for (const name of [...remove, ...known]) hosted.delete(keyOf(name));
     for (const name of host) hosted.set(keyOf(name), { ...name, shard });
@@ -145,8 +157,31 @@ export class NodeRun {
     this.controlPlane.assigned(number, shard, results);
   }
 
-  #applyRoles({ roles }: RoleUpdate): void {
+  /** One release in eight fails, as it does while the partition is being compacted. */
+  #handOver(shard: number, { step, partition: name }: HandoverCall): Promise<HandoverResult> {
+    const { random } = this.#world;
+    const take = (): HandoverResult => {
+      const held = this.disk.hosted.get(keyOf(name));
+      if (step !== 'release' && step !== 'adopt') return ok(undefined);
+      if (step === 'release' && held === undefined) return failed({ error: 'storage-failed', message: 'there is no replica' });
+      if (held?.shard !== (step === 'release' ? shard : noShard)) throw new Error(`shard ${shard} cannot ${step} ${keyOf(name)}`);
+      if (step === 'release' && random.below(8) === 0) return failed({ error: 'storage-failed', message: 'it is busy' });
+      this.disk.hosted.set(keyOf(name), { ...held, shard: step === 'release' ? noShard : shard });
+      return ok(step === 'release' ? undefined : { topicId: name.topicId, partition: name.partition, handle: name.partition });
+    };
+    return new Promise((resolve) => this.process.after(1 + random.below(50), () => resolve(take())));
+  }
+
+  #checkOwner(shard: number, name: PartitionName, what: string): void {
+    const owner = this.disk.hosted.get(keyOf(name))?.shard ?? shard;
+    if (owner !== shard)
+      throw new Error(`shard ${shard} of node ${this.nodeId} got ${what} for ${keyOf(name)} of shard ${owner}`);
+  }
+
+  #applyRoles({ shard, roles, throttles }: RoleUpdate): void {
+    if (throttles !== undefined) this.throttles.set(shard, throttles);
     for (const role of roles) {
+      this.#checkOwner(shard, role, 'a role');
       this.roles.set(keyOf(role), role);
       this.#world.onRole(this, role);
     }

@@ -36,7 +36,29 @@ const commands: readonly Action[] = [
     const topic = random.pick([...run.controlPlane.image.byName.keys(), 'missing']);
     const chosen = [...new Set(Array.from({ length: random.below(5) }, () => random.pick(nodes)))];
     const partitions = [{ topic, partition: 0, replicas: chosen.length === 0 ? undefined : chosen }];
-    simulation.command(run, `reassign ${topic}-0 to [${chosen}]`, (each) => each.reassignPartitions({ partitions }));
+    const throttle = random.pick([undefined, 1000]);
+    simulation.command(run, `reassign ${topic}-0 to [${chosen}]`, (each) => each.reassignPartitions({ partitions, throttle }));
+  },
+  (simulation, run) => {
+    const { random } = simulation;
+    const change = {
+      topic: random.pick([...run.controlPlane.image.byName.keys(), 'missing']),
+      replicationFactor: 1 + random.below(4),
+    };
+    const what = `give ${change.topic} ${change.replicationFactor} replicas`;
+    simulation.command(run, what, (each) => each.changeReplicationFactor(change, false));
+  },
+  (simulation, run) => {
+    const { random } = simulation;
+    const moves = [...run.controlPlane.image.topics.values()].flatMap(({ name: topic, partitions: [first] }) =>
+      (topic.startsWith('t') ? (first?.replicas ?? []) : []).map((nodeId) => ({
+        topic,
+        partition: 0,
+        nodeId,
+        shard: random.below(2),
+      })),
+    );
+    simulation.command(run, `move ${moves.length} replicas between shards`, (each) => each.moveToShards(moves));
   },
 ];
 

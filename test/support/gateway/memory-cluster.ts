@@ -55,6 +55,7 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
       controllerId: 1,
       deadNodes: [],
       metadataVersion: 1,
+      ownConfigs: {},
       autoCreateTopics: this.autoCreateTopics,
       topicDefaults: {},
       topic: (name) => this.topics.get(name),
@@ -254,6 +255,12 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
   startRebalance = async () => ok(undefined);
   setDeparture = async () => ok(undefined);
   stopRebalance = async () => ok(undefined);
+
+  changeReplicationFactor = async () => ok(0);
+  moveToShards = async () => ok(undefined);
+  describeShards = async () => ok([]);
+  planShardMoves = async () => ok([]);
+  alterNodeConfigs = async () => ok(undefined);
 
   async describeQuorum() {
     return ok({

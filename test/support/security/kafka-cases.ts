@@ -34,11 +34,13 @@ import { createAcls } from '../../../ts/wire/kafka/schema/30-create-acls.js';
 import { deleteAcls } from '../../../ts/wire/kafka/schema/31-delete-acls.js';
 import { describeConfigs } from '../../../ts/wire/kafka/schema/32-describe-configs.js';
 import { alterConfigs } from '../../../ts/wire/kafka/schema/33-alter-configs.js';
+import { alterReplicaLogDirs } from '../../../ts/wire/kafka/schema/34-alter-replica-log-dirs.js';
 import { describeLogDirs } from '../../../ts/wire/kafka/schema/35-describe-log-dirs.js';
 import { createPartitions } from '../../../ts/wire/kafka/schema/37-create-partitions.js';
 import { deleteGroups } from '../../../ts/wire/kafka/schema/42-delete-groups.js';
 import { electLeaders } from '../../../ts/wire/kafka/schema/43-elect-leaders.js';
 import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
+import { alterPartitionReassignments } from '../../../ts/wire/kafka/schema/45-alter-partition-reassignments.js';
 import { listPartitionReassignments } from '../../../ts/wire/kafka/schema/46-list-partition-reassignments.js';
 import { offsetDelete } from '../../../ts/wire/kafka/schema/47-offset-delete.js';
 import { describeClientQuotas } from '../../../ts/wire/kafka/schema/48-describe-client-quotas.js';
@@ -419,6 +421,10 @@ function clusterCases({ topic }: Resources): readonly KafkaCase[] {
     caseOf(describeLogDirs, describe, { topics: null }, { from: 3, secret: topic.name }),
     caseOf(describeLogDirs, describe, { topics: null }, { variant: 'without an error code', upTo: 2, lists: topic.name }),
     caseOf(electLeaders, alter, { topicPartitions: [{ topic: topic.name, partitions: [0] }] }),
+    caseOf(alterReplicaLogDirs, alter, { dirs: [{ path: '/', topics: [{ name: topic.name, partitions: [0] }] }] }),
+    caseOf(alterPartitionReassignments, alter, {
+      topics: [{ name: topic.name, partitions: [{ partitionIndex: 0, replicas: [1] }] }],
+    }),
     caseOf(listPartitionReassignments, describe, {}),
     caseOf(describeQuorum, describe, { topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }] }),
     caseOf(listConfigResources, [onCluster('describe-configs')], {}, { secret: topic.name }),

@@ -50,6 +50,12 @@ export const clusterMetricDefinitions = {
     'none',
     'Partitions led by this node with fewer in-sync replicas than min.insync.replicas. They reject writes with acks=all.',
   ),
+  reassigning: gauge('reassigning_partitions', 'none', 'Partitions led by this node that are being reassigned.'),
+  moved: gauge(
+    'moved_replicas',
+    'none',
+    "This node's replicas that have been moved from their default shard. Each start moves them again.",
+  ),
 } as const;
 
 export function clusterMetrics(view: ClusterView): readonly Collected[] {
@@ -78,5 +84,10 @@ export function clusterMetrics(view: ClusterView): readonly Collected[] {
     single(metrics.inSyncReplicas, countPartitions(view, ({ isr }) => isr.includes(nodeId)).partitions),
     single(metrics.underReplicated, led.underReplicated),
     single(metrics.underMinIsr, led.underMinIsr),
+    single(
+      metrics.reassigning,
+      countPartitions(view, ({ leader, reassignment }) => leader === nodeId && reassignment !== undefined).partitions,
+    ),
+    single(metrics.moved, countPartitions(view, ({ shards }) => shards?.[nodeId] !== undefined).partitions),
   ];
 }

@@ -171,6 +171,8 @@ export class DataThread {
       case 'cleaning':
         this.#serveCleaning(message);
         return;
+      case 'handover':
+        return void this.#serveHandover(message);
       case 'roles':
         this.#shards.get(message.update.shard)?.applyRoles(message.update);
         return;
@@ -265,6 +267,12 @@ export class DataThread {
     const cleaning = this.#shards.get(shard)?.shard.cleaning;
     assert(cleaning !== undefined, `shard ${shard} is not on this thread`);
     this.#send({ kind: 'cleaning', id, result: serveCleaning(cleaning, call) });
+  }
+
+  async #serveHandover({ id, shard, call }: Extract<ToDataThread, { kind: 'handover' }>): Promise<void> {
+    const handovers = this.#shards.get(shard)?.shard.handovers;
+    assert(handovers !== undefined, `shard ${shard} is not on this thread`);
+    this.#send({ kind: 'handover', id, result: await handovers.serve(call) });
   }
 
   #adopt(connection: AcceptedConnection): void {

@@ -6,6 +6,7 @@ import type { ClusterCommands, ConnectionUsage, Failure, NodeCommands } from '..
 import type { BalanceCounts } from '../../model/rebalance.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
 import type { Result } from '../../model/result.js';
+import type { HandoverCall, HandoverResult } from '../../model/shard-moves.js';
 import type { TopicUsage } from '../../native/log.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
 import type { GroupLagInput, GroupLagReport } from '../health/group-lags.js';
@@ -73,6 +74,7 @@ export type ToDataThread =
   | { readonly kind: 'peer-connection'; readonly connection: AcceptedConnection }
   | { readonly kind: 'log-ends'; readonly id: number; readonly shard: number; readonly names: readonly PartitionName[] }
   | { readonly kind: 'cleaning'; readonly id: number; readonly shard: number; readonly call: CleaningCall }
+  | { readonly kind: 'handover'; readonly id: number; readonly shard: number; readonly call: HandoverCall }
   | { readonly kind: 'pause-replication'; readonly isPaused: boolean }
   | { readonly kind: 'listen' }
   | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
@@ -95,6 +97,7 @@ export type FromDataThread =
   | { readonly kind: 'isr-proposals'; readonly proposals: readonly IsrProposal[] }
   | { readonly kind: 'log-ends'; readonly id: number; readonly ends: readonly ReplicaLogEnd[] }
   | { readonly kind: 'cleaning'; readonly id: number; readonly result: unknown }
+  | { readonly kind: 'handover'; readonly id: number; readonly result: HandoverResult }
   | { readonly kind: 'no-space' }
   | { readonly kind: 'coordinator-problem'; readonly shard: number; readonly problem: string }
   | { readonly kind: 'log'; readonly line: LogLine }

@@ -31,6 +31,11 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   electLeaders: ClusterCommands['electLeaders'] = (...args) => this.#call('electLeaders', args);
   reassignPartitions: ClusterCommands['reassignPartitions'] = (...args) => this.#call('reassignPartitions', args);
   setDeparture: ClusterCommands['setDeparture'] = (...args) => this.#call('setDeparture', args);
+  changeReplicationFactor: ClusterCommands['changeReplicationFactor'] = (...args) => this.#call('changeReplicationFactor', args);
+  moveToShards: ClusterCommands['moveToShards'] = (...args) => this.#call('moveToShards', args);
+  describeShards: ClusterCommands['describeShards'] = (...args) => this.#call('describeShards', args);
+  planShardMoves: ClusterCommands['planShardMoves'] = (...args) => this.#call('planShardMoves', args);
+  alterNodeConfigs: ClusterCommands['alterNodeConfigs'] = (...args) => this.#call('alterNodeConfigs', args);
   describeQuorum: ClusterCommands['describeQuorum'] = (...args) => this.#call('describeQuorum', args);
   allocateProducer: ClusterCommands['allocateProducer'] = (...args) => this.#call('allocateProducer', args);
   describeUsage: ClusterCommands['describeUsage'] = (...args) => this.#call('describeUsage', args);

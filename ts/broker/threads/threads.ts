@@ -7,6 +7,7 @@ import type { ReplicaUsage } from '../../model/node-usage.js';
 import type { ConnectionUsage, Failure } from '../../model/ports.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
 import type { Result } from '../../model/result.js';
+import type { HandoverCall, HandoverResult } from '../../model/shard-moves.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
 import type { CleanedShard } from '../cleaner/scheduler.js';
 import { exitOnFailure } from '../fault.js';
@@ -39,6 +40,7 @@ type LifecycleStep = Exclude<
   | 'isr-proposals'
   | 'log-ends'
   | 'cleaning'
+  | 'handover'
   | 'no-space'
   | 'coordinator-problem'
   | 'log'
@@ -80,6 +82,7 @@ export class DataThreadHost {
   readonly #replicaUsageRequests = new PendingRequests<readonly ReplicaUsage[]>();
   readonly #logEndRequests = new PendingRequests<readonly ReplicaLogEnd[]>();
   readonly #cleaningRequests = new PendingRequests<unknown>();
+  readonly #handoverRequests = new PendingRequests<HandoverResult>();
   #isClosing = false;
 
   constructor(worker: Worker, start: DataThreadStart, events: ThreadEvents) {
@@ -119,6 +122,9 @@ export class DataThreadHost {
         return;
       case 'cleaning':
         this.#cleaningRequests.complete(message.id, message.result);
+        return;
+      case 'handover':
+        this.#handoverRequests.complete(message.id, message.result);
         return;
       case 'no-space':
         this.#events.noSpace();
@@ -181,6 +187,10 @@ export class DataThreadHost {
   /** The compaction interface of one of this thread's shards. */
   cleaning(shard: number): CleanedShard {
     return remoteCleaning((call) => this.#cleaningRequests.start((id) => this.#send({ kind: 'cleaning', id, shard, call })));
+  }
+
+  handOver(shard: number, call: HandoverCall): Promise<HandoverResult> {
+    return this.#handoverRequests.start((id) => this.#send({ kind: 'handover', id, shard, call }));
   }
 
   view(change: ViewChange): void {

@@ -19,12 +19,13 @@ export async function requestNode(address: GatewayAddress, restRequest: RestRequ
   if ((status === 200 || status === 202) && json !== undefined) return json;
   const accessError = accessErrorIn(text);
   if (accessError !== undefined) throw accessError;
-  if (status === 404)
+  const { error } = json ?? {};
+  // A topic or partition that does not exist is a 404 too.
+  if (status === 404 && !String(Object(error).name).startsWith('unknown-'))
     throw new ServerError(
       'unknown-error',
       `${formatAddress(address)} does not support this operation; the node is older than this CLI`,
     );
-  const { error } = json ?? {};
   const detail = typeof error === 'object' && error !== null && 'message' in error ? String(error.message) : text.trim();
   if (status === 400) throw new ServerError('invalid-request', detail);
   throw new ServerError('unknown-error', `${formatAddress(address)} returned HTTP ${status}: ${detail}`);

@@ -14,6 +14,7 @@ import { counted, durationText } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
 import { requestNode } from '../client/rest.js';
 import { planPage } from '../cluster/plan-page.js';
+import { rebalanceShards } from '../cluster/shard-moves.js';
 import { defineCommand, type Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
@@ -39,6 +40,7 @@ export const command = defineCommand({
       max: movesPerNodeLimit,
       help: "partitions copied from or to one node at a time (default: the controller's rebalance-moves-per-node-max)",
     },
+    shards: { kind: 'flag', help: "even out the replicas over each node's shards instead, which copies nothing" },
     stop: { kind: 'flag', help: 'start no further moves of the running rebalance' },
     ...jsonOption,
     ...clientOptions,
@@ -48,7 +50,10 @@ export const command = defineCommand({
     if (execute && stop) throw new UsageError('--execute and --stop exclude each other');
     if (!execute && (throttle ?? movesPerNodeMax) !== undefined)
       throw new UsageError('--throttle and --moves-per-node require --execute');
+    if (options.shards && (stop || (throttle ?? movesPerNodeMax) !== undefined))
+      throw new UsageError('--shards cannot be combined with --stop, --throttle or --moves-per-node');
     return withGateway(options, terminal, async (address, others) => {
+      if (options.shards) return rebalanceShards(address, options, terminal);
       if (stop) {
         const response = await requestNode(address, { method: 'DELETE', path });
         terminal.out(json ? `${JSON.stringify(response)}\n` : 'no further moves will start; those in progress continue\n');

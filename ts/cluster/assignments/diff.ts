@@ -5,12 +5,7 @@ import type { HostedPartition, PartitionName, ShardAssignment } from '../../mode
 import type { TopicId } from '../../model/ids.js';
 import { areSameSettings, compactionOf } from '../../model/topic-settings.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
-import { shardOf } from './shard-of.js';
-
-export interface NodeLayout {
-  readonly nodeId: number;
-  readonly shardsCount: number;
-}
+import { localShards, type NodeLayout } from './layout.js';
 
 /** Assigns every partition that has a replica on the node. Used at startup, when every shard gets an assignment. */
 export function assignAll(image: Image, layout: NodeLayout): readonly ShardAssignment[] {
@@ -36,22 +31,33 @@ export function assignChanges(
 }
 
 /** Assigns the named partitions again with their current metadata, skipping any that the node no longer has. */
-export function assignAgain(
-  image: Image,
-  names: Iterable<PartitionName>,
-  { nodeId, shardsCount }: NodeLayout,
-): readonly ShardAssignment[] {
+export function assignAgain(image: Image, names: Iterable<PartitionName>, layout: NodeLayout): readonly ShardAssignment[] {
   const shards = new Map<number, HostedPartition[]>();
   for (const { topicId, partition } of names) {
     const topic = image.topics.get(topicId);
     const placement = topic?.partitions[partition];
-    if (topic === undefined || placement?.replicas.includes(nodeId) !== true) continue;
-    const shard = shardOf(topicId, partition, shardsCount);
+    if (topic === undefined || placement?.replicas.includes(layout.nodeId) !== true) continue;
+    const shard = localShards(layout, topicId).current(partition);
     const host = shards.get(shard) ?? [];
-    host.push({ topicId, partition, ...logSettingsOf(image, topic) });
+    host.push(hostedPartition(image, topic, partition));
     shards.set(shard, host);
   }
   return [...shards].map(([shard, host]) => ({ shard, host, remove: [] }));
+}
+
+/** Sorts assignments that were computed before replicas changed their shards. Every shard gets one, even if it is empty. */
+export function regroup(assignments: readonly ShardAssignment[], layout: NodeLayout): readonly ShardAssignment[] {
+  const shards = Array.from({ length: layout.shardsCount }, (): ShardChanges => ({ host: [], remove: [] }));
+  const changesFor = ({ topicId, partition }: PartitionName) => shards[localShards(layout, topicId).current(partition)];
+  for (const { host, remove } of assignments) {
+    for (const hosted of host) changesFor(hosted)?.host.push(hosted);
+    for (const name of remove) changesFor(name)?.remove.push(name);
+  }
+  return shards.map((changes, shard) => ({ shard, ...changes }));
+}
+
+export function hostedPartition(image: Image, topic: TopicImage, partition: number): HostedPartition {
+  return { topicId: topic.topicId, partition, ...logSettingsOf(image, topic) };
 }
 
 type LogSettings = Pick<HostedPartition, 'settings' | 'compaction'>;
@@ -105,7 +111,7 @@ class AssignmentBuilder {
   }
 
   #changesFor(topicId: TopicId, partition: number): ShardChanges {
-    const shard = shardOf(topicId, partition, this.#layout.shardsCount);
+    const shard = localShards(this.#layout, topicId).current(partition);
     const known = this.#shards.get(shard);
     if (known !== undefined) return known;
     const lists: ShardChanges = { host: [], remove: [] };

@@ -6,16 +6,12 @@ import { requiredIsrCount } from '../../model/reassignment.js';
 import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
 import { minInSyncReplicasOf } from '../../model/topic-config.js';
 import { clusterNodesOf, type Image } from '../metadata/image.js';
-import type { NodeLayout } from './diff.js';
-import { shardsOfTopic } from './shard-of.js';
+import { localShards, type NodeLayout } from './layout.js';
+import { replicaShard, shardsOfTopic } from './shard-of.js';
 
 /** Returns an update for each shard that has a changed role, and for every shard if the nodes have changed. */
-export function roleChanges(
-  before: Image,
-  after: Image,
-  touched: Iterable<TopicId>,
-  { nodeId, shardsCount }: NodeLayout,
-): readonly RoleUpdate[] {
+export function roleChanges(before: Image, after: Image, touched: Iterable<TopicId>, layout: NodeLayout): readonly RoleUpdate[] {
+  const { nodeId, shardsCount } = layout;
   const shards = Array.from({ length: shardsCount }, (): PartitionRole[] => []);
   for (const topicId of touched) {
     const topic = after.topics.get(topicId);
@@ -23,17 +19,19 @@ export function roleChanges(
     const previous = before.topics.get(topicId);
     const min = minInSyncReplicasOf(topic.configs, after.topicDefaults);
     const hasNewMin = min !== minInSyncReplicasOf(previous?.configs ?? {}, before.topicDefaults);
-    const shardOf = shardsOfTopic(topicId);
+    const [shardOf, local] = [shardsOfTopic(topicId), localShards(layout, topicId)];
     for (const [partition, state] of topic.partitions.entries()) {
       const { leader, leaderEpoch, partitionEpoch, replicas, isr, elr, uncleanEpoch } = state;
       const isRemoved = !replicas.includes(nodeId);
       if (isRemoved && previous?.partitions[partition]?.replicas.includes(nodeId) !== true) continue;
       if (!hasNewMin && previous?.partitions[partition]?.partitionEpoch === partitionEpoch) continue;
-      shards[shardOf(partition, shardsCount)]?.push({
+      if (!isRemoved && !local.isInPlace(partition, state)) continue;
+      shards[local.current(partition)]?.push({
         topicId,
         partition,
         leader,
-        leaderShard: shardOf(partition, after.nodes.get(leader)?.shardsCount ?? 1),
+        leaderShard: replicaShard(shardOf, partition, state, after.nodes.get(leader)),
+        ...(state.shards?.[leader] !== undefined && { hasLeaderMoved: true }),
         leaderEpoch,
         partitionEpoch,
         replicas,
@@ -45,8 +43,12 @@ export function roleChanges(
       });
     }
   }
-  const common = { clusterId: after.clusterId ?? '', nodeId, nodes: clusterNodesOf(after) };
+  const common = roleUpdateHeader(after, nodeId);
   return shards.flatMap((roles, shard) =>
     roles.length > 0 || before.nodes !== after.nodes ? [{ shard, ...common, roles }] : [],
   );
+}
+
+export function roleUpdateHeader(image: Image, nodeId: number): Pick<RoleUpdate, 'clusterId' | 'nodeId' | 'nodes'> {
+  return { clusterId: image.clusterId ?? '', nodeId, nodes: clusterNodesOf(image) };
 }

@@ -1,10 +1,11 @@
 import { type TopicId, topicIdBytes } from '../../model/ids.js';
+import type { ReplicaShards } from '../../model/shard-moves.js';
 import { crc32c } from '../../wire/records/crc32c.js';
 
 /** Maps a partition of one topic to its shard on a node with this many shards. */
 export type TopicShards = (partition: number, shardsCount: number) => number;
 
-/** Returns the shard that owns a partition. Must match recovery in native/src/storage/recovery/mod.rs. */
+/** Returns a partition's default shard. Must match recovery in native/src/storage/recovery/mod.rs. */
 export function shardOf(topicId: TopicId, partition: number, shardsCount: number): number {
   return shardsOfTopic(topicId)(partition, shardsCount);
 }
@@ -16,4 +17,16 @@ export function shardsOfTopic(topicId: TopicId): TopicShards {
     hash ??= crc32c(topicIdBytes(topicId));
     return ((hash + partition) >>> 0) % shardsCount;
   };
+}
+
+/** The shard that the metadata gives a node's replica. A move to a shard that the node no longer has does not count. */
+export function replicaShard(
+  defaultShard: TopicShards,
+  partition: number,
+  { shards }: { readonly shards?: ReplicaShards },
+  node: { readonly nodeId: number; readonly shardsCount: number } | undefined,
+): number {
+  if (node === undefined) return 0;
+  const moved = shards?.[node.nodeId];
+  return moved !== undefined && moved < node.shardsCount ? moved : defaultShard(partition, node.shardsCount);
 }

@@ -102,6 +102,8 @@ const alterableInternalConfigs: ReadonlySet<string> = new Set([
   'segment.bytes',
   'segment.ms',
   'index.interval.bytes',
+  'leader.replication.throttled.replicas',
+  'follower.replication.throttled.replicas',
 ]);
 
 function namesIn({ set, reset, append = {}, subtract = {} }: ConfigChange): readonly string[] {

@@ -145,6 +145,11 @@ export class PartitionDraft {
     return true;
   }
 
+  /** Starts a new epoch under the same leader, in which every follower opens a new session. */
+  renewLeaderEpoch(): void {
+    this.#setLeader(this.#next.leader);
+  }
+
   /** Starts a reassignment, or gives the one in progress a new target. */
   reassign(target: readonly number[], throttle?: number): void {
     const next = this.#next;
@@ -152,7 +157,10 @@ export class PartitionDraft {
     if (next.reassignment === undefined && areSameNodes(target, original)) return;
     // A replica that only an earlier target wanted stays for as long as it may be needed for its records.
     const others = next.replicas.filter((nodeId) => original.includes(nodeId) || this.#isCandidate(nodeId));
+    const wasAlone = next.replicas.length === 1;
     this.#setReplicas([...new Set([...target, ...others])]);
+    // Coordinators and subscriptions take shortcuts for a partition without followers, and check for that once per leader epoch.
+    if (wasAlone && next.replicas.length > 1) this.renewLeaderEpoch();
     next.reassignment = throttle === undefined ? { original, target } : { original, target, throttle };
   }
 

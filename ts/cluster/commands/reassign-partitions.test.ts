@@ -42,6 +42,13 @@ test('a partition with one replica accepts writes while it grows to three', () =
   expect(minimum()).toBe(2);
 });
 
+test('a partition starts a leader epoch when it gets its first follower', () => {
+  const { reassign, state } = setUp([1]);
+  reassign([1, 2]);
+  reassign([1, 2, 3]);
+  expect(state()).toMatchObject({ leader: 1, leaderEpoch: 1 });
+});
+
 test('an in-sync replica is not dropped while one that stays is out of sync', () => {
   const { cluster, reassign, state } = setUp([1, 2, 3], { 'min.insync.replicas': '1' });
   cluster.setIsr('t', [1, 3]);

@@ -17,6 +17,7 @@ import { addPartitions } from '../commands/add-partitions.js';
 import { allocateProducerIds } from '../commands/allocate-producer-ids.js';
 import { alterGroupConfigs } from '../commands/alter-group-configs.js';
 import { alterIsr } from '../commands/alter-isr.js';
+import { alterNodeConfigs } from '../commands/alter-node-configs.js';
 import { alterTopic } from '../commands/alter-topic.js';
 import { type CreateTopic, createInternalTopic, createTopic } from '../commands/create-topic.js';
 import type { ClusterDefaults, Decision } from '../commands/decision.js';
@@ -24,11 +25,13 @@ import { deleteTopic } from '../commands/delete-topic.js';
 import { setDeparture } from '../commands/departures.js';
 import { electLeaders } from '../commands/elect-leaders.js';
 import { failReplicas } from '../commands/fail-replicas.js';
+import { moveToShards } from '../commands/move-to-shards.js';
 import { stopNode, unfenceNode } from '../commands/node-state.js';
 import { alterQuotas } from '../commands/quotas.js';
 import { reassignPartitions } from '../commands/reassign-partitions.js';
 import { startRebalance, stopRebalance } from '../commands/rebalance.js';
 import { registerNode } from '../commands/register-node.js';
+import { changeReplicationFactor } from '../commands/replication-factor.js';
 import { alterTopicDefaults } from '../commands/topic-defaults.js';
 import { alterUsers, createTokenKey, storeInitialUsers } from '../commands/users.js';
 import type { Image } from '../metadata/image.js';
@@ -191,6 +194,15 @@ const decisions = {
     (image, body: DepartureRequest, { defaults, balance = manualBalancing }) =>
       setDeparture(image, body, { ...defaults, ...balance.limits }),
   ),
+  changeReplicationFactor: once(
+    { topic: isText, replicationFactor: isNumber, throttle: optional(isNumber) },
+    (image, body: Parameters<typeof changeReplicationFactor>[1], { defaults }) => changeReplicationFactor(image, body, defaults),
+  ),
+  moveToShards: once(
+    { moves: listOf(shape({ topic: isText, partition: isCount, nodeId: isCount, shard: isCount })) },
+    moveToShards,
+  ),
+  alterNodeConfigs: once({ nodeId: isUint32, ...configChange }, alterNodeConfigs),
   allocateProducerIds: repeatable({ nodeId: isUint32 }, (image, { nodeId }: { readonly nodeId: number }) =>
     allocateProducerIds(image, nodeId),
   ),

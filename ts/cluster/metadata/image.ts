@@ -1,9 +1,11 @@
 import { type ClusterNode, noNode } from '../../model/cluster.js';
 import type { GroupConfigs } from '../../model/group-config.js';
 import type { TopicId } from '../../model/ids.js';
+import type { NodeConfigs } from '../../model/node-configs.js';
 import type { Reassignment } from '../../model/reassignment.js';
 import type { RebalanceLimits } from '../../model/rebalance.js';
 import { emptySecurityTables, type SecurityTables } from '../../model/security/tables.js';
+import type { ReplicaShards } from '../../model/shard-moves.js';
 import type { TopicConfigs, TopicDefaults } from '../../model/topic-config.js';
 import type { CompleteSettings } from '../../model/topic-settings.js';
 
@@ -33,6 +35,8 @@ export interface PartitionImage {
   readonly uncleanEpoch: number;
   /** Present while the replicas are changing. */
   readonly reassignment?: Reassignment | undefined;
+  /** Absent if every replica is on the partition's default shard. Only a `replica-shards-set` record adds to it. */
+  readonly shards?: ReplicaShards;
 }
 
 /** Sanity limit. Partition counts are stored in 32 bits, but no real topic is larger than this. */
@@ -130,6 +134,8 @@ export interface Image {
   readonly topicDefaults: TopicDefaults;
   /** Undefined unless a rebalance is running. */
   readonly rebalance: RebalanceLimits | undefined;
+  /** By node ID, for the nodes that have at least one dynamic config. */
+  readonly nodeConfigs: ReadonlyMap<number, NodeConfigs>;
   /** By group ID, for the groups that have at least one config. */
   readonly groupConfigs: ReadonlyMap<string, GroupConfigs>;
   /** ACLs, users, signing keys and quotas. It holds secrets, so it must never be logged. */
@@ -153,6 +159,7 @@ export const emptyImage: Image = {
   dynamicSettings: {},
   topicDefaults: {},
   rebalance: undefined,
+  nodeConfigs: new Map(),
   groupConfigs: new Map(),
   security: emptySecurityTables(),
 };

@@ -1,6 +1,6 @@
 import type { TopicId } from '../../model/ids.js';
-import { shardsOfTopic } from '../assignments/shard-of.js';
-import type { NodeLoad, TopicImage } from './image.js';
+import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
+import type { NodeLoad, PartitionImage, TopicImage } from './image.js';
 
 interface MutableLoad {
   readonly replicas: number[];
@@ -8,7 +8,7 @@ interface MutableLoad {
 }
 
 /** Adds a partition's replicas to the loads, or removes them if `sign` is -1. */
-type Counter = (partition: number, replicas: readonly number[], sign: 1 | -1) => void;
+type Counter = (partition: number, state: PartitionImage, sign: 1 | -1) => void;
 
 /** Updates a copy of the nodes' loads. Each node's counts are copied on their first write. */
 export class LoadsDraft {
@@ -27,10 +27,11 @@ export class LoadsDraft {
   /** Replicas on a node that is not known yet are skipped. `setShardsCount` counts them later. */
   counterFor(topicId: TopicId): Counter {
     const shardOf = shardsOfTopic(topicId);
-    return (partition, replicas, sign) => {
-      for (const [index, nodeId] of replicas.entries()) {
+    return (partition, state, sign) => {
+      for (const [index, nodeId] of state.replicas.entries()) {
         const load = this.#mutable(nodeId);
-        if (load !== undefined) add(load, shardOf(partition, load.replicas.length), index === 0, sign);
+        if (load !== undefined)
+          add(load, replicaShard(shardOf, partition, state, { nodeId, shardsCount: load.replicas.length }), index === 0, sign);
       }
     };
   }
@@ -42,8 +43,9 @@ export class LoadsDraft {
     const load = this.#own(nodeId, { replicas: zeros(), leaders: zeros() });
     for (const { topicId, partitions } of topics.values()) {
       const shardOf = shardsOfTopic(topicId);
-      for (const [partition, { replicas }] of partitions.entries()) {
-        if (replicas.includes(nodeId)) add(load, shardOf(partition, shardsCount), replicas[0] === nodeId, 1);
+      for (const [partition, state] of partitions.entries()) {
+        if (!state.replicas.includes(nodeId)) continue;
+        add(load, replicaShard(shardOf, partition, state, { nodeId, shardsCount }), state.replicas[0] === nodeId, 1);
       }
     }
   }

@@ -1,6 +1,7 @@
 // The invariants of a partition's state, which the reducer checks on every change.
 
 import { noNode } from '../../model/cluster.js';
+import type { ReplicaShards } from '../../model/shard-moves.js';
 import { type PartitionImage, unplaced } from './image.js';
 
 /** Leader and partition epochs are int32 in the Kafka protocol. */
@@ -30,6 +31,12 @@ export function partitionContradiction(before: PartitionImage, after: PartitionI
   if (partitionEpoch <= before.partitionEpoch) return `partition epoch ${partitionEpoch} follows ${before.partitionEpoch}`;
   if (leader !== before.leader && leaderEpoch === before.leaderEpoch) return `leader epoch ${leaderEpoch} has two leaders`;
   return undefined;
+}
+
+/** The state with these shards, as far as they belong to its replicas. */
+export function withShards({ shards: _, ...state }: PartitionImage, given: ReplicaShards): PartitionImage {
+  const kept = Object.entries(given).filter(([nodeId]) => state.replicas.includes(Number(nodeId)));
+  return kept.length === 0 ? state : { ...state, shards: Object.fromEntries(kept) };
 }
 
 /** Whether the lists have the same nodes in the same order. */

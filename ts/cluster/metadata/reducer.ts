@@ -18,8 +18,9 @@ import {
   unplaced,
 } from './image.js';
 import { LoadsDraft } from './loads.js';
-import { areSameNodes, epochMax, ledAlone, partitionContradiction } from './partition-state.js';
+import { areSameNodes, epochMax, ledAlone, partitionContradiction, withShards } from './partition-state.js';
 import type { GroupConfigsSet } from './records/group-configs-set.js';
+import type { NodeConfigsSet } from './records/node-configs-set.js';
 import type { NodeDepartureSet } from './records/node-departure-set.js';
 import type { NodeRemoved } from './records/node-removed.js';
 import type { NodeStarted } from './records/node-started.js';
@@ -28,6 +29,7 @@ import type { PartitionChange } from './records/partitions-changed.js';
 import type { PartitionsPlaced } from './records/partitions-placed.js';
 import type { ProducerIdsTaken } from './records/producer-ids-taken.js';
 import type { MetadataRecord } from './records/record.js';
+import type { ReplicaShardsSet } from './records/replica-shards-set.js';
 import type { TopicConfigured } from './records/topic-configured.js';
 import type { TopicCreated } from './records/topic-created.js';
 import type { TopicDefaultsSet } from './records/topic-defaults-set.js';
@@ -126,6 +128,10 @@ export class Draft {
       case 'partitions-changed':
       case 'partitions-reassigned':
         return this.#changePartitions(record.topicId, record.changes);
+      case 'replica-shards-set':
+        return this.#setShards(record);
+      case 'node-configs-set':
+        return this.#setNodeConfigs(record);
       case 'node-started':
         return this.#start(record);
       case 'node-known':
@@ -206,14 +212,33 @@ export class Draft {
       if (before === undefined) return `topic ${topic.name} has no partition ${partition}`;
       const contradiction = partitionContradiction(before, state);
       if (contradiction !== undefined) return `in partition ${partition} of topic ${topic.name}, ${contradiction}`;
-      if (!areSameNodes(before.replicas, state.replicas)) {
-        count(partition, before.replicas, -1);
-        count(partition, state.replicas, 1);
+      const after = before.shards === undefined ? state : withShards(state, before.shards);
+      if (!areSameNodes(before.replicas, after.replicas)) {
+        count(partition, before, -1);
+        count(partition, after, 1);
       }
-      partitions[partition] = state;
+      partitions[partition] = after;
     }
     this.#put({ ...topic, partitions });
     return undefined;
+  }
+
+  #setShards({ topicId, partition, shards }: ReplicaShardsSet): string | undefined {
+    const topic = this.#topic(topicId);
+    const before = topic?.partitions[partition];
+    if (topic === undefined || before === undefined) return `topic ${topicId} has no partition ${partition}`;
+    const after = withShards(before, shards);
+    const count = this.#loads.counterFor(topicId);
+    count(partition, before, -1);
+    count(partition, after, 1);
+    this.#put({ ...topic, partitions: topic.partitions.with(partition, after) });
+    return undefined;
+  }
+
+  #setNodeConfigs({ nodeId, configs }: Omit<NodeConfigsSet, 'type'>): undefined {
+    const nodeConfigs = new Map(this.#image.nodeConfigs).set(nodeId, configs);
+    if (Object.keys(configs).length === 0) nodeConfigs.delete(nodeId);
+    this.#image = { ...this.#image, nodeConfigs };
   }
 
   #delete(topicId: TopicId): string | undefined {
@@ -227,7 +252,7 @@ export class Draft {
     this.touched.add(topicId);
     this.#addPartitionsCount(-topic.partitions.length);
     const count = this.#loads.counterFor(topicId);
-    for (const [partition, { replicas }] of topic.partitions.entries()) count(partition, replicas, -1);
+    for (const [partition, state] of topic.partitions.entries()) count(partition, state, -1);
     return undefined;
   }
 
@@ -270,6 +295,7 @@ export class Draft {
     const nodes = new Map(this.#image.nodes);
     nodes.delete(nodeId);
     this.#loads.remove(nodeId);
+    this.#setNodeConfigs({ nodeId, configs: {} });
     this.#image = { ...this.#image, nodes, removedNodes: new Map(this.#image.removedNodes).set(nodeId, brokerEpoch) };
     return undefined;
   }

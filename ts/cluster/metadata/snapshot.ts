@@ -24,6 +24,7 @@ export function snapshotRecords(image: Image): readonly MetadataRecord[] {
     ]),
     ...[...image.topics.values()].flatMap(topicRecords),
     ...(image.rebalance === undefined ? [] : [{ type: 'rebalance-set', limits: image.rebalance } as const]),
+    ...Array.from(image.nodeConfigs, ([nodeId, configs]) => ({ type: 'node-configs-set', nodeId, configs }) as const),
     ...Array.from(image.groupConfigs, ([groupId, configs]) => ({ type: 'group-configs-set', groupId, configs }) as const),
     ...securityChanges(emptySecurityTables(), image.security).map((entry) => ({ type: 'security-entry-set', ...entry }) as const),
     { type: 'producer-ids-taken', nodeId: 0, end: producerIdsEnd },
@@ -47,6 +48,9 @@ function topicRecords(topic: TopicImage): readonly MetadataRecord[] {
     partitionsRecord(
       topicId,
       partitions.map((state, partition) => ({ partition, state })),
+    ),
+    ...partitions.flatMap(({ shards }, partition) =>
+      shards ? [{ type: 'replica-shards-set', topicId, partition, shards } as const] : [],
     ),
   ];
 }

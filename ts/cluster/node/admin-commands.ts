@@ -3,12 +3,15 @@ import type { DepartureRequest, LeaderElectionRequest, LeaderElectionResult, Quo
 import type { Failure } from '../../model/errors.js';
 import { type TopicId, topicIdOf } from '../../model/ids.js';
 import type { Assignments, Clock, ClusterCommands, ConfigChange, NewTopic, Random, TopicRoute } from '../../model/ports.js';
-import type { ReassignmentRequest, ReassignmentResult } from '../../model/reassignment.js';
+import type { ReassignmentRequest, ReassignmentResult, ReplicationFactorChange } from '../../model/reassignment.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Acl, AclFilter } from '../../model/security/acl.js';
 import type { QuotaChange } from '../../model/security/quotas.js';
 import type { InitialUser, UserChange } from '../../model/security/users.js';
+import type { ShardMove } from '../../model/shard-moves.js';
 import type { Balancing } from '../balance/balancing.js';
+import { planShardMoves } from '../balance/shard-plan.js';
+import { describeShards } from '../commands/move-to-shards.js';
 import type { FreshValues } from '../commands/users.js';
 import type { ControllerClient } from '../controller/client.js';
 import { type NewProducer, ProducerIdBlock } from '../controller/producer-ids.js';
@@ -142,6 +145,30 @@ export class AdminCommands implements ClusterCommands {
 
   setDeparture(request: DepartureRequest): Promise<Result<void, Failure>> {
     return this.#run('setDeparture', request);
+  }
+
+  changeReplicationFactor(change: ReplicationFactorChange, validateOnly: boolean): Promise<Result<number, Failure>> {
+    if (!validateOnly) return this.#run('changeReplicationFactor', change);
+    const validated = this.#validate('changeReplicationFactor', change);
+    return Promise.resolve(validated.ok ? ok(validated.value.result) : validated);
+  }
+
+  moveToShards(moves: readonly ShardMove[]): Promise<Result<void, Failure>> {
+    return this.#run('moveToShards', { moves });
+  }
+
+  describeShards(topic: string): Promise<Result<readonly ShardMove[], Failure>> {
+    return Promise.resolve(describeShards(this.#ports.replica.image, topic));
+  }
+
+  planShardMoves(): Promise<Result<readonly ShardMove[], Failure>> {
+    return Promise.resolve(ok(planShardMoves(this.#ports.replica.image)));
+  }
+
+  async alterNodeConfigs(nodeId: number, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
+    const body = { nodeId, ...change };
+    const result = validateOnly ? this.#validate('alterNodeConfigs', body) : await this.#run('alterNodeConfigs', body);
+    return result.ok ? ok(undefined) : result;
   }
 
   describeQuorum(): Promise<Result<QuorumDescription, Failure>> {

@@ -1,6 +1,6 @@
 import type { HostResult, PartitionName } from '../../model/assignment.js';
 import { retryOf } from '../../model/errors.js';
-import { shardsOfTopic } from '../assignments/shard-of.js';
+import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import type { Image, NodeImage } from '../metadata/image.js';
 
 export interface FailureReport {
@@ -40,10 +40,12 @@ export class FailedReplicas {
     const [lost, intact]: [PartitionName[], PartitionName[]] = [[], []];
     for (const { topicId, partitions } of image.topics.values()) {
       const shardOf = shardsOfTopic(topicId);
-      for (const [partition, { replicas, failed, emptied }] of partitions.entries()) {
+      for (const [partition, state] of partitions.entries()) {
+        const { replicas, failed, emptied } = state;
         if (replicas.length === 1 || !replicas.includes(nodeId)) continue;
         const isDataLost = this.#partitions.get(keyOf({ topicId, partition }));
-        const hasFailed = isDataLost !== undefined || this.#shards.has(shardOf(partition, shardsCount));
+        const hasFailed =
+          isDataLost !== undefined || this.#shards.has(replicaShard(shardOf, partition, state, { nodeId, shardsCount }));
         if (isDataLost === true && !emptied.includes(nodeId)) lost.push({ topicId, partition });
         else if (hasFailed && !failed.includes(nodeId)) intact.push({ topicId, partition });
       }

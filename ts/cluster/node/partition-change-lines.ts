@@ -27,6 +27,8 @@ const changeKinds: readonly ChangeKind[] = [
     text: 'partitions are offline until a replica with all committed records returns',
     matches: (before, after) => after.leader === noNode && before.leader !== noNode,
   },
+  { level: 'info', text: 'reassignments have started', matches: (before, after) => !before.reassignment && !!after.reassignment },
+  { level: 'info', text: 'reassignments have ended', matches: (before, after) => !!before.reassignment && !after.reassignment },
   { level: 'info', text: 'partitions have a new leader', matches: (before, after) => after.leader !== before.leader },
   { level: 'info', text: 'replicas have left the ISR', matches: (before, after) => after.isr.length < before.isr.length },
   { level: 'info', text: 'replicas have joined the ISR', matches: (before, after) => after.isr.length > before.isr.length },

@@ -18,6 +18,10 @@ export class Outbox {
     this.#send = send;
   }
 
+  get isEmpty(): boolean {
+    return [...this.#queues.values()].every((queue) => queue.length === 0);
+  }
+
   add(number: number, assignment: ShardAssignment): void {
     const queue = this.#queues.get(assignment.shard) ?? [];
     this.#queues.set(assignment.shard, queue);

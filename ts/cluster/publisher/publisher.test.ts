@@ -35,6 +35,8 @@ class Harness {
           this.order.push('assignment');
           this.assignments.push({ number, assignment });
         },
+        handOver: () => Promise.reject(new Error('no replica changes its shard')),
+        onShardMoveFailed: () => undefined,
         onRoles: (update) => {
           this.order.push('roles');
           this.updates.push(update);

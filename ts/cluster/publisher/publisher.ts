@@ -2,21 +2,24 @@ import type { HostResult, PartitionName, ShardAssignment } from '../../model/ass
 import type { Failure } from '../../model/errors.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Clock, TopicRoute } from '../../model/ports.js';
-import type { RoleUpdate } from '../../model/replication.js';
-import { assignAgain, assignAll, assignChanges, type NodeLayout } from '../assignments/diff.js';
-import { roleChanges } from '../assignments/roles.js';
+import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
+import { assignAgain, assignAll, assignChanges, regroup } from '../assignments/diff.js';
+import { localShards, type NodeLayout } from '../assignments/layout.js';
+import { roleChanges, roleUpdateHeader } from '../assignments/roles.js';
+import { linkThrottles } from '../assignments/throttles.js';
 import { emptyImage, type Image, type TopicImage } from '../metadata/image.js';
 import type { ViewChange } from '../view.js';
 import { OfflinePartitionRetrier } from './offline-retrier.js';
 import { Outbox } from './outbox.js';
 import { PendingChanges } from './pending-changes.js';
+import { ShardMover, type ShardMoverEvents } from './shard-mover.js';
 import { type QuorumStatus, ViewPublisher } from './view-publisher.js';
 
 export interface PublisherOptions extends NodeLayout {
   readonly clock: Clock;
 }
 
-export interface PublisherEvents {
+export interface PublisherEvents extends ShardMoverEvents {
   /**
    * Sends an assignment to a shard. The shard acknowledges it by calling `assigned` with the same number, and only then
    * gets its next one.
@@ -40,11 +43,28 @@ export class MetadataPublisher {
   readonly #outbox: Outbox;
   readonly #view: ViewPublisher;
   readonly #retrier: OfflinePartitionRetrier;
+  readonly #mover: ShardMover;
+  /** What waits for replicas that are between two shards. The limit on pending changes bounds both lists. */
+  readonly #heldAssignments: { readonly number: number; readonly assignments: readonly ShardAssignment[] }[] = [];
+  readonly #heldRemovals: PartitionRole[] = [];
+  /** The throttles that each shard has, as JSON. */
+  readonly #throttles = new Map<number, string>();
   #image = emptyImage;
   #isRunning = false;
 
   constructor({ nodeId, shardsCount, clock }: PublisherOptions, events: PublisherEvents) {
-    this.#layout = { nodeId, shardsCount };
+    this.#mover = new ShardMover(
+      { nodeId, shardsCount },
+      {
+        clock,
+        handOver: (shard, call) => events.handOver(shard, call),
+        onShardMoveFailed: (move, reason) => events.onShardMoveFailed(move, reason),
+        image: () => this.#image,
+        hasAssignmentsInFlight: () => !this.#outbox.isEmpty,
+        onArrived: (names, results) => this.#onArrived(names, results),
+      },
+    );
+    this.#layout = this.#mover.layout;
     this.#events = events;
     this.#outbox = new Outbox((number, assignment) => events.onAssignment(number, assignment));
     this.#view = new ViewPublisher(this.#layout, (change) => events.onView(change));
@@ -107,6 +127,22 @@ export class MetadataPublisher {
     }
     this.#outbox.done(number, shard);
     this.#pending.shardDone(number, shard, failures);
+    this.#mover.review();
+  }
+
+  /** The shard that holds this node's replica of the partition now. */
+  shardOf({ topicId, partition }: PartitionName): number {
+    return localShards(this.#layout, topicId).current(partition);
+  }
+
+  /** Calls back as soon as no replica is between two shards. */
+  afterShardMoves(callback: () => void): void {
+    this.#mover.afterMoves(callback);
+  }
+
+  /** No replica is moved to these shards. */
+  setFailedShards(shards: ReadonlySet<number>): void {
+    this.#mover.failedShards = shards;
   }
 
   /** Called when every gateway routes by this view version, and therefore by all earlier ones. */
@@ -128,6 +164,7 @@ export class MetadataPublisher {
   stop(): void {
     this.#isRunning = false;
     this.#retrier.stop();
+    this.#mover.stop();
     this.#outbox.clear();
     this.#pending.rejectAll({ error: 'shutting-down' });
   }
@@ -139,19 +176,54 @@ export class MetadataPublisher {
 
   #publish(before: Image, after: Image, touched: ReadonlySet<TopicId>, assignments: readonly ShardAssignment[]): number {
     this.#image = after;
-    for (const update of roleChanges(before, after, touched, this.#layout)) this.#events.onRoles(update);
+    // Throttles go first, so that no copy starts without its own.
+    this.#sendThrottles();
+    for (const update of roleChanges(before, after, touched, this.#layout)) this.#sendRoles(update);
+    const isHeld = this.#mover.isMoving && assignments.length > 0;
     const assigned = new Set(assignments.flatMap(({ host, remove }) => [...host, ...remove].map(({ topicId }) => topicId)));
     const number = this.#pending.add(
       assigned,
-      assignments.map(({ shard }) => shard),
+      (isHeld ? regroup([], this.#layout) : assignments).map(({ shard }) => shard),
     );
     this.#view.holdSettings(before, after, number, assigned);
     // Gateways must stop routing to deleted topics before the shards remove them. A node that runs alone has nothing else to
     // say about a topic until its shards have responded.
     const isDue = (topicId: TopicId) => after.nodes.size > 1 || !assigned.has(topicId) || !after.topics.has(topicId);
     this.#view.publish(after, [...touched].filter(isDue));
-    for (const assignment of assignments) this.#outbox.add(number, assignment);
+    if (isHeld) this.#heldAssignments.push({ number, assignments });
+    else for (const assignment of assignments) this.#outbox.add(number, assignment);
     this.#pending.advance(number);
+    this.#mover.review(touched);
     return number;
+  }
+
+  #sendThrottles(): void {
+    for (const [shard, throttles] of linkThrottles(this.#image, this.#layout).entries()) {
+      const json = JSON.stringify(throttles);
+      if (json === (this.#throttles.get(shard) ?? '[]')) continue;
+      this.#throttles.set(shard, json);
+      this.#events.onRoles({ shard, ...roleUpdateHeader(this.#image, this.#layout.nodeId), roles: [], throttles });
+    }
+  }
+
+  /** The only role that a moving replica can have is its removal, which must reach the same shard as its assignment. */
+  #sendRoles(update: RoleUpdate): void {
+    const held = this.#mover.isMoving ? update.roles.filter((role) => this.#mover.isLeaving(role)) : [];
+    this.#heldRemovals.push(...held);
+    this.#events.onRoles(held.length === 0 ? update : { ...update, roles: update.roles.filter((role) => !held.includes(role)) });
+  }
+
+  #onArrived(names: readonly PartitionName[], results: readonly HostResult[]): void {
+    const header = roleUpdateHeader(this.#image, this.#layout.nodeId);
+    for (const role of this.#heldRemovals.splice(0))
+      this.#events.onRoles({ shard: this.shardOf(role), ...header, roles: [role] });
+    const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}/${partition}`;
+    const [arrived, topicIds] = [new Set(names.map(keyOf)), new Set(names.map(({ topicId }) => topicId))];
+    for (const update of roleChanges(emptyImage, this.#image, topicIds, this.#layout))
+      this.#events.onRoles({ ...update, roles: update.roles.filter((role) => arrived.has(keyOf(role))) });
+    for (const result of results) this.#view.record(result);
+    this.#view.publish(this.#image, topicIds);
+    for (const { number, assignments } of this.#heldAssignments.splice(0))
+      for (const assignment of regroup(assignments, this.#layout)) this.#outbox.add(number, assignment);
   }
 }

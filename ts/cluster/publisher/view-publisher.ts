@@ -7,8 +7,7 @@ import { produceRulesOf } from '../../model/produce-rules.js';
 import { securityChanges } from '../../model/security/tables.js';
 import { minInSyncReplicasOf } from '../../model/topic-config.js';
 import { areSameSettings, type CompleteSettings } from '../../model/topic-settings.js';
-import type { NodeLayout } from '../assignments/diff.js';
-import { shardsOfTopic } from '../assignments/shard-of.js';
+import { localShards, type NodeLayout } from '../assignments/layout.js';
 import { clusterNodesOf, emptyImage, type Image, type TopicImage } from '../metadata/image.js';
 import type { ViewChange, ViewedCluster, ViewedTopic } from '../view.js';
 
@@ -38,14 +37,18 @@ export class ViewPublisher {
 
   routeOf({ topicDefaults }: Image, topic: TopicImage): TopicRoute {
     const { topicId, name, configs } = topic;
-    const { nodeId, shardsCount } = this.#layout;
+    const { nodeId } = this.#layout;
     const results = this.#results.get(topicId);
-    const shardOf = shardsOfTopic(topicId);
+    const local = localShards(this.#layout, topicId);
     const partitions = topic.partitions.map((state, partition): PartitionRoute => {
-      const { leader, leaderEpoch, replicas, isr, elr, reassignment } = state;
-      const result = replicas.includes(nodeId) ? results?.get(partition) : undefined;
-      const status = { ...localStatus(result, leader === nodeId), ...(reassignment && { reassignment }) };
-      return { topicId, partition, shard: shardOf(partition, shardsCount), leader, leaderEpoch, replicas, isr, elr, ...status };
+      const { leader, leaderEpoch, replicas, isr, elr, reassignment, shards } = state;
+      const result = replicas.includes(nodeId) && local.isInPlace(partition, state) ? results?.get(partition) : undefined;
+      const status = {
+        ...localStatus(result, leader === nodeId),
+        ...(reassignment && { reassignment }),
+        ...(shards && { shards }),
+      };
+      return { topicId, partition, shard: local.current(partition), leader, leaderEpoch, replicas, isr, elr, ...status };
     });
     const [{ durability, batchSizeMax, isLogAppendTime } = topic.settings] = this.#held.get(topicId)?.values() ?? [];
     const rules = produceRulesOf(configs, topicDefaults);
@@ -115,10 +118,19 @@ export class ViewPublisher {
     const { quorumStatus } = this;
     const sent = this.#sent;
     this.#sent = { image, quorumStatus };
-    const isSame = (['nodes', 'metadataVersion', 'topicDefaults'] as const).every((key) => image[key] === sent.image[key]);
+    const isSame = (['nodes', 'metadataVersion', 'topicDefaults', 'nodeConfigs'] as const).every(
+      (key) => image[key] === sent.image[key],
+    );
     if (isSame && quorumStatus === sent.quorumStatus) return undefined;
-    const { clusterId = '', metadataVersion, topicDefaults } = image;
-    return { clusterId, nodes: clusterNodesOf(image), ...quorumStatus, metadataVersion, topicDefaults };
+    const { clusterId = '', metadataVersion, topicDefaults, nodeConfigs } = image;
+    return {
+      clusterId,
+      nodes: clusterNodesOf(image),
+      ...quorumStatus,
+      metadataVersion,
+      topicDefaults,
+      ownConfigs: nodeConfigs.get(this.#layout.nodeId) ?? {},
+    };
   }
 
   /**

@@ -13,7 +13,14 @@ export type AuditedCommands = Pick<
   | 'alterGroupConfigs'
   | 'electLeaders'
   | 'setDeparture'
+  | 'alterNodeConfigs'
+  | 'reassignPartitions'
+  | 'changeReplicationFactor'
+  | 'moveToShards'
 >;
+
+/** The most partitions that one event names. */
+const listedMax = 10;
 
 /** Wraps the commands so that each is audited as a change by this request. It authorizes nothing. */
 export function auditedCommands(commands: ClusterCommands, access: Access): AuditedCommands {
@@ -56,6 +63,16 @@ export function auditedCommands(commands: ClusterCommands, access: Access): Audi
       const change = departure === undefined ? 'undo-drain' : departure === 'draining' ? 'drain-node' : 'remove-node';
       return audit(change, { nodeId, throttle }, false, commands.setDeparture(request));
     },
+    alterNodeConfigs: (nodeId, change, validateOnly) =>
+      audit('alter-node-configs', { nodeId }, validateOnly, commands.alterNodeConfigs(nodeId, change, validateOnly), change),
+    reassignPartitions: (request) => {
+      const { partitions, throttle } = request;
+      const details = { partitionsCount: partitions.length, partitions: partitions.slice(0, listedMax), throttle };
+      return audit('reassign-partitions', details, false, commands.reassignPartitions(request));
+    },
+    changeReplicationFactor: (change, validateOnly) =>
+      audit('change-replication-factor', change, validateOnly, commands.changeReplicationFactor(change, validateOnly)),
+    moveToShards: (moves) => audit('move-to-shards', { movesCount: moves.length }, false, commands.moveToShards(moves)),
     electLeaders: (request) =>
       audit(
         'elect-leaders',

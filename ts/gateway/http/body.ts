@@ -17,6 +17,39 @@ export function jsonBody({ body, header }: HttpRequest): Result<Fields, string> 
   }
 }
 
+type Check<T> = (value: unknown) => value is T;
+type Checks = Readonly<Record<string, Check<unknown>>>;
+type Checked<C extends Checks> = { readonly [K in keyof C]: C[K] extends Check<infer T> ? T : never };
+
+/** Parses the body as a JSON object with these fields and no others. Returns an error message on failure. */
+export function checkedBody<C extends Checks>(request: HttpRequest, checks: C): Result<Checked<C>, string> {
+  const body = jsonBody(request);
+  if (!body.ok) return body;
+  const problem = fieldProblem(body.value, checks);
+  return problem === undefined ? ok(body.value as Checked<C>) : failed(problem);
+}
+
+function fieldProblem(fields: Fields, checks: Checks): string | undefined {
+  const unknown = unknownField(fields, Object.keys(checks));
+  if (unknown !== undefined) return `unknown field ${unknown}`;
+  const [invalid] = Object.entries(checks).find(([name, check]) => !check(fields[name])) ?? [];
+  return invalid && `${invalid} is missing or invalid; /openapi.json describes the body`;
+}
+
+/** A check for an array of objects with these fields. */
+export function isListOf<C extends Checks>(checks: C): Check<readonly Checked<C>[]> {
+  return (value): value is Checked<C>[] =>
+    Array.isArray(value) && value.every((each) => isFields(each) && fieldProblem(each, checks) === undefined);
+}
+
+export function optional<T>(check: Check<T>): Check<T | undefined> {
+  return (value): value is T | undefined => value === undefined || check(value);
+}
+
+export function isText(value: unknown): value is string {
+  return typeof value === 'string';
+}
+
 export function isFields(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -21,10 +21,12 @@ import { openapiDocument, openapiRoute } from './openapi.js';
 import type { RecordViews, StaticFiles } from './ports.js';
 import { RestProducer } from './producer.js';
 import { quotaRoutes, withinQuotas } from './quotas.js';
+import { reassignmentRoutes } from './reassignments.js';
 import { rebalanceRoutes } from './rebalance.js';
 import { produceRecords, readRecords } from './records.js';
 import { failure, securityHeaders, text } from './responses.js';
 import type { Route, RoutePorts } from './route.js';
+import { shardMoveRoutes } from './shard-moves.js';
 import { staticFile } from './static.js';
 import { alterTopic, createTopic, deleteTopic, getTopic, listTopics } from './topics.js';
 import { transactionRoutes } from './transactions.js';
@@ -65,6 +67,8 @@ export class HttpHandler {
       getCluster,
       getVersions,
       electLeaders,
+      ...reassignmentRoutes,
+      ...shardMoveRoutes,
       ...rebalanceRoutes,
       ...departureRoutes,
       ...topics,

@@ -1,5 +1,6 @@
 import { partitionStatus, worstHealth } from '../../model/cluster-status.js';
 import type { TopicRoute } from '../../model/ports.js';
+import { replicationFactorOf } from '../../model/reassignment.js';
 import { actions } from '../../model/security/actions.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { visibleConfigs, visibleTopics } from '../authorization/web-rules.js';
@@ -39,7 +40,7 @@ const summaryOf = (topic: TopicRoute) => ({
   topicId: topic.topicId,
   durability: topic.durability,
   partitions: topic.partitions.length,
-  replicationFactor: topic.partitions[0]?.replicas.length,
+  replicationFactor: topic.partitions[0] && replicationFactorOf(topic.partitions[0]),
   minInSyncReplicas: topic.minInSyncReplicas,
   health: worstHealth(topic.partitions.map((route) => partitionStatus(topic, route))),
 });

@@ -146,6 +146,18 @@ const rules: AccessRules = {
   32: 'per-resource',
   // AlterConfigs
   33: 'per-resource',
+  // AlterReplicaLogDirs
+  34: {
+    needs: toAlterCluster,
+    denied: (denial, { dirs }) => ({
+      results: dirs
+        .flatMap(({ topics }) => topics)
+        .map(({ name, partitions }) => ({
+          topicName: name,
+          partitions: partitions.map((partitionIndex) => ({ partitionIndex, ...codeOnly(denial) })),
+        })),
+    }),
+  },
   // DescribeLogDirs
   35: { needs: toDescribeCluster, denied: (denial) => ({ ...codeOnly(denial), results: [] }) },
   // SaslAuthenticate
@@ -167,6 +179,8 @@ const rules: AccessRules = {
   },
   // IncrementalAlterConfigs
   44: 'per-resource',
+  // AlterPartitionReassignments
+  45: { needs: toAlterCluster, denied: (denial) => ({ ...outcomeOf(denial), responses: [] }) },
   // ListPartitionReassignments
   46: { needs: toDescribeCluster, denied: (denial) => ({ ...outcomeOf(denial), topics: [] }) },
   // OffsetDelete

@@ -67,10 +67,11 @@ export class ProxyClient implements RemoteRouting {
     return this.#ports.cluster.view.nodes.find((node) => node.nodeId === nodeId && node.state !== 'fenced');
   }
 
-  #add({ topicId, partition, leader, leaderEpoch, replicas, isr, elr }: PartitionRoute): RemotePartition | undefined {
+  #add({ topicId, partition, leader, leaderEpoch, replicas, isr, elr, shards }: PartitionRoute): RemotePartition | undefined {
     const node = this.#runningNode(leader);
     if (node === undefined) return undefined;
-    const link = this.#linkTo(node, this.#ports.shardOf(topicId, partition, node.shardsCount));
+    const moved = shards?.[leader] ?? node.shardsCount;
+    const link = this.#linkTo(node, moved < node.shardsCount ? moved : this.#ports.shardOf(topicId, partition, node.shardsCount));
     const handle = ++this.#lastHandle;
     link.port.addTarget(handle, { topicId, partition, leaderEpoch });
     const remote = { link, route: { topicId, partition, shard: remoteShard, handle, leader, leaderEpoch, replicas, isr, elr } };

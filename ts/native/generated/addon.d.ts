@@ -490,6 +490,10 @@ export interface BindingReplication {
   setNodes(nodeId: number, nodes: ReadonlyArray<ReplicationNode>): void
   /** Stops or resumes taking batches from leaders. Paused replicas still follow their leaders' log starts. */
   setPaused(isPaused: boolean): void
+  /** Replaces all throttles of this shard. */
+  setThrottles(throttles: ReadonlyArray<Throttle>): void
+  /** Sets the shard that holds a partition on its leader. Without one, it is the partition's default shard. */
+  setLeaderShard(topic: string, index: number, shard?: number | undefined | null): void
   /** The shards that lead partitions of this one and must be dialled. */
   missingLinks(): ReadonlyArray<PeerShard>
   /**
@@ -587,6 +591,14 @@ export interface BindingStore {
    * stale. Otherwise the files are deleted.
    */
   endCleaning(planId: number, maySwap: boolean): boolean
+  /** Returns the steps that have ended since the last call. No event announces them. */
+  takeHandoverSteps(): ReadonlyArray<HandoverStep>
+  /** Adopts a partition that another shard has released, and returns its handle. A `done` event follows once that is durable. */
+  adoptReleased(requestId: number, topic: string, index: number): number | Failure
+  /** On the previous owner, once the adoption has settled: drops the partition from this shard's checkpoints. */
+  forgetReleased(requestId: number, topic: string, index: number): Failure | null
+  /** On the new owner, once the previous one has forgotten the partition: lets it be deleted or moved again. */
+  endHandover(topic: string, index: number): Failure | null
   /** Attaches a ring and returns the number by which reads refer to its memory. `memory` must start at the ring's first byte. */
   attachRing(memory: SharedMemory, producer?: BindingDoorbell | undefined | null): number | Failure
   /** Returns true if the rings are empty and the thread may sleep. Producers will then ring its doorbell. */
@@ -611,7 +623,7 @@ export interface BindingStore {
    * Starts a partition operation: a truncation, log start change or reset to the offset `to`, a change of durability, or
    * the deletion.
    */
-  startOperation(partition: number, requestId: number, operation: 'truncate' | 'log-start' | 'reset' | 'delete' | 'fsync' | 'buffered', to: number): Failure | null
+  startOperation(partition: number, requestId: number, operation: 'truncate' | 'log-start' | 'reset' | 'delete' | 'release' | 'fsync' | 'buffered', to: number): Failure | null
   /** Applies new topic settings. Absent fields and the durability stay unchanged. */
   configure(partition: number, config: BindingTopicConfig): Failure | null
   /** Applies a partition's committed state. `node_id` is this node. */
@@ -957,6 +969,15 @@ export interface Finding {
   readonly partition: number
 }
 
+/** A step that has ended. A release and a `forgetReleased` name their request, and an adoption that has settled its partition. */
+export interface HandoverStep {
+  readonly requestId?: number
+  readonly topicId?: string
+  readonly partition?: number
+  /** The shard went offline first. */
+  readonly hasFailed: boolean
+}
+
 /** A TLS handshake that failed or timed out. */
 export interface HandshakeFailure {
   readonly address: string
@@ -1190,6 +1211,7 @@ export interface RecoveryReport {
 export interface ReplicationCounters {
   readonly sentBatches: number
   readonly sentSize: number
+  readonly throttledSize: number
   readonly receivedBatches: number
   readonly receivedSize: number
   readonly fileReads: number
@@ -1269,6 +1291,19 @@ export interface StoreCounters {
   readonly isrExpands: number
   /** Acknowledgements that currently wait for followers. */
   readonly heldAcks: number
+}
+
+/** See `LinkThrottle` in ts/model/replication.ts. */
+export interface Throttle {
+  readonly nodeId: number
+  readonly shard: number
+  readonly bytesPerSecond: number
+  readonly partitions: ReadonlyArray<ThrottledPartition>
+}
+
+export interface ThrottledPartition {
+  readonly topicId: string
+  readonly partition: number
 }
 
 export interface Topic {

@@ -29,12 +29,14 @@ import { createAcls } from './schema/30-create-acls.js';
 import { deleteAcls } from './schema/31-delete-acls.js';
 import { describeConfigs } from './schema/32-describe-configs.js';
 import { alterConfigs } from './schema/33-alter-configs.js';
+import { alterReplicaLogDirs } from './schema/34-alter-replica-log-dirs.js';
 import { describeLogDirs } from './schema/35-describe-log-dirs.js';
 import { saslAuthenticate } from './schema/36-sasl-authenticate.js';
 import { createPartitions } from './schema/37-create-partitions.js';
 import { deleteGroups } from './schema/42-delete-groups.js';
 import { electLeaders } from './schema/43-elect-leaders.js';
 import { incrementalAlterConfigs } from './schema/44-incremental-alter-configs.js';
+import { alterPartitionReassignments } from './schema/45-alter-partition-reassignments.js';
 import { listPartitionReassignments } from './schema/46-list-partition-reassignments.js';
 import { offsetDelete } from './schema/47-offset-delete.js';
 import { describeClientQuotas } from './schema/48-describe-client-quotas.js';
@@ -90,12 +92,14 @@ export const apis = [
   deleteAcls,
   describeConfigs,
   alterConfigs,
+  alterReplicaLogDirs,
   describeLogDirs,
   saslAuthenticate,
   createPartitions,
   deleteGroups,
   electLeaders,
   incrementalAlterConfigs,
+  alterPartitionReassignments,
   listPartitionReassignments,
   offsetDelete,
   describeClientQuotas,

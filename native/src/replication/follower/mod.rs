@@ -9,7 +9,7 @@ use super::{request_id, Context, NodeInfo, Notice, ReplicationSettings, REQUEST_
 use crate::io::socket::{SocketId, Sockets};
 use crate::io::AlignedBuffer;
 use crate::storage::replica::{NodeId, Role};
-use crate::storage::types::{Durability, Offset, RequestId};
+use crate::storage::types::{Durability, Offset, PartitionId, RequestId};
 use crate::storage::{shard_of, PartitionOp, Store};
 use rustc_hash::FxHashMap;
 use session::{Followed, Session, State};
@@ -30,6 +30,8 @@ struct LeaderLink {
 pub struct Follower {
     links: BTreeMap<LinkId, LeaderLink>,
     shards_counts: BTreeMap<NodeId, u32>,
+    /// The leader's shard, for the partitions that it has moved from their default shard.
+    leader_shards: FxHashMap<PartitionId, u32>,
     /// By partition handle.
     partitions: FxHashMap<u32, Followed>,
     /// The partition of each session that is open or has a truncation running.
@@ -49,6 +51,7 @@ impl Follower {
         Self {
             links: BTreeMap::new(),
             shards_counts: BTreeMap::new(),
+            leader_shards: FxHashMap::default(),
             partitions: FxHashMap::default(),
             sessions: FxHashMap::default(),
             last_session: SessionId(0),
@@ -82,9 +85,23 @@ impl Follower {
         self.open_where(cx, |state| matches!(state, State::Open(session) if session.terms.is_paused != is_paused));
     }
 
+    pub fn set_leader_shard<S>(&mut self, cx: &mut Context<'_, S>, id: PartitionId, shard: Option<u32>) {
+        let before = match shard {
+            Some(shard) => self.leader_shards.insert(id, shard),
+            None => self.leader_shards.remove(&id),
+        };
+        // The other states look for their link again by themselves.
+        let state_of = |handle: &u32| self.partitions.get(handle).map(|followed| &followed.state);
+        let has_chosen_link = |handle: &u32| matches!(state_of(handle), Some(State::Open(_) | State::Unlinked));
+        if let Some(handle) = cx.store.handle(&id).filter(|handle| before != shard && has_chosen_link(handle)) {
+            self.open(cx, handle);
+        }
+    }
+
     /// The node and shard that lead the partition. `None` if it has no leader.
     fn leader_shard(&self, followed: &Followed) -> Option<(NodeId, u32)> {
-        Some((followed.leader, shard_of(&followed.id, *self.shards_counts.get(&followed.leader)?)))
+        let default = shard_of(&followed.id, *self.shards_counts.get(&followed.leader)?);
+        Some((followed.leader, self.leader_shards.get(&followed.id).copied().unwrap_or(default)))
     }
 
     pub fn missing_links(&self) -> Vec<(NodeId, u32)> {

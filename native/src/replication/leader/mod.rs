@@ -7,6 +7,9 @@
 
 mod sender;
 mod stream;
+mod throttle;
+
+pub use throttle::Throttle;
 
 use super::divergence::{continuation, Continuation, LeaderLog};
 use super::frame::{Frame, Open, SessionId, CONTROL_SIZE_MAX};
@@ -44,11 +47,19 @@ pub struct Leader {
     /// Each partition's sessions, at most one per follower node.
     sessions: FxHashMap<PartitionId, Vec<(LinkId, SessionId)>>,
     memory: ReceiveMemory,
+    /// Kept for links that are opened later.
+    throttles: Vec<Throttle>,
 }
 
 impl Leader {
     pub fn new() -> Self {
-        Self { links: BTreeMap::new(), sessions: FxHashMap::default(), memory: ReceiveMemory::new(RECEIVE_SIZE, RECEIVE_SIZE) }
+        let memory = ReceiveMemory::new(RECEIVE_SIZE, RECEIVE_SIZE);
+        Self { links: BTreeMap::new(), sessions: FxHashMap::default(), memory, throttles: Vec::new() }
+    }
+
+    pub fn set_throttles(&mut self, throttles: Vec<Throttle>) {
+        self.links.values_mut().for_each(|follower| follower.sender.set_throttle(throttle_for(&throttles, follower.link.peer)));
+        self.throttles = throttles;
     }
 
     pub fn links_count(&self) -> usize {
@@ -62,8 +73,9 @@ impl Leader {
     pub fn add_link<S>(&mut self, cx: &Context<'_, S>, id: LinkId, socket: SocketId, peer: Peer) {
         let link = Link::new(socket, peer, CONTROL_SIZE_MAX, cx.settings, cx.now_ms);
         let (partitions, waiting) = Default::default();
-        self.links
-            .insert(id, FollowerLink { link, partitions, waiting, waiting_size: 0, last_session: None, sender: Sender::new(id) });
+        let mut sender = Sender::new(id);
+        sender.set_throttle(throttle_for(&self.throttles, peer));
+        self.links.insert(id, FollowerLink { link, partitions, waiting, waiting_size: 0, last_session: None, sender });
     }
 
     pub fn close_links<S: Sockets>(&mut self, cx: &mut Context<'_, S>, is_closed: impl Fn(&Peer) -> bool) {
@@ -268,6 +280,10 @@ impl FollowerLink {
         cx.has_informed_store = true;
         Ok(())
     }
+}
+
+fn throttle_for(throttles: &[Throttle], peer: Peer) -> Option<Throttle> {
+    throttles.iter().find(|throttle| (throttle.node, throttle.shard) == (peer.node, peer.shard)).cloned()
 }
 
 /// Includes an estimate for the session's entries in the maps.

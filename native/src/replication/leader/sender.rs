@@ -1,6 +1,7 @@
 //! Decides what one link sends next. Sessions with unsent batches take turns, one frame each, while the link has credit.
 
 use super::stream::Stream;
+use super::throttle::{Throttle, TokenBucket};
 use crate::io::socket::Sockets;
 use crate::replication::frame::SessionId;
 use crate::replication::link::{Link, LinkError, LinkId, Peer};
@@ -26,6 +27,11 @@ pub struct Sender {
     ready: VecDeque<SessionId>,
     /// Sessions that wait for their turn to read from a file.
     awaiting_read: VecDeque<SessionId>,
+    /// Sessions that wait for the throttle, and when it lets them continue.
+    throttled: VecDeque<SessionId>,
+    throttled_until_ms: Option<u64>,
+    throttle: Option<Throttle>,
+    bucket: TokenBucket,
     /// Sessions whose high watermark or log start has changed, and when to send the offsets that no batch has carried.
     changed_offsets: Vec<SessionId>,
     offsets_due_ms: Option<u64>,
@@ -50,6 +56,10 @@ impl Sender {
             streams: FxHashMap::default(),
             ready: VecDeque::new(),
             awaiting_read: VecDeque::new(),
+            throttled: VecDeque::new(),
+            throttled_until_ms: None,
+            throttle: None,
+            bucket: TokenBucket::default(),
             changed_offsets: Vec::new(),
             offsets_due_ms: None,
             reads_in_flight: Vec::new(),
@@ -66,6 +76,17 @@ impl Sender {
         self.streams.insert(session, stream);
     }
 
+    /// Lets the waiting sessions take another turn, because the throttle may no longer apply to them.
+    pub fn set_throttle(&mut self, throttle: Option<Throttle>) {
+        self.throttle = throttle;
+        self.release_throttled();
+    }
+
+    fn release_throttled(&mut self) {
+        self.throttled_until_ms = None;
+        self.ready.append(&mut self.throttled);
+    }
+
     pub fn stream(&self, session: SessionId) -> Option<&Stream> {
         self.streams.get(&session)
     }
@@ -74,10 +95,13 @@ impl Sender {
         let stream = self.streams.remove(&session)?;
         self.loaded_count -= usize::from(stream.read.is_some());
         // A follower that keeps reopening sessions on a blocked link must not grow the queues.
-        if self.ready.len() + self.awaiting_read.len() + self.changed_offsets.len() > 4 * self.streams.len() {
+        if self.ready.len() + self.awaiting_read.len() + self.throttled.len() + self.changed_offsets.len()
+            > 4 * self.streams.len()
+        {
             let is_open = |session: &SessionId| self.streams.contains_key(session);
             self.ready.retain(is_open);
             self.awaiting_read.retain(is_open);
+            self.throttled.retain(is_open);
             self.changed_offsets.retain(is_open);
         }
         self.reads_in_flight.iter_mut().filter(|(_, reader)| *reader == Some(session)).for_each(|(_, reader)| *reader = None);
@@ -133,6 +157,9 @@ impl Sender {
 
     /// Fills the outbox for one send. The size limit bounds what must be copied if the socket does not accept it.
     fn fill<S>(&mut self, cx: &mut Context<'_, S>, link: &mut Link) {
+        if self.throttled_until_ms.is_some_and(|until_ms| until_ms <= cx.now_ms) {
+            self.release_throttled();
+        }
         while self.can_send_batches() && link.outbox.size() < 2 * cx.settings.frame_size {
             let reader = if self.can_read() { self.awaiting_read.pop_front() } else { None };
             let Some(session) = reader.or_else(|| self.ready.pop_front()) else { break };
@@ -148,14 +175,23 @@ impl Sender {
         let can_read = self.can_read();
         let Some(stream) = self.streams.get_mut(&session) else { return };
         let Some(log) = stream.offsets(cx.store) else { return self.ended.push(session) };
+        let throttle = self.throttle.as_ref().filter(|throttle| stream.is_subject_to(throttle, cx.store));
+        let blocked_until_ms = throttle.and_then(|throttle| self.bucket.blocked_until_ms(throttle, cx.now_ms));
+        // Batches that have been read are sent at once, so that they do not keep other sessions from reading.
+        if blocked_until_ms.is_some() && stream.read.is_none() {
+            self.throttled_until_ms = blocked_until_ms;
+            return self.throttled.push_back(session);
+        }
+        let is_throttled = throttle.is_some();
+        let frame_size = throttle.map_or(cx.settings.frame_size, |throttle| throttle.frame_size(cx.settings.frame_size));
         let read = stream.read.take();
         self.loaded_count -= usize::from(read.is_some());
         let batches = match &read {
             Some(read) => vec![StoredBatch { slice: read.buffer.io_slice(0, read.size), base: stream.next, next: read.next }],
-            None => cx.store.batches_in_memory(stream.partition, stream.next, cx.settings.frame_size),
+            None => cx.store.batches_in_memory(stream.partition, stream.next, frame_size),
         };
         let (count, size) = match batches.last() {
-            None if can_read => return self.start_read(cx, link.peer, session),
+            None if can_read => return self.start_read(cx, link.peer, session, frame_size),
             None => return self.awaiting_read.push_back(session),
             // The follower would close the link, which other partitions share.
             Some(last) if last.slice.size() > cx.settings.frame_size.max(stream.terms.batch_size_max as usize) => {
@@ -171,11 +207,15 @@ impl Sender {
         stream.is_queued = stream.has_batches_to_send(&log);
         self.ready.extend(stream.is_queued.then_some(session));
         self.sent_size += size as u64;
+        if is_throttled {
+            self.bucket.charge(size);
+            cx.report.counters.throttled_size += size as u64;
+        }
         cx.report.counters.sent_batches += count as u64;
         cx.report.counters.sent_size += size as u64;
     }
 
-    fn start_read<S>(&mut self, cx: &mut Context<'_, S>, peer: Peer, session: SessionId) {
+    fn start_read<S>(&mut self, cx: &mut Context<'_, S>, peer: Peer, session: SessionId, frame_size: usize) {
         let request_id = loop {
             self.last_read = self.last_read.wrapping_add(1);
             let request_id = request_id(self.link << LINK_SHIFT | u64::from(self.last_read));
@@ -184,7 +224,7 @@ impl Sender {
             }
         };
         let stream = &self.streams[&session];
-        match cx.store.read_for_follower(stream.partition, request_id, stream.next, cx.settings.frame_size.max(stream.oversize)) {
+        match cx.store.read_for_follower(stream.partition, request_id, stream.next, frame_size.max(stream.oversize)) {
             FollowerRead::Pending => {
                 self.reads_in_flight.push((request_id, Some(session)));
                 cx.report.counters.file_reads += 1;
@@ -236,7 +276,7 @@ impl Sender {
     }
 
     pub fn deadline_ms(&self, link: &Link) -> Option<u64> {
-        self.offsets_due_ms.filter(|_| !link.is_blocked())
+        self.offsets_due_ms.into_iter().chain(self.throttled_until_ms).min().filter(|_| !link.is_blocked())
     }
 }
 

@@ -1,5 +1,6 @@
 //! The leader's end of an open session: how much of one partition has been sent to one follower.
 
+use super::throttle::Throttle;
 use crate::io::RawSlice;
 use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::replication::frame::{BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
@@ -72,6 +73,12 @@ impl Stream {
         }
         store.on_follower_log_start(self.partition, peer.node, log_start);
         store.on_follower_progress(self.partition, self.leader_epoch, peer.node, peer.broker_epoch, durable_end);
+    }
+
+    /// A follower that the high watermark waits for is never throttled, because that would throttle the producers.
+    pub fn is_subject_to(&self, throttle: &Throttle, store: &Store) -> bool {
+        let log = store.partition(self.partition);
+        log.is_some_and(|log| throttle.partitions.contains(&log.id) && !log.replica.waits_for(throttle.node))
     }
 
     pub fn has_batches_to_send(&self, log: &ReplicaStatus) -> bool {

@@ -110,6 +110,10 @@ impl Leader {
         self.followers.iter().find(|follower| follower.node == node)?.last_end
     }
 
+    pub fn waits_for(&self, node: NodeId) -> bool {
+        self.followers.iter().any(|follower| follower.node == node && (follower.is_in_isr || follower.is_joining))
+    }
+
     pub fn isr_count(&self) -> usize {
         1 + self.followers.iter().filter(|follower| follower.is_in_isr).count()
     }

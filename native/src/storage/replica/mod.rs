@@ -227,6 +227,12 @@ impl Replica {
         self.leader().into_iter().flat_map(Leader::followers)
     }
 
+    /// On a leader: whether the high watermark waits for this follower, which is in the ISR or proposed for it.
+    #[must_use]
+    pub fn waits_for(&self, node: NodeId) -> bool {
+        self.leader().is_some_and(|leader| leader.waits_for(node))
+    }
+
     /// The size of a leader's committed ISR.
     #[must_use]
     pub fn isr_count(&self) -> Option<usize> {

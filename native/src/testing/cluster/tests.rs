@@ -5,6 +5,7 @@ mod follower_terms;
 mod hostile_peers;
 mod scenarios;
 mod streaming;
+mod throttling;
 
 use super::audit::{heal_and_audit, is_in_sync};
 use super::campaign::run_seed;

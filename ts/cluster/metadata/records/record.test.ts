@@ -103,6 +103,8 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
       { partition: 0, state: unplaced },
     ],
   },
+  'node-configs-set': { type: 'node-configs-set', nodeId: 2, configs: { 'leader.replication.throttled.rate': '5' } },
+  'replica-shards-set': { type: 'replica-shards-set', topicId, partition: 3, shards: { 2: 7 } },
   'topic-defaults-set': {
     type: 'topic-defaults-set',
     staticSettings: { 'log.retention.hours': '5' },

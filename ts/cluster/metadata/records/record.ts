@@ -11,6 +11,7 @@ import { BadField, FieldReader, FieldWriter } from './fields.js';
 import { type GroupConfigsSet, groupConfigsSet } from './group-configs-set.js';
 import type { Kind } from './kind.js';
 import { type MetadataVersionSet, metadataVersionSet } from './metadata-version-set.js';
+import { type NodeConfigsSet, nodeConfigsSet } from './node-configs-set.js';
 import { type NodeDepartureSet, nodeDepartureSet } from './node-departure-set.js';
 import { type NodeKnown, nodeKnown } from './node-known.js';
 import { type NodeRegistered, nodeRegistered } from './node-registered.js';
@@ -23,6 +24,7 @@ import { type PartitionsReassigned, partitionsReassigned } from './partitions-re
 import { type ProducerIdsTaken, producerIdsTaken } from './producer-ids-taken.js';
 import { type RebalanceSet, rebalanceSet } from './rebalance-set.js';
 import { type RecoverySet, recoverySet } from './recovery-set.js';
+import { type ReplicaShardsSet, replicaShardsSet } from './replica-shards-set.js';
 import { type SecurityEntrySet, securityEntrySet } from './security-entry-set.js';
 import { type TopicConfigsSet, topicConfigsSet } from './topic-configs-set.js';
 import { type TopicConfigured, topicConfigured } from './topic-configured.js';
@@ -51,6 +53,8 @@ export type MetadataRecord =
   | RecoverySet
   | PartitionsChanged
   | PartitionsReassigned
+  | NodeConfigsSet
+  | ReplicaShardsSet
   | TopicDefaultsSet
   | MetadataVersionSet
   | TopicWasBuffered
@@ -78,6 +82,8 @@ const kinds: { readonly [T in MetadataRecord['type']]: KindOf<T> } = {
   'recovery-set': recoverySet,
   'partitions-changed': partitionsChanged,
   'partitions-reassigned': partitionsReassigned,
+  'node-configs-set': nodeConfigsSet,
+  'replica-shards-set': replicaShardsSet,
   'topic-defaults-set': topicDefaultsSet,
   'metadata-version-set': metadataVersionSet,
   'topic-was-buffered': topicWasBuffered,

@@ -1,9 +1,18 @@
 import { isInternalTopic } from '../../../model/internal-topics.js';
+import { replicationFactorOf } from '../../../model/reassignment.js';
 import { type Action, actions } from '../../../model/security/actions.js';
 import { topicNameError } from '../../../model/topic-name.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { describeConfigs } from '../../../wire/kafka/schema/32-describe-configs.js';
-import { type ConfigEntry, clusterEntries, groupEntries, nodeEntries, resourceType, topicEntries } from './config-entries.js';
+import {
+  type ConfigEntry,
+  clusterEntries,
+  dynamicNodeEntries,
+  groupEntries,
+  nodeEntries,
+  resourceType,
+  topicEntries,
+} from './config-entries.js';
 import { distinct } from './distinct.js';
 import { apiHandler, type RequestContext } from './handler.js';
 import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
@@ -70,7 +79,7 @@ export const brokerLoggerMessage =
 
 function topicConfigs({ routing }: RequestContext['operations'], name: string, requested: readonly string[]): ConfigLookup {
   const configs = routing.view.configsOf(name);
-  const replicasCount = routing.topic(name)?.partitions[0]?.replicas.length ?? 1;
+  const replicasCount = replicationFactorOf(routing.topic(name)?.partitions[0] ?? { replicas: [0] });
   if (configs !== undefined)
     return { ...succeeded, configs: topicEntries(configs, routing.view.topicDefaults, replicasCount, requested) };
   const fault = isInternalTopic(name) ? undefined : topicNameError(name);
@@ -79,11 +88,11 @@ function topicConfigs({ routing }: RequestContext['operations'], name: string, r
 
 /** An empty name requests the cluster-wide dynamic broker defaults. */
 function brokerConfigs({ routing, node }: RequestContext['operations'], name: string): ConfigLookup {
-  const { nodeId, topicDefaults } = routing.view;
+  const { nodeId, topicDefaults, ownConfigs } = routing.view;
   if (name === '') return { ...succeeded, configs: clusterEntries(node.settings, topicDefaults) };
   const rejection = checkBrokerId(name, nodeId);
   return rejection === undefined
-    ? { ...succeeded, configs: nodeEntries(node.settings, topicDefaults) }
+    ? { ...succeeded, configs: [...nodeEntries(node.settings, topicDefaults), ...dynamicNodeEntries(ownConfigs)] }
     : { ...rejection, configs: [] };
 }
 

@@ -1,8 +1,28 @@
+import type { PartitionRoute } from '../../../model/ports.js';
+import { addingReplicas, removingReplicas } from '../../../model/reassignment.js';
 import { listPartitionReassignments } from '../../../wire/kafka/schema/46-list-partition-reassignments.js';
+import { distinctPartitions } from './distinct.js';
 import { apiHandler } from './handler.js';
+import { routeIn } from './leadership.js';
 import { succeeded } from './outcome.js';
 
-/** Replicas cannot be reassigned, so the list is always empty. `kafka-topics --describe` asks for it. */
-export const listPartitionReassignmentsHandler = apiHandler(listPartitionReassignments, (_context, _request, respond) =>
-  respond({ ...succeeded, topics: [] }),
-);
+/** As in Kafka, a partition that does not exist is left out, like one that is not being reassigned. */
+export const listPartitionReassignmentsHandler = apiHandler(listPartitionReassignments, ({ operations }, { topics }, respond) => {
+  const { view } = operations.routing;
+  const requested =
+    topics === null
+      ? [...view.topics()]
+      : distinctPartitions(topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions }))).map(
+          ({ name, partitions }) => {
+            return { name, partitions: partitions.flatMap((partition) => routeIn(view, name, partition) ?? []) };
+          },
+        );
+  const listed = requested.map(({ name, partitions }) => ({ name, partitions: partitions.flatMap(entryOf) }));
+  respond({ ...succeeded, topics: listed.filter(({ partitions }) => partitions.length > 0) });
+});
+
+function entryOf(route: PartitionRoute) {
+  const { partition: partitionIndex, replicas, reassignment } = route;
+  if (reassignment === undefined) return [];
+  return [{ partitionIndex, replicas, addingReplicas: addingReplicas(route), removingReplicas: removingReplicas(route) }];
+}

@@ -1,3 +1,4 @@
+import { isNodeConfigName } from '../../../model/node-configs.js';
 import type { ConfigChange } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
 import { type Action, actions } from '../../../model/security/actions.js';
@@ -49,8 +50,12 @@ async function alter<R extends Resource>(
   if (!change.ok) return change.error;
   const commands = auditedCommands(operations.commands, access);
   const { resourceType: type, resourceName: name } = resource;
+  const alterBroker = () =>
+    name === ''
+      ? commands.alterTopicDefaults(change.value, validateOnly)
+      : commands.alterNodeConfigs(Number(name), change.value, validateOnly);
   const result = await (type === resourceType.broker
-    ? commands.alterTopicDefaults(change.value, validateOnly)
+    ? alterBroker()
     : commands[type === resourceType.group ? 'alterGroupConfigs' : 'alterTopic'](name, change.value, validateOnly));
   return result.ok ? succeeded : outcomeOf(result.error);
 }
@@ -60,7 +65,7 @@ function actionOn({ resourceType: type, resourceName: name }: Resource): Action 
   return type === resourceType.group ? actions.alterGroupConfigs(name) : actions.alterClusterConfigs;
 }
 
-/** Validates a resource. Only topics, groups and the default broker resource, whose name is empty, can be altered. */
+/** Validates a resource. The broker resource with an empty name holds the defaults for the whole cluster. */
 function validateResource(
   { routing }: RequestContext['operations'],
   { resourceType: type, resourceName, configs }: Resource,
@@ -75,7 +80,7 @@ function validateResource(
     case resourceType.broker:
       return resourceName === ''
         ? checkDynamic(configs)
-        : (checkBrokerId(resourceName, routing.view.nodeId) ?? brokerConfigsReadOnly);
+        : (checkBrokerId(resourceName, routing.view.nodeId) ?? checkNodeConfigs(configs));
     case resourceType.group:
       return undefined;
     case resourceType.brokerLogger:
@@ -94,7 +99,11 @@ function checkDynamic(configs: Resource['configs']): Outcome | undefined {
   );
 }
 
-const brokerConfigsReadOnly = rejected(
-  'INVALID_REQUEST',
-  'Cannot update the configs of a single broker dynamically. Change topic defaults for the whole cluster (kafka-configs --entity-default). For other settings, edit millrace.config.json and restart the node.',
-);
+function checkNodeConfigs(configs: Resource['configs']): Outcome | undefined {
+  const fixed = configs.find(({ name }) => !isNodeConfigName(name));
+  if (fixed === undefined) return undefined;
+  return rejected(
+    'INVALID_REQUEST',
+    `Cannot update ${fixed.name.slice(0, 250)} of a single broker dynamically; only its replication throttles can be. Change topic defaults for the whole cluster (kafka-configs --entity-default). For other settings, edit millrace.config.json and restart the node.`,
+  );
+}

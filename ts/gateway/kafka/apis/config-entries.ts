@@ -1,5 +1,6 @@
 import { assert } from '../../../model/assert.js';
 import type { DescribedGroupConfig } from '../../../model/group-config.js';
+import { type NodeConfigs, nodeConfigDocs } from '../../../model/node-configs.js';
 import type { NodeSetting } from '../../../model/node-settings.js';
 import {
   describeConfigs,
@@ -19,7 +20,7 @@ import { topicDefaultRow } from '../../../model/topic-defaults.js';
 
 /** Kafka's numeric codes. */
 export const resourceType = { topic: 2, broker: 4, brokerLogger: 8, clientMetrics: 16, group: 32 } as const;
-const source = { topic: 1, cluster: 3, node: 4, default: 5, group: 8 } as const;
+const source = { topic: 1, dynamicNode: 2, cluster: 3, node: 4, default: 5, group: 8 } as const;
 const configType = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
 
 interface Synonym {
@@ -95,6 +96,16 @@ export function groupEntries(configs: readonly DescribedGroupConfig[]): readonly
 /** Returns the node's settings. They are read-only, because none can be changed for a single node while it runs. */
 export function nodeEntries(settings: readonly NodeSetting[], defaults: TopicDefaults): readonly ConfigEntry[] {
   return settings.map((setting) => entryOf(setting, effectiveValueOf(setting, defaults), true));
+}
+
+/** Returns the configs that were set for this node at run time. */
+export function dynamicNodeEntries(configs: NodeConfigs): readonly ConfigEntry[] {
+  return Object.entries(nodeConfigDocs).flatMap(([name, documentation]) => {
+    const value = configs[name];
+    return value === undefined
+      ? []
+      : entryOf({ name, value, type: 'long', documentation }, { name, value, source: source.dynamicNode }, false);
+  });
 }
 
 /** Returns the topic defaults that were set at run time, which make up Kafka's default broker resource. */

@@ -1,0 +1,105 @@
+//! Exports the moves of partitions between shards (storage/handover.rs). A released partition waits in native memory that the
+//! shards share, and JavaScript only tells each shard when to take its next step.
+
+use super::data_directory::partition_id;
+use super::event_abi::exact;
+use super::failure::{BindingFailure, FailureCode};
+use super::guarded;
+use super::store::BindingStore;
+use crate::storage::types::{PartitionId, RequestId};
+use crate::storage::{shard_of, Handover, HandoverStep};
+use napi::bindgen_prelude::Either;
+use napi_derive::napi;
+use std::collections::HashMap;
+
+/// The partitions that have left their default shard in this run. Recovery puts them all back.
+#[derive(Default)]
+pub(super) struct MovedPartitions {
+    /// An entry outlives its partition. A new replica must be created by the shard that holds the tombstone (rule 10).
+    owners: HashMap<PartitionId, u32>,
+    released: HashMap<PartitionId, Box<Handover>>,
+}
+
+impl MovedPartitions {
+    /// The only shard that may hold the partition, or `None` while it is between two.
+    pub fn owner_of(&self, id: &PartitionId, shards_count: u32) -> Option<u32> {
+        let owner = self.owners.get(id).copied().unwrap_or_else(|| shard_of(id, shards_count));
+        (!self.released.contains_key(id)).then_some(owner)
+    }
+}
+
+/// A step that has ended. A release and a `forgetReleased` name their request, and an adoption that has settled its partition.
+#[napi(object, js_name = "HandoverStep")]
+pub struct BindingHandoverStep {
+    pub request_id: Option<f64>,
+    pub topic_id: Option<String>,
+    pub partition: Option<u32>,
+    /// The shard went offline first.
+    pub has_failed: bool,
+}
+
+#[napi]
+impl BindingStore {
+    /// Returns the steps that have ended since the last call. No event announces them.
+    #[napi]
+    pub fn take_handover_steps(&mut self) -> Vec<BindingHandoverStep> {
+        guarded(|| {
+            let steps = self.enter().map(|mut store| store.take_handover_steps()).unwrap_or_default();
+            let Some(directory) = &self.directory else { return Vec::new() };
+            let describe = |step: HandoverStep| {
+                let has_failed = matches!(step, HandoverStep::SettleFailed { .. } | HandoverStep::ForgetFailed { .. });
+                let (request_id, id) = match step {
+                    HandoverStep::Released { request_id, handover } => {
+                        directory.moved().released.insert(handover.record.id, handover);
+                        (Some(request_id), None)
+                    }
+                    HandoverStep::Forgotten { request_id } | HandoverStep::ForgetFailed { request_id } => {
+                        (Some(request_id), None)
+                    }
+                    HandoverStep::Settled { id } | HandoverStep::SettleFailed { id } => (None, Some(id)),
+                };
+                let (topic_id, partition) = id.map(|id| (id.topic.to_string(), id.index)).unzip();
+                BindingHandoverStep { request_id: request_id.map(|id| exact(id.0)), topic_id, partition, has_failed }
+            };
+            steps.into_iter().map(describe).collect()
+        })
+    }
+
+    /// Adopts a partition that another shard has released, and returns its handle. A `done` event follows once that is durable.
+    #[napi]
+    pub fn adopt_released(&mut self, request_id: f64, topic: String, index: u32) -> Either<u32, BindingFailure> {
+        guarded(|| match partition_id(&topic, index).and_then(|id| self.adopt(RequestId(request_id as u64), id)) {
+            Ok(handle) => Either::A(handle),
+            Err(failure) => Either::B(failure),
+        })
+    }
+
+    fn adopt(&mut self, request_id: RequestId, id: PartitionId) -> Result<u32, BindingFailure> {
+        let (directory, shard) = (self.directory.clone().ok_or_else(BindingFailure::closed)?, self.shard);
+        let mut store = self.enter_now().ok_or_else(BindingFailure::closed)?;
+        let mut moved = directory.moved();
+        let not_released = || BindingFailure::new(FailureCode::WrongSetting, format!("partition {id:?} has not been released"));
+        let handle = store.adopt(request_id, moved.released.get(&id).ok_or_else(not_released)?)?;
+        moved.released.remove(&id);
+        moved.owners.insert(id, shard);
+        Ok(handle)
+    }
+
+    /// On the previous owner, once the adoption has settled: drops the partition from this shard's checkpoints.
+    #[napi]
+    pub fn forget_released(&mut self, request_id: f64, topic: String, index: u32) -> Option<BindingFailure> {
+        guarded(|| {
+            let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
+            partition_id(&topic, index).map(|id| store.forget(RequestId(request_id as u64), &id)).err()
+        })
+    }
+
+    /// On the new owner, once the previous one has forgotten the partition: lets it be deleted or moved again.
+    #[napi]
+    pub fn end_handover(&mut self, topic: String, index: u32) -> Option<BindingFailure> {
+        guarded(|| {
+            let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
+            partition_id(&topic, index).map(|id| store.settle(&id)).err()
+        })
+    }
+}

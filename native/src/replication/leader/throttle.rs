@@ -1,0 +1,49 @@
+//! Limits the rate at which one link copies partitions to a follower that is not in sync.
+
+use crate::storage::replica::NodeId;
+use crate::storage::types::PartitionId;
+use rustc_hash::FxHashSet;
+
+/// An idle link may save up this much time's worth of bytes. A throttled read is no larger, which keeps bursts short.
+const BURST_MS: u64 = 20;
+/// Reads smaller than this would cost more in system calls than they gain in smoothness.
+const READ_SIZE_MIN: usize = 16 << 10;
+
+/// See `LinkThrottle` in ts/model/replication.ts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Throttle {
+    pub node: NodeId,
+    pub shard: u32,
+    /// At least 1.
+    pub bytes_per_second: u64,
+    pub partitions: FxHashSet<PartitionId>,
+}
+
+/// A token bucket that may go into debt, because a batch cannot be split.
+#[derive(Default)]
+pub struct TokenBucket {
+    /// In thousandths of a byte, so that each millisecond adds a whole number.
+    tokens: i128,
+    refilled_ms: u64,
+}
+
+impl TokenBucket {
+    /// The time from which the bucket is out of debt, or `None` if it is already.
+    pub fn blocked_until_ms(&mut self, throttle: &Throttle, now_ms: u64) -> Option<u64> {
+        let rate = i128::from(throttle.bytes_per_second);
+        let elapsed_ms = now_ms.saturating_sub(std::mem::replace(&mut self.refilled_ms, now_ms));
+        self.tokens = (self.tokens + rate * i128::from(elapsed_ms)).min(rate * i128::from(BURST_MS));
+        (self.tokens < 0).then(|| now_ms + ((rate - 1 - self.tokens) / rate) as u64)
+    }
+
+    pub fn charge(&mut self, size: usize) {
+        self.tokens -= 1000 * size as i128;
+    }
+}
+
+impl Throttle {
+    /// The size of one throttled frame, unless a single batch is larger.
+    pub fn frame_size(&self, frame_size_max: usize) -> usize {
+        ((self.bytes_per_second.saturating_mul(BURST_MS) / 1000) as usize).max(READ_SIZE_MIN).min(frame_size_max)
+    }
+}

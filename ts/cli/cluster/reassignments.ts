@@ -1,0 +1,99 @@
+// What the commands that start, change and follow reassignments share.
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ExitReason } from '../../model/exit-codes.js';
+import type { ReassignmentList } from '../../model/reassignment.js';
+import { requestAnyNode } from '../client/any-node.js';
+import type { GatewayAddress } from '../client/bootstrap.js';
+import { counted, printable } from '../client/columns.js';
+import { Progress } from '../client/progress.js';
+import { type RestRequest, requestNode } from '../client/rest.js';
+import type { Terminal } from '../command.js';
+
+export type Addresses = readonly [GatewayAddress, ...GatewayAddress[]];
+
+interface PartitionResult {
+  readonly topic: string;
+  readonly partition: number;
+  readonly error?: { readonly message: string };
+}
+
+export const reassignmentsPath = '/api/v1/cluster/reassignments';
+const pollIntervalMs = 500;
+const mebibyte = 1 << 20;
+
+export const startOptions = {
+  throttle: {
+    kind: 'size',
+    value: 'SIZE',
+    min: 0,
+    default: 50 * mebibyte,
+    help: 'bytes per second that a node sends, or receives, for new replicas; 0 is unlimited',
+  },
+  'no-wait': { kind: 'flag', help: 'do not wait until the new replicas have been copied' },
+} as const;
+
+export const topicOption = {
+  topic: { kind: 'text', short: 't', value: 'NAME', help: 'only partitions of this topic (default: all topics)' },
+} as const;
+
+export function listRequest(topic: string | undefined) {
+  return {
+    method: 'GET',
+    path: topic === undefined ? reassignmentsPath : `${reassignmentsPath}?topic=${encodeURIComponent(topic)}`,
+  } as const;
+}
+
+/** Sends a change, prints the error of each partition that has one, and returns all results. */
+export async function changeReassignments(address: GatewayAddress, request: RestRequest, terminal: Terminal) {
+  const results = (await requestNode(address, request))['results'] as readonly PartitionResult[];
+  for (const { topic, partition, error } of results)
+    if (error !== undefined) terminal.error(`millrace: ${printable(`${topic}-${partition}: ${error.message}`)}\n`);
+  return results;
+}
+
+/** Prints how many reassignments were changed. `verb` is in the past tense. */
+export function reportResults(
+  results: readonly PartitionResult[],
+  verb: string,
+  isJson: boolean,
+  terminal: Terminal,
+): ExitReason {
+  const count = results.filter(({ error }) => error === undefined).length;
+  if (isJson) terminal.out(`${JSON.stringify({ results })}\n`);
+  else terminal.out(results.length === 0 ? 'no reassignment is in progress\n' : `${verb} ${counted(count, 'reassignment')}\n`);
+  return count === results.length ? 'done' : 'failed';
+}
+
+/** Shows the progress until no partition of these topics is being reassigned. */
+export async function awaitReassignments(addresses: Addresses, topics: readonly string[], terminal: Terminal): Promise<void> {
+  const startMs = performance.now();
+  // A reassignment that has ended leaves the list, so its bytes are remembered here.
+  const [peaks, remaining] = [new Map<string, number>(), new Map<string, number>()];
+  const sum = (sizes: ReadonlyMap<string, number>) => [...sizes.values()].reduce((total, size) => total + size, 0);
+  const snapshot = () => {
+    const copied = sum(peaks) - sum(remaining);
+    return { count: Math.floor(copied / mebibyte), elapsedMs: performance.now() - startMs, part: copied / (sum(peaks) || 1) };
+  };
+  const bar = new Progress(terminal, snapshot, { unit: 'MiB' });
+  try {
+    for (let waiting = topics; waiting.length > 0; ) {
+      const unfinished: string[] = [];
+      for (const topic of waiting) {
+        const { count, totalBytes, copiedBytes } = (await requestAnyNode(
+          addresses,
+          listRequest(topic),
+        )) as unknown as ReassignmentList;
+        peaks.set(topic, Math.max(totalBytes, peaks.get(topic) ?? 0));
+        remaining.set(topic, totalBytes - copiedBytes);
+        if (count > 0) unfinished.push(topic);
+      }
+      if (waiting === topics && unfinished.length > 0)
+        terminal.error('millrace: copying; this continues after Ctrl-C, and millrace reassignment cancel ends it\n');
+      waiting = unfinished;
+      if (waiting.length > 0) await sleep(pollIntervalMs);
+    }
+  } finally {
+    bar.end();
+  }
+}

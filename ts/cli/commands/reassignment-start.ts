@@ -1,0 +1,85 @@
+import { readFileSync } from 'node:fs';
+import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { withClientOf, withGateway } from '../client/client-session.js';
+import { counted } from '../client/columns.js';
+import {
+  type Addresses,
+  awaitReassignments,
+  changeReassignments,
+  reassignmentsPath,
+  reportResults,
+  startOptions,
+} from '../cluster/reassignments.js';
+import { defineCommand, type Terminal } from '../command.js';
+import { UsageError } from '../usage-error.js';
+
+interface Target {
+  readonly topic: string;
+  readonly partition: number;
+  readonly replicas: readonly number[];
+}
+
+export const command = defineCommand({
+  summary: 'Move the replicas of partitions to other nodes',
+  example: 'millrace reassignment start --topic orders --partition 0 --replicas 2,3,4',
+  options: {
+    topic: { kind: 'text', short: 't', value: 'NAME', help: 'topic name' },
+    partition: { kind: 'count', short: 'p', value: 'N', min: 0, max: 100_000, help: 'partition of --topic' },
+    replicas: { kind: 'text', value: 'IDS', help: 'comma-separated node ids, with the preferred leader first' },
+    file: { kind: 'text', value: 'PATH', help: 'a JSON plan for several partitions, in the format of kafka-reassign-partitions' },
+    ...startOptions,
+    ...jsonOption,
+    ...clientOptions,
+  },
+  run({ options }, terminal) {
+    const { topic, partition, replicas, file, throttle, json } = options;
+    if (file !== undefined && (topic ?? partition ?? replicas) !== undefined)
+      throw new UsageError('--file cannot be combined with --topic, --partition or --replicas');
+    const partitions = file === undefined ? [targetOf(topic, partition, replicas)] : readPlan(file);
+    return withGateway(options, terminal, async (address, others) => {
+      const results = await changeReassignments(
+        address,
+        { method: 'POST', path: reassignmentsPath, body: { partitions, throttle } },
+        terminal,
+      );
+      if (options['no-wait'] || results.some(({ error }) => error !== undefined))
+        return reportResults(results, 'started', json, terminal);
+      const outcome = await awaitTargets([address, ...others], partitions, terminal);
+      return outcome === 'done' ? reportResults(results, 'completed', json, terminal) : outcome;
+    });
+  },
+});
+
+function targetOf(topic: string | undefined, partition: number | undefined, replicas: string | undefined): Target {
+  if (topic === undefined || partition === undefined || replicas === undefined)
+    throw new UsageError('pass --topic, --partition and --replicas, or --file');
+  if (!/^\d+(,\d+)*$/.test(replicas)) throw new UsageError(`--replicas must be node ids such as 1,2,3, not "${replicas}"`);
+  return { topic, partition, replicas: replicas.split(',').map(Number) };
+}
+
+/** Ignores `log_dirs`, because a node has one log directory. The node validates the values. */
+function readPlan(path: string): readonly Target[] {
+  try {
+    const { partitions } = JSON.parse(readFileSync(path, 'utf8'));
+    if (!Array.isArray(partitions) || partitions.length === 0) throw new Error('it has no list of "partitions"');
+    return partitions.map(({ topic, partition, replicas }) => ({ topic, partition, replicas }));
+  } catch (error) {
+    throw new UsageError(`cannot read the plan ${path}: ${(error as Error).message}`);
+  }
+}
+
+async function awaitTargets(addresses: Addresses, targets: readonly Target[], terminal: Terminal) {
+  const names = [...new Set(targets.map(({ topic }) => topic))];
+  await awaitReassignments(addresses, names, terminal);
+  return withClientOf(addresses, terminal, async (client) => {
+    const topics = new Map((await client.admin.listTopics(names)).map(({ name, partitions }) => [name, partitions]));
+    const missed = targets.filter(
+      ({ topic, partition, replicas }) => `${topics.get(topic)?.[partition]?.replicas}` !== `${replicas}`,
+    );
+    if (missed.length === 0) return 'done';
+    terminal.error(
+      `millrace: ${counted(missed.length, 'reassignment')} ended without reaching the target; see millrace topic describe ${missed[0]?.topic}\n`,
+    );
+    return 'failed';
+  });
+}

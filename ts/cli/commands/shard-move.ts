@@ -1,0 +1,31 @@
+import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { withGateway } from '../client/client-session.js';
+import { moveToShards } from '../cluster/shard-moves.js';
+import { defineCommand } from '../command.js';
+import { UsageError } from '../usage-error.js';
+
+export const command = defineCommand({
+  summary: 'Move a replica to another shard of its node, without copying it',
+  example: 'millrace shard move orders --partition 0 --node 1 --to 0',
+  positionals: [{ name: 'TOPIC', help: 'topic name' }],
+  options: {
+    partition: { kind: 'count', short: 'p', value: 'N', min: 0, max: 100_000, help: 'partition number' },
+    node: { kind: 'count', value: 'ID', min: 1, help: 'the node that holds the replica' },
+    to: { kind: 'count', value: 'SHARD', min: 0, help: 'the new shard, counted from 0' },
+    ...jsonOption,
+    ...clientOptions,
+  },
+  run({ options, positionals: [topic = ''] }, terminal) {
+    const { partition, node: nodeId, to: shard } = options;
+    if (partition === undefined || nodeId === undefined || shard === undefined)
+      throw new UsageError('pass --partition, --node and --to');
+    return withGateway(options, terminal, async (address) => {
+      const move = { topic, partition, nodeId, shard };
+      await moveToShards(address, [move]);
+      terminal.out(
+        options.json ? `${JSON.stringify(move)}\n` : `moving ${topic}-${partition} to shard ${shard} of node ${nodeId}\n`,
+      );
+      return 'done';
+    });
+  },
+});

@@ -1,0 +1,63 @@
+// Decides on which shard of its node a replica belongs. publisher/shard-mover.ts then moves it there.
+
+import type { Failure } from '../../model/errors.js';
+import { checkFeature } from '../../model/metadata-features.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { ShardMove } from '../../model/shard-moves.js';
+import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
+import type { Image } from '../metadata/image.js';
+import type { MetadataRecord } from '../metadata/records/record.js';
+import type { ReplicaShardsSet } from '../metadata/records/replica-shards-set.js';
+import type { Decision } from './decision.js';
+import { PartitionChanges } from './partition-changes.js';
+import { clientTopicOfName, topicOfName } from './topic-of-name.js';
+
+/** Records all of the moves or none. Internal topics stay where they are, because their coordinators share their shards. */
+export function moveToShards(image: Image, { moves }: { readonly moves: readonly ShardMove[] }): Decision<undefined> {
+  const unsupported = checkFeature(image, 'reassigning partitions');
+  if (unsupported !== undefined) return failed(unsupported);
+  const changes = new PartitionChanges(image);
+  const moved = new Map<string, ReplicaShardsSet>();
+  for (const move of moves) {
+    const { partition, nodeId, shard } = move;
+    const topic = clientTopicOfName(image, move.topic);
+    if (!topic.ok) return topic;
+    const { topicId, partitions } = topic.value;
+    const [state, node] = [partitions[partition], image.nodes.get(nodeId)];
+    const name = `${move.topic}-${partition}`;
+    const refuse = (why: string) =>
+      failed({
+        error: 'invalid-assignment',
+        message: `Cannot move ${name} to shard ${shard} of node ${nodeId}: ${why}.`,
+      } as const);
+    if (state === undefined) return refuse('the topic has no such partition');
+    if (node === undefined || !state.replicas.includes(nodeId)) return refuse(`its replicas are on nodes [${state.replicas}]`);
+    if (shard >= node.shardsCount) return refuse(`the node has shards 0 to ${node.shardsCount - 1}`);
+    const { [nodeId]: previous, ...others } = moved.get(name)?.shards ?? state.shards ?? {};
+    const isDefault = shard === shardsOfTopic(topicId)(partition, node.shardsCount);
+    if (isDefault ? previous === undefined : previous === shard) continue;
+    moved.set(name, {
+      type: 'replica-shards-set',
+      topicId,
+      partition,
+      shards: isDefault ? others : { ...others, [nodeId]: shard },
+    });
+    changes.change({ topicId, partition }, (draft) => draft.renewLeaderEpoch());
+  }
+  const records: MetadataRecord[] = [...moved.values(), ...changes.records];
+  return ok({ records, response: undefined });
+}
+
+/** The shard of every replica of the topic. */
+export function describeShards(image: Image, name: string): Result<readonly ShardMove[], Failure> {
+  const topic = topicOfName(image, name);
+  if (!topic.ok) return topic;
+  const shardOf = shardsOfTopic(topic.value.topicId);
+  return ok(
+    topic.value.partitions.flatMap((state, partition) =>
+      state.replicas.map((nodeId) => {
+        return { topic: name, partition, nodeId, shard: replicaShard(shardOf, partition, state, image.nodes.get(nodeId)) };
+      }),
+    ),
+  );
+}

@@ -1,0 +1,109 @@
+// Changes of a topic's replication factor. Each partition keeps as many of its replicas as it can, and is then reassigned.
+
+import { noNode } from '../../model/cluster.js';
+import { hasFeature } from '../../model/metadata-features.js';
+import { type PartitionTarget, type ReplicationFactorChange, targetReplicas } from '../../model/reassignment.js';
+import { failed, ok } from '../../model/result.js';
+import type { Image, NodeImage, PartitionImage, TopicImage } from '../metadata/image.js';
+import type { ClusterDefaults, Decision } from './decision.js';
+import { replicasOn } from './place.js';
+import { reassignPartitions } from './reassign-partitions.js';
+import { cheapest, Tally } from './tally.js';
+import { topicOfName } from './topic-of-name.js';
+
+/** Changes every partition of the topic or none, and responds with the number that had another replication factor. */
+export function changeReplicationFactor(
+  image: Image,
+  { topic: name, replicationFactor, throttle }: ReplicationFactorChange,
+  defaults: ClusterDefaults,
+): Decision<number> {
+  const topic = topicOfName(image, name);
+  if (!topic.ok) return topic;
+  const error = 'invalid-replication-factor';
+  if (!Number.isInteger(replicationFactor) || replicationFactor < 1)
+    return failed({ error, message: 'Replication factor must be larger than 0.' });
+  const partitions = replicationFactorTargets(image, topic.value, replicationFactor);
+  const short = partitions.find(({ replicas }) => replicas.length < replicationFactor);
+  if (short !== undefined) {
+    const message = `The target replication factor of ${replicationFactor} cannot be reached because only ${short.replicas.length} node(s) are available; start or add nodes first.`;
+    return failed({ error, message });
+  }
+  const decision = reassignPartitions(image, { partitions, throttle }, defaults);
+  if (!decision.ok) return decision;
+  const failure = decision.value.response.find((result) => result.failure !== undefined)?.failure;
+  return failure === undefined ? ok({ records: decision.value.records, response: partitions.length }) : failed(failure);
+}
+
+/**
+ * Starts the reassignments that give these topics at least their wanted number of replicas, once the cluster has enough
+ * nodes. Partitions that are offline or already being reassigned wait for a later call.
+ */
+export function growTopics(
+  image: Image,
+  wanted: ReadonlyMap<string, number>,
+  defaults: ClusterDefaults,
+  throttle?: number,
+): Decision<unknown> {
+  const partitions = [...wanted].flatMap(([name, factor]) => {
+    const topic = image.byName.get(name);
+    if (topic === undefined || !needsGrowth(image, name, factor)) return [];
+    return replicationFactorTargets(image, topic, factor, (state) => mayGrow(state, factor));
+  });
+  return reassignPartitions(image, { partitions, throttle: throttle || undefined }, defaults);
+}
+
+export function needsGrowth(image: Image, name: string, factor: number): boolean {
+  return (
+    image.byName.get(name)?.partitions.some((state) => mayGrow(state, factor)) === true &&
+    hasFeature(image, 'reassigning partitions') &&
+    [...image.nodes.values()].filter(mayTakeReplicas).length >= factor
+  );
+}
+
+function mayTakeReplicas({ state, departure }: NodeImage): boolean {
+  return state === 'active' && departure === undefined;
+}
+
+function mayGrow({ replicas, reassignment, leader }: PartitionImage, factor: number): boolean {
+  return replicas.length < factor && reassignment === undefined && leader !== noNode;
+}
+
+/** The new replicas of the partitions that have another replication factor. A list is too short if nodes are lacking. */
+function replicationFactorTargets(
+  image: Image,
+  { name, partitions }: TopicImage,
+  factor: number,
+  isWanted: (state: PartitionImage) => boolean = () => true,
+): readonly (PartitionTarget & { readonly replicas: readonly number[] })[] {
+  const available = [...image.nodes.values()].filter(mayTakeReplicas).map(({ nodeId }) => nodeId);
+  const inTopic = new Tally();
+  for (const nodeId of partitions.flatMap(targetReplicas)) inTopic.add(nodeId, 0);
+  return partitions.flatMap((state, partition) => {
+    let replicas = targetReplicas(state);
+    if (replicas.length === factor || !isWanted(state)) return [];
+    const rackOf = (nodeId: number) => image.nodes.get(nodeId)?.rack;
+    const crowding = [
+      (nodeId: number) =>
+        rackOf(nodeId) === undefined ? 0 : replicas.filter((other) => rackOf(other) === rackOf(nodeId)).length,
+      (nodeId: number) => inTopic.onNode(nodeId),
+      (nodeId: number) => replicasOn(image, nodeId),
+    ];
+    while (replicas.length > factor) {
+      const dropped = cheapest(replicas, [
+        (nodeId) => Number(state.isr.includes(nodeId)),
+        (nodeId) => Number(nodeId === replicas[0]),
+        ...crowding.map((cost) => (nodeId: number) => -cost(nodeId)),
+      ]);
+      inTopic.add(dropped, 0, -1);
+      replicas = replicas.filter((nodeId) => nodeId !== dropped);
+    }
+    while (replicas.length < factor) {
+      const candidates = available.filter((nodeId) => !replicas.includes(nodeId));
+      if (candidates.length === 0) break;
+      const added = cheapest(candidates, crowding);
+      inTopic.add(added, 0);
+      replicas = [...replicas, added];
+    }
+    return [{ topic: name, partition, replicas }];
+  });
+}

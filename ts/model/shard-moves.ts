@@ -1,0 +1,29 @@
+// Moves of a replica between the shards of its node. The files stay where they are.
+
+import type { HostedPartition, HostResult, PartitionName } from './assignment.js';
+import type { Failure } from './errors.js';
+import type { Result } from './result.js';
+
+export interface ShardMove {
+  readonly topic: string;
+  readonly partition: number;
+  readonly nodeId: number;
+  readonly shard: number;
+}
+
+/** The most moves in one request or plan. */
+export const shardMovesMax = 1000;
+
+/** The shards of a partition's replicas by node ID. A replica that is not listed is on the partition's default shard. */
+export type ReplicaShards = Readonly<Record<number, number>>;
+
+/**
+ * The steps of one move, in order (native/src/storage/handover.rs). The old shard takes `release` and `forget`, and the new one
+ * the others. The partition serves again after `adopt`.
+ */
+export type HandoverCall =
+  | { readonly step: 'adopt'; readonly partition: HostedPartition }
+  | { readonly step: 'release' | 'await-checkpoint' | 'forget' | 'end'; readonly partition: PartitionName };
+
+/** Only `adopt` has a value. */
+export type HandoverResult = Result<HostResult | undefined, Failure>;

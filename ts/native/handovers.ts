@@ -1,0 +1,31 @@
+import type { PartitionName } from '../model/assignment.js';
+import type { Result } from '../model/result.js';
+import { type Failure, resultOf } from './failure.js';
+import type { BindingStore, HandoverStep } from './generated/addon.js';
+
+/** The store's side of moves between shards, after the operation `release`. Every call may start work that needs a tick. */
+export class StoreHandovers {
+  readonly #native: BindingStore;
+
+  constructor(native: BindingStore) {
+    this.#native = native;
+  }
+
+  /** The steps that have ended since the last call. No event announces them. */
+  takeSteps(): readonly HandoverStep[] {
+    return this.#native.takeHandoverSteps();
+  }
+
+  /** Returns the partition's new handle. A `done` or `operationFailed` event follows. */
+  adopt(requestId: number, { topicId, partition }: PartitionName): Result<number, Failure> {
+    return resultOf(this.#native.adoptReleased(requestId, topicId, partition));
+  }
+
+  forget(requestId: number, { topicId, partition }: PartitionName): Failure | undefined {
+    return this.#native.forgetReleased(requestId, topicId, partition) ?? undefined;
+  }
+
+  end({ topicId, partition }: PartitionName): Failure | undefined {
+    return this.#native.endHandover(topicId, partition) ?? undefined;
+  }
+}

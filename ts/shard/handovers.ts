@@ -1,0 +1,114 @@
+import type { HostedPartition, PartitionName } from '../model/assignment.js';
+import type { TopicId } from '../model/ids.js';
+import type { Clock } from '../model/ports.js';
+import { failed, ok } from '../model/result.js';
+import type { HandoverCall, HandoverResult } from '../model/shard-moves.js';
+import type { LogStore } from '../native/log.js';
+import type { AssignmentHandler } from './assignment-handler.js';
+import { keyOf } from './partition.js';
+import type { RequestIds } from './request-ids.js';
+
+/** Why a step has failed. */
+interface StepFailure {
+  readonly code: string;
+  readonly message: string;
+}
+
+export interface HandoversPorts {
+  readonly store: LogStore;
+  readonly clock: Clock;
+  readonly requestIds: RequestIds;
+  readonly assignments: Pick<AssignmentHandler, 'handleOf' | 'released' | 'adopted'>;
+  readonly wake: () => void;
+}
+
+const pollIntervalMs = 2;
+/** A release waits this long for another operation or for the cleaner. The partition does not serve meanwhile. */
+const busyWaitMaxMs = 2000;
+const busyRetryMs = 20;
+const wentOffline: StepFailure = { code: 'offline', message: 'the shard went offline' };
+
+/** Takes this shard's steps in the moves of partitions between shards. ts/cluster/publisher/shard-mover.ts orders them. */
+export class Handovers {
+  readonly #ports: HandoversPorts;
+  /** Steps in flight, by request id. An adopted partition waits for its first checkpoint under its key. */
+  readonly #pending = new Map<number | string, (failure: StepFailure | undefined) => void>();
+  readonly #checkpoints = new Map<string, Promise<StepFailure | undefined>>();
+
+  constructor(ports: HandoversPorts) {
+    this.#ports = ports;
+  }
+
+  async serve(call: HandoverCall): Promise<HandoverResult> {
+    if (call.step === 'adopt') return this.#adopt(call.partition);
+    const { handovers } = this.#ports.store;
+    const { step, partition: name } = call;
+    if (step === 'release') return resultOf(await this.#release(name));
+    if (step === 'forget') return resultOf(await this.#request((requestId) => handovers.forget(requestId, name)));
+    if (step === 'end') return resultOf(handovers.end(name));
+    const checkpoint = this.#checkpoints.get(keyOf(name));
+    this.#checkpoints.delete(keyOf(name));
+    return resultOf(await checkpoint);
+  }
+
+  /** Returns false if the request id does not belong to a move. */
+  ended(requestId: number | string, failure?: StepFailure): boolean {
+    this.#pending.get(requestId)?.(failure);
+    return this.#pending.delete(requestId);
+  }
+
+  tick(): void {
+    if (this.#pending.size === 0) return;
+    for (const { requestId, topicId, partition = 0, hasFailed } of this.#ports.store.handovers.takeSteps())
+      this.ended(requestId ?? keyOf({ topicId: topicId as TopicId, partition }), hasFailed ? wentOffline : undefined);
+  }
+
+  deadlineMs(): number {
+    return this.#pending.size === 0 ? Number.POSITIVE_INFINITY : this.#ports.clock.monotonicMs() + pollIntervalMs;
+  }
+
+  async #release(name: PartitionName): Promise<StepFailure | undefined> {
+    const { store, clock, assignments } = this.#ports;
+    const handle = assignments.handleOf(name);
+    if (handle === undefined) return { code: 'unknown-partition', message: 'the replica has not been created' };
+    const deadlineMs = clock.monotonicMs() + busyWaitMaxMs;
+    for (;;) {
+      const failure = await this.#request((requestId) => store.startOperation(handle, requestId, 'release'));
+      if (failure === undefined) assignments.released(name);
+      if (failure?.code !== 'busy' || clock.monotonicMs() >= deadlineMs) return failure;
+      await new Promise<void>((resolve) => clock.after(busyRetryMs, resolve));
+    }
+  }
+
+  async #adopt(hosted: HostedPartition): Promise<HandoverResult> {
+    const { store, assignments } = this.#ports;
+    const key = keyOf(hosted);
+    const checkpoint = new Promise<StepFailure | undefined>((resolve) => this.#pending.set(key, resolve));
+    let handle = -1;
+    const failure = await this.#request((requestId) => {
+      const adopted = store.handovers.adopt(requestId, hosted);
+      if (adopted.ok) handle = adopted.value;
+      return adopted.ok ? undefined : adopted.error;
+    });
+    if (failure !== undefined) {
+      this.#pending.delete(key);
+      return resultOf(failure);
+    }
+    this.#checkpoints.set(key, checkpoint);
+    return ok(assignments.adopted(handle, hosted));
+  }
+
+  #request(start: (requestId: number) => StepFailure | undefined): Promise<StepFailure | undefined> {
+    return new Promise((resolve) => {
+      const requestId = this.#ports.requestIds.next();
+      this.#pending.set(requestId, resolve);
+      const failure = start(requestId);
+      if (failure !== undefined) this.ended(requestId, failure);
+      this.#ports.wake();
+    });
+  }
+}
+
+function resultOf(failure: StepFailure | undefined): HandoverResult {
+  return failure === undefined ? ok(undefined) : failed({ error: 'storage-failed', message: failure.message });
+}
