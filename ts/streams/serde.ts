@@ -7,13 +7,38 @@ export interface Serde<T> {
   readonly deserialize: Deserializer<T>;
 }
 
-// Buffer.from takes small buffers from a pool, which makes it several times faster than TextEncoder.
+/** Up to this length, which most keys have, a loop over ASCII is faster than a call into native code. */
+const shortTextLengthMax = 12;
+
+// Buffer takes small buffers from a pool, which makes it several times faster than TextEncoder.
+function encodeText(value: string): Uint8Array {
+  if (value.length > shortTextLengthMax) return Buffer.from(value);
+  const bytes = Buffer.allocUnsafe(value.length);
+  for (let index = 0; index < value.length; index++) {
+    const code = value.charCodeAt(index);
+    if (code > 127) return Buffer.from(value);
+    bytes[index] = code;
+  }
+  return bytes;
+}
+
+function decodeText(bytes: Uint8Array | null, topic: string): string | null {
+  if (bytes === null || bytes.length > shortTextLengthMax) return text.deserialize(bytes, topic);
+  let value = '';
+  for (let index = 0; index < bytes.length; index++) {
+    const code = bytes[index] as number;
+    if (code > 127) return text.deserialize(bytes, topic);
+    value += String.fromCharCode(code);
+  }
+  return value;
+}
+
 const string: Serde<string> = {
   serialize: (value) => {
-    if (typeof value === 'string') return Buffer.from(value);
+    if (typeof value === 'string') return encodeText(value);
     throw new TypeError(`expected a string but got ${typeof value}; pass a serde for this type, such as serdes.json()`);
   },
-  deserialize: text.deserialize as Deserializer<string>,
+  deserialize: decodeText as Deserializer<string>,
 };
 
 const json: Serde<unknown> = {
