@@ -1,15 +1,8 @@
 import type { SinkSpec } from '../contract.js';
 import { checkInteger } from '../errors.js';
+import { type Formats, type StoreDefinition, type TopicName, topicNameOf } from '../graph/definitions.js';
 import type { Graph } from '../graph/graph.js';
-import {
-  type Formats,
-  type Lookup,
-  type Operator,
-  type Port,
-  type StoreDefinition,
-  type TopicName,
-  topicNameOf,
-} from '../graph/node.js';
+import type { Lookup, Operator, Port } from '../graph/node.js';
 import { materialize, storeLookup } from '../operators/aggregate.js';
 import { keyValueQueries } from '../operators/queries.js';
 import { type AnySerde, toBytes } from '../serde.js';

@@ -1,5 +1,6 @@
 import { checkInteger, TopologyError } from '../errors.js';
-import type { GlobalDefinition, Lookup } from '../graph/node.js';
+import type { GlobalDefinition } from '../graph/definitions.js';
+import type { Lookup } from '../graph/node.js';
 import { type ForeignKeyJoin, type Response, resolve, respond, subscribe } from '../operators/foreign-key-join.js';
 import { type Joiner, type JoinKind, streamJoin } from '../operators/stream-join.js';
 import { lookupJoin, tableJoin } from '../operators/table-operators.js';

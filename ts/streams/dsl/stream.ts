@@ -1,5 +1,6 @@
 import { checkInteger } from '../errors.js';
-import type { GlobalDefinition, Handler, Operator, StoreDefinition } from '../graph/node.js';
+import type { GlobalDefinition, StoreDefinition } from '../graph/definitions.js';
+import type { Handler, Operator } from '../graph/node.js';
 import { type Aggregator, aggregateStream, aggregateTable } from '../operators/aggregate.js';
 import { mapAsync } from '../operators/map-async.js';
 import { type Processor, runProcessor } from '../operators/processor.js';

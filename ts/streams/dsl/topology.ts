@@ -1,9 +1,9 @@
 import type { Plan } from '../contract.js';
 import { type ErrorPolicy, TopologyError } from '../errors.js';
 import { compile } from '../graph/compile.js';
+import type { Formats, Source } from '../graph/definitions.js';
 import { describe } from '../graph/describe.js';
 import { Graph } from '../graph/graph.js';
-import type { Formats, Source } from '../graph/node.js';
 import { StateStore } from '../operators/processor.js';
 import { keyValueQueries } from '../operators/queries.js';
 import { defaultKeySerde, defaultValueSerde, erased, type Serde } from '../serde.js';

@@ -1,8 +1,9 @@
 import type { GlobalTableSpec, Plan, SinkSpec, StoreSpec, Subtopology } from '../contract.js';
 import { TopologyError } from '../errors.js';
 import { bufferOf, KeyCodec, toBytes } from '../serde.js';
+import { type GlobalDefinition, type StoreDefinition, type TopicName, topicNameOf } from './definitions.js';
 import type { Graph } from './graph.js';
-import { type GlobalDefinition, type Node, type StoreDefinition, type TopicName, topicNameOf } from './node.js';
+import type { Node } from './node.js';
 import { GraphTask } from './task.js';
 
 export function compile(graph: Graph, applicationId: string): Plan {

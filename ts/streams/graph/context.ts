@@ -2,8 +2,7 @@ import type { ConsumerHeader } from '../../sdk/node/index.js';
 import type { GlobalTableSpec, InputRecord, Store, StoreSpec, TaskHost } from '../contract.js';
 import { RecordError } from '../errors.js';
 import { copyOf, KeyCodec } from '../serde.js';
-import type { ErrorPolicies } from './graph.js';
-import type { GlobalDefinition, StoreDefinition } from './node.js';
+import type { ErrorPolicies, GlobalDefinition, StoreDefinition } from './definitions.js';
 import { PendingOffsets } from './pending-offsets.js';
 import { Timers } from './timers.js';
 
@@ -30,7 +29,7 @@ export interface AsyncCalls {
   close(): void;
 }
 
-export const noHeaders: readonly ConsumerHeader[] = [];
+const noHeaders: readonly ConsumerHeader[] = [];
 
 /** What the operators of one task share: the current record, the stores, and the error policy. */
 export class TaskContext {

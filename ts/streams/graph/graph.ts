@@ -1,10 +1,6 @@
-import { type ErrorPolicy, TopologyError } from '../errors.js';
-import type { GlobalDefinition, Node, Port, Source, StoreDefinition, TopicName } from './node.js';
-
-export interface ErrorPolicies {
-  readonly deserialize: ErrorPolicy;
-  readonly process: ErrorPolicy;
-}
+import { TopologyError } from '../errors.js';
+import type { ErrorPolicies, GlobalDefinition, Source, StoreDefinition, TopicName } from './definitions.js';
+import type { Node, Port } from './node.js';
 
 const legalName = /^[\w.-]{1,200}$/;
 

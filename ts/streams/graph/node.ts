@@ -1,6 +1,6 @@
-import type { SinkSpec, StoreEntry, StoreQueries } from '../contract.js';
-import type { AnySerde, KeyCodec } from '../serde.js';
+import type { SinkSpec, StoreEntry } from '../contract.js';
 import type { TaskContext } from './context.js';
+import type { GlobalDefinition, Source, StoreDefinition, TopicName } from './definitions.js';
 
 /**
  * Receives one record. For an update of a table, `value` is null if the key was deleted, and `old` is the previous value.
@@ -13,32 +13,6 @@ export type Lookup = (context: TaskContext) => (key: unknown) => StoreEntry | un
 
 /** Creates an operator for one task. It returns a handler for each input, and gets one for each output. */
 export type Operator = (context: TaskContext, forward: Handler, outputs: readonly Handler[]) => Handler | readonly Handler[];
-
-/** An internal topic's name lacks the application id until the topology is compiled. */
-export interface TopicName {
-  readonly name: string;
-  readonly isInternal: boolean;
-}
-
-export interface Formats {
-  readonly key: AnySerde;
-  readonly value: AnySerde;
-}
-
-export interface Source extends Formats {
-  readonly topic: TopicName;
-  readonly timestamp?: ((value: unknown, key: unknown, recordTimestamp: number) => number) | undefined;
-}
-
-export interface StoreDefinition extends Formats {
-  readonly name: string;
-  readonly queries?: (keys: KeyCodec) => StoreQueries;
-}
-
-export interface GlobalDefinition extends Formats {
-  readonly name: string;
-  readonly topic: string;
-}
 
 /** One output of a node. */
 export interface Port {
@@ -60,8 +34,4 @@ export interface Node {
   readonly global?: GlobalDefinition;
   /** Whether the node can emit records that no input record caused. */
   readonly emitsByItself?: boolean;
-}
-
-export function topicNameOf({ name, isInternal }: TopicName, applicationId: string): string {
-  return isInternal ? `${applicationId}-${name}` : name;
 }

@@ -1,7 +1,8 @@
 import type { DecodedRecord, InputRecord, Task, TaskHost } from '../contract.js';
 import { checkTimestamp } from '../errors.js';
 import { type Compiled, TaskContext } from './context.js';
-import { type Handler, type Node, type Source, topicNameOf } from './node.js';
+import { type Source, topicNameOf } from './definitions.js';
+import type { Handler, Node } from './node.js';
 
 interface Entry {
   readonly name: string;

@@ -1,6 +1,7 @@
 import type { Store, StoreKey } from '../contract.js';
 import type { TaskContext } from '../graph/context.js';
-import type { Handler, Lookup, Operator, StoreDefinition } from '../graph/node.js';
+import type { StoreDefinition } from '../graph/definitions.js';
+import type { Handler, Lookup, Operator } from '../graph/node.js';
 
 /** Count, reduce and aggregate in one form. A null aggregate means that there is none yet. */
 export interface Aggregator {

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
-import type { Formats, Handler, Lookup, Operator, StoreDefinition } from '../graph/node.js';
+import type { Formats, StoreDefinition } from '../graph/definitions.js';
+import type { Handler, Lookup, Operator } from '../graph/node.js';
 import { KeyCodec, toBytes } from '../serde.js';
 import { afterPrefix, scan, sized } from './store-layout.js';
 import type { Joiner } from './stream-join.js';

@@ -1,7 +1,8 @@
 import type { ConsumerHeader } from '../../sdk/node/index.js';
 import { checkInteger, checkTimestamp, TopologyError } from '../errors.js';
 import type { OpenStore, TaskContext } from '../graph/context.js';
-import type { Handler, Operator, StoreDefinition } from '../graph/node.js';
+import type { StoreDefinition } from '../graph/definitions.js';
+import type { Handler, Operator } from '../graph/node.js';
 import { putOrDelete } from './aggregate.js';
 import { scan } from './store-layout.js';
 

@@ -1,6 +1,7 @@
 import type { StoreEntry } from '../contract.js';
 import type { TaskContext } from '../graph/context.js';
-import type { Handler, Operator, StoreDefinition } from '../graph/node.js';
+import type { StoreDefinition } from '../graph/definitions.js';
+import type { Handler, Operator } from '../graph/node.js';
 import type { KeyCodec } from '../serde.js';
 import { Counter } from './store-layout.js';
 import { TimeIndex, Timeline } from './timeline.js';

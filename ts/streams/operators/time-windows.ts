@@ -1,4 +1,5 @@
-import type { Operator, StoreDefinition } from '../graph/node.js';
+import type { StoreDefinition } from '../graph/definitions.js';
+import type { Operator } from '../graph/node.js';
 import { type Aggregator, putOrDelete, withoutNulls } from './aggregate.js';
 import { Counter, decodeNumber, encodeNumber, numberSize, scan } from './store-layout.js';
 

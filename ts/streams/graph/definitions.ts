@@ -1,0 +1,40 @@
+import type { StoreQueries } from '../contract.js';
+import type { ErrorPolicy } from '../errors.js';
+import type { AnySerde, KeyCodec } from '../serde.js';
+
+// The topics, stores and policies that a topology declares.
+
+/** An internal topic's name lacks the application id until the topology is compiled. */
+export interface TopicName {
+  readonly name: string;
+  readonly isInternal: boolean;
+}
+
+export interface Formats {
+  readonly key: AnySerde;
+  readonly value: AnySerde;
+}
+
+export interface Source extends Formats {
+  readonly topic: TopicName;
+  readonly timestamp?: ((value: unknown, key: unknown, recordTimestamp: number) => number) | undefined;
+}
+
+export interface StoreDefinition extends Formats {
+  readonly name: string;
+  readonly queries?: (keys: KeyCodec) => StoreQueries;
+}
+
+export interface GlobalDefinition extends Formats {
+  readonly name: string;
+  readonly topic: string;
+}
+
+export interface ErrorPolicies {
+  readonly deserialize: ErrorPolicy;
+  readonly process: ErrorPolicy;
+}
+
+export function topicNameOf({ name, isInternal }: TopicName, applicationId: string): string {
+  return isInternal ? `${applicationId}-${name}` : name;
+}
