@@ -54,7 +54,7 @@ const fullCount = fullCounts[query];
 if (fullCount === undefined)
   throw new Error(`unknown case "${context.case}": expected one of ${Object.keys(fullCounts).join(', ')}`);
 const recordsCount = context.isQuick ? fullCount / 25 : fullCount;
-const warmUpCount = recordsCount / 3;
+const warmUpCount = Math.floor(recordsCount / 3);
 const node = await startMillrace(join(context.directory, 'data'), '--group-initial-rebalance-delay-ms', '0');
 const client = await sdk.connect(node.address);
 let applicationsCount = 0;

@@ -57,6 +57,17 @@ test('re-keying adds a repartition topic, and stateless operators do not change 
   expect(planOf((stream) => stream.filter(Boolean).mapValues(Math.abs))).toEqual(planOf((stream) => stream));
 });
 
+test('a sub-topology comes after those that feed it, whichever was declared first', () => {
+  const topology = new Topology();
+  const first = topology.stream('first');
+  first.merge(topology.stream('second').repartition({ name: 'a' }).repartition({ name: 'b' })).to('out');
+  expect(topology.compile('app').subtopologies.map(({ sourceTopics }) => sourceTopics)).toEqual([
+    ['second'],
+    ['app-a-repartition'],
+    ['first', 'app-b-repartition'],
+  ]);
+});
+
 test('describe draws topics, operators and stores', () => {
   const topology = new Topology();
   topology.table('in').to('out');

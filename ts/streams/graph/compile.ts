@@ -34,7 +34,7 @@ export function compile(graph: Graph, applicationId: string): Plan {
   return { subtopologies, repartitionTopics, copartitionGroups, globalTables: [...globals.values()] };
 }
 
-/** Splits the nodes into sets that share no edge and no store. Sets and their nodes keep the order in which they were added. */
+/** Splits the nodes into sets that share no edge and no store. Nodes keep the order in which they were added. */
 export function subtopologiesOf({ nodes }: Graph): Node[][] {
   const links = nodes.map((node): object[] => [
     node,
@@ -42,7 +42,18 @@ export function subtopologiesOf({ nodes }: Graph): Node[][] {
     ...(node.reads ? [node.reads] : []),
     ...(node.stores ?? []),
   ]);
-  return connected(links).map((group) => nodes.filter((node) => group.has(node)));
+  return writersFirst(connected(links).map((group) => nodes.filter((node) => group.has(node))));
+}
+
+/** Moves each sub-topology after those that write its repartition topics. The members of a cycle keep their order. */
+function writersFirst(subtopologies: readonly Node[][]): Node[][] {
+  const feeds = (writer: Node[], reader: Node[]) =>
+    writer !== reader && writer.some(({ sink }) => sink && reader.some(({ source }) => source?.topic === sink.topic));
+  const waiting = [...subtopologies];
+  return subtopologies.flatMap(() => {
+    const next = waiting.findIndex((reader) => !waiting.some((writer) => feeds(writer, reader)));
+    return waiting.splice(Math.max(next, 0), 1);
+  });
 }
 
 /** Merges the lists that have an item in common. */
