@@ -11,9 +11,9 @@ import { manualBalancing } from './balance/settings.js';
 import type { LocalUsage } from './balance/usage-collector.js';
 import { ControllerClient } from './controller/client.js';
 import { Controller } from './controller/controller.js';
-import { InternalTopicGrowth } from './controller/internal-topic-growth.js';
 import { LongestLogElections } from './controller/longest-log-elections.js';
 import type { ControllerSettings } from './controller/requests.js';
+import { TopicGrowth } from './controller/topic-growth.js';
 import type { Image } from './metadata/image.js';
 import type { Delta } from './metadata/reducer.js';
 import { AdminCommands } from './node/admin-commands.js';
@@ -105,7 +105,7 @@ export class ControlPlane {
   readonly #campaigner: Campaigner;
   readonly #controller: Controller;
   readonly #elections: LongestLogElections;
-  readonly #growth: InternalTopicGrowth;
+  readonly #growth: TopicGrowth;
   readonly #client: ControllerClient;
   readonly #balancing: Balancing;
   readonly #registration: Registration;
@@ -146,7 +146,7 @@ export class ControlPlane {
       { nodeId, shardsCount: description.shardsCount, clock },
       { ...events, onShardMoveFailed: (move, reason) => this.#onShardMoveFailed(move, reason) },
     );
-    this.#growth = new InternalTopicGrowth(replica, controller, settings);
+    this.#growth = new TopicGrowth(replica, controller, settings);
     const publications = new Publications(raft, publisher);
     this.#bootstrap = new Bootstrap({
       replica,

@@ -10,7 +10,7 @@ import type { TopicConfigs, TopicDefaults } from '../model/topic-config.js';
 /** The part of the view that does not belong to a topic. */
 export type ViewedCluster = Pick<
   ClusterView,
-  'clusterId' | 'nodes' | 'controllerId' | 'deadNodes' | 'metadataVersion' | 'topicDefaults' | 'ownConfigs'
+  'clusterId' | 'nodes' | 'controllerId' | 'deadNodes' | 'metadataVersion' | 'topicDefaults' | 'ownConfigs' | 'producerIdsStart'
 >;
 
 export interface ViewedTopic {
@@ -48,6 +48,7 @@ export class View implements ClusterView {
   controllerId = noNode;
   deadNodes: readonly number[] = [];
   metadataVersion = 0;
+  producerIdsStart: number | undefined;
   topicDefaults: TopicDefaults = {};
   ownConfigs: NodeConfigs = {};
   readonly #byId = new Map<TopicId, ViewedTopic>();

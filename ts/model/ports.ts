@@ -587,6 +587,8 @@ export interface ClusterView {
   readonly metadataVersion: number;
   /** The dynamic configs of this node. */
   readonly ownConfigs: NodeConfigs;
+  /** The first producer ID of a cluster that `millrace cluster recover` has built. */
+  readonly producerIdsStart?: number | undefined;
   readonly autoCreateTopics: boolean;
   /** The cluster's defaults for configs that a topic does not set. */
   readonly topicDefaults: TopicDefaults;

@@ -11,6 +11,8 @@ export interface ServingOptions extends Omit<TableOptions, 'onCompleted'> {
   /** Whether another node can take over the partition. */
   readonly isReplicated: boolean;
   readonly allocateProducer: ClusterCommands['allocateProducer'];
+  /** See `ClusterView.producerIdsStart`. */
+  producerIdsStart?(): number | undefined;
   /** Sends a response. Everything that it reflects is durable. */
   onReply(requestId: number, response: Result<unknown, Failure>): void;
 }
@@ -99,7 +101,9 @@ export class Serving {
     const { clock, settings } = this.#options;
     const id = call.request.transactionalId;
     const partitionsSizeMax = this.table.size > 2 * settings.sizeMax ? 0 : this.#partitionsSizeMax(id);
-    const outcome = decide(this.table.get(id), call, { wallMs: clock.wallMs(), freshProducerId, partitionsSizeMax });
+    const producerIdsStart = this.#options.producerIdsStart?.() ?? 0;
+    const context = { wallMs: clock.wallMs(), freshProducerId, partitionsSizeMax, producerIdsStart };
+    const outcome = decide(this.table.get(id), call, context);
     if (outcome.kind === 'allocate') {
       void this.#allocate(requestId, call);
       return;

@@ -21,6 +21,14 @@ test('anomalies 1 to 7, 10 to 14: three nodes under load survive a minute of mix
   expect(output).toMatch(/compared the replicas of [1-9]\d+ partitions/);
 });
 
+test('anomaly 20: five nodes lose nothing while votes and replicas move during kills and partitions', async () => {
+  const faults = ['--faults', 'kill,split,isolate-peers,pause', '--clients', 'sdk,java', '--transactions', 'none'];
+  const { status, output } = await runCampaign('--nodes', '5', '--resize', '--seconds', '45', ...faults);
+  expect(status, output).toBe(0);
+  expect(output).toMatch(/undo the drain: nodes/);
+  expect(output).toMatch(/compared the replicas of [1-9]\d+ partitions/);
+});
+
 test('the campaign fails when all nodes return to an old copy of their data', async () => {
   const { status, output } = await runCampaign(
     '--faults',

@@ -19,6 +19,7 @@ const usage = `usage: npm run sim -- --target cluster [OPTIONS]
   --faults KIND,…   ${faultKinds.join(', ')} (default: all)
   --faults none     saturate every core instead, and fail on any election or fencing
   --faults ${plantedLoss} restore old copies of all data directories, which must fail
+  --resize          drain two nodes, or undo that, before each fault; needs --nodes 5
   --clients NAME,…  ${libraries.join(', ')} (default: all)
   --transactions NAME,…  the clients that also run transactions, or none (default: the same as --clients)
   --plant           make the transactional clients misbehave, which must fail
@@ -51,6 +52,7 @@ function parseOrThrow(args) {
       faults: { type: 'string', default: faultKinds.join(',') },
       clients: { type: 'string', default: libraries.join(',') },
       transactions: { type: 'string' },
+      resize: { type: 'boolean', default: false },
       plant: { type: 'boolean', default: false },
       rate: { type: 'string' },
       'log-level': { type: 'string', default: 'info' },
@@ -61,6 +63,7 @@ function parseOrThrow(args) {
   /** @type {readonly FaultKind[]} */
   const faults = values.faults === 'none' ? [] : listOf('faults', values.faults, [...faultKinds, plantedLoss]);
   const transactors = values.transactions ?? values.clients;
+  if (values.resize && values.nodes !== '5') throw new Error('--resize needs --nodes 5');
   return {
     seed: integerOf('seed', values.seed, 0, 2 ** 32),
     seconds: integerOf('seconds', values.seconds, 1, 7200),
@@ -69,6 +72,7 @@ function parseOrThrow(args) {
     faults,
     libraries: listOf('clients', values.clients, libraries),
     transactors: transactors === 'none' ? [] : listOf('transactions', transactors, libraries),
+    resizes: values.resize,
     plantsFaults: values.plant,
     rate: integerOf('rate', values.rate ?? (faults.length === 0 ? '1000' : '200'), 10, 20_000),
     logLevel: values['log-level'],

@@ -14,6 +14,7 @@ import { addressOf, Network } from './network.mjs';
 import { Nodes } from './nodes.mjs';
 import { findDifference, isResentByLibrdkafka, readBatches } from './replicas.mjs';
 import { Report, secondsOf } from './report.mjs';
+import { Resizing } from './resizing.mjs';
 import { planEpisodes } from './schedule.mjs';
 import { Transactions } from './transactions.mjs';
 
@@ -32,6 +33,7 @@ export class Run {
   #report;
   #network = new Network();
   #nodes;
+  #resizing;
   #topics;
   #partitions;
   #clients;
@@ -52,6 +54,7 @@ export class Run {
     this.#programs = programs;
     this.#report = new Report(directory);
     this.#nodes = new Nodes(directory, this.#network, options, this.#report.onViolation);
+    this.#resizing = new Resizing(this.#nodes.ids);
     // Each topic is named after its durability.
     this.#topics = Object.entries({ fsync: 2 * options.nodesCount, buffered: options.nodesCount });
     this.#partitions = this.#topics.flatMap(([topic, length]) =>
@@ -108,6 +111,7 @@ export class Run {
       if (monotonicMs() >= endMs || !this.#report.isClean) return;
       this.#episodesCount += 1;
       for (const { kind } of faults) this.#report.countFault(kind);
+      if (this.#options.resizes) this.#report.print(await this.#resizing.change(faults[0]?.choice ?? 0));
       await Promise.all([runFaults(faults, scene, (text) => this.#report.print(text)), this.#crashClientIfDue()]);
       const healedMs = monotonicMs();
       if (awaitsRecovery && (await this.#awaitRecovery()))
@@ -160,6 +164,7 @@ export class Run {
   /** After a violation this waits for nothing but the nodes, and still reads the logs to show how much was lost. */
   async #checkHealedCluster() {
     const [clients, report] = [this.#clients, this.#report];
+    if (this.#resizing.drained.length > 0) report.print(await this.#resizing.change(0));
     const churnStopped = this.#churn.stop();
     if (await this.#awaitRecovery()) await churnStopped;
     clients.stopProducing();
@@ -250,7 +255,8 @@ export class Run {
       if (lacking !== undefined) return `node ${nodeId} reports ${JSON.stringify(lacking)}`;
     }
     const { voters } = await admin.quorumStateAt(addressOf(1, 'kafka'));
-    return voters.toSorted().join() === ids.join() ? undefined : `the voters are ${voters}`;
+    const wanted = ids.filter((nodeId) => !this.#resizing.drained.includes(nodeId));
+    return voters.toSorted().join() === wanted.join() ? undefined : `the voters are ${voters}`;
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { simulateRandomFaults } from '../../support/control-plane/random-faults.js';
+import { simulateRandomMembership } from '../../support/control-plane/random-membership.js';
 import { type Simulation, simulate } from '../../support/control-plane/simulation.js';
 
 const threeVoters = { votersCount: 3, learnersCount: 0 };
@@ -13,6 +14,30 @@ function controllerOf({ controller }: Simulation) {
 
 test.for([0, 1, 2])('the control plane stays consistent under random faults and heals: seed %i', async (seed) => {
   await simulateRandomFaults(seed, 100);
+});
+
+test('anomaly 20: nodes join, are drained and are removed under random faults', async () => {
+  await simulateRandomMembership(4, 100);
+});
+
+test('one node grows to three voters, and a dead voter is replaced with its replicas', async () => {
+  await simulate(1, { votersCount: 1, learnersCount: 2, isResizing: true }, async (simulation) => {
+    await simulation.heal();
+    simulation.createTopic(controllerOf(simulation), 't');
+    await simulation.heal();
+    simulation.addNode();
+    await simulation.heal();
+    simulation.crash(1, 'power cut');
+    await simulation.advance(8000);
+    simulation.command(controllerOf(simulation), 'remove', (each) => each.setDeparture({ nodeId: 1, departure: 'removing' }));
+    await simulation.advance(8000);
+    const { controlPlane, log } = controllerOf(simulation);
+    expect([...controlPlane.image.nodes.keys()].sort()).toEqual([2, 3, 4]);
+    expect(log.members().map(({ isVoter }) => isVoter)).toEqual([true, true, true]);
+    expect(controlPlane.image.byName.get('t')?.partitions.map(({ isr }) => isr.length)).toEqual([3, 3]);
+    await simulation.heal();
+    expect(simulation.nodes).toEqual([2, 3, 4]);
+  });
 });
 
 test('the same seed gives the same events', async () => {

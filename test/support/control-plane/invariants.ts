@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { shardOf } from '../../../ts/cluster/assignments/shard-of.js';
-import type { Image } from '../../../ts/cluster/metadata/image.js';
+import { emptyImage, type Image, stayingNodes } from '../../../ts/cluster/metadata/image.js';
 import { nodeOf } from '../../../ts/cluster/quorum/members.js';
 import { noNode } from '../../../ts/model/cluster.js';
 import type { PartitionRole } from '../../../ts/model/replication.js';
@@ -12,6 +12,8 @@ import { keyOf, type NodeRun } from './node-run.js';
 export class SafetyChecker {
   /** The members as of the highest committed index that any node has applied. */
   members: readonly ConsensusMember[] = [];
+  /** The image at the highest index that any node has applied. */
+  latestImage = emptyImage;
   #membersIndex = 0;
   readonly #images = new Map<number, Image>();
   readonly #checked = new WeakMap<NodeRun, Image>();
@@ -29,6 +31,10 @@ export class SafetyChecker {
     if (!isDeepStrictEqual(this.#images.get(commitIndex) ?? image, image))
       throw new Error(`node ${run.nodeId} has another image at index ${commitIndex} than the others`);
     this.#images.set(commitIndex, image);
+    if (commitIndex < this.#membersIndex) return;
+    const problem = departureProblem(this.latestImage, image, this.members);
+    if (problem !== undefined) throw new Error(problem);
+    this.latestImage = image;
   }
 
   onRole(run: NodeRun, role: PartitionRole): void {
@@ -41,18 +47,49 @@ export class SafetyChecker {
   }
 }
 
+function departureProblem(before: Image, after: Image, members: readonly ConsensusMember[]): string | undefined {
+  const removed = members.find(({ member, isVoter }) => isVoter && after.removedNodes.has(nodeOf(member)));
+  if (removed !== undefined) return `node ${nodeOf(removed.member)} was removed while it had a vote`;
+  for (const { nodeId, departure } of after.nodes.values()) {
+    if (departure === undefined || before.nodes.get(nodeId)?.departure === undefined) continue;
+    for (const { topicId, name, partitions } of after.topics.values()) {
+      const had = (partition: number) => before.topics.get(topicId)?.partitions[partition]?.replicas.includes(nodeId) === true;
+      if (partitions.some(({ replicas }, partition) => replicas.includes(nodeId) && !had(partition)))
+        return `node ${nodeId} got a replica of ${name} while it was ${departure}`;
+    }
+  }
+  return undefined;
+}
+
+/** A leaving node may keep only replicas that are offline or that no other node could take. */
+function resizingProblem(image: Image, voters: readonly number[]): string | undefined {
+  const staying = stayingNodes(image).map(({ nodeId }) => nodeId);
+  if (staying.length >= 3 && voters.filter((voter) => staying.includes(voter)).length < 3) return `the voters are ${voters}`;
+  const partitions = [...image.topics.values()].flatMap((topic) => topic.partitions);
+  for (const { nodeId, departure } of image.nodes.values()) {
+    const held = partitions.filter(({ replicas }) => replicas.includes(nodeId));
+    const isMovable = held.some(
+      ({ leader, replicas }) => leader !== noNode && staying.some((other) => !replicas.includes(other)),
+    );
+    if ((departure !== undefined && isMovable) || (departure === 'removing' && held.length === 0))
+      return `node ${nodeId} is still ${departure}`;
+  }
+  return undefined;
+}
+
 function claim<K>(holders: Map<K, NodeRun>, key: K, run: NodeRun, what: string): void {
   const holder = holders.get(key) ?? run;
   if (holder !== run) throw new Error(`${what} ${key} was given to a run of node ${holder.nodeId} and one of node ${run.nodeId}`);
   holders.set(key, run);
 }
 
-/** Returns the first way in which the cluster is not healthy, or `undefined` if it is. */
-export function healthProblem(runs: readonly NodeRun[], voters: readonly number[]): string | undefined {
+/** Returns the first way in which the cluster is not healthy, or `undefined` if it is. Without `wantedVoters`, any will do. */
+export function healthProblem(runs: readonly NodeRun[], wantedVoters: readonly number[] | undefined): string | undefined {
   const controllers = runs.filter(({ log }) => log.state().isLeader);
   const [controller] = controllers;
   if (controller === undefined || controllers.length > 1) return `there are ${controllers.length} controllers`;
   const members = controller.log.members();
+  const voters = wantedVoters ?? members.filter(({ isVoter }) => isVoter).map(({ member }) => nodeOf(member));
   const wanted = runs.map(({ log, nodeId }) => `${log.state().member} ${voters.includes(nodeId)}`).sort();
   if (!isDeepStrictEqual(members.map(({ member, isVoter }) => `${member} ${isVoter}`).sort(), wanted))
     return `the members are ${describeMembers(members)}`;
@@ -69,7 +106,7 @@ export function healthProblem(runs: readonly NodeRun[], voters: readonly number[
     );
     if (behind !== undefined) return `topic ${name} has the partition ${JSON.stringify(behind)}`;
   }
-  return undefined;
+  return resizingProblem(controller.controlPlane.image, voters);
 }
 
 export function describeMembers(members: readonly ConsensusMember[]): string {

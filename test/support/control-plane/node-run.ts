@@ -30,9 +30,11 @@ export interface World {
   readonly scheduler: Scheduler;
   readonly random: SeededRandom;
   readonly network: Network;
-  /** The node IDs in `--quorum`. Any other node joins through node 1. */
+  /** The node IDs in `--quorum`. */
   readonly voters: readonly number[];
   readonly balance: BalanceSettings;
+  /** The node whose address this one gets as `--join`, or `undefined` if it gets `--quorum`. */
+  contactOf(nodeId: number): number | undefined;
   trace(nodeId: number, text: string): void;
   afterEvent(run: NodeRun): void;
   onRole(run: NodeRun, role: PartitionRole): void;
@@ -54,6 +56,7 @@ const proposeIntervalMs = 300;
 
 export class NodeRun {
   readonly nodeId: number;
+  readonly contact: number | undefined;
   readonly disk: Disk;
   readonly process: Process;
   readonly log: Consensus;
@@ -79,7 +82,8 @@ export class NodeRun {
     this.view = new View({ nodeId, autoCreateTopics: false });
     this.#directory = openDirectory(disk.path, { nodeId, journalSize: 1 << 20, batchSizeMax: 1 << 16 });
     this.log = opened(this.#directory.takeConsensus());
-    const isVoter = voters.includes(nodeId);
+    const contact = world.contactOf(nodeId);
+    this.contact = contact;
     const addresses = { peer: addressOf(nodeId), gateway: '', kafka: [] };
     this.controlPlane = new ControlPlane(
       options({
@@ -98,8 +102,8 @@ export class NodeRun {
         },
         peers: {
           network: network.endpointOf(nodeId, this.process),
-          quorum: isVoter ? voters.map((voter) => ({ nodeId: voter, address: addressOf(voter) })) : [],
-          join: isVoter ? undefined : addressOf(1),
+          quorum: contact === undefined ? voters.map((voter) => ({ nodeId: voter, address: addressOf(voter) })) : [],
+          join: contact === undefined ? undefined : addressOf(contact),
         },
       }),
       events(this.#events()),

@@ -12,9 +12,9 @@ const shapes: readonly Shape[] = [
 /** Short delays put one fault in the middle of the recovery from another. Long ones let timeouts fire. */
 const delaysMs = [1, 3, 10, 30, 100, 300, 1000, 4000];
 
-type Action = (simulation: Simulation, run: NodeRun, step: number) => void;
+export type Action = (simulation: Simulation, run: NodeRun, step: number) => void;
 
-const commands: readonly Action[] = [
+export const commands: readonly Action[] = [
   (simulation, run, step) =>
     simulation.createTopic(run, `t${step}`, { durability: simulation.random.pick(['fsync', 'buffered']) }),
   (simulation, run) => simulation.allocateProducer(run),
@@ -62,7 +62,7 @@ const commands: readonly Action[] = [
   },
 ];
 
-const faults: readonly Action[] = [
+export const faults: readonly Action[] = [
   (simulation, { nodeId }) => simulation.crash(nodeId, 'kill'),
   (simulation, { nodeId }) => simulation.crash(nodeId, 'power cut'),
   (simulation, run) => simulation.stopCleanly(run),
@@ -100,22 +100,27 @@ function repair(simulation: Simulation): void {
   for (const { process } of runs) process.resume();
 }
 
+/** Each step takes an action from one of the lists, or repairs some faults. At the end, the cluster must heal. */
+export async function runRandomSteps(simulation: Simulation, stepsCount: number, kinds: readonly (readonly Action[])[]) {
+  const { random } = simulation;
+  for (let step = 0; step < stepsCount; step++) {
+    const { runs, controller } = simulation;
+    const kind = runs.length === 0 ? undefined : random.pick([...kinds, undefined, undefined]);
+    if (kind === undefined) repair(simulation);
+    else random.pick(kind)(simulation, random.pick([controller, undefined, undefined]) ?? random.pick(runs), step);
+    await simulation.advance(1 + random.below(random.pick(delaysMs)));
+  }
+  await simulation.heal();
+  // A clean stop that was still running may have ended a node since.
+  await simulation.advance(5000);
+  await simulation.heal();
+}
+
 /** Returns the simulation's events. */
 export function simulateRandomFaults(seed: number, stepsCount: number): Promise<readonly string[]> {
   return simulate(seed, shapes[seed % shapes.length] as Shape, async (simulation) => {
-    const { random } = simulation;
     // Every other cluster is founded under faults.
     if (seed % 2 === 0) await simulation.heal();
-    for (let step = 0; step < stepsCount; step++) {
-      const { runs, controller } = simulation;
-      const kind = runs.length === 0 ? undefined : random.pick([commands, commands, faults, faults, undefined, undefined]);
-      if (kind === undefined) repair(simulation);
-      else random.pick(kind)(simulation, random.pick([controller, undefined, undefined]) ?? random.pick(runs), step);
-      await simulation.advance(1 + random.below(random.pick(delaysMs)));
-    }
-    await simulation.heal();
-    // A clean stop that was still running may have ended a node since.
-    await simulation.advance(5000);
-    await simulation.heal();
+    await runRandomSteps(simulation, stepsCount, [commands, commands, faults, faults]);
   });
 }

@@ -3,6 +3,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type BalanceSettings, manualBalancing } from '../../../ts/cluster/balance/settings.js';
+import { nodeOf } from '../../../ts/cluster/quorum/members.js';
 import type { Failure } from '../../../ts/model/errors.js';
 import type { ClusterCommands } from '../../../ts/model/ports.js';
 import type { PartitionRole } from '../../../ts/model/replication.js';
@@ -16,6 +17,8 @@ export interface Shape {
   readonly votersCount: number;
   readonly learnersCount: number;
   readonly balance?: BalanceSettings;
+  /** Whether nodes join and leave, so that the cluster chooses its voters. */
+  readonly isResizing?: boolean;
 }
 
 /** The simulated time within which a cluster without faults must become healthy and answer every command. */
@@ -44,7 +47,8 @@ export class Simulation implements World {
   readonly scheduler = new Scheduler();
   readonly random: SeededRandom;
   readonly network: Network;
-  readonly nodes: readonly number[];
+  /** The nodes that have not learned of their removal. */
+  nodes: readonly number[];
   readonly voters: readonly number[];
   readonly balance: BalanceSettings;
   readonly events: string[] = [];
@@ -60,10 +64,14 @@ export class Simulation implements World {
   readonly #topics = new Map<string, boolean>();
   /** The topics that a client has tried to delete. */
   readonly #doomed = new Set<string>();
+  readonly #isResizing: boolean;
+  #lastNodeId: number;
   #disksCount = 0;
   #violation: unknown;
 
-  constructor(seed: number, { votersCount, learnersCount, balance = manualBalancing }: Shape) {
+  constructor(seed: number, { votersCount, learnersCount, balance = manualBalancing, isResizing = false }: Shape) {
+    this.#isResizing = isResizing;
+    this.#lastNodeId = votersCount + learnersCount;
     this.balance = balance;
     this.random = new SeededRandom(seed);
     this.network = new Network(this.scheduler, this.random);
@@ -99,11 +107,37 @@ export class Simulation implements World {
   }
 
   onRemoved(run: NodeRun): void {
+    this.#forget(run.nodeId);
     this.stopCleanly(run);
   }
 
-  onFatal({ nodeId }: NodeRun, message: string): void {
-    throw new Error(`node ${nodeId} stopped itself: ${message}`);
+  onFatal({ nodeId, process }: NodeRun, message: string): void {
+    if (!message.includes('was removed from the cluster')) throw new Error(`node ${nodeId} stopped itself: ${message}`);
+    this.#forget(nodeId);
+    process.after(0, () => this.crash(nodeId, 'exit'));
+  }
+
+  #forget(nodeId: number): void {
+    if (!this.#checker.latestImage.removedNodes.has(nodeId)) throw new Error(`node ${nodeId} stops without having been removed`);
+    this.trace(nodeId, 'learns of its removal');
+    this.nodes = this.nodes.filter((other) => other !== nodeId);
+  }
+
+  /** As docs/operating/resizing.md advises, a founder gets `--join` once its `--quorum` no longer describes the cluster. */
+  contactOf(nodeId: number): number | undefined {
+    if (!this.#isResizing) return this.voters.includes(nodeId) ? undefined : 1;
+    const { nodes, removedNodes } = this.#checker.latestImage;
+    const others = [...nodes.keys()].filter((other) => other !== nodeId);
+    const isCurrent = this.voters.length > 1 && this.voters.some((voter) => voter !== nodeId && !removedNodes.has(voter));
+    if (this.voters.includes(nodeId) && (isCurrent || others.length === 0)) return undefined;
+    return others.length === 0 ? 1 : this.random.pick(others);
+  }
+
+  addNode(): number {
+    const nodeId = ++this.#lastNodeId;
+    this.nodes = [...this.nodes, nodeId];
+    this.start(nodeId);
+    return nodeId;
   }
 
   /** Starts the node, unless it is running. */
@@ -134,7 +168,11 @@ export class Simulation implements World {
   mayWipe(nodeId: number): boolean {
     const voters = this.#checker.members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
     const isIntact = (voter: number) => voter !== nodeId && voters.includes(this.#members.get(voter) ?? 0);
-    return 2 * this.voters.filter(isIntact).length > this.voters.length;
+    if (!this.#isResizing) return 2 * this.voters.filter(isIntact).length > this.voters.length;
+    // While the voters change, the cluster survives the loss of one disk, provided that three of its voters stay.
+    const isStaying = (node: number) => this.runs.every(({ controlPlane }) => !controlPlane.image.nodes.get(node)?.departure);
+    const hasItsDisk = (member: number) => this.#members.get(nodeOf(member)) === member;
+    return voters.every(hasItsDisk) && voters.map(nodeOf).filter(isStaying).length >= 3;
   }
 
   wipe(nodeId: number, how: 'kill' | 'power cut'): void {
@@ -220,6 +258,9 @@ export class Simulation implements World {
     const deadlineMs = this.scheduler.nowMs + healMsMax;
     for (let problem = this.#problem(); problem !== undefined; problem = this.#problem()) {
       if (this.scheduler.nowMs > deadlineMs) throw new Error(`the cluster has not healed: ${problem}`);
+      // An operator gives another address to a node whose contact has been removed.
+      const isStranded = ({ isReady, contact }: NodeRun) => !isReady && contact !== undefined && !this.nodes.includes(contact);
+      for (const { nodeId } of this.runs.filter(isStranded)) this.crash(nodeId, 'kill');
       for (const nodeId of this.nodes) this.start(nodeId);
       await this.advance(100);
     }
@@ -230,9 +271,12 @@ export class Simulation implements World {
   }
 
   #problem(): string | undefined {
-    if (this.#runs.size < this.nodes.length) return 'a node is down';
+    if (this.#runs.size !== this.nodes.length) return 'a node is down, or runs after its removal';
     const call = [...this.#unanswered].find(({ run }) => run.process.isAlive);
-    return healthProblem(this.runs, this.voters) ?? (call && `node ${call.run.nodeId} has not responded to "${call.what}"`);
+    return (
+      healthProblem(this.runs, this.#isResizing ? undefined : this.voters) ??
+      (call && `node ${call.run.nodeId} has not responded to "${call.what}"`)
+    );
   }
 
   describe(): readonly string[] {

@@ -130,6 +130,7 @@ export class DataThread {
         writeMarker: (partition, marker, done) => partitions().writeMarker(partition, marker, done),
       },
       allocateProducer: () => this.#gateway.commands.allocateProducer(),
+      producerIdsStart: () => this.#gateway.watch.view.producerIdsStart,
       clock,
       settings: start.transactions,
       metricsBuffer: shardWiring.transactionsMetricsBuffer,

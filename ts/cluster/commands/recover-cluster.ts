@@ -5,7 +5,7 @@
 
 import { metadataVersions } from '../../model/cluster.js';
 import type { TopicId } from '../../model/ids.js';
-import { replicationFactorOf } from '../../model/reassignment.js';
+import { replicationFactorOf, targetReplicas } from '../../model/reassignment.js';
 import {
   type Image,
   lastBrokerEpoch,
@@ -39,6 +39,7 @@ export function recoverCluster(image: Image, survivor: NodeImage, clusterId: str
     removedNodes: new Map([...image.removedNodes].filter(([removed]) => removed !== nodeId)),
     topics: new Map(topics.map((topic) => [topic.topicId, alone(topic)])),
     rebalance: undefined,
+    nodeConfigs: new Map([...image.nodeConfigs].filter(([other]) => other === nodeId)),
     producerIdsEnd: producerIdsStart,
     security: { ...image.security, nodes: new Map([...image.security.nodes].filter(([key]) => key === String(nodeId))) },
     recovery: {
@@ -52,6 +53,24 @@ export function recoverCluster(image: Image, survivor: NodeImage, clusterId: str
 function formerReplicationFactor({ recovery }: Image, { topicId, partitions }: TopicImage): number {
   const pending = recovery?.replicationFactors.get(topicId) ?? 1;
   return partitions.reduce((factor, state) => Math.max(factor, replicationFactorOf(state)), pending);
+}
+
+/** By topic name, the replication factors that have not been restored yet. */
+export function formerReplicationFactors({ recovery, topics }: Image): readonly (readonly [string, number])[] {
+  return [...(recovery?.replicationFactors ?? [])].flatMap(([topicId, factor]) => {
+    const name = topics.get(topicId)?.name;
+    return name === undefined ? [] : [[name, factor] as const];
+  });
+}
+
+/** Once a topic has its replicas back, or is getting them, an operator may change their number again. */
+export function forgetRegrownTopics({ recovery, topics }: Image): readonly MetadataRecord[] {
+  if (recovery === undefined) return [];
+  const pending = [...recovery.replicationFactors].filter(([topicId, factor]) =>
+    topics.get(topicId)?.partitions.some((state) => targetReplicas(state).length < factor),
+  );
+  if (pending.length === recovery.replicationFactors.size) return [];
+  return [{ type: 'recovery-set', recovery: { ...recovery, replicationFactors: new Map(pending) } }];
 }
 
 function ledBy(leader: number, before: PartitionImage): PartitionImage {

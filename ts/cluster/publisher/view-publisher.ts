@@ -122,7 +122,7 @@ export class ViewPublisher {
       (key) => image[key] === sent.image[key],
     );
     if (isSame && quorumStatus === sent.quorumStatus) return undefined;
-    const { clusterId = '', metadataVersion, topicDefaults, nodeConfigs } = image;
+    const { clusterId = '', metadataVersion, topicDefaults, nodeConfigs, recovery } = image;
     return {
       clusterId,
       nodes: clusterNodesOf(image),
@@ -130,6 +130,7 @@ export class ViewPublisher {
       metadataVersion,
       topicDefaults,
       ownConfigs: nodeConfigs.get(this.#layout.nodeId) ?? {},
+      ...(recovery && { producerIdsStart: recovery.producerIdsStart }),
     };
   }
 

@@ -82,9 +82,11 @@ function demotion(state: QuorumState): MemberChange | undefined {
   return chosen && { kind: 'demote', member: chosen.member };
 }
 
+/** A voter that died a moment ago still looks alive, so a majority of the others must also have stored the latest entry. */
 function isDispensable(state: QuorumState, voter: ConsensusMember): boolean {
   const others = votersOf(state).filter((other) => other !== voter);
-  return stayingVoters(state).length > 0 && hasMajority(state, others);
+  const current = others.filter((other) => isRunning(state, other) && other.logEnd >= state.commitIndex);
+  return stayingVoters(state).length > 0 && 2 * current.length > others.length;
 }
 
 function votersOf({ members }: QuorumState): readonly ConsensusMember[] {

@@ -113,6 +113,7 @@ const otherClients: readonly Stage[] = [
   // The client suite again, on three nodes.
   conformanceStage('cluster-java', ['cluster-java', 'cluster-tools'], 'jvm'),
   conformanceStage('cluster-reassign', ['cluster-reassign'], 'jvm'),
+  conformanceStage('cluster-resize', ['cluster-resize'], 'jvm'),
   conformanceStage('cluster-node', ['cluster-node'], 'kcat'),
   conformanceStage('cluster-python', ['cluster-python'], 'python311'),
   conformanceStage('cluster-go', ['cluster-go'], 'go'),

@@ -33,6 +33,8 @@ export interface RuleContext {
   readonly freshProducerId: number | undefined;
   /** Limit on `sizeOfPartitions`. */
   readonly partitionsSizeMax: number;
+  /** Lower producer IDs are from before a cluster recovery, so partitions may know later epochs of them than the coordinator. */
+  readonly producerIdsStart: number;
 }
 
 /** The coordinator's decision about a request. `next` is the state to store, if it changes. */
@@ -71,7 +73,7 @@ function rejectOtherProducer(transaction: Transaction | undefined, { producerId 
 export function init(
   transaction: Transaction | undefined,
   { timeoutMs, current }: TransactionRequest<'init'>,
-  { wallMs, freshProducerId }: RuleContext,
+  { wallMs, freshProducerId, producerIdsStart }: RuleContext,
 ): Outcome<ProducerIdentity> {
   const empty = {
     state: 'Empty',
@@ -93,7 +95,7 @@ export function init(
   if (isPrepared(transaction)) return wait;
   if (transaction.state === 'Ongoing') return { kind: 'wait', next: fence(transaction, wallMs, current !== undefined) };
   const producerEpoch = transaction.producerEpoch + (isRetry ? 0 : 1);
-  if (producerEpoch > producerEpochMax) return replace(transaction.producerId);
+  if (producerEpoch > producerEpochMax || transaction.producerId < producerIdsStart) return replace(transaction.producerId);
   return grant({ ...transaction, ...empty, producerEpoch });
 }
 

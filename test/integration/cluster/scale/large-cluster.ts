@@ -31,6 +31,7 @@ export class LargeCluster implements World {
   readonly afterEvent = () => undefined;
   readonly onRole = () => undefined;
   readonly onRemoved = () => undefined;
+  readonly contactOf = (nodeId: number) => (this.voters.includes(nodeId) ? undefined : 1);
   /** The processes of the voters. */
   readonly meters = new Map<number, MeteredProcess>();
   readonly #root = mkdtempSync('/dev/shm/millrace-scale-');

@@ -1,4 +1,7 @@
 import { auditTopic, offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
+import { ok } from '../../model/result.js';
+import type { Decision } from '../commands/decision.js';
+import { forgetRegrownTopics, formerReplicationFactors } from '../commands/recover-cluster.js';
 import { growTopics, needsGrowth } from '../commands/replication-factor.js';
 import type { Image } from '../metadata/image.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
@@ -8,8 +11,11 @@ import type { ControllerSettings } from './requests.js';
 /** With two replicas and min.insync.replicas=2, either node's failure would stop writes, so one replica grows straight to three. */
 const replicationFactorDefault = 3;
 
-/** On the controller, gives internal topics that were created in a small cluster the replicas that a new one would get. */
-export class InternalTopicGrowth {
+/**
+ * On the controller, gives internal topics that were created in a small cluster the replicas that a new one would get. After a
+ * cluster recovery, it also gives every topic its former replication factor back.
+ */
+export class TopicGrowth {
   readonly #replica: MetadataReplica;
   readonly #controller: Controller;
   readonly #settings: ControllerSettings;
@@ -32,14 +38,19 @@ export class InternalTopicGrowth {
     const { raft, image } = this.#replica;
     if (!raft.isActiveLeader || this.#isSubmitted || image === this.#reviewedImage) return;
     this.#reviewedImage = image;
-    if (![...this.#wanted].some(([name, factor]) => needsGrowth(image, name, factor))) return;
+    const { defaults, balance } = this.#settings;
+    const wantedIn = (current: Image) => new Map([...this.#wanted, ...formerReplicationFactors(current)]);
+    if (forgetRegrownTopics(image).length > 0)
+      this.#submit((current) => ok({ records: forgetRegrownTopics(current), response: undefined }));
+    else if ([...wantedIn(image)].some(([name, factor]) => needsGrowth(image, name, factor)))
+      this.#submit((current) => growTopics(current, wantedIn(current), defaults, balance?.limits.throttle));
+  }
+
+  #submit(decide: (image: Image) => Decision<unknown>): void {
     this.#isSubmitted = true;
-    this.#controller.submit(
-      (current) => growTopics(current, this.#wanted, this.#settings.defaults, this.#settings.balance?.limits.throttle),
-      ({ result }) => {
-        this.#isSubmitted = false;
-        if (!result.ok) this.#reviewedImage = undefined;
-      },
-    );
+    this.#controller.submit(decide, ({ result }) => {
+      this.#isSubmitted = false;
+      if (!result.ok) this.#reviewedImage = undefined;
+    });
   }
 }

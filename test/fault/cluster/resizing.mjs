@@ -1,0 +1,41 @@
+// Changes the cluster's membership at the start of each episode, so that votes and replicas move while its faults are active.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { addressOf } from './network.mjs';
+
+const attemptsMax = 240;
+
+/** Alternately drains two of five nodes, which takes their votes away, and undoes that, which gives the votes back. */
+export class Resizing {
+  /** @type {readonly number[]} */
+  drained = [];
+  #ids;
+
+  /** @param {readonly number[]} ids */
+  constructor(ids) {
+    this.#ids = ids;
+  }
+
+  /** Resolves with a description once the controller has accepted the change. @param {number} choice */
+  async change(choice) {
+    const undone = this.drained;
+    const rotated = [...this.#ids.slice(choice % this.#ids.length), ...this.#ids];
+    this.drained = undone.length > 0 ? [] : rotated.slice(0, 2);
+    await Promise.all([
+      ...undone.map((id) => this.#request('DELETE', id)),
+      ...this.drained.map((id) => this.#request('PUT', id)),
+    ]);
+    return undone.length > 0 ? `undo the drain: nodes ${undone}` : `drain: nodes ${this.drained}`;
+  }
+
+  /** Repeats the request while the cluster recovers from the previous episode. @param {string} method @param {number} nodeId */
+  async #request(method, nodeId) {
+    let outcome = '';
+    for (let attempt = 0; attempt < attemptsMax; attempt++, await sleep(250)) {
+      const gateway = addressOf(1 + (attempt % this.#ids.length), 'gateway');
+      const response = await fetch(`http://${gateway}/api/v1/cluster/nodes/${nodeId}/drain`, { method }).catch(() => undefined);
+      outcome = (await response?.text().catch(String)) ?? 'no response';
+      if (response?.status === 202) return;
+    }
+    throw new Error(`${method} of node ${nodeId}'s drain keeps failing: ${outcome}`);
+  }
+}
