@@ -27,6 +27,7 @@ const withNode = [
   'group list',
   'group describe',
   'group delete',
+  'cluster rebalance',
   'txn list',
   'txn describe',
   'txn abort',
@@ -63,9 +64,13 @@ const elsewhere = [
 ];
 /** Results of an earlier benchmark run. */
 const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json', import.meta.url));
+/** These need a cluster of several nodes. cluster-resize.test.ts and recover.long.test.ts run them. */
+const withCluster = ['cluster drain', 'cluster remove', 'cluster recover'];
 
 test('the example in every --help runs successfully', { timeout: 120_000 }, async () => {
-  expect([...withNode, ...withoutNode, ...elsewhere].sort()).toEqual(registry.map(({ commandName }) => commandName).sort());
+  expect([...withNode, ...withoutNode, ...withCluster, ...elsewhere].sort()).toEqual(
+    registry.map(({ commandName }) => commandName).sort(),
+  );
   const directory = await newDirectory();
   for (const name of ['before.json', 'after.json']) copyFileSync(results, join(directory, name));
   const port = await freePort();
