@@ -157,7 +157,11 @@ export class LargeCluster implements World {
   }
 }
 
+/** From now on the node only stores and acknowledges entries. */
 function stopApplying({ log }: NodeRun): void {
+  const members = log.members();
+  log.members = () => members;
+  log.writeCommitMarker = () => undefined;
   const state = log.state.bind(log);
   // Otherwise every node would write a snapshot for each later node that joins.
   log.state = () => ({ ...state(), hasOutdatedSnapshot: false });
