@@ -3,13 +3,14 @@ import { AuthenticationError, AuthorizationError, MillraceError, ServerError } f
 import type { GatewayAddress } from './bootstrap.js';
 import { requestGateway } from './http-request.js';
 
-const timeoutMs = 10_000;
+const defaultTimeoutMs = 10_000;
 const bodySizeMax = 1 << 20;
 
 export interface RestRequest {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly path: string;
   readonly body?: object;
+  readonly timeoutMs?: number;
 }
 
 /** Sends a REST request for a node-local operation. Throws a `ServerError` if the node returns an error. */
@@ -40,7 +41,7 @@ export function accessErrorIn(body: string): MillraceError | undefined {
 
 function sendRequest(
   address: GatewayAddress,
-  { method, path, body }: RestRequest,
+  { method, path, body, timeoutMs = defaultTimeoutMs }: RestRequest,
 ): Promise<{ readonly status: number; readonly text: string }> {
   return new Promise((resolve, reject) => {
     const fail = (why: string) => reject(new MillraceError('connection-failed', `${formatAddress(address)}: ${why}`));

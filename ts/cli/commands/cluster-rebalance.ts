@@ -19,7 +19,8 @@ import { defineCommand, type Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 const path = '/api/v1/cluster/rebalance';
-const planRequest = { method: 'GET', path: `${path}/plan` } as const;
+/** Planning for 200,000 partitions takes longer than the usual timeout. */
+const planRequest = { method: 'GET', path: `${path}/plan`, timeoutMs: 120_000 } as const;
 const pollIntervalMs = 250;
 
 export const command = defineCommand({

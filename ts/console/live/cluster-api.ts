@@ -6,7 +6,7 @@ import { jsonOf, request } from './http.js';
 export const rebalancePath = '/api/v1/cluster/rebalance';
 
 /** A change may wait for an election, and the plan for a large cluster takes seconds. */
-const timeoutMs = 60_000;
+const timeoutMs = 120_000;
 
 async function call<T>(method: string, path: string, json?: object): Promise<T> {
   return jsonOf<T>(await request(path, { method, timeoutMs, ...(json && { json }) }));
