@@ -1,9 +1,8 @@
-import { randomBytes } from 'node:crypto';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../../ts/sdk/node/index.js';
-import { ProcessCluster } from '../../support/cluster-process.mjs';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import type { ProcessCluster } from '../../support/cluster-process.mjs';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { startLopsidedCluster } from '../../support/lopsided-cluster.js';
 import { killAll } from '../../support/node-process.mjs';
 import { launch } from './chromium.js';
 import { column, openConsole } from './console-page.js';
@@ -14,24 +13,41 @@ let browser: Browser;
 let cluster: ProcessCluster;
 const patience = { timeout: 60_000 };
 
-/** Six partitions of 2 MiB each are on nodes 1 and 2, and node 3 is empty. */
 beforeAll(async () => {
-  const optionsOf = (nodeId: number) => ['--shards', '1', '--rack', `rack-${nodeId}`];
-  cluster = await ProcessCluster.plan(await newDirectory(), { votersCount: 1, optionsOf });
-  [browser] = await Promise.all([launch(), cluster.start(1), cluster.start(2)]);
-  const client = await connect(cluster.gateways.slice(0, 2));
-  await client.admin.createTopic('orders', { partitions: 6, replicationFactor: 2 });
-  const producer = client.producer();
-  for (let index = 0; index < 6 * 16; index++)
-    await producer.send({ topic: 'orders', partition: index % 6, value: randomBytes(2 ** 17) });
-  await client.close();
-  await cluster.start(3);
+  [browser, cluster] = await Promise.all([launch(), startLopsidedCluster()]);
 }, 120_000);
 
 afterAll(async () => {
   await browser?.close();
   killAll();
 });
+
+test('the cluster view shows the moves and the lag of a slow rebalance, stops it and cancels its reassignments', async () => {
+  const { page, problems } = await openConsole(browser, `${cluster.node(3).url}/#/cluster`);
+  const dialog = page.getByRole('dialog');
+  await page.getByRole('button', { name: 'Rebalance…' }).click();
+  await dialog.getByLabel('Throttle').fill('1 KiB');
+  await dialog.getByRole('button', { name: 'Start' }).click();
+  const reassignments = page.getByRole('table', { name: 'Reassignments' });
+  await expect.poll(() => column(reassignments, 'Waiting for'), patience).toEqual(['3', '3', '3', '3']);
+  expect(await column(reassignments, 'Throttle')).toEqual(Array(4).fill('1 KiB/s'));
+  await expect.poll(() => column(reassignments, 'Copied'), patience).toEqual(Array(4).fill(expect.stringMatching(/ of 2 MiB$/)));
+  const nodes = page.getByRole('table', { name: 'Nodes' });
+  await expect.poll(() => column(nodes, 'Replication lag'), patience).toEqual(['0', '0', expect.stringMatching(/^[1-9]/)]);
+
+  await reassignments.getByRole('button').first().click();
+  await dialog.getByRole('button', { name: 'Restore original replicas' }).click();
+  await expect.poll(() => column(reassignments, 'Topic'), patience).toHaveLength(3);
+  await page.getByText(/[1-9] of \d moves/).waitFor();
+  await page.getByRole('button', { name: 'Stop rebalance' }).click();
+  await page.getByRole('heading', { name: 'Rebalance' }).waitFor({ state: 'detached' });
+  await page.getByRole('button', { name: 'Cancel all…' }).click();
+  await dialog.getByRole('button', { name: 'Restore original replicas' }).click();
+  await page.getByText('Cancelled 3 reassignments.').waitFor();
+  await reassignments.waitFor({ state: 'detached' });
+  await expect.poll(() => column(nodes, 'Replicas'), patience).toEqual(['6', '6', '0']);
+  expect(problems).toEqual([]);
+}, 240_000);
 
 test("the cluster view shows each node's disk, and plans and runs a rebalance", async () => {
   const { page, problems } = await openConsole(browser, `${cluster.node(3).url}/#/cluster`);

@@ -1,7 +1,8 @@
 import { type ReadonlySignal, signal } from '@preact/signals';
 import type { NodeUsage } from '../../model/node-usage.js';
+import type { ReassignmentList } from '../../model/reassignment.js';
 import type { RebalanceStatus } from '../../model/rebalance.js';
-import { rebalancePath } from './cluster-api.js';
+import { reassignmentsPath, rebalancePath } from './cluster-api.js';
 import { jsonOf, poll } from './http.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';
@@ -14,6 +15,11 @@ const usageIntervalMs = 3_000;
 export class BalanceMonitor {
   readonly #usage = signal<Loaded<{ readonly nodes: readonly NodeUsage[] }>>(loading);
   readonly #rebalance = signal<Loaded<RebalanceStatus>>(loading);
+  readonly #reassignments = signal<Loaded<ReassignmentList>>(loading);
+
+  get reassignments(): ReadonlySignal<Loaded<ReassignmentList>> {
+    return this.#reassignments;
+  }
 
   get rebalance(): ReadonlySignal<Loaded<RebalanceStatus>> {
     return this.#rebalance;
@@ -29,6 +35,7 @@ export class BalanceMonitor {
     const stops = [
       follow('/api/v1/cluster/usage', usageIntervalMs, this.#usage),
       follow(rebalancePath, progressIntervalMs, this.#rebalance),
+      follow(reassignmentsPath, progressIntervalMs, this.#reassignments),
     ];
     return () => {
       for (const stop of stops) stop();

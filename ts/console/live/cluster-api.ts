@@ -4,6 +4,7 @@ import type { RebalanceLimits, RebalancePreview } from '../../model/rebalance.js
 import { jsonOf, request } from './http.js';
 
 export const rebalancePath = '/api/v1/cluster/rebalance';
+export const reassignmentsPath = '/api/v1/cluster/reassignments';
 
 /** A change may wait for an election, and the plan for a large cluster takes seconds. */
 const timeoutMs = 120_000;
@@ -23,3 +24,20 @@ const drainPath = (nodeId: number) => `/api/v1/cluster/nodes/${nodeId}/drain`;
 export const drainNode = (nodeId: number, body: { readonly throttle?: number }) => call<unknown>('PUT', drainPath(nodeId), body);
 
 export const undoDrain = (nodeId: number) => call<unknown>('DELETE', drainPath(nodeId));
+
+interface CancelResults {
+  readonly results: readonly {
+    readonly topic: string;
+    readonly partition: number;
+    readonly error?: { readonly message: string };
+  }[];
+}
+
+/** Cancels one reassignment, or all. Returns their number, or throws the first partition's error. */
+export async function cancelReassignments(only?: { readonly topic: string; readonly partition: number }): Promise<number> {
+  const body = only === undefined ? {} : { partitions: [{ topic: only.topic, partition: only.partition }] };
+  const { results } = await call<CancelResults>('POST', `${reassignmentsPath}/cancel`, body);
+  const failed = results.find(({ error }) => error !== undefined);
+  if (failed !== undefined) throw new Error(`${failed.topic}-${failed.partition}: ${failed.error?.message}`);
+  return results.length;
+}

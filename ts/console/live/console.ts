@@ -7,7 +7,17 @@ import { NodeMonitor } from './node-monitor.js';
 import { Session } from './session.js';
 import { ThemePreference } from './theme.js';
 
-export type DialogName = 'abort' | 'add' | 'create' | 'delete' | 'drain' | 'produce' | 'rebalance' | 'reset' | 'shortcuts';
+export type DialogName =
+  | 'abort'
+  | 'add'
+  | 'cancel'
+  | 'create'
+  | 'delete'
+  | 'drain'
+  | 'produce'
+  | 'rebalance'
+  | 'reset'
+  | 'shortcuts';
 
 /** Application state shared by all views. One instance exists for the lifetime of the page. */
 export class Console {

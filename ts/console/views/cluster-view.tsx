@@ -12,6 +12,7 @@ import { hashOf } from '../route.js';
 import { Addresses, Nodes } from './cluster-nodes.js';
 import { useConsole } from './context.js';
 import { DrainDialog } from './drain.js';
+import { Reassignments } from './reassignments.js';
 import { RebalanceDialog, RunningRebalance } from './rebalance.js';
 
 interface StatusProps {
@@ -55,8 +56,9 @@ export function ClusterView() {
         <>
           {status.value.controllerId === 0 && <NoController />}
           <Facts status={status.value} />
-          {rebalance.is === 'ready' && rebalance.value.isRunning && <RunningRebalance status={rebalance.value} />}
           <Nodes status={status.value} monitor={monitor} onDrain={onDrain} />
+          {rebalance.is === 'ready' && rebalance.value.isRunning && <RunningRebalance status={rebalance.value} />}
+          <Reassignments loaded={monitor.reassignments.value} />
           <Unhealthy status={status.value} />
           <Addresses nodes={status.value.nodes} />
         </>

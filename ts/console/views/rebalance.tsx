@@ -118,7 +118,7 @@ export function RunningRebalance({ status: { progress, throttle } }: { readonly 
               </Bar>
             }
           />
-          <Fact name="Moved" value={`${size(progress.doneSize)} of ${size(progress.copySize)}`} />
+          <Fact name="Remaining" value={`${size(progress.copySize - progress.doneSize)} of ${size(progress.copySize)}`} />
           <Fact name="In progress" value={count(progress.runningCount)} />
           <Fact name="Skipped" value={count(progress.skippedCount)} />
           <Fact name="Throttle" value={throttle ? sizeRate(throttle) : 'none'} />
