@@ -13,12 +13,15 @@ async function gateway(listener: RequestListener) {
   return { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
 }
 
-const responding = (status: number, body: object) => gateway((_, response) => response.writeHead(status).end(JSON.stringify(body)));
+const responding = (status: number, body: object) =>
+  gateway((_, response) => response.writeHead(status).end(JSON.stringify(body)));
 
 test('a request passes over a node that has died and one that has no controller', async () => {
   const dead = await gateway(({ socket }) => socket.destroy());
   const isolated = await responding(503, { error: { name: 'no-controller', message: 'no controller' } });
-  expect(await requestAnyNode([dead, isolated, await responding(200, { isRunning: true })], request)).toEqual({ isRunning: true });
+  expect(await requestAnyNode([dead, isolated, await responding(200, { isRunning: true })], request)).toEqual({
+    isRunning: true,
+  });
 });
 
 test('a denied request is not sent to another node', async () => {

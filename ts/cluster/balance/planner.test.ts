@@ -2,10 +2,18 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NodeShare, RebalancePlan } from '../../model/rebalance.js';
 import type { ClusterDescription, NodeDescription } from './layout.js';
-import { planRebalance } from './planner.js';
+import { type PlanOptions, planningSteps } from './planner.js';
 
 const mebibyte = 2 ** 20;
 const gibibyte = 2 ** 30;
+
+function planRebalance(cluster: ClusterDescription, options?: PlanOptions): RebalancePlan {
+  const steps = planningSteps(cluster, options);
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
+}
 
 function nodesOf(count: number, rackOf: (nodeId: number) => string | undefined = () => undefined): NodeDescription[] {
   return Array.from({ length: count }, (_, index) => ({ nodeId: index + 1, rack: rackOf(index + 1), isAvailable: true }));

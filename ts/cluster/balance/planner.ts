@@ -15,15 +15,7 @@ export interface PlanOptions {
   readonly isEmptyingOnly?: boolean;
 }
 
-export function planRebalance(cluster: ClusterDescription, options: PlanOptions = {}): RebalancePlan {
-  const steps = planningSteps(cluster, options);
-  for (;;) {
-    const step = steps.next();
-    if (step.done) return step.value;
-  }
-}
-
-/** The same plan in short steps, for a caller that must not block its thread on a large cluster. */
+/** Plans in short steps, so that a large cluster does not block the caller's thread. */
 export function* planningSteps(cluster: ClusterDescription, options: PlanOptions = {}): Steps<RebalancePlan> {
   const { nodesToEmpty = [], isEmptyingOnly = false } = options;
   const layout = yield* layoutOf(cluster, nodesToEmpty);
