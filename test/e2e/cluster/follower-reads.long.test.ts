@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { TopicId } from '../../../ts/model/ids.js';
 import { connect, type Client as Sdk } from '../../../ts/sdk/node/index.js';
 import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
@@ -8,6 +8,7 @@ import { describeLogDirs } from '../../../ts/wire/kafka/schema/35-describe-log-d
 import { isolations } from '../../../ts/wire/proto/enums.js';
 import { BatchPlan } from '../../../ts/wire/records/build.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { commandsAt } from '../../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { recordsIn } from '../../support/gateway/transactional-batches.js';
@@ -20,7 +21,7 @@ import { killAll } from '../../support/node-process.mjs';
 
 let cluster: KafkaCluster;
 let sdk: Sdk;
-let subscribers: Client[] = [];
+const subscribers: Client[] = [];
 
 removeDirectoriesAfterwards();
 beforeAll(async () => {
@@ -29,20 +30,20 @@ beforeAll(async () => {
   sdk = await connect(cluster.processes.gateways);
 });
 afterAll(async () => {
-  closeSubscribers();
   await sdk?.destroy();
   killAll();
 });
 
-function closeSubscribers(): void {
-  for (const client of subscribers) client.close();
-  subscribers = [];
-}
+afterEach(async () => {
+  for (const client of subscribers.splice(0)) client.close();
+  if (cluster.running.includes(2)) await untilServedByFollower(false);
+});
 
 const metricOf = async (nodeId: number, name: string, label?: string) =>
   totalOf(`millrace_gateway_${name}`, await currentMetricsOf(cluster.processes.node(nodeId).url), label);
-const untilFollowerFeeds = (nodeId: number, count: number) =>
-  eventually(async () => expect(await metricOf(nodeId, 'follower_feeds')).toBe(count));
+/** The number of feeds depends on the threads that the subscribers' connections were given. */
+const untilServedByFollower = (isServed: boolean) =>
+  eventually(async () => expect((await metricOf(2, 'follower_feeds')) > 0).toBe(isServed));
 const untilValues = (client: Client, values: readonly string[]) => eventually(async () => expect(client.values).toEqual(values));
 
 async function createTopic(name: string, configs: Readonly<Record<string, string>> = {}): Promise<TopicId> {
@@ -114,7 +115,7 @@ test('only the leader reports that an offset is out of range', async () => {
 test("subscribers are served from their node's follower, and one that starts at the end misses nothing and repeats nothing", async () => {
   const topicId = await createTopic('fan-out');
   const early = await subscribe(2, 'fan-out', 'read_uncommitted');
-  await untilFollowerFeeds(2, 1);
+  await untilServedByFollower(true);
   const proxiedSize = () => metricOf(2, 'proxy_bytes_total', 'direction="received"');
   const [before, large] = [await proxiedSize(), 'x'.repeat(500_000)];
   await write(topicId, large);
@@ -123,15 +124,13 @@ test("subscribers are served from their node's follower, and one that starts at 
   await untilValues(early, [large, 'b']);
   await untilValues(late, ['b']);
   expect((await proxiedSize()) - before).toBeLessThan(large.length / 10);
-  closeSubscribers();
-  await untilFollowerFeeds(2, 0);
 });
 
 test('a follower holds back an open transaction, and lists or drops an aborted one', async () => {
   const topic = 'transactions';
   const topicId = await createTopic(topic);
   const [committed, all] = [await subscribe(2, topic, 'read_committed'), await subscribe(2, topic, 'read_uncommitted')];
-  await untilFollowerFeeds(2, 2);
+  await untilServedByFollower(true);
   const producer = sdk.producer({ transactionalId: topic });
   const aborted = producer.transaction(async (tx) => {
     await tx.send({ topic, value: 'aborted' });
@@ -147,8 +146,31 @@ test('a follower holds back an open transaction, and lists or drops an aborted o
   await untilValues(await subscribe(2, topic, 'read_committed'), ['plain', 'committed']);
   const listed = { abortedTransactions: [{ firstOffset: 0 }], values: ['aborted', 'plain', 'committed'] };
   await untilFetched(listed, 2, topicId, 0, { isolationLevel: 1 });
-  closeSubscribers();
-  await untilFollowerFeeds(2, 0);
+});
+
+test('readers continue when their follower moves to another shard, leaves the node and returns', async () => {
+  const topic = 'moving';
+  const topicId = await createTopic(topic);
+  const cli = commandsAt(cluster.processes.node(2).gateway);
+  const ofPartition = ['--partition', '0'];
+  const subscriber = await subscribe(2, topic, 'read_committed');
+  const values: string[] = [];
+  const writeAndRead = async (isFollower: boolean) => {
+    values.push(String(values.length));
+    await write(topicId, values.at(-1) ?? '');
+    await untilValues(subscriber, values);
+    await untilServedByFollower(isFollower);
+    await untilFetched(isFollower ? { values } : { preferredReadReplica: 1 }, 2, topicId);
+  };
+  await writeAndRead(true);
+  for (const shard of ['0', '1', '0']) {
+    await cli.out(['shard', 'move', topic, ...ofPartition, '--node', '2', '--to', shard]);
+    await writeAndRead(true);
+  }
+  await cli.out(['reassignment', 'start', '--topic', topic, ...ofPartition, '--replicas', '1,3']);
+  await writeAndRead(false);
+  await cli.out(['reassignment', 'start', '--topic', topic, ...ofPartition, '--replicas', '1,2,3']);
+  await writeAndRead(true);
 });
 
 test('a follower does not deliver a record that it stores until the record is committed', async () => {
@@ -162,7 +184,7 @@ test('a follower does not deliver a record that it stores until the record is co
   await eventually(async () => expect(await replicaSize(2, topic)).toBe(await replicaSize(1, topic)));
   await untilFetched({ values: ['a'], highWatermark: 1 }, 2, topicId);
   expect(await fetchFrom(2, topicId, 1, { maxWaitMs: 500 })).toMatchObject({ errorCode: 0, values: [] });
-  await untilFollowerFeeds(2, 1);
+  await untilServedByFollower(true);
   expect(subscriber.values).toEqual(['a']);
   expect(await fetchFrom(1, topicId, 0, { rackId: 'rack-3' })).toMatchObject({ preferredReadReplica: -1, values: ['a'] });
 
@@ -184,7 +206,6 @@ test("subscribers on a follower continue through the leader's death", async () =
 });
 
 test('without a controller, the leader serves consumers itself although a dead follower is still listed as in sync', async () => {
-  closeSubscribers();
   const topic = 'no-quorum';
   const { topicId } = await cluster.createTopic(topic, [1, 2]);
   await write(topicId, 'a');
