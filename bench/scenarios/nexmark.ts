@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { type Server, startServer } from '../harness/child-server.js';
 import type { Numbers } from '../harness/measurement.js';
 import { meter, peakResidentMeter } from '../harness/meters/processes.js';
+import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
 import { startMillrace } from '../harness/node.js';
 import { sdk } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, runCountOf } from '../harness/scenario.js';
@@ -33,9 +34,9 @@ const fullCounts: Readonly<Record<string, number>> = {
   'q8-large': 1_500_000,
 };
 
-interface Run {
-  readonly cpuSeconds: number;
-  readonly wallSeconds: number;
+/** The `server` is the application, and the `client` is this program, which checks its output. */
+interface Run extends ResourceUsage {
+  readonly nodeCpuSeconds: number;
   readonly peakKib: number;
   readonly resumeMs: number;
 }
@@ -124,13 +125,13 @@ async function withApplication<T>(
 
 async function runOnce(variant: Variant, expected: string): Promise<Run> {
   const steady = await withApplication(variant, async (start, output) => {
-    const measured = start(warmUpCount).then((server) => ({
-      server,
-      usage: meter(server.pid),
-      memory: peakResidentMeter(server.pid),
-    }));
-    const [{ server, usage, memory }] = await Promise.all([measured, waitForOutput(output, expected)]);
-    const result = { ...usage(), ...memory() };
+    const measured = start(warmUpCount).then((server) => {
+      const [own, broker, reader] = [meter(server.pid), meter(node.pid), meter(process.pid)];
+      const memory = peakResidentMeter(server.pid);
+      return { server, finish: () => ({ server: own(), client: reader(), nodeCpuSeconds: broker().cpuSeconds, ...memory() }) };
+    });
+    const [{ server, finish }] = await Promise.all([measured, waitForOutput(output, expected)]);
+    const result = finish();
     await server.end('SIGKILL');
     return result;
   });
@@ -146,14 +147,16 @@ async function runOnce(variant: Variant, expected: string): Promise<Run> {
 }
 
 const measuredThousands = (recordsCount - warmUpCount) / 1000;
-const efficiency = ({ cpuSeconds }: Run) => measuredThousands / cpuSeconds;
+const efficiency = ({ server }: Run) => measuredThousands / server.cpuSeconds;
 
 function numbersOf({ name, runs }: Variant): Numbers {
   return {
     [`${name}_krecords_per_cpu_s`]: perRun(runs, efficiency),
-    [`${name}_krecords_per_s`]: perRun(runs, ({ wallSeconds }) => measuredThousands / wallSeconds),
+    [`${name}_krecords_per_s`]: perRun(runs, (run) => measuredThousands / run.client.wallSeconds),
     [`${name}_peak_mib`]: perRun(runs, ({ peakKib }) => peakKib / 1024),
     [`${name}_resume_ms`]: perRun(runs, ({ resumeMs }) => resumeMs),
+    [`${name}_node_per_million`]: perRun(runs, ({ nodeCpuSeconds }) => (1000 * nodeCpuSeconds) / measuredThousands),
+    ...usageNumbers(name, runs, 'million', () => measuredThousands / 1000),
   };
 }
 

@@ -13,6 +13,8 @@ function nexmark(efficiencyRatio: number, ...names: string[]): Scenario {
       remark('kafka_peak_mib', 'Kafka Streams'),
       remark('ours_resume_ms', 'ms to resume after kill -9'),
       remark('kafka_resume_ms', 'Kafka Streams'),
+      remark('ours_node_per_million', 'CPU-s of the node per million records'),
+      remark('kafka_node_per_million', 'with Kafka Streams'),
     ],
     secondsMax: 1200,
   };
