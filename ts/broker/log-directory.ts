@@ -42,6 +42,9 @@ export function openLogDirectory(
     quarantineCorrupt: config['quarantine-corrupt'],
     nodeId: config['node-id'],
   });
+  const isInCluster = config.join !== undefined || (config.quorum?.length ?? 1) > 1;
+  if (!opened.ok && opened.error.code === 'corrupt' && isInCluster)
+    return failed({ reason: 'corruption', message: `${opened.error.message}. ${clusterAdvice}` });
   if (!opened.ok) return failed(exitForOpenError(opened.error));
   // Remove the file only once we hold the lock. Before that, it could belong to a running node.
   removeNodeFile(config.data, log);
@@ -78,6 +81,11 @@ function logNewDirectory(config: BrokerConfig, log: Logger): void {
   if (mountPoint === undefined) log.info({ data }, text);
   else log.warn({ data, mountPoint }, `${text}, but the disk that /etc/fstab lists for ${mountPoint} is not mounted`);
 }
+
+const clusterAdvice =
+  'Check that all disks are mounted. Then start with --quarantine-corrupt: the other nodes restore the damaged replicas. ' +
+  'If that fails too and the other nodes are healthy, move the data directory aside and start the node again: ' +
+  'it is refilled, except for topics with one replica';
 
 export function exitForOpenError({ code, message }: { readonly code: string; readonly message: string }): NodeExit {
   const reasons: Readonly<Record<string, ExitReason>> = {

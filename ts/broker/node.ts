@@ -8,6 +8,7 @@ import { selectBusiest } from '../gateway/traffic.js';
 import { assert } from '../model/assert.js';
 import type { HostResult, PartitionName } from '../model/assignment.js';
 import type { BrokerConfig } from '../model/broker-config.js';
+import { retryOf } from '../model/errors.js';
 import { groupConfigSettingsOf } from '../model/group-config.js';
 import type { TopicId } from '../model/ids.js';
 import { offsetsTopic, transactionsTopic } from '../model/internal-topics.js';
@@ -47,6 +48,8 @@ import { removeNodeFile } from './node-file.js';
 import { createPeerListener } from './peer-network.js';
 import { claimPorts, type PortClaim, releasePorts } from './port-claim.js';
 import { RecordPool } from './record-pool.js';
+import { NodeRepair } from './repair/node-repair.js';
+import { RepairReporter } from './repair/reporter.js';
 import { securityWarnings } from './security-warnings.js';
 import type { DataThreadStart } from './threads/data-thread.js';
 import { FanIn } from './threads/fan-in.js';
@@ -100,6 +103,9 @@ const keepAlive: unknown[] = [];
 
 const loggedOnceKeysMax = 256;
 
+const isUnusable = (result: HostResult) =>
+  !('handle' in result) && result.isRemoval !== true && retryOf(result.failure) !== 'later';
+
 /**
  * A broker node: one process with its data directory, control plane and data threads. Runs on the cluster thread, which is the
  * process's main thread.
@@ -116,6 +122,7 @@ export class Node {
   readonly #stallDetector: StallDetector;
   readonly #records = new RecordPool(defaultSettings.bodiesSizeMax);
   readonly #cleaner: LogCleaner;
+  readonly #repair: NodeRepair;
   readonly #tls: NodeTls;
   #addresses: NodeAddresses | undefined;
   readonly #health: HealthMonitor;
@@ -148,7 +155,7 @@ export class Node {
         { connectionsMax: connectionLimiter.countMax },
         'the open file limit is too low for connections-max; raise LimitNOFILE (systemd) or ulimit -n',
       );
-    const { threads, machineMetricsBuffer, cleanerMetricsBuffer, doorbells } = wire(plan, memory);
+    const { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells } = wire(plan, memory);
     const { cores = [] } = config;
     keepAlive.push(connectionLimiter, ...doorbells);
     const viewApplied = new FanIn(threads.length, (version) => this.#controlPlane.viewApplied(version));
@@ -160,6 +167,9 @@ export class Node {
       offline: (shard, reason) => this.#onOffline(shard, reason),
       isrProposals: (proposals) => this.#controlPlane.proposeIsrs(proposals),
       noSpace: () => this.#disk.noSpace(),
+      suspects: (suspects) => {
+        for (const suspect of suspects) this.#repair.suspect(suspect);
+      },
       coordinatorProblem: (shard, problem) => log.error({ shard }, problem),
       log: ({ level, fields, text, onceKey }) => {
         if (onceKey === undefined || loggedOnce.isNew(onceKey, text)) log[level](fields, text);
@@ -188,6 +198,7 @@ export class Node {
         onReady: () => this.#ready(),
         logEnds: (names, done) => void this.#logEnds(names).then(done),
         measureUsage: (done) => void this.#measureUsage().then(done),
+        onRepairRequest: (body, respond) => void this.#repair.respond(body).then(respond),
         onIsolated: (isIsolated) => this.#health.setIsolated(isIsolated),
         onLog: ({ level, fields, text }) => log[level](fields, text),
         onRemoved,
@@ -222,7 +233,9 @@ export class Node {
       return new DataThreadHost(worker, start, events);
     });
     const cleanedShards = this.#threads.map((thread, shard) => thread.cleaning(shard));
-    this.#cleaner = new LogCleaner(config, clock, cleanedShards, new CleanerReporter(cleanerMetricsBuffer, log, nameOf));
+    this.#repair = this.#createRepair(config, clock, new RepairReporter(repairMetricsBuffer, log, nameOf));
+    const cleanerReporter = new CleanerReporter(cleanerMetricsBuffer, log, nameOf);
+    this.#cleaner = new LogCleaner(config, clock, cleanedShards, cleanerReporter, (name) => void this.#repair.examine(name));
     this.#machine = new MachineWatch(clock, machineMetricsBuffer);
     this.#stallDetector = new StallDetector(clock, threads[0]?.metricsBuffers ?? [], log, () => this.#reportFailedShards());
     const space = () => diskSpace(config.data);
@@ -241,6 +254,20 @@ export class Node {
     };
     this.#lease = this.#createLease(config['security.max.isolation.ms'], clock);
     this.#health = new HealthMonitor({ log, threadsCount: workers.length, groupLags, broadcast }, config['log-level']);
+  }
+
+  #createRepair(config: BrokerConfig, clock: Clock, reporter: RepairReporter): NodeRepair {
+    return new NodeRepair(config, {
+      clock,
+      reporter,
+      controlPlane: this.#controlPlane,
+      replicas: async () => (await this.#measureUsage()).replicas,
+      isWritable: () => this.#health.rejection === undefined,
+      run: ({ topicId, partition }, call) => {
+        const shard = this.#controlPlane.shardOf({ topicId, partition });
+        return this.#hostOf(shard).repair(shard, { topicId, partition }, call);
+      },
+    });
   }
 
   #createLease(durationMs: number, clock: Clock): MetadataLease {
@@ -346,6 +373,7 @@ export class Node {
     this.#disk.start();
     this.#stallDetector.start();
     this.#cleaner.start();
+    this.#repair.start();
     this.#health.broadcast();
     return ok(undefined);
   }
@@ -379,6 +407,8 @@ export class Node {
 
   #assigned(number: number, shard: number, results: readonly HostResult[]): void {
     this.#shardFailures.report(shard, results);
+    // A replica that recovery has set aside is reported without a handle.
+    for (const { topicId, partition } of results.filter(isUnusable)) this.#repair.suspect({ topicId, partition, offset: 0 });
     this.#controlPlane.assigned(number, shard, results);
   }
 
@@ -428,6 +458,7 @@ export class Node {
       this.#health.setLogLevel(call.args[0] as LogLevel);
       return ok(undefined);
     }
+    if (call.name === 'scrub') return this.#repair.scrubCluster(call.args[0] === true).then(ok);
     if (call.name === 'decodeRecords') return this.#records.decode(...(call.args as Parameters<RecordPool['decode']>));
     return call.name === 'listConnections' ? this.#listConnections() : this.#clusterCommand(call);
   }
@@ -439,7 +470,7 @@ export class Node {
 
   #clusterCommand({ name, args }: CommandCall): Promise<Result<unknown, Failure>> {
     assert(
-      name !== 'setLogLevel' && name !== 'listConnections' && name !== 'decodeRecords',
+      name !== 'setLogLevel' && name !== 'listConnections' && name !== 'decodeRecords' && name !== 'scrub',
       'node commands must not be sent to the controller',
     );
     const rejection = commandsThatCreateFiles.has(name) ? this.#health.rejection : undefined;
@@ -461,12 +492,14 @@ export class Node {
     this.#lease.stop();
     this.#stallDetector.stop();
     const cleanerStopped = this.#cleaner.stop();
+    const repairStopped = this.#repair.stop();
     this.#health.drain();
     await this.#controlPlane.handOver();
     await Promise.all(this.#threads.map((thread) => thread.drain(reason, reconnectAfterMs)));
     this.#peerListener.close();
     this.#controlPlane.close();
     await cleanerStopped;
+    await repairStopped;
     const problems = await Promise.all(this.#threads.map((thread) => thread.close()));
     await this.#records.close();
     // Remove the file before releasing the lock, after which it could belong to another node.

@@ -14,6 +14,7 @@ import { RingViews, ringBytes } from '../ring/memory.js';
 import { RingReader } from '../ring/reader.js';
 import { ringWords } from '../ring/words.js';
 import { RingWriter } from '../ring/writer.js';
+import type { Suspect } from '../shard/repair.js';
 import { Replication } from '../shard/replication.js';
 import { Shard } from '../shard/shard.js';
 import { systemRandom } from './clock.js';
@@ -43,6 +44,7 @@ export interface ShardSubsystemOptions {
   readonly onNoSpace: () => void;
   /** Receives the changes that this shard proposes for the partitions it leads. A single node has none. */
   readonly onIsrProposals?: (proposals: readonly IsrProposal[]) => void;
+  readonly onSuspects?: (suspects: readonly Suspect[]) => void;
   readonly coordinators: CoordinatorSettings;
   readonly cluster: GroupCluster;
   /** Receives a message for the operator that says why some groups are currently unavailable. */
@@ -72,7 +74,7 @@ export function startShard(
   const wake = () => loop.wakeSoon();
   const onRoleRejected = (name: PartitionName, reason: string) =>
     options.log.info({ ...name, reason }, 'cannot lead a partition; it rejects requests until its next election');
-  const events = { onOffline, onNoSpace, onIsrProposals, onRoleRejected };
+  const events = { onOffline, onNoSpace, onIsrProposals, onRoleRejected, onSuspects: options.onSuspects };
   const shard = new Shard({ store, clock, gateways, rings, metricsBuffer, wake, ...events });
   const groups = new ShardGroups({
     openLog: (handle, leaderEpoch) => shard.internalLogs.open(handle, leaderEpoch),

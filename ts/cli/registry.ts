@@ -48,6 +48,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'cluster drain', load: () => import('./commands/cluster-drain.js') },
   { commandName: 'cluster remove', load: () => import('./commands/cluster-remove.js') },
   { commandName: 'cluster recover', load: () => import('./commands/cluster-recover.js') },
+  { commandName: 'cluster scrub', load: () => import('./commands/cluster-scrub.js') },
   { commandName: 'cluster connections', load: () => import('./commands/cluster-connections.js') },
   { commandName: 'cluster log-level', load: () => import('./commands/cluster-log-level.js') },
   { commandName: 'reassignment start', load: () => import('./commands/reassignment-start.js') },

@@ -18,6 +18,7 @@ import type { Image } from './metadata/image.js';
 import type { Delta } from './metadata/reducer.js';
 import { AdminCommands } from './node/admin-commands.js';
 import { ClusterLog, type ClusterLogLine } from './node/cluster-log.js';
+import { DamagedReplicas } from './node/damaged-replicas.js';
 import { requestLogEnds, serveRequest } from './node/node-requests.js';
 import { Publications } from './node/publications.js';
 import { type NodeDescription, Registration } from './node/registration.js';
@@ -58,6 +59,8 @@ export interface ControlPlaneEvents {
   logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
   /** Asks the shards for the size and lag of their replicas, and the disk for its free space. */
   measureUsage(done: (usage: LocalUsage) => void): void;
+  /** Receives what another node sends with `damagedReplicas.ask`. */
+  readonly onRepairRequest?: (body: unknown, respond: (body: unknown) => void) => void;
   /** Called once, when this node is registered, hosts its partitions and has given every gateway the initial view. */
   onReady(): void;
   /** This node has lost the controller for longer than an election takes, or has found it again. */
@@ -97,6 +100,7 @@ const stalledMessage = `a data thread has not applied the last ${pendingChangesM
  */
 export class ControlPlane {
   readonly commands: ClusterCommands;
+  readonly damagedReplicas: DamagedReplicas;
   readonly #options: ControlPlaneOptions;
   readonly #events: ControlPlaneEvents;
   readonly #replica: MetadataReplica;
@@ -134,10 +138,12 @@ export class ControlPlane {
       onFatal,
     });
     const { raft } = replica;
+    const { onRepairRequest } = events;
     const links: ControlLinks = new ControlLinks(peers?.network, clock, {
       knowledge: () => ({ own: own(), image: replica.image, members: raft.members }),
       onRaftMessage: (link, message) => this.#step(link, message),
-      onRequest: (...request) => serveRequest({ links, clock, controller, client, publications, balancing, logEnds }, ...request),
+      onRequest: (...request) =>
+        serveRequest({ links, clock, controller, client, publications, balancing, logEnds, onRepairRequest }, ...request),
       onChange: () => this.#review(),
     });
     const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own });
@@ -191,6 +197,14 @@ export class ControlPlane {
       random,
       capacity,
       isServing,
+    });
+    this.damagedReplicas = new DamagedReplicas({
+      replica,
+      links,
+      client,
+      registration: this.#registration,
+      publisher,
+      publications,
     });
     this.#campaigner = new Campaigner(raft, clock);
     this.#log = new ClusterLog(events);

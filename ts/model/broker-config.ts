@@ -423,6 +423,21 @@ export const brokerSettings = {
     max: 2 ** 31 - 1,
     help: 'Interval between checks for partitions to compact.',
   },
+  'log.scrub.interval.ms': {
+    kind: 'count',
+    value: 'N',
+    default: 604_800_000,
+    min: 0,
+    max: Number.MAX_SAFE_INTEGER,
+    help: 'Time within which the background scrub reads all stored records to find damage. It reads 1 MiB per second, or more if this requires it. The default is 7 days. 0 turns it off.',
+  },
+  'log.scrub.io.max.bytes.per.second': {
+    kind: 'size',
+    value: 'SIZE',
+    default: '32MiB',
+    min: 2 ** 16,
+    help: 'Maximum bytes per second that a scrub reads on this node, and the rate of millrace cluster scrub --start. Repairs are not limited.',
+  },
   'offsets.topic.num.partitions': {
     kind: 'count',
     value: 'N',

@@ -12,6 +12,7 @@ import type { ProduceRules, TopicCompression } from './produce-rules.js';
 import type { Reassignment, ReassignmentRequest, ReassignmentResult, ReplicationFactorChange } from './reassignment.js';
 import type { RebalanceLimits, RebalancePreview, RebalanceStatus } from './rebalance.js';
 import type { Result } from './result.js';
+import type { NodeScrubStatus } from './scrub.js';
 import type { Acl, AclFilter } from './security/acl.js';
 import type { QuotaChange } from './security/quotas.js';
 import type { SecurityView } from './security/tables.js';
@@ -546,6 +547,8 @@ export interface NodeCommands {
   setLogLevel(level: LogLevel): Promise<Result<void, Failure>>;
   /** Samples traffic for one second and returns the busiest connections, busiest first. */
   listConnections(): Promise<Result<readonly ConnectionUsage[], Failure>>;
+  /** Asks every node for the state of its scrub and repairs. With `starts`, each first starts a scrub. */
+  scrub(starts: boolean): Promise<Result<readonly NodeScrubStatus[], Failure>>;
 }
 
 /** A client connection and its traffic over one second. */

@@ -151,6 +151,8 @@ export interface LogEvents {
   markerAppended?(partition: number, marker: LogMarker): void;
   /** Completes `findAborted`. Unless it failed, `takeAborted` has the result. */
   abortedFound?(requestId: number, failure: StoreFailure | undefined): void;
+  /** There are repair notices to take. */
+  repairNoticed?(): void;
   offline(by: 'journal' | 'segment' | 'checkpoint', reason: string): void;
 }
 
@@ -172,6 +174,7 @@ const deliveries: readonly (Deliver | undefined)[] = [
   deliverMarker,
   (words, at, events) =>
     events.abortedFound?.(word(words, at + 2), word(words, at + 3) === 0 ? undefined : storeFailure(words, at + 3)),
+  (_words, _at, events) => events.repairNoticed?.(),
 ];
 
 /** Decodes the events in `words` and calls the matching handler for each. */
@@ -277,7 +280,7 @@ export function storeFailureOf(index: number, first: number, second: number, thi
     case 'unknown-partition':
       return { code, message: 'the partition does not exist' };
     case 'damaged':
-      return { code, message: 'the partition is damaged' };
+      return { code, message: 'this replica is damaged; millrace cluster scrub shows its repair' };
     case 'offline':
       return { code, message: 'the log directory is offline because a write or sync failed' };
     case 'busy':

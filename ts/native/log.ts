@@ -29,6 +29,7 @@ import { StoreHandovers } from './handovers.js';
 import { loadAddon } from './load.js';
 import { deliverEvents, eventWords, headerWords, type LogEvents, type StoreFailure, storeFailureOf } from './log-events.js';
 import { Consensus } from './raft.js';
+import type { StoreRepair } from './repair.js';
 import { NativeReplication } from './replication.js';
 import { decodeFileRegion, decodeSlice, type FileRegion, type HotSlice, logSliceWords } from './slices.js';
 import { type TailCallback, TailReader, type TailRequest } from './tails.js';
@@ -215,6 +216,7 @@ export class LogStore {
   readonly transactions: StoreTransactions;
   readonly cleaning: StoreCleaning;
   readonly handovers: StoreHandovers;
+  readonly repair: StoreRepair;
   readonly #native: BindingStore;
   readonly #clock: LogClock;
   readonly #words = new Float64Array(headerWords + eventsPerCall * eventWords);
@@ -230,6 +232,7 @@ export class LogStore {
     this.#native = native;
     this.cleaning = new StoreCleaning(native);
     this.handovers = new StoreHandovers(native);
+    this.repair = native;
     this.#tails = new TailReader(native);
     this.transactions = new StoreTransactions(native);
     this.#clock = clock;

@@ -155,5 +155,6 @@ const storeErrors: Readonly<Record<StoreFailure['code'], ErrorName>> = {
 };
 
 export function failureOfStore({ code, message }: StoreFailure): Failure {
-  return { error: storeErrors[code], message };
+  // A replica that is damaged gets repaired, or loses its leadership.
+  return { error: storeErrors[code], message, ...(code === 'damaged' && { retry: 'later' }) };
 }

@@ -1,4 +1,5 @@
 import type { PartitionName } from '../model/assignment.js';
+import { noNode } from '../model/cluster.js';
 import type { IsrProposal, PartitionRole, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
 import type { LogStore } from '../native/log.js';
 import { keyOf, type Partition } from './partition.js';
@@ -26,6 +27,7 @@ export class Roles {
    * be deleted gets no role, or it could rejoin the ISR first.
    */
   readonly #removalsDue = new Map<string, number>();
+  readonly #suspended = new WeakSet<Partition>();
   #nodeId = -1;
   #hasOtherNodes = false;
 
@@ -78,8 +80,33 @@ export class Roles {
     else this.#removalsDue.delete(key);
   }
 
+  partitionOf(name: PartitionName): Partition | undefined {
+    return this.#byName.get(keyOf(name));
+  }
+
+  /** Stops a follower from replicating, and withholds its roles until `resume` or its deletion. Returns false on a leader. */
+  suspend(name: PartitionName): boolean {
+    const [partition, role] = [this.partitionOf(name), this.#roles.get(keyOf(name))];
+    if (partition === undefined || role === undefined || role.leader === this.#nodeId) return false;
+    this.#assign(partition, { ...role, leader: noNode, isr: [] });
+    this.#suspended.add(partition);
+    return true;
+  }
+
+  /** A move to another shard ends a suspension. */
+  isSuspended(name: PartitionName): boolean {
+    const partition = this.partitionOf(name);
+    return partition !== undefined && this.#suspended.has(partition);
+  }
+
+  resume(name: PartitionName): void {
+    const [partition, role] = [this.partitionOf(name), this.#roles.get(keyOf(name))];
+    if (partition !== undefined && role !== undefined && this.#suspended.delete(partition)) this.#assign(partition, role);
+  }
+
   #assign(partition: Partition, role: PartitionRole): void {
     if (this.#removalsDue.has(keyOf(role))) return;
+    if (this.#suspended.has(partition)) return;
     const { store, onRoleRejected } = this.#ports;
     const failure = store.setRole(partition.handle, this.#nodeId, role);
     if (failure !== undefined) onRoleRejected(partition.name, failure.message);

@@ -43,6 +43,7 @@ import { Operations } from './operations.js';
 import type { Partition } from './partition.js';
 import { Reads } from './reads.js';
 import { Removals } from './removals.js';
+import { ShardRepair, type Suspect } from './repair.js';
 import { replicaUsages } from './replica-usage.js';
 import { RequestIds } from './request-ids.js';
 import { Roles } from './roles.js';
@@ -77,6 +78,8 @@ export interface ShardPorts {
   readonly onNoSpace: () => void;
   readonly onIsrProposals: (proposals: readonly IsrProposal[]) => void;
   readonly onRoleRejected: (name: PartitionName, reason: string) => void;
+  /** Called when reads or recovery have met damage. */
+  readonly onSuspects?: ((suspects: readonly Suspect[]) => void) | undefined;
   /** Schedules a tick for work that no doorbell signals. */
   readonly wake: () => void;
 }
@@ -93,6 +96,7 @@ export class Shard implements LogEvents {
   readonly roles: Roles;
   readonly internalLogs: InternalLogs;
   readonly cleaning: Cleaning;
+  readonly repair: ShardRepair;
   readonly metricsSampler: MetricsSampler;
   readonly #ports: ShardPorts;
   readonly #partitions = new Map<number, Partition>();
@@ -131,6 +135,9 @@ export class Shard implements LogEvents {
     this.handovers = new Handovers({ ...ports, requestIds, assignments: this.assignments });
     this.internalLogs = new InternalLogs(ports.store, this.#partitions, requestIds, ports.wake, ports.rings);
     this.cleaning = new Cleaning(ports.store.cleaning, this.#partitions, ports.wake);
+    const { onSuspects = () => undefined } = ports;
+    this.repair = new ShardRepair({ ...ports, partitions: this.#partitions, roles: this.roles, requestIds, onSuspects });
+    this.repair.takeNotices();
     this.#reads = new Reads(ports.store, ports.rings, requestIds);
     this.#tails = new Tails(ports.store, ports.rings);
     for (const gateway of ports.gateways) {
@@ -337,6 +344,10 @@ export class Shard implements LogEvents {
 
   abortedFound(requestId: number, failure: StoreFailure | undefined): void {
     this.#reads.onAbortedFound(requestId, failure);
+  }
+
+  repairNoticed(): void {
+    this.repair.takeNotices();
   }
 
   isrProposed(): void {

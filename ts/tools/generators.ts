@@ -5,6 +5,7 @@ import { limitMetric } from '../broker/health/bottleneck.js';
 import { clusterMetricDefinitions } from '../broker/health/cluster-metrics.js';
 import { machineMetrics } from '../broker/health/machine-metrics.js';
 import { collectedMetrics } from '../broker/health/scrape-metrics.js';
+import { repairMetrics } from '../broker/repair/metrics.js';
 import { threadMetrics } from '../broker/threads/thread-metrics.js';
 import { commandHelp } from '../cli/help.js';
 import { registry } from '../cli/registry.js';
@@ -67,6 +68,7 @@ const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   'Group coordinators': coordinatorMetrics,
   'Transaction coordinators': transactionMetrics,
   'Log cleaner': cleanerMetrics,
+  'Scrub and repair': repairMetrics,
   Threads: threadMetrics,
   Machine: machineMetrics,
   Gateways: gatewayMetricDefinitions,

@@ -301,7 +301,7 @@ fn recover_with(
     if node.is_none() && !allows_replicated && topics.is_replicated() {
         return Err(OpenError::Rejected("it belongs to a node of a cluster; produce through the running cluster instead".into()));
     }
-    let recovered = recover(io, options, &topics.catalog())?;
+    let recovered = recover(io, &OpenOptions { has_other_nodes: topics.is_replicated(), ..options.clone() }, &topics.catalog())?;
     Ok((topics, recovered))
 }
 
@@ -405,6 +405,7 @@ fn core_options(options: &BindingOpenOptions) -> Result<OpenOptions, BindingFail
         journal: journal_config(options.journal_size as u64, sync),
         batch_size_max: options.batch_size_max as u64,
         quarantine_corrupt: options.quarantine_corrupt,
+        has_other_nodes: false,
         nonce,
         wall_ms: options.wall_ms as i64,
     })

@@ -22,6 +22,7 @@
 //!    11 ISR proposed   there are proposals to take
 //!    12 marker         offset, producer id, producer epoch, 1 for a commit
 //!    13 aborted found  code 0: `take_aborted` has the result; other codes: as for a read
+//!    14 repair noticed there are repair notices to take
 //! ```
 //! ts/native/log-events.ts is the decoder.
 
@@ -173,6 +174,7 @@ pub(super) fn encode(event: Event, words: &mut [f64], keep: &mut impl FnMut(u32,
         }
         Event::FileRegion { partition, request_id, slice } => put(words, 9, partition, request_id.0, &encode_file_region(&slice)),
         Event::HighWatermark { partition } => put(words, 10, partition, 0, &[]),
+        Event::RepairNoticed => put(words, 14, 0, 0, &[]),
         Event::IsrProposed => put(words, 11, 0, 0, &[]),
         Event::MarkerAppended { partition, offset, producer_id, producer_epoch, is_commit } => {
             put(words, 12, partition, 0, &[exact(offset.0), producer_id as f64, f64::from(producer_epoch), f64::from(is_commit)]);

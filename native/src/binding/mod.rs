@@ -25,6 +25,7 @@ mod poll;
 pub mod process;
 mod read_abi;
 mod registry;
+pub mod repair;
 pub mod replica;
 pub mod replication;
 pub mod ring;

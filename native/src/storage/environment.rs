@@ -1,5 +1,6 @@
 //! What every part of a store needs from its surroundings: settings, the time, the disk, and the queue of outgoing events.
 
+use super::repair::RepairNotices;
 use super::roles::SharedReplicaState;
 use super::{Event, Now, OfflineCause, StoreConfig, StoreCounters, TaskResult, TASK};
 use crate::io::disk::task::{Files, Tasks};
@@ -17,6 +18,7 @@ pub struct Environment {
     /// Events that the store's owner has not taken yet.
     pub events: Vec<Event>,
     pub replicas: SharedReplicaState,
+    pub repair: RepairNotices,
     pub counters: StoreCounters,
     /// The last guard that a verification of a transaction was given.
     pub last_guard: u64,
@@ -34,6 +36,7 @@ impl Environment {
             tasks: Tasks::new(TASK),
             events: Vec::new(),
             replicas: SharedReplicaState::default(),
+            repair: RepairNotices::default(),
             counters: StoreCounters::default(),
             last_guard: 0,
             offline: None,

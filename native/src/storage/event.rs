@@ -26,6 +26,8 @@ pub enum Event {
     },
     /// `Store::take_isr_proposals` has something new.
     IsrProposed,
+    /// `Store::take_repair_notices` has something new.
+    RepairNoticed,
     /// This leader has given a marker its offset. The marker counts once the high watermark has passed it.
     MarkerAppended {
         partition: u32,
@@ -240,6 +242,7 @@ pub struct TimestampMatch {
 pub enum ReadError {
     Io(IoError),
     UnknownPartition,
+    /// The partition is quarantined, or a batch is damaged and the partition has other replicas from which to repair it.
     Damaged,
     NotLeader,
     /// The result depends on the high watermark, which this new leader does not know yet.

@@ -235,6 +235,7 @@ fn options(data: &Path, journals: Option<&Path>, shards: u32, catalog: &Catalog)
         journal: JournalConfig { size_max: 0, step: BLOCK_SIZE as u64, ..JournalConfig::default() },
         batch_size_max: catalog.live.values().map(|config| u64::from(config.batch_size_max)).max().unwrap_or(0),
         quarantine_corrupt: true,
+        has_other_nodes: false,
         nonce: [0; 16],
         wall_ms: 0,
     }

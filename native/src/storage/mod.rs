@@ -18,6 +18,7 @@
 //! | `segments` | caches open segment files and indexes |
 //! | `checkpointer` | syncs segments and frees the journal |
 //! | `cleaning` | plans compaction passes and swaps their results in |
+//! | `repair` | verifies segments and overwrites damaged batches |
 //! | `partition_ops`, `handover` | create, truncate, delete and move partitions |
 //!
 //! Runs on the shard thread. `close` drains all work. Dropping the store earlier is equivalent to a crash, and is safe.
@@ -40,6 +41,7 @@ mod partition_ops;
 mod partitions;
 mod read;
 mod recovery;
+pub mod repair;
 pub mod replica;
 mod rings;
 mod roles;
@@ -136,6 +138,7 @@ enum TaskResult {
         result: IoResult<()>,
     },
     Read(read::ReadTaskResult),
+    Repair(repair::FinishedStep),
     AbortedSearched(read::aborted::AbortedSearched),
     IndexWritten {
         partition: u32,

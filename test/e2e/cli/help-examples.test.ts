@@ -37,6 +37,7 @@ const withNode = [
   'cluster status',
   'cluster versions',
   'cluster elect-leaders',
+  'cluster scrub',
   'cluster connections',
   'cluster log-level',
   'reassignment list',

@@ -118,7 +118,11 @@ class Harness implements Socket {
       waitingMax: 3,
       allowsZeroCopy: false,
     });
-    const nodeCommands = { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) };
+    const nodeCommands = {
+      setLogLevel: async () => ok(undefined),
+      listConnections: async () => ok([]),
+      scrub: async () => ok([]),
+    };
     const groups = new Groups({ routing, commands: cluster, coordinators: [] });
     const groupRouting = new GroupRouting(leaders, groups);
     const transactions = new Transactions({ leaders, commands: cluster, coordinators: [] });

@@ -174,6 +174,7 @@ export class TestGateway {
         commands: this.cluster,
         nodeCommands: {
           listConnections: async () => ok([]),
+          scrub: async () => ok([]),
           setLogLevel: async (level) => {
             this.logLevel = level;
             return ok(undefined);

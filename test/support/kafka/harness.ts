@@ -176,7 +176,7 @@ export class KafkaHarness implements Peer {
       followerReads: quietFollowerReads(routing),
       commands,
       ...quietAuthorization(watch.view.security, commands, gatewaySettings(config.value, memory, 1).authorization),
-      nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]) },
+      nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]), scrub: async () => ok([]) },
       ...quietLoginOperations(watch, commands, clock),
       missing,
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),

@@ -119,6 +119,8 @@ export function httpCases(resources: Resources): readonly WebCase[] {
     ...['/metrics', '/api/v1/node', '/api/v1/cluster', '/api/v1/connections'].map((each) =>
       needing(`GET ${each}`, onCluster('describe')),
     ),
+    needing('GET /api/v1/cluster/scrub', onCluster('describe')),
+    posting('POST /api/v1/cluster/scrub', {}, onCluster('alter')),
     needing('GET /api/v1/node/log-level', onCluster('describe-configs')),
     posting('PUT /api/v1/node/log-level', { level: 'warn' }, onCluster('alter-configs')),
     posting('POST /api/v1/cluster/elections', {}, onCluster('alter')),

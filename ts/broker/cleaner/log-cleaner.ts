@@ -1,3 +1,4 @@
+import type { PartitionName } from '../../model/assignment.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Clock } from '../../model/ports.js';
@@ -12,7 +13,14 @@ export class LogCleaner {
   readonly #pool: CleanerPool;
   readonly #scheduler: CleanerScheduler;
 
-  constructor(config: BrokerConfig, clock: Clock, shards: readonly CleanedShard[], reporter: CleanerReporter) {
+  /** `onFailed` is called when a pass fails, because the log may be damaged. */
+  constructor(
+    config: BrokerConfig,
+    clock: Clock,
+    shards: readonly CleanedShard[],
+    reporter: CleanerReporter,
+    onFailed: (name: PartitionName) => void,
+  ) {
     const threadsCount = config['log.cleaner.threads'];
     this.#pool = new CleanerPool(threadsCount);
     this.#scheduler = new CleanerScheduler(
@@ -22,7 +30,10 @@ export class LogCleaner {
         run: (planId) => this.#pool.run({ planId, limits: limitsOf(config) }),
         cancel: cancelCleaning,
         onSurvey: (logs, uncleanableCount) => reporter.onSurvey(logs, uncleanableCount),
-        onPass: (pass) => reporter.onPass(pass),
+        onPass: (pass) => {
+          reporter.onPass(pass);
+          if (pass.report.outcome === 'failed') onFailed(pass.log);
+        },
       },
       { threadsCount, backoffMs: config['log.cleaner.backoff.ms'] },
     );

@@ -118,6 +118,7 @@ export class DataThread {
       peerTls: start.peerTls,
       onOffline: (reason) => this.#send({ kind: 'offline', shard, reason }),
       onIsrProposals: (proposals) => this.#send({ kind: 'isr-proposals', proposals }),
+      onSuspects: (suspects) => this.#send({ kind: 'suspects', suspects }),
       onNoSpace: () => this.#send({ kind: 'no-space' }),
       onGroupsProblem: (problem) => this.#send({ kind: 'coordinator-problem', shard, problem }),
     });
@@ -174,6 +175,11 @@ export class DataThread {
         return;
       case 'handover':
         return void this.#serveHandover(message);
+      case 'repair': {
+        const { id, shard, name, call } = message;
+        this.#shards.get(shard)?.shard.repair.call(name, call, (outcome) => this.#send({ kind: 'repair', id, outcome }));
+        return;
+      }
       case 'roles':
         this.#shards.get(message.update.shard)?.applyRoles(message.update);
         return;

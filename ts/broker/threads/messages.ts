@@ -9,6 +9,7 @@ import type { Result } from '../../model/result.js';
 import type { HandoverCall, HandoverResult } from '../../model/shard-moves.js';
 import type { TopicUsage } from '../../native/log.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
+import type { RepairCall, StepOutcome, Suspect } from '../../shard/repair.js';
 import type { GroupLagInput, GroupLagReport } from '../health/group-lags.js';
 import type { CleaningCall } from './remote-cleaning.js';
 import type { LogLine } from './thread-log.js';
@@ -75,6 +76,13 @@ export type ToDataThread =
   | { readonly kind: 'log-ends'; readonly id: number; readonly shard: number; readonly names: readonly PartitionName[] }
   | { readonly kind: 'cleaning'; readonly id: number; readonly shard: number; readonly call: CleaningCall }
   | { readonly kind: 'handover'; readonly id: number; readonly shard: number; readonly call: HandoverCall }
+  | {
+      readonly kind: 'repair';
+      readonly id: number;
+      readonly shard: number;
+      readonly name: PartitionName;
+      readonly call: RepairCall;
+    }
   | { readonly kind: 'pause-replication'; readonly isPaused: boolean }
   | { readonly kind: 'listen' }
   | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
@@ -98,6 +106,8 @@ export type FromDataThread =
   | { readonly kind: 'log-ends'; readonly id: number; readonly ends: readonly ReplicaLogEnd[] }
   | { readonly kind: 'cleaning'; readonly id: number; readonly result: unknown }
   | { readonly kind: 'handover'; readonly id: number; readonly result: HandoverResult }
+  | { readonly kind: 'repair'; readonly id: number; readonly outcome: StepOutcome }
+  | { readonly kind: 'suspects'; readonly suspects: readonly Suspect[] }
   | { readonly kind: 'no-space' }
   | { readonly kind: 'coordinator-problem'; readonly shard: number; readonly problem: string }
   | { readonly kind: 'log'; readonly line: LogLine }

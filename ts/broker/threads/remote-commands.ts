@@ -47,6 +47,7 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   stopRebalance: ClusterCommands['stopRebalance'] = (...args) => this.#call('stopRebalance', args);
   setLogLevel: NodeCommands['setLogLevel'] = (...args) => this.#call('setLogLevel', args);
   listConnections: NodeCommands['listConnections'] = () => this.#call('listConnections', []);
+  scrub: NodeCommands['scrub'] = (...args) => this.#call('scrub', args);
   decodeRecords: RecordViews['decode'] = (...args) => this.#call('decodeRecords', args);
 
   #call<T>(name: CommandName, args: readonly unknown[]): Promise<Result<T, Failure>> {

@@ -9,6 +9,7 @@ import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replica
 import type { Result } from '../../model/result.js';
 import type { HandoverCall, HandoverResult } from '../../model/shard-moves.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
+import type { RepairCall, StepOutcome, Suspect } from '../../shard/repair.js';
 import type { CleanedShard } from '../cleaner/scheduler.js';
 import { exitOnFailure } from '../fault.js';
 import type { DataThreadData } from '../http-library.js';
@@ -26,6 +27,7 @@ export interface ThreadEvents {
   offline(shard: number, reason: string): void;
   isrProposals(proposals: readonly IsrProposal[]): void;
   noSpace(): void;
+  suspects(suspects: readonly Suspect[]): void;
   coordinatorProblem(shard: number, problem: string): void;
   log(line: LogLine): void;
   usage(thread: DataThreadHost, usage: ThreadUsage): void;
@@ -41,6 +43,8 @@ type LifecycleStep = Exclude<
   | 'log-ends'
   | 'cleaning'
   | 'handover'
+  | 'repair'
+  | 'suspects'
   | 'no-space'
   | 'coordinator-problem'
   | 'log'
@@ -83,6 +87,7 @@ export class DataThreadHost {
   readonly #logEndRequests = new PendingRequests<readonly ReplicaLogEnd[]>();
   readonly #cleaningRequests = new PendingRequests<unknown>();
   readonly #handoverRequests = new PendingRequests<HandoverResult>();
+  readonly #repairRequests = new PendingRequests<StepOutcome>();
   #isClosing = false;
 
   constructor(worker: Worker, start: DataThreadStart, events: ThreadEvents) {
@@ -125,6 +130,12 @@ export class DataThreadHost {
         return;
       case 'handover':
         this.#handoverRequests.complete(message.id, message.result);
+        return;
+      case 'repair':
+        this.#repairRequests.complete(message.id, message.outcome);
+        return;
+      case 'suspects':
+        this.#events.suspects(message.suspects);
         return;
       case 'no-space':
         this.#events.noSpace();
@@ -191,6 +202,11 @@ export class DataThreadHost {
 
   handOver(shard: number, call: HandoverCall): Promise<HandoverResult> {
     return this.#handoverRequests.start((id) => this.#send({ kind: 'handover', id, shard, call }));
+  }
+
+  /** Runs a step of the scrub or of a repair on one of this thread's shards. */
+  repair(shard: number, name: PartitionName, call: RepairCall): Promise<StepOutcome> {
+    return this.#repairRequests.start((id) => this.#send({ kind: 'repair', id, shard, name, call }));
   }
 
   view(change: ViewChange): void {

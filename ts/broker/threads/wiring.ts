@@ -12,6 +12,7 @@ import { transactionMetrics } from '../../transactions/metrics.js';
 import { cleanerMetrics } from '../cleaner/metrics.js';
 import type { MemoryPlan } from '../config/memory.js';
 import { machineMetrics } from '../health/machine-metrics.js';
+import { repairMetrics } from '../repair/metrics.js';
 import { threadMetrics } from './thread-metrics.js';
 import type { ThreadPlan } from './thread-plan.js';
 
@@ -75,6 +76,7 @@ export interface Wiring {
   /** The metrics buffers of the cluster thread. */
   readonly machineMetricsBuffer: MetricsBuffer;
   readonly cleanerMetricsBuffer: MetricsBuffer;
+  readonly repairMetricsBuffer: MetricsBuffer;
   /** The thread that starts the data threads must keep these alive. */
   readonly doorbells: readonly BindingDoorbell[];
 }
@@ -96,9 +98,11 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
   const threadBuffers = plan.map((_, thread) => createMetricsBuffer(threadMetrics, { thread: String(thread) }));
   const machineMetricsBuffer = createMetricsBuffer(machineMetrics);
   const cleanerMetricsBuffer = createMetricsBuffer(cleanerMetrics);
+  const repairMetricsBuffer = createMetricsBuffer(repairMetrics);
   const metricsBuffers = [
     machineMetricsBuffer,
     cleanerMetricsBuffer,
+    repairMetricsBuffer,
     ...threadBuffers,
     ...shardBuffers,
     ...groupsBuffers,
@@ -147,7 +151,7 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
       hotRings: shards.map((shard) => links.flatMap((row) => row[shard]?.memory.batches ?? [])),
     })),
   }));
-  return { threads, machineMetricsBuffer, cleanerMetricsBuffer, doorbells };
+  return { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells };
 }
 
 function createLink(gateway: number, shard: number, gatewaysCount: number, memory: MemoryPlan) {

@@ -1,6 +1,8 @@
 import type { ClusterStatus, NodeStatus } from '../../model/cluster-status.js';
+import type { NodeScrubStatus } from '../../model/scrub.js';
 import type { NodeDescription } from '../../sdk/node/index.js';
 import { columns, counted, durationText, nodeIdText, sizeText } from '../client/columns.js';
+import { damageTable } from './scrub-page.js';
 
 /** What `millrace cluster status` has found. */
 export interface StatusReport {
@@ -9,13 +11,16 @@ export interface StatusReport {
   readonly node: NodeDescription;
   /** Nodes whose gateway did not respond to this command. They are only checked while there is no controller. */
   readonly unreachable: readonly number[];
+  readonly scrub: readonly NodeScrubStatus[];
 }
 
 const unhealthyShownMax = 20;
 
 export function statusPage(report: StatusReport): string {
   const { cluster, node } = report;
-  return [summary(report), nodeTable(report), unhealthyTable(cluster), nodeFacts(node)].filter((part) => part !== '').join('\n');
+  return [summary(report), nodeTable(report), unhealthyTable(cluster), damageTable(report.scrub), nodeFacts(node)]
+    .filter((part) => part !== '')
+    .join('\n');
 }
 
 /** The node's state in the metadata, unless that is out of date and the node is known to be down. */

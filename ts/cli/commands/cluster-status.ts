@@ -6,6 +6,7 @@ import { withClientOf, withGateway } from '../client/client-session.js';
 import { plainRows } from '../client/columns.js';
 import { probe } from '../client/probe.js';
 import { awaitHealth } from '../cluster/await-health.js';
+import { requestScrub } from '../cluster/scrub-page.js';
 import { quorumCells, type StatusReport, stateOf, statusPage } from '../cluster/status-page.js';
 import { defineCommand } from '../command.js';
 
@@ -28,11 +29,14 @@ export const command = defineCommand({
     return withGateway(options, terminal, async (address, otherAddresses) => {
       if (options.wait) await awaitHealth([address, ...otherAddresses], terminal);
       return withClientOf([address], terminal, async ({ admin }) => {
-        const [cluster, node] = await Promise.all([admin.describeCluster(), admin.describeNode()]);
+        // A node of the previous release has no scrub.
+        const scrubs = requestScrub(address, 'GET').catch(() => []);
+        const [cluster, node, scrub] = await Promise.all([admin.describeCluster(), admin.describeNode(), scrubs]);
         const others = cluster.nodes.filter(({ nodeId }) => nodeId !== node.nodeId);
         const report = {
           cluster,
           node,
+          scrub,
           unreachable: cluster.controllerId === noNode ? await unreachableOf(others, address) : [],
         };
         if (options.json) terminal.out(`${JSON.stringify(jsonOf(report))}\n`);
@@ -54,9 +58,10 @@ async function unreachableOf(nodes: readonly NodeStatus[], { ssl }: GatewayAddre
   return (await Promise.all(found)).flat();
 }
 
-function jsonOf({ cluster, node, unreachable }: StatusReport) {
+function jsonOf({ cluster, node, unreachable, scrub }: StatusReport) {
   const { clusterId, controllerId, nodes, quorum = null, counts, unhealthy } = cluster;
-  return { clusterId, controllerId, nodes, quorum, ...counts, unhealthy, unreachable, node };
+  const damaged = scrub.flatMap(({ nodeId, status }) => (status?.damaged ?? []).map((replica) => ({ nodeId, ...replica })));
+  return { clusterId, controllerId, nodes, quorum, ...counts, unhealthy, damaged, unreachable, node };
 }
 
 /** One row per node. Readiness and disk usage are known only for the node that responded. */

@@ -22,7 +22,7 @@
 // the image, so a new controller has nothing to resume.
 
 import { type NodeState, noNode } from '../../model/cluster.js';
-import { requiredIsrCount } from '../../model/reassignment.js';
+import { replicationFactorOf, requiredIsrCount } from '../../model/reassignment.js';
 import type { PartitionImage } from '../metadata/image.js';
 import { areSameNodes } from '../metadata/partition-state.js';
 
@@ -102,6 +102,26 @@ export class PartitionDraft {
     } else {
       this.stop(nodeId);
     }
+  }
+
+  /** A damaged leader passes the partition to an intact replica that has every committed record. Returns false if it cannot. */
+  handOverTo(nodeId: number, successor: number): boolean {
+    const { leader, isr, elr } = this.#next;
+    if (leader !== nodeId || successor === nodeId || !this.#electable([...isr, ...elr]).includes(successor)) return false;
+    this.#elect(successor);
+    return true;
+  }
+
+  /**
+   * A damaged follower is about to delete its log. Returns false unless `source`, which it has found intact, leads. A leader
+   * is never discarded, so two replicas cannot each rely on the other. Nor is a follower that the ISR cannot spare.
+   */
+  discard(nodeId: number, source: number): boolean {
+    if (source === nodeId || !this.#electable([this.#next.leader]).includes(source)) return false;
+    if (isNeededInIsr(this.#next, nodeId, this.#context.minInSyncReplicas)) return false;
+    this.#loseData(nodeId);
+    this.#setLeader(source);
+    return true;
   }
 
   /** Replaces the ISR with a set that the leader has proposed, and that includes the leader. */
@@ -314,6 +334,15 @@ export class PartitionDraft {
 
 const nodeLists = ['isr', 'elr', 'lastKnownElr', 'failed', 'emptied'] as const;
 type NodeList = (typeof nodeLists)[number];
+
+/**
+ * Whether the partition would reject writes without this replica, or keep them on one node only, until another replica has
+ * caught up. False if no other is left to wait for.
+ */
+export function isNeededInIsr(partition: PartitionImage, nodeId: number, minInSyncReplicas: number): boolean {
+  const { isr } = partition;
+  return isr.includes(nodeId) && isr.length <= Math.max(minInSyncReplicas, 2) && isr.length < replicationFactorOf(partition);
+}
 
 /**
  * The replicas whose logs must be compared to elect a leader. Empty unless every candidate has restarted and is available,

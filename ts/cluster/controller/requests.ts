@@ -31,6 +31,7 @@ import { alterQuotas } from '../commands/quotas.js';
 import { reassignPartitions } from '../commands/reassign-partitions.js';
 import { startRebalance, stopRebalance } from '../commands/rebalance.js';
 import { registerNode } from '../commands/register-node.js';
+import { discardDamaged, handOverDamaged } from '../commands/repair-replica.js';
 import { changeReplicationFactor } from '../commands/replication-factor.js';
 import { alterTopicDefaults } from '../commands/topic-defaults.js';
 import { alterUsers, createTokenKey, storeInitialUsers } from '../commands/users.js';
@@ -229,6 +230,8 @@ const decisions = {
   unfenceNode: repeatable(nodeRun, unfenceNode),
   stopNode: repeatable(nodeRun, stopNode),
   failReplicas: repeatable({ ...nodeRun, partitions: isPartitionNames, isDataLost: isBoolean }, failReplicas),
+  handOverDamaged: once({ ...nodeRun, ...partitionName, source: isCount }, handOverDamaged),
+  discardDamaged: once({ ...nodeRun, ...partitionName, source: isCount }, discardDamaged),
   // The leader repeats its proposals itself.
   alterIsr: once(
     {

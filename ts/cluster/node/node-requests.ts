@@ -23,6 +23,7 @@ export interface RequestServerPorts {
   readonly publications: Publications;
   readonly balancing: Balancing;
   logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
+  readonly onRepairRequest: ((body: unknown, respond: (body: unknown) => void) => void) | undefined;
 }
 
 /** How long a command waits for the other nodes. One that is slower will not be fenced for another two seconds. */
@@ -53,6 +54,8 @@ export function serveRequest(
     ports.publications.wait((body as { index: number }).index, undefined, done);
   } else if (name === 'logEnds' && isPartitionNames(body)) {
     ports.logEnds(body as readonly PartitionName[], respond);
+  } else if (name === 'repair' && ports.onRepairRequest !== undefined) {
+    ports.onRepairRequest(body, respond);
   } else if (!ports.balancing.serve(name, body, respond)) {
     const request = controllerRequestOf(name, body);
     if (request === undefined) respond(malformed(name));

@@ -155,6 +155,28 @@ export class MetadataPublisher {
     this.#retrier.onDiskSpaceAvailable();
   }
 
+  /** Deletes this node's replica and creates it again, empty. */
+  replace(name: PartitionName, done: (failure: Failure | undefined) => void): void {
+    const { topicId, partition } = name;
+    if (this.#mover.isLeaving(name)) {
+      done({ error: 'leader-changed', message: 'it is moving to another shard' });
+      return;
+    }
+    const { nodeId } = this.#layout;
+    const removal = { shard: this.shardOf(name), host: [], remove: [name] };
+    this.wait(this.#publish(this.#image, this.#image, new Set(), [removal]), topicId, (failure) => {
+      // A deletion that is slow continues, and the creation is retried until it has ended.
+      const isDeleted = failure === undefined || failure.error === 'deletion-incomplete';
+      if (isDeleted && this.#image.topics.get(topicId)?.partitions[partition]?.replicas.includes(nodeId)) {
+        // The shard has forgotten the role with the replica.
+        for (const update of roleChanges(emptyImage, this.#image, [topicId], this.#layout))
+          this.#sendRoles({ ...update, roles: update.roles.filter((role) => role.partition === partition) });
+        this.#assignAgain([name]);
+      }
+      done(isDeleted ? undefined : failure);
+    });
+  }
+
   /** Builds a topic's route from the shard results received so far. */
   routeOf(topic: TopicImage): TopicRoute {
     return this.#view.routeOf(this.#image, topic);

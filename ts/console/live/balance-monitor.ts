@@ -2,6 +2,7 @@ import { type ReadonlySignal, signal } from '@preact/signals';
 import type { NodeUsage } from '../../model/node-usage.js';
 import type { ReassignmentList } from '../../model/reassignment.js';
 import type { RebalanceStatus } from '../../model/rebalance.js';
+import type { NodeScrubStatus } from '../../model/scrub.js';
 import { reassignmentsPath, rebalancePath } from './cluster-api.js';
 import { jsonOf, poll } from './http.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
@@ -16,6 +17,12 @@ export class BalanceMonitor {
   readonly #usage = signal<Loaded<{ readonly nodes: readonly NodeUsage[] }>>(loading);
   readonly #rebalance = signal<Loaded<RebalanceStatus>>(loading);
   readonly #reassignments = signal<Loaded<ReassignmentList>>(loading);
+  readonly #scrub = signal<Loaded<{ readonly nodes: readonly NodeScrubStatus[] }>>(loading);
+
+  get scrubs(): readonly NodeScrubStatus[] {
+    const scrub = this.#scrub.value;
+    return scrub.is === 'ready' ? scrub.value.nodes : [];
+  }
 
   get reassignments(): ReadonlySignal<Loaded<ReassignmentList>> {
     return this.#reassignments;
@@ -34,6 +41,7 @@ export class BalanceMonitor {
   start(): () => void {
     const stops = [
       follow('/api/v1/cluster/usage', usageIntervalMs, this.#usage),
+      follow('/api/v1/cluster/scrub', usageIntervalMs, this.#scrub),
       follow(rebalancePath, progressIntervalMs, this.#rebalance),
       follow(reassignmentsPath, progressIntervalMs, this.#reassignments),
     ];

@@ -11,6 +11,7 @@ import { ReplicationCells, replicationHeadings } from '../parts/replication.js';
 import { hashOf } from '../route.js';
 import { Addresses, Nodes } from './cluster-nodes.js';
 import { useConsole } from './context.js';
+import { DamagedReplicas, damagedCountOf } from './damaged-replicas.js';
 import { DrainDialog } from './drain.js';
 import { Reassignments } from './reassignments.js';
 import { RebalanceDialog, RunningRebalance } from './rebalance.js';
@@ -37,7 +38,7 @@ export function ClusterView() {
     <section aria-labelledby="cluster-title">
       <div class="bar">
         <h1 id="cluster-title">Cluster</h1>
-        {status.is === 'ready' && <Health status={status.value} />}
+        {status.is === 'ready' && <Health status={status.value} damagedCount={damagedCountOf(monitor.scrubs)} />}
         <span class="grow" />
         {mayRebalance && (
           <button type="button" onClick={() => app.open('rebalance')}>
@@ -60,6 +61,7 @@ export function ClusterView() {
           {rebalance.is === 'ready' && rebalance.value.isRunning && <RunningRebalance status={rebalance.value} />}
           <Reassignments loaded={monitor.reassignments.value} />
           <Unhealthy status={status.value} />
+          <DamagedReplicas nodes={monitor.scrubs} />
           <Addresses nodes={status.value.nodes} />
         </>
       )}
@@ -69,9 +71,9 @@ export function ClusterView() {
   );
 }
 
-function Health({ status }: StatusProps) {
+function Health({ status, damagedCount }: StatusProps & { readonly damagedCount: number }) {
   const isCurrent = useConsole().link.state.value !== 'reconnecting';
-  const { text = 'Healthy', severity = 'connected' } = clusterProblem(status) ?? {};
+  const { text = 'Healthy', severity = 'connected' } = clusterProblem(status, damagedCount) ?? {};
   return (
     <span class={`state ${isCurrent ? severity : 'reconnecting'}`} role="status" aria-label="Cluster health">
       {isCurrent ? text : 'Last known state'}

@@ -6,6 +6,7 @@ import type { Failure } from '../../model/errors.js';
 import type { GroupStatus, GroupSummary } from '../../model/group-status.js';
 import type { ClusterView, NodeView, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import type { NodeScrubStatus } from '../../model/scrub.js';
 import { type Action, actions } from '../../model/security/actions.js';
 import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
 import type { Access } from './access.js';
@@ -39,6 +40,13 @@ export function visibleConfigs(access: Access, node: NodeView, topic: string): R
 
 export function visibleCluster(access: Access, cluster: ClusterStatus): ClusterStatus {
   return { ...cluster, unhealthy: ofVisibleTopics(access, cluster.unhealthy) };
+}
+
+export function visibleDamage(access: Access, nodes: readonly NodeScrubStatus[]): readonly NodeScrubStatus[] {
+  return nodes.map(({ nodeId, status }) => ({
+    nodeId,
+    ...(status && { status: { ...status, damaged: ofVisibleTopics(access, status.damaged) } }),
+  }));
 }
 
 type Listing<T> = Promise<Result<readonly T[], Failure>>;

@@ -26,6 +26,7 @@ import { rebalanceRoutes } from './rebalance.js';
 import { produceRecords, readRecords } from './records.js';
 import { failure, securityHeaders, text } from './responses.js';
 import type { Route, RoutePorts } from './route.js';
+import { getScrub, startScrub } from './scrub.js';
 import { shardMoveRoutes } from './shard-moves.js';
 import { staticFile } from './static.js';
 import { alterTopic, createTopic, deleteTopic, getTopic, listTopics } from './topics.js';
@@ -63,6 +64,8 @@ export class HttpHandler {
     const nodeRoutes = [healthz, readyz, metrics, openapi, node, listConnections, getLogLevel, setLogLevel];
     this.routes = [
       ...nodeRoutes,
+      getScrub,
+      startScrub,
       ...loginRoutes,
       getCluster,
       getVersions,

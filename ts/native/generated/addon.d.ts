@@ -599,6 +599,13 @@ export interface BindingStore {
   forgetReleased(requestId: number, topic: string, index: number): Failure | null
   /** On the new owner, once the previous one has forgotten the partition: lets it be deleted or moved again. */
   endHandover(topic: string, index: number): Failure | null
+  /** Starts to verify about `size_max` bytes of a segment. Returns false if the store is closed. */
+  checkSegment(partition: number, requestId: number, from: ScrubCursor, sizeMax: number): boolean
+  /** Starts to read batches for another replica. Returns false if the store is closed. */
+  copyBatches(partition: number, requestId: number, offset: number, sizeMax: number): boolean
+  /** Starts to overwrite damage with another replica's batches. Returns false if the store is closed. */
+  patchSegment(partition: number, requestId: number, at: ScrubCursor, batches: Uint8Array): boolean
+  takeRepairNotices(): RepairNotices
   /** Attaches a ring and returns the number by which reads refer to its memory. `memory` must start at the ring's first byte. */
   attachRing(memory: SharedMemory, producer?: BindingDoorbell | undefined | null): number | Failure
   /** Returns true if the rings are empty and the thread may sleep. Producers will then ring its doorbell. */
@@ -1207,6 +1214,31 @@ export interface RecoveryReport {
   readonly batchSizeMax: number
 }
 
+export interface RepairNotices {
+  readonly outcomes: ReadonlyArray<RepairOutcome>
+  readonly suspects: ReadonlyArray<SuspectSegment>
+}
+
+export interface RepairOutcome {
+  readonly requestId: number
+  readonly status: RepairStatus
+  /** Bytes that a check read, or that a patch wrote. */
+  readonly size: number
+  /** For a check: the first damaged batch, where to continue unless the log ends, and the end of what is in files. */
+  readonly damage?: SegmentDamage
+  readonly next?: ScrubCursor
+  readonly logEnd: number
+  /** For a copy. */
+  readonly batches?: Uint8Array
+}
+
+export type RepairStatus =
+  | 'done'
+  /** The replica was set aside at startup. */
+  | 'quarantined'
+  /** The step cannot run now, and may be tried again. */
+  | 'unavailable';
+
 /** Cumulative counters, followed by two gauges. */
 export interface ReplicationCounters {
   readonly sentBatches: number
@@ -1262,6 +1294,20 @@ export interface Role {
   readonly uncleanEpoch: number
 }
 
+/** A batch boundary in a segment file. With position 0, it stands for the start of the segment that contains `offset`. */
+export interface ScrubCursor {
+  readonly segment: number
+  readonly generation: number
+  readonly truncationCount: number
+  readonly position: number
+  readonly offset: number
+}
+
+export interface SegmentDamage {
+  readonly at: ScrubCursor
+  readonly path: string
+}
+
 /** Cumulative counters since the store was opened. */
 export interface StoreCounters {
   /** Number of N-API calls into this store. */
@@ -1291,6 +1337,12 @@ export interface StoreCounters {
   readonly isrExpands: number
   /** Acknowledgements that currently wait for followers. */
   readonly heldAcks: number
+}
+
+export interface SuspectSegment {
+  readonly handle: number
+  /** An offset in the segment. */
+  readonly offset: number
 }
 
 /** See `LinkThrottle` in ts/model/replication.ts. */

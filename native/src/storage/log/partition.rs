@@ -223,6 +223,8 @@ pub struct Partition {
     pub is_paused: bool,
     /// Set if the partition was found corrupt at startup and quarantined. Every access then returns a storage error.
     pub quarantined: Option<Box<PartitionRecord>>,
+    /// Segments whose missing bytes recovery replaced with zeros (rule 44). Opening the store reports and clears them.
+    pub segments_with_holes: Vec<Offset>,
     /// The partition is being deleted or moved to another shard and accepts no more requests.
     pub is_leaving: bool,
     /// The partition's directory or its adoption is not durable yet, so no checkpoint record may include it.
@@ -285,6 +287,7 @@ impl Partition {
             space: SpaceState::Ready,
             is_paused: false,
             quarantined: None,
+            segments_with_holes: Vec::new(),
             is_leaving: false,
             is_arriving: false,
             is_move_pending: false,

@@ -24,7 +24,7 @@ use super::read::ReadPath;
 use super::rings::Rings;
 use super::segments::SegmentCache;
 use super::writeback::Writeback;
-use super::{read, roles, AppendError, Event, JournalTag, ReadError, StoreError, TaskResult};
+use super::{read, repair, roles, AppendError, Event, JournalTag, ReadError, StoreError, TaskResult};
 use crate::io::{IoError, IoResult};
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
@@ -532,7 +532,10 @@ impl PartitionOps {
             OpTaskResult::Unreadable(ReadError::Io(error)) => {
                 self.fail_op(cx, handle, StoreError::Io(error));
             }
-            OpTaskResult::Unreadable(_) => self.fail_op(cx, handle, StoreError::Damaged),
+            OpTaskResult::Unreadable(error) => {
+                repair::on_read_error(cx.env, handle, Offset(0), &error);
+                self.fail_op(cx, handle, StoreError::Damaged);
+            }
             // The deletion can be retried. Until then the partition accepts nothing.
             OpTaskResult::Changed(Err(error))
                 if error.is_transient() && self.running(handle).partition_op == PartitionOp::Delete =>

@@ -10,7 +10,7 @@ use crate::storage::log::verified::{BatchStart, VerifiedRange, MARK_SPACING};
 use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 
 #[derive(Debug)]
-pub(super) struct BatchVerifier {
+pub struct BatchVerifier {
     order: BatchOrder,
     /// Batches that end after this position are not verified.
     until: FilePosition,

@@ -2,7 +2,7 @@
 //! `ReadOutcome` covers all cases. Only a leader serves reads. A consumer never gets anything at or above the high watermark.
 
 pub mod aborted;
-mod batch_verifier;
+pub mod batch_verifier;
 pub mod file_read;
 pub mod follower;
 pub mod hot;
@@ -19,7 +19,7 @@ use super::rings::Rings;
 use super::segments::index::start_at_offset;
 use super::segments::{written_part, SegmentCache};
 use super::writeback::Writeback;
-use super::{Event, ReadBytes, ReadError, TaskResult, TimestampMatch, Waiter};
+use super::{repair, Event, ReadBytes, ReadError, TaskResult, TimestampMatch, Waiter};
 use crate::io::{FileId, FileSpan, ReadBuffers};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::log::offset_index::OffsetIndex;
@@ -291,12 +291,16 @@ impl ReadPath {
         result: Result<ReadBytes, ReadError>,
     ) {
         cx.segments.release(key);
-        if let Ok(bytes) = &result {
-            self.record_verified(cx, key, read.offset, bytes);
+        match &result {
+            Ok(bytes) => self.record_verified(cx, key, read.offset, bytes),
+            Err(error) => repair::on_read_error(cx.env, key.partition, key.base, error),
         }
         let Some(state) = cx.partitions.get(read.partition) else {
             return read_failed(cx.env, &read, ReadError::UnknownPartition);
         };
+        // Another replica will restore the batch, so the reader gets an error that clients retry.
+        let is_repairable = |error: &ReadError| repair::is_damage(error) && state.replica.is_replicated();
+        let result = result.map_err(|error| if is_repairable(&error) { ReadError::Damaged } else { error });
         // This segment has nothing at or after the offset because compaction left a gap. Try the next segment.
         let is_empty = result.as_ref().is_ok_and(|bytes| bytes.size == 0 && bytes.required_size == 0);
         let next = is_empty.then(|| state.base_after(key.base, generation)).flatten().filter(|base| *base < read.limit);
@@ -400,6 +404,11 @@ impl ReadPath {
     /// Records that these batches are valid and in the page cache, so that they can be sent with zero-copy.
     pub fn mark_verified(&mut self, key: FileKey, from: BatchStart, to: BatchStart) {
         self.zero_copy.verified.mark_verified(key, from, to);
+    }
+
+    /// Makes readers verify the segment again before they send it with zero-copy.
+    pub fn forget_verified(&mut self, key: FileKey) {
+        self.zero_copy.verified.remove_segment(key);
     }
 
     /// Releases the lease on a file region. Returns its file if that has no leases left.

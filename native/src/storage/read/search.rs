@@ -123,6 +123,9 @@ pub fn on_segment_scanned(
 ) {
     cx.segments.release(key);
     cx.segments.indexes.put(cx.partitions, key, index);
+    if let Err(error) = &result {
+        crate::storage::repair::on_read_error(cx.env, key.partition, key.base, error);
+    }
     let log_start = cx.partitions.get(key.partition).map_or(Offset(0), |state| state.log_start);
     match result {
         Ok(None) => advance(cx, parked, Search { from: key.base + 1, ..search }),

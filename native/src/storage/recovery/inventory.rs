@@ -79,6 +79,11 @@ impl Recovery<'_> {
         let entries = absent_is_empty(self.io.list(&topics)).map_err(OpenError::io("list the topics"))?;
         let checkpointed: HashSet<PartitionId> =
             checkpoints.iter().flat_map(|(_, checkpoint)| &checkpoint.partitions).map(|record| record.id).collect();
+        // Without any partition directory, a disk that is not mounted is more likely than damage.
+        if self.options.has_other_nodes && !entries.is_empty() {
+            let records = checkpoints.iter().flat_map(|(_, checkpoint)| &checkpoint.partitions);
+            self.restorable = records.filter(|record| record.high_watermark.is_some()).map(|record| record.id).collect();
+        }
         for entry in entries {
             let bare = entry.name.strip_suffix(TOMBSTONE_SUFFIX).unwrap_or(&entry.name);
             match PartitionId::from_directory(bare) {
@@ -147,7 +152,10 @@ impl Recovery<'_> {
                 }
                 (Ok(identity), Some(record)) if identity.partition == id => {
                     match Replay::from_record(record, config, names, self.options.wall_ms) {
-                        Ok(replay) => drop(self.replays.insert(id, replay)),
+                        Ok(mut replay) => {
+                            replay.allows_holes = self.restorable.contains(&id);
+                            self.replays.insert(id, replay);
+                        }
                         Err(error) => self.handle_corrupt(id, describe(&error))?,
                     }
                 }

@@ -48,7 +48,12 @@ pub(super) enum Owner {
 
 pub(super) async fn owner_of(files: &Files, file: FileId, identity: &[u8]) -> IoResult<Owner> {
     let block = AlignedBuffer::new(BLOCK_SIZE);
-    let count = files.read(file, 0, block.io_slice(0, BLOCK_SIZE)).await?;
+    let target = block.io_slice(0, BLOCK_SIZE);
+    let count = match files.read(file, 0, target).await {
+        // If the file ends within this block, a direct read cannot continue from there.
+        Err(IoError::INVALID) => files.call(Op::Read { file, position: 0, target }).await? as usize,
+        count => count?,
+    };
     let bytes = &block.bytes()[..count];
     if bytes.starts_with(identity) {
         return Ok(Owner::Own);

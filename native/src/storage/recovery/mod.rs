@@ -47,6 +47,9 @@ pub struct OpenOptions {
     pub batch_size_max: u64,
     /// If a journal or partition is corrupt, quarantine it and serve the rest instead of failing.
     pub quarantine_corrupt: bool,
+    /// The node belongs to a cluster that can restore its replicas. Damage to a partition that has other replicas then does
+    /// not prevent the start (rule 44).
+    pub has_other_nodes: bool,
     /// Fresh random bytes for the nonce of the new incarnation.
     pub nonce: [u8; 16],
     /// The current wall clock time, used as the last write time of idempotent producers found in the log.
@@ -133,6 +136,8 @@ struct Recovery<'a> {
     /// Deleted partitions. Their journal entries are skipped, and their tombstones are removed at the end.
     deleted: BTreeSet<PartitionId>,
     damaged: BTreeSet<PartitionId>,
+    /// The partitions that other nodes can restore.
+    restorable: HashSet<PartitionId>,
     /// For each partition, the checkpoint record of its latest owner.
     records: HashMap<PartitionId, PartitionRecord>,
     /// Shards of the previous incarnation whose journals cannot be replayed completely.
@@ -178,6 +183,7 @@ fn attempt(io: &mut dyn Io, options: &OpenOptions, catalog: &Catalog, paths: &Da
         names: HashMap::new(),
         deleted: BTreeSet::new(),
         damaged: BTreeSet::new(),
+        restorable: HashSet::new(),
         records: HashMap::new(),
         lost_journals: BTreeSet::new(),
     };
@@ -241,9 +247,10 @@ impl Recovery<'_> {
         self.options.journals.clone().unwrap_or_else(|| self.paths.journals())
     }
 
-    /// Handles a corrupt partition: fails startup, or quarantines the partition if the operator enabled that.
+    /// Handles a corrupt partition: fails startup, or quarantines the partition if other nodes can restore it or the
+    /// operator enabled that.
     fn handle_corrupt(&mut self, id: PartitionId, what: String) -> Result<(), OpenError> {
-        if !self.options.quarantine_corrupt {
+        if !self.options.quarantine_corrupt && !self.restorable.contains(&id) {
             return Err(OpenError::Corrupt(what));
         }
         self.report.damaged.push(what);

@@ -108,6 +108,9 @@ pub struct Replay {
     ends: HashMap<Offset, Offset>,
     /// A truncation of a `buffered` partition whose `TruncateDone` entry has not been seen yet.
     unconfirmed_truncation: Option<Offset>,
+    /// Other replicas can restore missing bytes, so a file that is too short is extended with zeros (rule 44).
+    pub allows_holes: bool,
+    segments_with_holes: Vec<Offset>,
     pub is_changed: bool,
     /// Bytes found in the files that are not part of the log.
     pub truncated_size: u64,
@@ -181,6 +184,8 @@ impl Replay {
             trusted: Vec::new(),
             ends: HashMap::new(),
             unconfirmed_truncation: None,
+            allows_holes: false,
+            segments_with_holes: Vec::new(),
             is_changed: false,
             truncated_size: 0,
         }
@@ -326,7 +331,10 @@ impl Replay {
         if self.pending.is_empty() {
             return Ok(());
         }
-        if self.pending_at > FilePosition(self.size_of(self.pending_segment)) {
+        let is_after_gap = self.pending_at > FilePosition(self.size_of(self.pending_segment));
+        if is_after_gap && self.allows_holes {
+            self.segments_with_holes.push(self.pending_segment);
+        } else if is_after_gap {
             // The bytes before these were truncated later or are lost. Writing past the gap would make the file look
             // complete to the next recovery.
             self.clear_pending();
@@ -470,7 +478,8 @@ impl Replay {
         }
         let _ = self.epochs.drop_below(self.log_start.signed());
         self.compaction.truncate_to(self.cursor.offset);
-        self.check_trusted()?;
+        let short = self.check_trusted()?;
+        self.extend_with_zeros(files, paths, &short).await?;
         // The record's producer state may be older than the last swap that the record includes.
         self.producers.transactions.aborted.forget_below(self.log_start.max(self.compaction.cleaned_to));
         let is_lost = !aborted_files::are_complete(&self.producers.transactions.aborted, names);
@@ -534,8 +543,9 @@ impl Replay {
     }
 
     /// Verifies that all data which exists only in the files is still there. Segments below the log start are exempt,
-    /// because they may have been deleted after the last checkpoint.
-    fn check_trusted(&mut self) -> Result<(), ReplayError> {
+    /// because they may have been deleted after the last checkpoint. Returns the files that are too short, if that is allowed.
+    fn check_trusted(&mut self) -> Result<Vec<(SegmentName, u64)>, ReplayError> {
+        let mut short = Vec::new();
         for (name, size) in std::mem::take(&mut self.trusted) {
             let (base, found) = (name.base, self.sizes.get(&name).copied());
             if found.unwrap_or(0) >= size {
@@ -548,8 +558,22 @@ impl Replay {
                 self.segments.retain(|segment| segment.base > base);
                 continue;
             }
-            let what = format!("{:?}: segment {base} has {found:?} bytes where its checkpoint says {size}", self.id);
-            return Err(ReplayError::Corrupt(what));
+            if !self.allows_holes {
+                let what = format!("{:?}: segment {base} has {found:?} bytes where its checkpoint says {size}", self.id);
+                return Err(ReplayError::Corrupt(what));
+            }
+            short.push((name, size));
+        }
+        Ok(short)
+    }
+
+    /// Gives files the size that the log needs. The log keeps its end and its epochs, and the zeros read as damaged batches.
+    async fn extend_with_zeros(&mut self, files: &Files, paths: &DataPaths, short: &[(SegmentName, u64)]) -> IoResult<()> {
+        for &(name, size) in short {
+            let resized = Some((paths.log(&self.id, name), size));
+            unlink_and_truncate(files, Vec::new(), resized, Some(paths.partition(&self.id))).await?;
+            self.sizes.insert(name, size);
+            self.segments_with_holes.push(name.base);
         }
         Ok(())
     }
@@ -613,6 +637,7 @@ impl Replay {
         partition.has_assigned_epoch = false;
         partition.replica = Replica::recovered(leader_epoch, self.high_watermark, self.log_start, self.cursor.offset);
         partition.known_boundary = self.known_boundary;
+        partition.segments_with_holes = self.segments_with_holes;
         let log_position = LogPosition { sequence: Sequence(0), ..self.cursor };
         partition.durability = self.durability;
         partition.config.durability = self.durability;

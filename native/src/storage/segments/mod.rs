@@ -22,6 +22,8 @@ pub struct SegmentCache {
     open_files: OpenFiles,
     /// Operations waiting for a file to be opened.
     opening: HashMap<FileKey, Vec<Waiter>>,
+    /// Files that repair steps use through descriptors of their own, once per step.
+    pinned: Vec<FileKey>,
     /// After running out of file descriptors, no segment is created, written or synced until this time.
     retry_at_ms: u64,
     pub indexes: Indexes,
@@ -29,7 +31,13 @@ pub struct SegmentCache {
 
 impl SegmentCache {
     pub fn new(open_files_max: usize) -> Self {
-        Self { open_files: OpenFiles::new(open_files_max), opening: HashMap::new(), retry_at_ms: 0, indexes: Indexes::default() }
+        Self {
+            open_files: OpenFiles::new(open_files_max),
+            opening: HashMap::new(),
+            pinned: Vec::new(),
+            retry_at_ms: 0,
+            indexes: Indexes::default(),
+        }
     }
 
     /// Leases the file if it is open.
@@ -46,15 +54,25 @@ impl SegmentCache {
         self.open_files.is_leased(key) && self.open_files.file(key) == Some(file)
     }
 
-    /// Whether the file is leased or being opened.
-    pub fn is_in_use(&self, key: FileKey) -> bool {
-        self.open_files.is_leased(key) || self.opening.contains_key(&key)
+    /// Keeps the file in use without opening it.
+    pub fn pin(&mut self, key: FileKey) {
+        self.pinned.push(key);
     }
 
-    /// Whether any file of the partition is leased or being opened.
+    pub fn unpin(&mut self, key: FileKey) {
+        let index = self.pinned.iter().position(|pinned| *pinned == key).expect("the file must be pinned");
+        self.pinned.swap_remove(index);
+    }
+
+    /// Whether the file is leased, pinned or being opened.
+    pub fn is_in_use(&self, key: FileKey) -> bool {
+        self.open_files.is_leased(key) || self.opening.contains_key(&key) || self.pinned.contains(&key)
+    }
+
+    /// Whether any file of the partition is leased, pinned or being opened.
     pub fn is_any_in_use(&self, partition: u32) -> bool {
         let is_leased = self.open_files.keys_of(partition).into_iter().any(|key| self.open_files.is_leased(key));
-        is_leased || self.opening.keys().any(|key| key.partition == partition)
+        is_leased || self.opening.keys().chain(&self.pinned).any(|key| key.partition == partition)
     }
 
     /// Takes the operations that waited for this file, once the attempt to open it has finished.

@@ -1,6 +1,7 @@
 //! The store's public API. Each method hands its request to the part that does the work; `tick.rs` drives the parts.
 
 mod cleaning;
+mod repair;
 mod replication;
 #[cfg(test)]
 mod tests;
@@ -109,7 +110,9 @@ impl Store {
                 (partition.config.retention_ms, partition.config.retention_size) = (None, None);
             }
             roles::initialize(&store.env, &mut partition);
-            store.partitions.add(partition, now.monotonic_ms);
+            let holes = std::mem::take(&mut partition.segments_with_holes);
+            let handle = store.partitions.add(partition, now.monotonic_ms);
+            store.env.repair.suspects.extend(holes.into_iter().map(|segment| (handle, segment)));
         }
         Ok(store)
     }

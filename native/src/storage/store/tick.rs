@@ -17,8 +17,8 @@ use crate::storage::read::{read_failed, search};
 use crate::storage::writeback::direct_append::{self, FinishedDirectAppend};
 use crate::storage::writeback::{SegmentWrite, Writeback};
 use crate::storage::{
-    roles, Event, JournalTag, Now, OfflineCause, StoreError, TaskResult, Waiter, DIRECT_APPEND, IGNORED, JOURNAL, KIND_SHIFT,
-    SEGMENT_WRITE, TASK,
+    repair, roles, Event, JournalTag, Now, OfflineCause, StoreError, TaskResult, Waiter, DIRECT_APPEND, IGNORED, JOURNAL,
+    KIND_SHIFT, SEGMENT_WRITE, TASK,
 };
 
 /// How many acknowledgements ahead a partition's state is prefetched into the CPU cache.
@@ -184,6 +184,10 @@ impl Store {
                 self.with_ops(|_, cx| created(cx, request_id, &partitions, result))
             }
             TaskResult::Read(result) => self.with_reads(|reads, cx| reads.on_task_done(cx, result)),
+            TaskResult::Repair(step) => {
+                let result = self.with_ops(|_, cx| repair::on_finished(cx, step));
+                self.check_segment_io(result);
+            }
             TaskResult::AbortedSearched(searched) => on_searched(&mut self.env, &self.partitions, searched),
             // A missing index is rebuilt on demand, so running out of disk space or file descriptors here is harmless.
             TaskResult::IndexWritten { partition, result } => {

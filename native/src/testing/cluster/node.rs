@@ -62,6 +62,8 @@ pub struct Node {
     pub paused_until_ms: u64,
     /// The node and the controller cannot reach each other.
     pub is_cut_from_controller: bool,
+    /// A test has damaged the node's files, so reads for followers may fail.
+    pub is_damaged: bool,
     /// The cluster's time up to which the disk has run. The node's own clock is the disk's, and runs ahead in recovery.
     synced_ms: u64,
 }
@@ -72,8 +74,19 @@ impl Node {
         let disk = SimDisk::new(SimOptions { latency_ns: plan.disk_latency_ns, ..SimOptions::seeded(seed) });
         let mut harness = Harness::on_sim_disk(&disk, plan.store);
         (harness.ring_capacity, harness.batch_size_max) = (RING_CAPACITY, BATCH_SIZE_MAX as u64);
+        harness.has_other_nodes = true;
         let loss = DiskLoss::Everything;
-        Self { id, disk, harness, process: None, loss, paused_until_ms: 0, is_cut_from_controller: false, synced_ms: now_ms }
+        Self {
+            id,
+            disk,
+            harness,
+            process: None,
+            loss,
+            paused_until_ms: 0,
+            is_cut_from_controller: false,
+            is_damaged: false,
+            synced_ms: now_ms,
+        }
     }
 
     fn run_disk(&mut self, now_ms: u64) {
@@ -205,7 +218,7 @@ impl Node {
         let (mut delay_ms, mut must_retry) = (u64::MAX, false);
         for (shard, number) in process.shards.iter_mut().zip(0..) {
             delay_ms = delay_ms.min(shard.tick(now, plan)?);
-            must_retry |= !shard.take_output(&mut output, stats)?;
+            must_retry |= !shard.take_output(&mut output, stats, self.is_damaged)?;
             if is_retry_due || shard.replicator.may_lack_links() {
                 output.dials.extend(shard.replicator.missing_links().into_iter().map(|(node, shard)| (number, node, shard)));
             }
@@ -269,7 +282,7 @@ impl Shard {
     }
 
     /// Returns false if a partition could not be created.
-    fn take_output(&mut self, output: &mut Output, stats: &mut Stats) -> Result<bool, String> {
+    fn take_output(&mut self, output: &mut Output, stats: &mut Stats, is_damaged: bool) -> Result<bool, String> {
         let (store, mut has_created) = (&mut self.running.store, true);
         let index_of = |store: &Store, handle: u32| store.partition(handle).map(|state| state.id.index);
         for event in store.take_events() {
@@ -286,18 +299,19 @@ impl Shard {
         for proposal in store.take_isr_proposals() {
             output.proposals.extend(index_of(store, proposal.partition).map(|partition| IsrProposal { partition, ..proposal }));
         }
-        self.replicator.take_notices().into_iter().try_for_each(|notice| check_notice(notice, stats))?;
+        self.replicator.take_notices().into_iter().try_for_each(|notice| check_notice(notice, stats, is_damaged))?;
         Ok(has_created)
     }
 }
 
-/// Nodes that follow the protocol never break it, and only a full or busy disk may fail a session.
-fn check_notice(notice: Notice, stats: &mut Stats) -> Result<(), String> {
+/// Nodes that follow the protocol never break it, and only a full, busy or damaged disk may fail a session.
+fn check_notice(notice: Notice, stats: &mut Stats, is_damaged: bool) -> Result<(), String> {
     match notice {
         Notice::LinkClosed { error: LinkError::Frame(_) | LinkError::Protocol(_), .. } => return Err(format!("{notice:?}")),
         Notice::LinkClosed { error: LinkError::Silent { .. }, .. } => stats.add("silent links", 1),
         Notice::Failed { reason, .. } if reason.contains("NoSpace") => stats.add("followers with a full disk", 1),
         Notice::Failed { reason, .. } if reason.contains("message-size-max") => stats.add("batches too large for a follower", 1),
+        Notice::Failed { reason, .. } if is_damaged && reason.contains("Damaged") => stats.add("sessions that met damage", 1),
         Notice::Failed { ref reason, .. } if !reason.contains("Busy") => return Err(format!("{notice:?}")),
         _ => {}
     }

@@ -1,6 +1,7 @@
 //! A short slice of the campaign, and scenarios that each force one known way to lose data.
 
 mod compaction;
+mod damage;
 mod follower_terms;
 mod hostile_peers;
 mod scenarios;

@@ -106,6 +106,7 @@ fn open(disk: &SimDisk) -> Result<u64, OpenError> {
         journal: JournalConfig { step: BLOCK_SIZE as u64, ..JournalConfig::default() },
         batch_size_max: 1 << 20,
         quarantine_corrupt: false,
+        has_other_nodes: false,
         nonce: [1; 16],
         wall_ms: 0,
     };

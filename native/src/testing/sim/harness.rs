@@ -68,6 +68,7 @@ pub struct Harness {
     pub catalog: Catalog,
     pub run_count: u64,
     pub set_aside_corrupt: bool,
+    pub has_other_nodes: bool,
     pub shards: u32,
     pub batch_size_max: u64,
     clock: Box<dyn Fn() -> Now>,
@@ -121,6 +122,7 @@ impl Harness {
             catalog: Catalog::default(),
             run_count: 0,
             set_aside_corrupt: false,
+            has_other_nodes: false,
             shards: 1,
             batch_size_max: BATCH_SIZE_MAX,
             clock: Box::new(move || {
@@ -143,6 +145,7 @@ impl Harness {
             catalog: Catalog::default(),
             run_count: 0,
             set_aside_corrupt: false,
+            has_other_nodes: false,
             shards: 1,
             batch_size_max: BATCH_SIZE_MAX,
             clock: Box::new(move || {
@@ -186,6 +189,7 @@ impl Harness {
             journal: self.config.journal,
             batch_size_max: self.batch_size_max,
             quarantine_corrupt: self.set_aside_corrupt,
+            has_other_nodes: self.has_other_nodes,
             nonce,
             wall_ms: self.now().wall_ms,
         };

@@ -509,6 +509,7 @@ impl Workload {
                 | Event::HighWatermark { .. }
                 | Event::LeadershipEnded { .. }
                 | Event::IsrProposed
+                | Event::RepairNoticed
                 | Event::MarkerAppended { .. }
                 | Event::AbortedFound { .. }
                 | Event::Recalled { .. }

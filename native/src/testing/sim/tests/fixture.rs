@@ -436,6 +436,7 @@ impl Fixture {
                 Event::HighWatermark { .. }
                 | Event::LeadershipEnded { .. }
                 | Event::IsrProposed
+                | Event::RepairNoticed
                 | Event::MarkerAppended { .. } => {}
                 Event::AbortedFound { request_id, result, .. } => self.record_response(request_id.0, Response::Aborted(result)),
                 Event::Offline { cause, .. } => self.offline = Some(cause),

@@ -26,6 +26,7 @@ mod read_ahead;
 mod reads;
 pub(crate) mod real_files;
 mod record_validation;
+mod repair;
 mod replica_fixture;
 mod sealed;
 mod searches;

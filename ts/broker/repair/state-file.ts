@@ -1,0 +1,66 @@
+// DATA/scrub.json keeps the scrub's position and the unrepaired damage across restarts. It is only a hint, and is not synced:
+// without it the next scrub starts from the beginning and finds the damage again.
+
+import { readFileSync } from 'node:fs';
+import { rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { isTopicId } from '../../model/ids.js';
+import type { Clock } from '../../model/ports.js';
+import { isCount, isText, listOf, optional, parseJson, shape } from '../../peer/json.js';
+import type { Suspect } from '../../shard/repair.js';
+import type { ScrubPosition } from './scrubber.js';
+
+export interface ScrubState extends ScrubPosition {
+  readonly suspects: readonly Suspect[];
+}
+
+const isState = shape({
+  completedAt: optional(isCount),
+  after: optional(isText),
+  suspects: listOf(shape({ topicId: (id) => isText(id) && isTopicId(id), partition: isCount, offset: isCount })),
+});
+
+/** Changes are collected for this long, because a scrub may pass hundreds of replicas in a second. */
+const writeDelayMs = 10_000;
+
+export class ScrubStateFile {
+  readonly #path: string;
+  readonly #clock: Clock;
+  readonly #current: () => ScrubState;
+  #cancelTimer: (() => void) | undefined;
+  #writing: Promise<void> = Promise.resolve();
+
+  constructor(data: string, clock: Clock, current: () => ScrubState) {
+    this.#path = join(data, 'scrub.json');
+    this.#clock = clock;
+    this.#current = current;
+  }
+
+  /** A file that is missing or damaged counts as empty. */
+  read(): ScrubState {
+    try {
+      const state = parseJson(readFileSync(this.#path));
+      return isState(state) ? (state as ScrubState) : { suspects: [] };
+    } catch {
+      return { suspects: [] };
+    }
+  }
+
+  changed(): void {
+    this.#cancelTimer ??= this.#clock.after(writeDelayMs, () => void this.flush());
+  }
+
+  /** Writes the file now if it is out of date. A failure, as on a full disk, is ignored. */
+  flush(): Promise<void> {
+    const cancel = this.#cancelTimer;
+    if (cancel === undefined) return this.#writing;
+    cancel();
+    const write = async () => {
+      this.#cancelTimer = undefined;
+      await writeFile(`${this.#path}.new`, `${JSON.stringify(this.#current())}\n`);
+      await rename(`${this.#path}.new`, this.#path);
+    };
+    this.#writing = this.#writing.then(write).catch(() => undefined);
+    return this.#writing;
+  }
+}

@@ -1,0 +1,37 @@
+// What a node asks of the controller when it cannot repair a replica in place (durability.md rule 45). `source` is a replica
+// that has just verified its whole log.
+
+import type { PartitionName } from '../../model/assignment.js';
+import { checkFeature } from '../../model/metadata-features.js';
+import { failed, ok } from '../../model/result.js';
+import type { Image } from '../metadata/image.js';
+import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
+import { PartitionChanges } from './partition-changes.js';
+import type { PartitionDraft } from './partition-rules.js';
+
+export interface RepairReplica extends NodeRun, PartitionName {
+  readonly source: number;
+}
+
+/** Moves the leadership from the node's damaged replica to the source. */
+export function handOverDamaged(image: Image, request: RepairReplica): Decision<undefined> {
+  return decide(image, request, (draft) => draft.handOverTo(request.nodeId, request.source));
+}
+
+/** Allows the node to delete its damaged replica, which from then on counts as empty. */
+export function discardDamaged(image: Image, request: RepairReplica): Decision<undefined> {
+  return decide(image, request, (draft) => draft.discard(request.nodeId, request.source));
+}
+
+function decide(image: Image, request: RepairReplica, edit: (draft: PartitionDraft) => boolean): Decision<undefined> {
+  const unsupported = checkFeature(image, 'repairing a replica');
+  if (unsupported !== undefined) return failed(unsupported);
+  const changes = new PartitionChanges(image);
+  let isAllowed = false;
+  if (nodeOfRun(image, request) !== undefined && changes.stateOf(request)?.replicas.includes(request.nodeId))
+    changes.change(request, (draft) => {
+      isAllowed = edit(draft);
+    });
+  if (isAllowed) return ok({ records: changes.records, response: undefined });
+  return failed({ error: 'leader-not-available', message: 'the leader or the in-sync replicas have changed' });
+}
