@@ -36,6 +36,12 @@ export function checkInteger(name: string, value: number, min: number): number {
   throw new TopologyError(`${name} must be an integer of at least ${min}, but is ${value}`);
 }
 
+/** A promise would count as true in a predicate, and as a value anywhere else. */
+export function checkSynchronous(operator: string, ...callbacks: readonly unknown[]): void {
+  if (callbacks.some((callback) => callback?.constructor?.name === 'AsyncFunction'))
+    throw new TopologyError(`${operator} cannot wait for an async function; use mapAsync for asynchronous work`);
+}
+
 export function checkTimestamp(timestamp: number): number {
   if (Number.isSafeInteger(timestamp) && timestamp >= 0) return timestamp;
   throw new RangeError(`invalid timestamp ${timestamp}: expected whole milliseconds since the Unix epoch`);

@@ -42,9 +42,25 @@ const string: Serde<string> = {
 };
 
 const json: Serde<unknown> = {
-  serialize: (value) => Buffer.from(JSON.stringify(value)),
-  deserialize: clientJson.deserialize,
+  serialize: (value) => {
+    const serialized = JSON.stringify(value);
+    if (serialized === '{}' && (value instanceof Map || value instanceof Set || value instanceof Promise)) throw notJson(value);
+    return Buffer.from(serialized);
+  },
+  deserialize: (serialized) => {
+    try {
+      return clientJson.deserialize(serialized);
+    } catch (cause) {
+      throw new SyntaxError('not valid JSON; if the topic has another format, pass a serde such as serdes.string', { cause });
+    }
+  },
 };
+
+function notJson(value: object): TypeError {
+  return new TypeError(
+    `a ${value.constructor.name} cannot be stored as JSON; use plain objects and arrays, or pass a value serde`,
+  );
+}
 
 const bytes: Serde<Uint8Array> = {
   serialize: (value) => value,
@@ -143,10 +159,7 @@ function copyJson(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(copyJson);
   // A Map, a Date or a class instance would work while it is cached, and come back as something else after a restart.
   const prototype = Object.getPrototypeOf(value);
-  if (prototype !== Object.prototype && prototype !== null)
-    throw new TypeError(
-      `a ${value.constructor.name} cannot be stored as JSON; use plain objects and arrays, or pass a value serde`,
-    );
+  if (prototype !== Object.prototype && prototype !== null) throw notJson(value);
   const copy: Record<string, unknown> = { ...value };
   for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyJson(copy[name]);
   return copy;

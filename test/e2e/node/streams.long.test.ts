@@ -75,6 +75,7 @@ test('windows are queried by key and time across instances, and late records are
   await expect
     .poll(async () => (await metrics()).join(), patience)
     .toContain('dropped_records_total{application="app",reason="late"} 1');
+  expect(fixture.events.filter(({ message }) => message.includes('raise graceMs'))).toMatchObject([{ type: 'warning' }]);
   for (const application of instances) {
     await expect
       .poll(() => application.query('windows', { key: 'a', fromTime: 11, toTime: 30 }), patience)
@@ -290,7 +291,7 @@ test('start rejects inputs that are missing or not co-partitioned, and a changel
   const topology = new Topology();
   topology.stream('a', { value: serdes.string }).join(topology.table('b'), String).to('out');
   await expect(fixture.start(topology)).rejects.toThrow('a has 2, b has 3');
-  await expect(fixture.start(wordCount())).rejects.toThrow('the input topics lines do not exist');
+  await expect(fixture.start(wordCount())).rejects.toThrow('the input topic lines does not exist');
   await expect(fixture.start(countByKey())).rejects.toThrow('cleanup.policy=delete');
 });
 

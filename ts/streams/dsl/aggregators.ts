@@ -1,3 +1,4 @@
+import { checkSynchronous } from '../errors.js';
 import type { Aggregator } from '../operators/aggregate.js';
 
 /** Combines an aggregate with a value, or with another aggregate. It may modify its first argument and return it. */
@@ -12,6 +13,7 @@ export const counting: Aggregator = {
 };
 
 export function reducing<Key, Value>(add: Combine<Key, Value, Value>, subtract?: Combine<Key, Value, Value>): Aggregator {
+  checkSynchronous('reduce', add, subtract);
   const reduce = add as AnyCombine;
   return {
     add: (aggregate, value, key) => (aggregate == null ? value : reduce(aggregate, value, key)),
@@ -25,6 +27,7 @@ export function aggregating<Key, Value, Aggregate>(
   add: Combine<Key, Value, Aggregate>,
   others: { readonly subtract?: Combine<Key, Value, Aggregate>; readonly merge?: Combine<Key, Aggregate, Aggregate> } = {},
 ): Aggregator {
+  checkSynchronous('aggregate', initial, add, others.subtract, others.merge);
   return {
     add: (aggregate, value, key) => (add as AnyCombine)(aggregate ?? initial(), value, key),
     subtract: others.subtract as AnyCombine,

@@ -4,6 +4,7 @@ import { type Aggregator, withoutNulls } from '../operators/aggregate.js';
 import { timelineQueries, timeWindowQueries } from '../operators/queries.js';
 import { sessionWindows } from '../operators/session-windows.js';
 import { slidingWindows } from '../operators/sliding-windows.js';
+import { claimWindows } from '../operators/store-layout.js';
 import { timeWindows, type WindowedAggregation } from '../operators/time-windows.js';
 import { type AnySerde, windowedSerde } from '../serde.js';
 import { type Flow, named, partitionedByKey, type TableFlow } from './flow.js';
@@ -43,13 +44,17 @@ export function aggregateWindows(
   const queries = windows.kind === 'hopping' ? timeWindowQueries(windows.sizeMs) : timelineQueries;
   const definition = { name, key: flow.key, value, queries };
   checkInteger('retentionMs', retentionMs, 0);
-  const operator = operatorOf(windows, {
+  const aggregate = operatorOf(windows, {
     definition,
     aggregator,
     graceMs: windows.graceMs,
     retentionMs,
     isFinal: emit === 'final',
   });
+  const operator: Operator = (context, ...outputs) => {
+    claimWindows(context, context.open(definition).store, name, labelOf(windows));
+    return aggregate(context, ...outputs);
+  };
   const port = flow.graph.add({ name, inputs: [flow.port], stores: [definition], operator });
   // The results are partitioned by the inner key, and not by the windowed key that they carry.
   return { ...flow, port, key: windowedSerde(flow.key), value, isRekeyed: true, lookup: undefined };

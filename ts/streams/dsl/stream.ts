@@ -1,4 +1,4 @@
-import { checkInteger } from '../errors.js';
+import { checkInteger, checkSynchronous, TopologyError } from '../errors.js';
 import type { GlobalDefinition, StoreDefinition } from '../graph/definitions.js';
 import type { Handler, Operator } from '../graph/node.js';
 import { type Aggregator, aggregateStream, aggregateTable } from '../operators/aggregate.js';
@@ -49,26 +49,26 @@ export class Stream<Key, Value> {
   filter<Kept extends Value>(predicate: (value: Value, key: Key) => value is Kept): Stream<Key, Kept>;
   filter(predicate: Mapper<Key, Value, boolean>): Stream<Key, Value>;
   filter(predicate: Mapper<Key, Value, boolean>): Stream<Key, Value> {
-    return this.#step('filter', {}, (forward) => (key, value, timestamp) => {
+    return this.#step('filter', predicate, {}, (forward) => (key, value, timestamp) => {
       if (predicate(value as Value, key as Key)) forward(key, value, timestamp);
     });
   }
 
   mapValues<Result>(mapper: Mapper<Key, Value, Result>): Stream<Key, Result> {
-    return this.#step('mapValues', newValues, (forward) => (key, value, timestamp) => {
+    return this.#step('mapValues', mapper, newValues, (forward) => (key, value, timestamp) => {
       forward(key, mapper(value as Value, key as Key), timestamp);
     });
   }
 
   flatMapValues<Result>(mapper: Mapper<Key, Value, Iterable<Result>>): Stream<Key, Result> {
-    return this.#step('flatMapValues', newValues, (forward) => (key, value, timestamp) => {
+    return this.#step('flatMapValues', mapper, newValues, (forward) => (key, value, timestamp) => {
       for (const result of mapper(value as Value, key as Key)) forward(key, result, timestamp);
     });
   }
 
   /** Changes the key. The next operator that needs equal keys in one task adds a repartition topic. */
   selectKey<NewKey>(mapper: Mapper<Key, Value, NewKey>, ...options: KeyArguments<NewKey>): Stream<NewKey, Value> {
-    return this.#step('selectKey', newKeys(options), (forward) => (key, value, timestamp) => {
+    return this.#step('selectKey', mapper, newKeys(options), (forward) => (key, value, timestamp) => {
       forward(mapper(value as Value, key as Key), value, timestamp);
     });
   }
@@ -78,7 +78,7 @@ export class Stream<Key, Value> {
     mapper: Mapper<Key, Value, readonly [NewKey, Result]>,
     ...options: KeyArguments<NewKey>
   ): Stream<NewKey, Result> {
-    return this.#step('map', { ...newKeys(options), ...newValues }, (forward) => (key, value, timestamp) => {
+    return this.#step('map', mapper, { ...newKeys(options), ...newValues }, (forward) => (key, value, timestamp) => {
       const pair = mapper(value as Value, key as Key);
       forward(pair[0], pair[1], timestamp);
     });
@@ -88,7 +88,7 @@ export class Stream<Key, Value> {
     mapper: Mapper<Key, Value, Iterable<readonly [NewKey, Result]>>,
     ...options: KeyArguments<NewKey>
   ): Stream<NewKey, Result> {
-    return this.#step('flatMap', { ...newKeys(options), ...newValues }, (forward) => (key, value, timestamp) => {
+    return this.#step('flatMap', mapper, { ...newKeys(options), ...newValues }, (forward) => (key, value, timestamp) => {
       for (const pair of mapper(value as Value, key as Key)) forward(pair[0], pair[1], timestamp);
     });
   }
@@ -109,15 +109,16 @@ export class Stream<Key, Value> {
 
   /** Calls `action` for each record and passes the record on. After a failure, it may be called again for the same record. */
   peek(action: Mapper<Key, Value, void>): Stream<Key, Value> {
-    return this.#step('peek', {}, (forward) => (key, value, timestamp) => {
+    return this.#step('peek', action, {}, (forward) => (key, value, timestamp) => {
       action(value as Value, key as Key);
       forward(key, value, timestamp);
     });
   }
 
-  /** Sends each record to the first branch whose predicate holds, or else to `rest`. */
+  /** Sends each record to the first branch whose predicate holds, or else to `rest`. JavaScript puts numeric names first. */
   branch<Name extends string>(predicates: Record<Name, Mapper<Key, Value, boolean>>): Record<Name | 'rest', Stream<Key, Value>> {
     const flow = this.#flow;
+    checkSynchronous('branch', ...Object.values(predicates));
     const branches: [string, Mapper<Key, Value, boolean>][] = Object.entries({ ...predicates });
     if (!('rest' in predicates)) branches.push(['rest', () => true]);
     const operator: Operator = (_, __, outputs) => (key, value, timestamp) => {
@@ -193,7 +194,7 @@ export class Stream<Key, Value> {
     return this.#join('inner', other, joiner, options);
   }
 
-  /** Like `join`, but a record without a match is joined with null. With a stream, that happens when the window closes. */
+  /** Like `join`, but a record without a match is joined with null. With a stream, that happens when the join window ends. */
   leftJoin<Other, Result>(
     table: Table<Some<Key>, Other>,
     joiner: Join<Key, Some<Value>, Other | null, Result>,
@@ -219,7 +220,9 @@ export class Stream<Key, Value> {
     joiner: Join<Key | OtherKey, Value | null, Other | null, Result>,
     window: JoinWindow,
   ): Stream<Key | OtherKey, Result> {
-    return new Stream(joinStreams(this.#flow, stream.#flow, 'outer', joiner as Joiner, window));
+    if (!(stream instanceof Stream))
+      throw new TopologyError('the outer join of a stream needs another stream; use leftJoin for a table');
+    return this.#join('outer', stream, joiner, window) as Stream<Key | OtherKey, Result>;
   }
 
   /** Runs a processor, which can keep state, set timers and forward any number of records. */
@@ -241,16 +244,26 @@ export class Stream<Key, Value> {
     writeTo(this.#flow, topic, 'stream', options);
   }
 
-  #step<NewKey, Result>(kind: string, changes: Partial<Flow>, handler: (forward: Handler) => Handler): Stream<NewKey, Result> {
+  #step<NewKey, Result>(
+    kind: string,
+    callback: unknown,
+    changes: Partial<Flow>,
+    handler: (forward: Handler) => Handler,
+  ): Stream<NewKey, Result> {
+    checkSynchronous(kind, callback);
     return new Stream(step(this.#flow, kind, () => (_, forward) => handler(forward), changes));
   }
 
   #join(kind: JoinKind, other: object, joiner: unknown, options: object = {}): Stream<unknown, unknown> {
+    checkSynchronous('join', joiner);
     const flow = this.#flow;
+    const { foreignKey } = options as ForeignKey<unknown, unknown, unknown>;
+    if (other instanceof GlobalTable) return new Stream(joinGlobal(flow, other.definition, kind, joiner as Joiner, foreignKey));
+    if (foreignKey !== undefined)
+      throw new TopologyError('a stream joins by "foreignKey" only with a global table; otherwise call selectKey() first');
     if (other instanceof Stream) return new Stream(joinStreams(flow, other.#flow, kind, joiner as Joiner, options as JoinWindow));
     if (other instanceof Table) return new Stream(joinTable(flow, other.flow, kind, joiner as Joiner, (options as Named).name));
-    const { foreignKey } = options as ForeignKey<unknown, unknown, unknown>;
-    return new Stream(joinGlobal(flow, (other as GlobalTable<unknown, unknown>).definition, kind, joiner as Joiner, foreignKey));
+    throw new TopologyError('a stream can be joined only with a stream, a table or a global table');
   }
 }
 
@@ -286,11 +299,13 @@ export class Table<Key, Value> {
   filter<Kept extends Value>(predicate: (value: Value, key: Key) => value is Kept): Table<Key, Kept>;
   filter(predicate: Mapper<Key, Value, boolean>): Table<Key, Value>;
   filter(predicate: Mapper<Key, Value, boolean>): Table<Key, Value> {
+    checkSynchronous('filter', predicate);
     return this.#mapRows('filter', (value, key) => (predicate(value as Value, key as Key) ? value : null), {});
   }
 
   /** A result of null removes the row. The mapper runs again for old values, so it must be deterministic. */
   mapValues<Result>(mapper: Mapper<Key, Value, Result>): Table<Key, Some<Result>> {
+    checkSynchronous('mapValues', mapper);
     return this.#mapRows('mapValues', mapper as AnyMapper, newValues);
   }
 
@@ -372,7 +387,10 @@ export class Table<Key, Value> {
   }
 
   #join<Result>(kind: JoinKind, other: object, joiner: unknown, options: object = {}): Table<Key, Result> {
-    return new Table(joinTables(this.flow, (other as Table<unknown, unknown>).flow, kind, joiner as Joiner, options));
+    checkSynchronous('join', joiner);
+    if (!(other instanceof Table))
+      throw new TopologyError('a table can be joined only with a table; for a stream, write stream.join(table)');
+    return new Table(joinTables(this.flow, other.flow, kind, joiner as Joiner, options));
   }
 }
 

@@ -1,7 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import type { Subtopology, TaskHost } from '../contract.js';
-import { type Stream, Topology, type TopologyOptions } from '../index.js';
+import type { Store, StoreEntry, Subtopology, TaskHost } from '../contract.js';
+import { type Stream, sliding, Topology, type TopologyOptions, tumbling } from '../index.js';
+import { SortedMap } from '../sorted-map.js';
 
 /** A task with an asynchronous function whose calls the test finishes by hand. */
 function setUp(
@@ -109,4 +110,22 @@ test('a failure of the host is not skipped', () => {
   };
   const { send } = setUp((stream) => stream.mapValues(String).to('out'), { onError: 'skip' }, { emit });
   expect(() => send('a0')).toThrow(/^producer closed$/);
+});
+
+test('a named store rejects other windows than those that it was written with, but accepts another grace period', () => {
+  const entries = new SortedMap<StoreEntry>();
+  const store: Store = {
+    get: (key) => entries.get(key),
+    range: (from, to, limit) => entries.range(from, to, limit),
+    put: (key, entry) => entries.set(key, entry),
+    delete: (key) => entries.delete(key),
+  };
+  const startWith = (windows: ReturnType<typeof tumbling>) =>
+    setUp((stream) => stream.groupByKey().windowedBy(windows).count({ name: 'views' }), {}, { store: () => store });
+  startWith(tumbling({ sizeMs: 10 })).send('a');
+  startWith(tumbling({ sizeMs: 10, graceMs: 5 }));
+  expect(() => startWith(tumbling({ sizeMs: 1 }))).toThrow(
+    'the store "views" holds the windows tumbling-10, but the topology now has tumbling-1;',
+  );
+  expect(() => startWith(sliding({ sizeMs: 10 }))).toThrow('millrace streams reset app');
 });

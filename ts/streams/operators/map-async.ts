@@ -42,7 +42,7 @@ class OrderedCalls implements AsyncCalls {
   readonly #forward: Handler;
   readonly #keys: KeyCodec;
   readonly #abort = new AbortController();
-  /** The last call of each key that has any. */
+  /** The newest unfinished call of each key. */
   readonly #tails = new Map<string, Call>();
   /** Calls that wait only for a free slot, oldest first. */
   readonly #ready = new Set<Call>();

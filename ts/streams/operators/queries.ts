@@ -11,6 +11,27 @@ interface WindowLayout {
   parse(storeKey: StoreKey): [StoreKey, Window];
 }
 
+const queryOptions = ['key', 'from', 'to', 'fromTime', 'toTime', 'limit'] satisfies (keyof StoreQuery)[] as string[];
+
+/** An empty query selects the whole store, so a malformed one must not pass for empty. */
+export function checkQuery(query: StoreQuery): void {
+  if (typeof query !== 'object' || query === null)
+    throw new TypeError(`a query must be an object such as { key: 'a' }, but is ${JSON.stringify(query)}`);
+  const unknown = Object.keys(query).find((name) => !queryOptions.includes(name));
+  if (unknown !== undefined) throw new TypeError(`unknown query option '${unknown}'; the options are ${queryOptions.join(', ')}`);
+  if ('key' in query && query.key == null) throw new TypeError(`the key of a query is ${query.key}; omit it to select all keys`);
+  const { limit = 0 } = query;
+  if (limit !== Infinity && !(Number.isSafeInteger(limit) && limit >= 0))
+    throw new RangeError(`limit must be an integer of at least 0, but is ${limit}`);
+}
+
+/** Merges the rows of several partitions, ordered by serialized key and then by window. */
+export function mergeRows(queries: StoreQueries, parts: readonly StoreRow[][], limit: number | undefined): StoreRow[] {
+  const rows = parts.flat().map((row) => ({ row, key: queries.keyBytes(row.key) }));
+  rows.sort((a, b) => Buffer.compare(a.key, b.key) || (a.row.window?.start ?? 0) - (b.row.window?.start ?? 0));
+  return rows.slice(0, limit).map(({ row }) => row);
+}
+
 export function keyValueQueries(keys: KeyCodec): StoreQueries {
   return {
     isWindowed: false,

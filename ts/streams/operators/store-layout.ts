@@ -1,4 +1,5 @@
 import type { ReadonlyStore, Store, StoreEntry, StoreKey } from '../contract.js';
+import { TopologyError } from '../errors.js';
 import type { TaskContext } from '../graph/context.js';
 
 // The keys of stores that are organized by time. Numbers are 7 bytes, big-endian, so their first byte is below 0x20.
@@ -7,6 +8,7 @@ import type { TaskContext } from '../graph/context.js';
 //   timelines                      segment | key size | key | time | suffix
 //   time index of a timeline       0xf0 | time | suffix | key
 //   counters                       0xff | name
+//   the windows of an aggregation  0xff | "windows:" | label
 
 export const numberSize = 7;
 export const indexPrefix = '\xf0';
@@ -56,6 +58,19 @@ export function* scan(store: ReadonlyStore, from: StoreKey, to: StoreKey | undef
     if (last === undefined) return;
     next = `${last[0]}\0`;
   }
+}
+
+const windowsPrefix = '\xffwindows:';
+
+/** Records the kind and size of a store's windows, and throws if an earlier run had others: they would misread its keys. */
+export function claimWindows(context: TaskContext, store: Store, name: string, label: string): void {
+  const stored = store.range(windowsPrefix, afterPrefix(windowsPrefix), 1)[0]?.[0].slice(windowsPrefix.length);
+  if (stored === undefined) store.put(windowsPrefix + label, { value: null, timestamp: 0 });
+  else if (stored !== label)
+    throw new TopologyError(
+      `the store "${name}" holds the windows ${stored}, but the topology now has ${label}; ` +
+        `give it a new name, or run: millrace streams reset ${context.applicationId}`,
+    );
 }
 
 /** A number that only grows and is saved with each commit, so that a restart does not reopen closed windows. */

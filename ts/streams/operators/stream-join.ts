@@ -24,7 +24,7 @@ interface Side {
   readonly isLeft: boolean;
   readonly keys: KeyCodec;
   readonly records: Timeline;
-  /** Records without a match so far, if this side is forwarded even without one. */
+  /** The records that have no match yet. Undefined if the join drops this side's unmatched records. */
   readonly unmatched: TimeIndex | undefined;
   /** How far before and after a record of this side its matches lie. */
   readonly beforeMs: number;

@@ -2,7 +2,7 @@ import type { Store, StoreEntry, StoreKey } from '../contract.js';
 import type { TaskContext } from '../graph/context.js';
 import { Counter, decodeNumber, encodeNumber, indexPrefix, numberSize, scan, sized } from './store-layout.js';
 
-/** An entry's place in a timeline. `suffix` tells apart the entries of one key and time. */
+/** An entry's position in a timeline. `suffix` distinguishes entries with the same key and time. */
 export interface Slot {
   readonly key: StoreKey;
   readonly time: number;

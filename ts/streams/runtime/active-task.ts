@@ -2,7 +2,7 @@ import type { GroupOffset, ProducerRecord } from '../../sdk/node/index.js';
 import type { GlobalStore, GlobalTableSpec, StoreSpec, Subtopology, Task, TaskHost } from '../contract.js';
 import { CachedStore } from '../state/cached-store.js';
 import type { Assignment, Input } from './assignment.js';
-import type { Context } from './context.js';
+import { type Context, warn } from './context.js';
 import type { InputQueue } from './input-queue.js';
 import type { TaskStatus } from './metrics.js';
 import { changelogsOf, checkpointRenewalMs, Restorer, taskIdOf } from './restorer.js';
@@ -38,6 +38,8 @@ export class ActiveTask {
   #committing: readonly GroupOffset[] = [];
   #checkpointedAtMs = Date.now();
   readonly #lookups = new Set<InputQueue>();
+  /** The operators that have warned about late records. */
+  readonly #warnedOperators = new Set<string>();
 
   constructor(subtopology: Subtopology, partition: number, inputs: readonly Input[], host: ActiveTaskHost) {
     this.id = taskIdOf(subtopology, partition);
@@ -70,6 +72,8 @@ export class ActiveTask {
       this.stores.set(spec, store);
     }
     this.#queues = this.inputs.map((input) => this.#host.assignment.open(input));
+    // The first batch may wait behind other partitions, and the lag would be 0 until then. Several inputs are looked up on demand.
+    if (this.#queues.length === 1) this.#lookUpEnd(this.#queues[0] as InputQueue);
     this.#task = subtopology.createTask(this.#taskHost());
     const restoredRecords = restorer?.restoredRecords ?? 0;
     const message = `task ${name} started after restoring ${restoredRecords} records`;
@@ -190,6 +194,13 @@ export class ActiveTask {
     this.#host.write(record);
   }
 
+  #warnOfLateRecord(operator: string): void {
+    if (this.#warnedOperators.has(operator)) return;
+    this.#warnedOperators.add(operator);
+    const advice = 'raise graceMs to keep such records; further ones are only counted, in dropped_records_total';
+    warn(this.#host.context, `${operator} in task ${this.id} dropped a record that arrived after its window closed; ${advice}`);
+  }
+
   #taskHost(): TaskHost {
     const { context, wake, globalStore } = this.#host;
     return {
@@ -201,8 +212,9 @@ export class ActiveTask {
         const pairs = headers.map((header) => [header.name, header.value] as const);
         this.#write({ topic, key, value, timestamp, headers: pairs, ...(partition !== undefined && { partition }) });
       },
-      dropped: (reason, _operator, error) => {
+      dropped: (reason, operator, error) => {
         context.metrics.countDropped(reason);
+        if (reason === 'late') this.#warnOfLateRecord(operator);
         if (error !== undefined)
           context.settings.onEvent({ type: 'record-failed', message: `${reason}: ${error.message}`, error });
       },

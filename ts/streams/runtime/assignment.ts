@@ -3,7 +3,7 @@ import { TopologyError } from '../errors.js';
 import { type Context, isFatal, messageOf, warn } from './context.js';
 import { InputQueue } from './input-queue.js';
 
-/** An input partition, for as long as this instance owns it without a break. */
+/** An input partition, from its assignment to this instance until it is revoked or lost. */
 export interface Input extends TopicPartition {
   /** The group's committed offset, or else the start of the partition. */
   committedOffset: number;
@@ -22,7 +22,7 @@ interface AssignmentListener {
   onFailed(error: unknown): void;
 }
 
-/** Small batches are taken together, up to this size. */
+/** The bytes that one `pull` moves into the queues before it stops. Its last batch may exceed them. */
 const pullSize = 64 * 1024;
 
 const keyOf = ({ topic, partition }: TopicPartition) => `${topic}-${partition}`;
@@ -34,7 +34,7 @@ export class Assignment {
   readonly #listener: AssignmentListener;
   readonly #inputs = new Map<string, Input>();
   readonly #batches: ReturnType<GroupConsumer['batches']>;
-  /** Each lets a handover continue. */
+  /** The resolvers of pending `onPartitionsRevoked` callbacks. The rebalance waits until they are called. */
   readonly #handovers: (() => void)[] = [];
   #isPulling = false;
   #pullSizeLeft = 0;

@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { partitionForKey } from '../../sdk/node/index.js';
 import type { GlobalTableSpec, ReadonlyStore, StoreQueries, StoreQuery, StoreRow, StoreSpec, Subtopology } from '../contract.js';
+import { checkQuery, mergeRows } from '../operators/queries.js';
 import { type Context, isFatal, messageOf, pause } from './context.js';
 import { type Instance, instancesOf } from './instances.js';
 import { sendQuery } from './query-server.js';
@@ -51,6 +52,7 @@ export class Queries {
   }
 
   async run(store: string, query: StoreQuery, { timeoutMs = 10_000 }: QueryOptions): Promise<StoreRow[]> {
+    checkQuery(query);
     const signal = AbortSignal.timeout(timeoutMs);
     setMaxListeners(0, signal);
     const global = this.#context.plan.globalTables.find(({ name }) => name === store);
@@ -60,11 +62,10 @@ export class Queries {
     const partitions = query.key === undefined ? [...Array(count).keys()] : [partitionForKey(queries.keyBytes(query.key), count)];
     const limited = { ...query, limit: query.limit ?? unlimitedRowsMax + 1 };
     const parts = await Promise.all(partitions.map((partition) => this.#route({ store, partition, query: limited }, signal)));
-    const rows = parts.flat().map((row) => ({ row, key: queries.keyBytes(row.key) }));
+    const rows = mergeRows(queries, parts, limited.limit);
     if (query.limit === undefined && rows.length > unlimitedRowsMax)
       throw new QueryError(`more than ${unlimitedRowsMax} rows of ${store} match; narrow the query or pass a limit`, false);
-    rows.sort((a, b) => Buffer.compare(a.key, b.key) || (a.row.window?.start ?? 0) - (b.row.window?.start ?? 0));
-    return rows.slice(0, limited.limit).map(({ row }) => row);
+    return rows;
   }
 
   /** Returns undefined if the task is not running here. */

@@ -45,7 +45,7 @@ test('each side of a foreign-key join keeps its own partition count, in either o
 
 test('missing inputs and inputs that are not co-partitioned are named', () => {
   const join = (topology: Topology) => topology.table('a').join(topology.table('b'), String);
-  expect(() => countsOf(join, { a: 2 })).toThrow('the input topics b do not exist');
+  expect(() => countsOf(join, { a: 2 })).toThrow('the input topic b does not exist');
   expect(() => countsOf(join, { a: 2, b: 3 })).toThrow('same number of partitions, but a has 2, b has 3');
 });
 

@@ -22,7 +22,9 @@ export function partitionCounts(plan: Plan, existing: Counts): Counts {
   const sources = plan.subtopologies.flatMap(({ sourceTopics }) => sourceTopics.filter((topic) => !internal.has(topic)));
   const inputs = [...sources, ...plan.globalTables.map(({ topic }) => topic)];
   const missing = inputs.filter((topic) => !existing.has(topic));
-  if (missing.length > 0)
+  if (missing.length === 1)
+    throw new TopologyError(`the input topic ${missing[0]} does not exist; create it with: millrace topic create ${missing[0]}`);
+  if (missing.length > 1)
     throw new TopologyError(`the input topics ${missing.join(', ')} do not exist; create them with: millrace topic create NAME`);
   const counts = new Map(inputs.map((topic) => [topic, existing.get(topic) as number]));
   for (const { topic, partitions } of plan.repartitionTopics) if (partitions !== undefined) counts.set(topic, partitions);

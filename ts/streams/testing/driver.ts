@@ -12,6 +12,7 @@ import type {
   TaskHost,
 } from '../contract.js';
 import type { Serdes, Topology } from '../dsl/topology.js';
+import { checkQuery, mergeRows } from '../operators/queries.js';
 import { bufferOf, defaultKeySerde, defaultValueSerde, erased, toBytes } from '../serde.js';
 import { SortedMap } from '../sorted-map.js';
 
@@ -126,11 +127,14 @@ export class TestDriver {
 
   /** Queries all partitions of a store. */
   query<Key = string, Value = unknown>(name: string, query: StoreQuery = {}): StoreRow<Key, Value>[] {
+    checkQuery(query);
     const queryable = [...this.#stores].filter(([spec]) => spec.queries !== undefined);
     const [spec, stores] = queryable.find(([each]) => each.name === name) ?? [];
-    if (stores === undefined)
+    const queries = spec?.queries;
+    if (queries === undefined || stores === undefined)
       throw new Error(`no store named "${name}" can be queried; choose from: ${queryable.map(([each]) => each.name).join(', ')}`);
-    return stores.flatMap((store) => spec?.queries?.run(store, query) ?? []).slice(0, query.limit) as StoreRow<Key, Value>[];
+    const parts = stores.map((store) => queries.run(store, query));
+    return mergeRows(queries, parts, query.limit) as StoreRow<Key, Value>[];
   }
 
   /** Moves the wall clock forward and fires its timers. Stream time moves only with the timestamps of records. */
