@@ -41,7 +41,7 @@ export async function measureReassignment(clusters: Clusters): Promise<Fields> {
   await interleave(variants, runCountOf(context), async ({ cluster, load, runs }) => {
     // Old records are usually not cached. Where the cache cannot be dropped, they are.
     syncFilesystem(context.directory);
-    emptyPageCache();
+    if (!context.isQuick) emptyPageCache();
     await load.deliver(recordsPerSecond, 1, 1);
     const without = await load.deliver(recordsPerSecond, context.isQuick ? 2 : 15, runs.length + 2);
     // One more second includes the change of leader and the deletion of the old replicas.

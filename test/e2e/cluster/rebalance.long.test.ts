@@ -36,9 +36,10 @@ test('cluster rebalance gives a new node its share while a producer and a consum
 
   const usage = (await (await fetch(`${cluster.node(2).url}/api/v1/cluster/usage`)).json()) as { nodes: NodeUsage[] };
   expect(usage.nodes.map(({ dataSize, diskSize }) => dataSize > 0 && diskSize > dataSize)).toEqual(Array(4).fill(true));
-  const completed = async () => {
+  const total = (name: string) => async () => {
     const pages = await Promise.all(cluster.nodeIds.map((nodeId) => metricsOf(cluster.node(nodeId).url)));
-    return pages.reduce((sum, page) => sum + totalOf('millrace_rebalance_completed_moves_total', page), 0);
+    return pages.reduce((sum, page) => sum + totalOf(name, page), 0);
   };
-  await expect.poll(completed, { timeout: 20_000 }).toBeGreaterThanOrEqual(9);
+  await expect.poll(total('millrace_rebalance_completed_moves_total'), { timeout: 20_000 }).toBeGreaterThanOrEqual(9);
+  await expect.poll(total('millrace_replication_throttled_bytes_total'), { timeout: 20_000 }).toBeGreaterThan(0);
 }, 120_000);

@@ -4,6 +4,7 @@ import type { ShardMove } from '../../../ts/model/shard-moves.js';
 import { connect } from '../../../ts/sdk/node/index.js';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
+import { CompactedPartition, eagerCleaner, eagerCompaction, updates } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';
 import { killAll } from '../../support/node-process.mjs';
@@ -94,3 +95,26 @@ test('open and aborted transactions move with their partition, and cluster rebal
   expect(await cli.out(['cluster', 'rebalance', '--shards'])).toBe('nothing to move\n');
   await client.close();
 }, 120_000);
+
+test('a compacted topic keeps being compacted, and a queue keeps delivering, while their replicas change shards', async () => {
+  const cluster = await ProcessCluster.start(await newDirectory(), { options: [...smallInternalTopics, ...eagerCleaner] });
+  const client = await connect(cluster.gateways);
+  await client.admin.createTopic('t', { configs: eagerCompaction });
+  const partition = new CompactedPartition('t');
+  const queue = client.queue({ group: 'workers', topics: ['t'], from: 'beginning' });
+  let deliveredEnd = 0;
+  const working = queue.run({
+    eachMessage: ({ offset }) => {
+      deliveredEnd = Math.max(deliveredEnd, offset + 1);
+    },
+  });
+  for (let round = 0; round < 5; round++) {
+    await Promise.all([partition.write(client, updates(200, 20, `round-${round}`)), moveAll(cluster.node(1).url, toOtherShard)]);
+    await expect.poll(() => deliveredEnd, patience).toBe(partition.end);
+  }
+  await partition.untilCompacted(client);
+  expect(await partition.read(client)).toEqual(partition.latest);
+  await queue.close();
+  await working;
+  await client.close();
+}, 240_000);
