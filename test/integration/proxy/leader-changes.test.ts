@@ -57,6 +57,22 @@ describe.each(webSocketTransports)('%s sockets', (transport) => {
   });
 });
 
+test.each([1, 2])(
+  'batches that node %i commits in a new epoch, before the views show it, are not taken for a truncation',
+  async (leader) => {
+    const client = await start([leader]);
+    await subscribe(client, { beginning: {} });
+    await write(client, 'a');
+    nodes.node(leader).shard.partition(0).leaderEpoch = 2;
+    await write(client, 'b');
+    await client.until(() => client.values.length === 2);
+    nodes.elect(0, leader);
+    await write(client, 'c');
+    await client.until(() => client.values.includes('c'));
+    expect([client.values, client.events()]).toEqual([['a', 'b', 'c'], []]);
+  },
+);
+
 test('all subscribers of a gateway share one watch, whose tails carry the batches', async () => {
   const clients = [await start([2]), await nodes.connect(1), await nodes.connect(1)];
   for (const client of clients) await subscribe(client, { end: {} });

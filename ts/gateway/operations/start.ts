@@ -107,9 +107,9 @@ function offsetIn(start: Start): number {
   return start.at === 'position' ? start.position.offset : 0;
 }
 
-/** The highest offset at which a reader may wait. Without other replicas, no reader can have seen more than the high watermark. */
+/** The highest offset at which a reader may wait. A sole replica that knows its high watermark has never shown more than that. */
 export function readableEndOf({ route }: RoutedPartition, log: KnownLog): Offset {
-  return route.replicas.length > 1 ? log.logEnd : log.highWatermark;
+  return route.replicas.length > 1 || !log.isHighWatermarkKnown ? log.logEnd : log.highWatermark;
 }
 
 /** Like `findStart`, for a caller that has just described the partition. */

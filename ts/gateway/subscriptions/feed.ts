@@ -106,6 +106,8 @@ export class Feed implements TailFollower {
   #isFlushScheduled = false;
   /** The feed's offset when it was last recalled. Tails for batches that native code already published may still arrive. */
   #recalledAt: Offset | undefined;
+  /** The leader epoch of the last batch that this class published. Native code does not report that of its pushes. */
+  #publishedEpoch = -1;
   /** Size of the most recent push. */
   #pushSize = 0;
   /** Why the feed failed to open, or ended. Kept for readers that attach after the others were notified. */
@@ -135,6 +137,11 @@ export class Feed implements TailFollower {
   get next(): Offset {
     this.#recall();
     return this.#next;
+  }
+
+  /** The route's leader epoch or a later one, because a shard starts a new epoch before the gateway's view shows it. */
+  get leaderEpoch(): number {
+    return Math.max(this.routed.route.leaderEpoch, this.#publishedEpoch);
   }
 
   get liveCount(): number {
@@ -302,6 +309,7 @@ export class Feed implements TailFollower {
   #publish(batches: Batches): void {
     const { size } = batches;
     this.#pushSize = size;
+    this.#publishedEpoch = batches.leaderEpoch;
     const from = this.#next;
     const leaving = this.#live.prepare(size);
     for (const reader of leaving) this.#unfollow(reader);

@@ -230,7 +230,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (this.subscription.credit <= 0) this.subscription.isStarved = true;
     else if (this.#next === this.#feed.next) {
       this.#state = 'live';
-      this.#leaderEpoch = this.#feed.routed.route.leaderEpoch;
+      this.#raiseEpoch();
       this.#isAhead = this.subscription.isSingle;
       if (this.#isAhead) this.#ports.sendBudget.aheadCount += 1;
       this.#feed.join(this);
@@ -306,6 +306,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   /** Called after leaving the live set. `next` is the feed's offset at that point. */
   onLeftLive(next: Offset): void {
     if (this.#state !== 'live') return;
+    this.#raiseEpoch();
     this.#next = next;
     this.#state = 'idle';
     this.advance();
@@ -367,8 +368,8 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
 
   #deliver(result: ReadResult): void {
     this.#refreshes = 0;
-    this.#leaderEpoch = this.#feed.routed.route.leaderEpoch;
     const { batches, logStart } = result;
+    this.#raiseEpoch(batches?.leaderEpoch);
     if (logStart > this.#next) {
       batches?.file?.release?.();
       this.#moveTo({ kind: 'offset-out-of-range', requested: this.#next, offset: logStart });
@@ -517,8 +518,25 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   #suspend(): void {
     const { topicId } = this.#topic;
     this.#next = this.next;
+    if (this.#state === 'live') this.#raiseEpoch();
+    if (this.#start === undefined && this.#attachedFeed !== undefined) this.#adoptNextEpoch(this.#attachedFeed.routed);
     this.#start ??= { at: 'position', position: { topicId, offset: this.#next, leaderEpoch: this.#leaderEpoch } };
     this.#leaveFeed('waiting-for-leader');
+  }
+
+  #raiseEpoch(batchEpoch = -1): void {
+    this.#leaderEpoch = Math.max(this.#leaderEpoch ?? -1, this.#feed.leaderEpoch, batchEpoch);
+  }
+
+  /**
+   * If the replica that was read leads the next epoch, it still has everything that was read. Native code may have pushed batches
+   * of that epoch, and resuming after them with the earlier one would look like a truncation.
+   */
+  #adoptNextEpoch({ route }: RoutedPartition): void {
+    const now = this.#ports.leaders.routing.topic(this.#topic.name)?.partitions[this.partition];
+    const isSameReplica = now?.topicId === route.topicId && now.shard === route.shard && now.handle === route.handle;
+    if (isSameReplica && this.#leaderEpoch === route.leaderEpoch && now.leaderEpoch === route.leaderEpoch + 1)
+      this.#leaderEpoch = now.leaderEpoch;
   }
 
   /** The state changes first, because returning credit wakes all of the subscription's readers. */
