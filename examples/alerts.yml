@@ -1,17 +1,21 @@
-# Prometheus alerting rules. The metrics are described in docs/generated/metrics.md, and the runbook is docs/operating/troubleshooting.md.
-# Adjust the thresholds to your workload.
+# Prometheus alerting rules. docs/generated/metrics.md describes the metrics, and docs/OPERATING.md has a runbook for each alert.
+# They expect one scrape job per cluster, with a name that starts with "millrace". Adjust the thresholds to your workload.
 groups:
   - name: millrace
     rules:
       - alert: MillraceDown
-        expr: up{job="millrace"} == 0
+        expr: up{job=~"millrace.*"} == 0
         for: 1m
         labels: { severity: page }
-        annotations: { summary: "The node is not responding. Check the last line of its log for the cause." }
+        annotations:
+          summary: "The node is not responding. Check the last line of its log for the cause."
+          runbook: docs/OPERATING.md#millracedown
       - alert: MillraceDiskFailed
         expr: max by (instance) (millrace_shard_log_directory_offline) > 0
         labels: { severity: page }
-        annotations: { summary: "A disk has failed and its shard is offline. Writes are no longer acknowledged." }
+        annotations:
+          summary: "A disk has failed and its shard is offline. Writes are no longer acknowledged."
+          runbook: docs/OPERATING.md#millracediskfailed
       - alert: MillraceStalled
         expr: >-
           (changes(millrace_thread_wakeups_total[2m]) == 0 and count_over_time(millrace_thread_wakeups_total[2m]) > 1)
@@ -19,71 +23,128 @@ groups:
           and min_over_time(millrace_shard_journal_busy_ratio[2m]) > 0.9)
         labels: { severity: page }
         annotations:
-          { summary: "A data thread or a journal write has been stalled for two minutes, blocking clients. Check the disk." }
+          summary: "A data thread or a journal write has been stalled for two minutes, blocking clients. Check the disk."
+          runbook: docs/OPERATING.md#millracestalled
       - alert: MillraceProduceBlocked
         expr: max by (instance, reason) (millrace_produce_blocked) > 0
         labels: { severity: page }
-        annotations: { summary: "Produce requests are being rejected: {{ $labels.reason }}." }
+        annotations:
+          summary: "Produce requests are being rejected: {{ $labels.reason }}."
+          runbook: docs/OPERATING.md#millraceproduceblocked
       - alert: MillraceDiskFullSoon
         expr: predict_linear(millrace_disk_headroom_bytes[6h], 24 * 3600) < 0
         for: 30m
         labels: { severity: ticket }
-        annotations: { summary: "At the current rate, the disk will be full within a day and produce requests will be rejected." }
+        annotations:
+          summary: "At the current rate, the disk will be full within a day and produce requests will be rejected."
+          runbook: docs/OPERATING.md#millracediskfullsoon
       - alert: MillraceOfflinePartitions
         expr: millrace_offline_partitions > 0 or sum by (instance) (millrace_coordinator_offline_partitions) > 0
         for: 2m
         labels: { severity: page }
-        annotations: { summary: "Some partitions or consumer groups are offline." }
+        annotations:
+          summary: "Some partitions or consumer groups are offline."
+          runbook: docs/OPERATING.md#millraceofflinepartitions
       - alert: MillraceNoController
         expr: millrace_controller_known == 0
         for: 1m
         labels: { severity: page }
-        annotations: { summary: "The node cannot reach a majority of the voters. Leaders cannot fail over until it can." }
+        annotations:
+          summary: "The node cannot reach a majority of the voters. Leaders cannot fail over until it can."
+          runbook: docs/OPERATING.md#millracenocontroller
       - alert: MillraceLeaderlessPartitions
         expr: max by (job) (millrace_cluster_offline_partitions) > 0
         for: 1m
         labels: { severity: page }
-        annotations: { summary: "Some partitions have no leader and serve no reads or writes. See millrace cluster status." }
+        annotations:
+          summary: "Some partitions have no leader and serve no reads or writes. See millrace cluster status."
+          runbook: docs/OPERATING.md#millraceleaderlesspartitions
       - alert: MillraceUnderMinIsr
         expr: sum by (job) (millrace_under_min_isr_partitions) > 0
         for: 1m
         labels: { severity: page }
-        annotations: { summary: "Some partitions have too few in-sync replicas and reject writes. See millrace cluster status." }
+        annotations:
+          summary: "Some partitions have too few in-sync replicas and reject writes. See millrace cluster status."
+          runbook: docs/OPERATING.md#millraceunderminisr
       - alert: MillraceUnderReplicated
         expr: sum by (job) (millrace_under_replicated_partitions) > 0
         for: 10m
         labels: { severity: ticket }
-        annotations: { summary: "Some replicas are not in sync. A node is down or cannot keep up." }
+        annotations:
+          summary: "Some replicas are not in sync. A node is down or cannot keep up."
+          runbook: docs/OPERATING.md#millraceunderreplicated
       - alert: MillraceNodeFenced
         expr: max by (job) (millrace_cluster_nodes{state="fenced"}) > 0
         for: 5m
         labels: { severity: ticket }
-        annotations: { summary: "A node has stopped, or the controller cannot reach it. See millrace cluster status." }
+        annotations:
+          summary: "A node has stopped, or the controller cannot reach it. See millrace cluster status."
+          runbook: docs/OPERATING.md#millracenodefenced
+      - alert: MillraceIsrFlapping
+        expr: sum by (instance) (increase(millrace_shard_isr_shrinks_total[15m])) > 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "Followers of this node have been dropping out of the in-sync replicas for an hour."
+          runbook: docs/OPERATING.md#millraceisrflapping
+      - alert: MillraceLeaderImbalance
+        expr: max by (job) (millrace_cluster_preferred_leader_imbalance) > 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "Some partitions are not led by their preferred replica, although it is in sync."
+          runbook: docs/OPERATING.md#millraceleaderimbalance
+      - alert: MillraceReassignmentStuck
+        expr: sum by (job) (millrace_reassigning_partitions) > 0
+        for: 24h
+        labels: { severity: ticket }
+        annotations:
+          summary: "Partitions have been moving for a day. See millrace reassignment list."
+          runbook: docs/OPERATING.md#millracereassignmentstuck
       - alert: MillraceSlowProduce
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(millrace_gateway_produce_duration_seconds_bucket[5m]))) > 0.5
         for: 10m
         labels: { severity: ticket }
-        annotations: { summary: "The p99 produce latency is above 500 ms." }
+        annotations:
+          summary: "The p99 produce latency is above 500 ms."
+          runbook: docs/OPERATING.md#millraceslowproduce
       - alert: MillraceJournalFull
         expr: max by (instance) (millrace_shard_journal_used_ratio) > 0.8
         for: 5m
         labels: { severity: ticket }
-        annotations: { summary: "A journal is nearly full because segment writes cannot keep up with incoming records." }
+        annotations:
+          summary: "A journal is nearly full because segment writes cannot keep up with incoming records."
+          runbook: docs/OPERATING.md#millracejournalfull
       - alert: MillraceBatchesRejected
         expr: sum by (instance, error) (rate(millrace_gateway_batches_rejected_total[5m])) > 1
         for: 10m
         labels: { severity: ticket }
-        annotations: { summary: "Producer batches are being rejected: {{ $labels.error }}." }
+        annotations:
+          summary: "Producer batches are being rejected: {{ $labels.error }}."
+          runbook: docs/OPERATING.md#millracebatchesrejected
       - alert: MillraceConsumerLag
         expr: min_over_time(millrace_group_lag_records[15m]) > 100000
         for: 5m
         labels: { severity: ticket }
-        annotations: { summary: "Group {{ $labels.group }} has high lag on topic {{ $labels.topic }}." }
+        annotations:
+          summary: "Group {{ $labels.group }} has high lag on topic {{ $labels.topic }}."
+          runbook: docs/OPERATING.md#millraceconsumerlag
+      - alert: MillraceTransactionStuck
+        expr: >-
+          max by (job) (millrace_transaction_oldest_age_seconds) > 900
+          or (sum by (job) (millrace_shard_open_transactions) > 0 and sum by (job) (millrace_transactions_open) == 0)
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A transaction is not ending, and blocks read_committed consumers. See millrace txn list."
+          runbook: docs/OPERATING.md#millracetransactionstuck
       - alert: MillraceBusy
         expr: max by (instance) (millrace_thread_busy_ratio) > 0.9
         for: 15m
         labels: { severity: ticket }
-        annotations: { summary: "A data thread is saturated. Add shards or reduce the client load." }
+        annotations:
+          summary: "A data thread is saturated. Add shards or reduce the client load."
+          runbook: docs/OPERATING.md#millracebusy
       - alert: MillraceStalledReaders
         expr: >-
           sum by (instance) (rate(millrace_gateway_websocket_connections_closed_total{reason="stalled"}[10m])) > 0
@@ -91,34 +152,54 @@ groups:
         for: 30m
         labels: { severity: ticket }
         annotations:
-          { summary: "Clients are being disconnected because they do not read their responses. The node's log identifies them." }
+          summary: "Clients are being disconnected because they do not read their responses. The node's log identifies them."
+          runbook: docs/OPERATING.md#millracestalledreaders
       - alert: MillraceOrphanedFiles
         expr: sum by (instance) (millrace_shard_orphaned_partitions) > 0
         for: 1h
         labels: { severity: ticket }
-        annotations: { summary: "Files of deleted topics could not be removed and will use disk space until the next restart." }
+        annotations:
+          summary: "Files of deleted topics could not be removed and will use disk space until the next restart."
+          runbook: docs/OPERATING.md#millraceorphanedfiles
       - alert: MillraceUncleanablePartitions
         expr: millrace_cleaner_uncleanable_partitions > 0
         for: 15m
         labels: { severity: ticket }
-        annotations: { summary: "A compacted partition cannot be compacted and keeps growing. The node's log gives the reason." }
+        annotations:
+          summary: "A compacted partition cannot be compacted and keeps growing. The node's log gives the reason."
+          runbook: docs/OPERATING.md#millraceuncleanablepartitions
       - alert: MillraceCertificateExpiresSoon
         expr: >-
           millrace_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
           or millrace_peer_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: ticket }
-        annotations: { summary: "A certificate of this node expires within two weeks. See millrace certificate renew." }
+        annotations:
+          summary: "A certificate of this node expires within two weeks. See millrace certificate renew."
+          runbook: docs/OPERATING.md#millracecertificateexpiressoon
       - alert: MillraceCertificateReloadFailed
         expr: millrace_tls_reload_failed > 0
         for: 5m
         labels: { severity: ticket }
-        annotations: { summary: "The TLS files are unusable, so the node would not start again. Its log gives the reason." }
+        annotations:
+          summary: "The TLS files are unusable, so the node would not start again. Its log gives the reason."
+          runbook: docs/OPERATING.md#millracecertificatereloadfailed
       - alert: MillraceFailedLogins
         expr: sum by (instance) (increase(millrace_gateway_logins_total{outcome=~"failed|throttled"}[5m])) > 50
         for: 5m
         labels: { severity: ticket }
-        annotations: { summary: "More than ten logins a minute are failing. The topic __audit_log has the addresses." }
+        annotations:
+          summary: "More than ten logins a minute are failing. The topic __audit_log has the addresses."
+          runbook: docs/OPERATING.md#millracefailedlogins
       - alert: MillraceAuditEventsDropped
         expr: sum by (instance) (increase(millrace_gateway_audit_events_dropped_total[15m])) > 0
         labels: { severity: ticket }
-        annotations: { summary: "The audit log is incomplete: there were too many events, or its topic cannot be written." }
+        annotations:
+          summary: "The audit log is incomplete: there were too many events, or its topic cannot be written."
+          runbook: docs/OPERATING.md#millraceauditeventsdropped
+      - alert: MillraceSecuritySettingsDiffer
+        expr: max by (job) (millrace_cluster_security_settings_differ) > 0
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The nodes differ in their security settings, so they do not deny the same clients."
+          runbook: docs/OPERATING.md#millracesecuritysettingsdiffer

@@ -1,20 +1,23 @@
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { freePort, root } from '../support/cli/command-wrapper.js';
+import { ProcessCluster } from '../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
-import { killAll, type RunningNode } from '../support/node-process.mjs';
+import { killAll } from '../support/node-process.mjs';
 import { createTopic, newNode } from './kafka-clients.js';
 
-// A real Prometheus server scrapes a node and evaluates the rules in examples/alerts.yml.
+// A real Prometheus server scrapes nodes, and evaluates examples/alerts.yml and the queries of the Grafana dashboard.
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
 
 interface Rule {
   readonly name: string;
+  readonly query: string;
   readonly health: 'ok' | 'err' | 'unknown';
   readonly state: 'inactive' | 'pending' | 'firing';
   readonly lastError?: string;
@@ -35,12 +38,12 @@ async function until<Value>(query: () => Promise<Value>, isExpected: (value: Val
   }
 }
 
-async function openPrometheus(node: RunningNode) {
+async function openPrometheus(gateways: readonly string[]) {
   const folder = await newDirectory();
   const settings = {
     global: { scrape_interval: '1s', evaluation_interval: '1s' },
     rule_files: [join(root, 'examples/alerts.yml')],
-    scrape_configs: [{ job_name: 'millrace', static_configs: [{ targets: [node.url.replace('http://', '')] }] }],
+    scrape_configs: [{ job_name: 'millrace', static_configs: [{ targets: gateways }] }],
   };
   // JSON is valid YAML.
   await writeFile(join(folder, 'prometheus.yml'), JSON.stringify(settings));
@@ -58,6 +61,8 @@ async function openPrometheus(node: RunningNode) {
   };
   return {
     rules: async (): Promise<readonly Rule[]> => (await get('rules'))?.groups?.[0]?.rules ?? [],
+    /** The number of series, or undefined if the query is invalid. */
+    count: async (query: string) => (await get(`query?query=${encodeURIComponent(query)}`))?.result?.length,
     value: async (query: string): Promise<number> =>
       Number((await get(`query?query=${encodeURIComponent(query)}`))?.result?.[0]?.value[1]),
   };
@@ -66,7 +71,7 @@ async function openPrometheus(node: RunningNode) {
 test('Prometheus scrapes a node and evaluates every alert rule, and only MillraceDown triggers when the node dies', async () => {
   const node = await newNode([]);
   await createTopic(node.gateway, 'orders');
-  const prometheus = await openPrometheus(node);
+  const prometheus = await openPrometheus([node.url.replace('http://', '')]);
   expect(
     await until(
       () => prometheus.value('up{job="millrace"}'),
@@ -80,6 +85,44 @@ test('Prometheus scrapes a node and evaluates every alert rule, and only Millrac
   expect(down.filter(({ state }) => state !== 'inactive').map(({ name }) => name)).toEqual(['MillraceDown']);
 });
 
+interface Dashboard {
+  readonly panels: readonly { readonly targets?: readonly { readonly expr: string }[] }[];
+}
+
+test('a cluster exports every series that an alert selects, and every dashboard query returns data', async () => {
+  const cluster = await ProcessCluster.start(await newDirectory());
+  const prometheus = await openPrometheus(cluster.gateways);
+  const millrace = (...args: string[]) =>
+    spawnSync(join(root, 'dist/cli/main.js'), [...args, '--bootstrap', cluster.gateways.join()], {
+      input: `${'x'.repeat(2000)}\n`,
+    }).status;
+  expect(millrace('produce', 'orders')).toBe(0);
+  expect(millrace('group', 'reset', 'shipping', '--topic', 'orders', '--to', 'earliest', '--execute')).toBe(0);
+  expect(millrace('topic', 'create', 'tiny', '--config', 'max.message.bytes=1000')).toBe(0);
+
+  const { panels } = JSON.parse(readFileSync(join(root, 'examples/grafana-dashboard.json'), 'utf8')) as Dashboard;
+  const queries = panels
+    .flatMap(({ targets = [] }) => targets)
+    .map(({ expr }) => expr.replaceAll('$job', 'millrace').replaceAll('$__rate_interval', '5m'));
+  const rules = await until(prometheus.rules, (all) => all.length > 0);
+  // Only a secured node has certificates. test/packages/runbooks.test.ts looks for their metrics.
+  const selectors = rules
+    .flatMap(({ query }) => query.match(/millrace_\w+(\{.*?\})?/g) ?? [])
+    .filter((name) => !name.includes('_tls_'));
+  expect(Math.min(queries.length, selectors.length)).toBeGreaterThan(30);
+  const withoutData = async () => {
+    await fetch(`${cluster.node(1).url}/api/v1/topics/tiny/records`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ records: [{ value: 'x'.repeat(2000) }] }),
+    });
+    const all = [...queries, ...selectors];
+    const counts = await Promise.all(all.map(prometheus.count));
+    return all.filter((_, index) => !counts[index]);
+  };
+  await expect.poll(withoutData, { timeout: 120_000, interval: 2000 }).toEqual([]);
+});
+
 const series = (name: string, values: string) => ({ series: `millrace_${name}`, values });
 
 const firing = (name: string, labels: string) => ({
@@ -88,11 +131,15 @@ const firing = (name: string, labels: string) => ({
 });
 
 /** Runs one of promtool's rule tests against the example rules. */
-async function expectRulesToPass(ruleTest: object): Promise<void> {
+async function expectRulesToPass(ruleTest: object, evaluationInterval = '15s'): Promise<void> {
   const file = join(await newDirectory(), 'rules.json');
   await writeFile(
     file,
-    JSON.stringify({ rule_files: [join(root, 'examples/alerts.yml')], evaluation_interval: '15s', tests: [ruleTest] }),
+    JSON.stringify({
+      rule_files: [join(root, 'examples/alerts.yml')],
+      evaluation_interval: evaluationInterval,
+      tests: [ruleTest],
+    }),
   );
   expect(execFileSync('promtool', ['test', 'rules', file], { encoding: 'utf8' })).toContain('SUCCESS');
 }
@@ -152,6 +199,49 @@ test('the security alerts fire for either certificate, lasting login failures an
       },
     ],
   });
+});
+
+test('the cluster alerts fire for lasting trouble, and not for a restart, a short move or busy transactions', async () => {
+  const alert = (name: string, label: string, severity = 'ticket') =>
+    firing(`Millrace${name}`, `severity="${severity}", ${label}`);
+  // Cluster a is in trouble and cluster b is not. There are 288 samples in a day.
+  const inBoth = (name: string, a: string, b: string) => [
+    series(`${name}{job="a", instance="a"}`, a),
+    series(`${name}{job="b", instance="b"}`, b),
+  ];
+  const ruleTest = {
+    interval: '5m',
+    input_series: [
+      ...inBoth('shard_isr_shrinks_total', '0+1x300', '0x297 5000x2'),
+      ...inBoth('cluster_preferred_leader_imbalance', '3x300', '0x297 3x2'),
+      ...inBoth('reassigning_partitions', '1x300', '0x100 8x199'),
+      ...inBoth('cluster_security_settings_differ', '1x300', '0x297 1x2'),
+      ...inBoth('shard_open_transactions', '1x300', '20x300'),
+      ...inBoth('transactions_open', '0x300', '5x300'),
+      series('transaction_oldest_age_seconds{job="b"}', '30x300'),
+      series('transaction_oldest_age_seconds{job="c"}', '0+300x300'),
+    ],
+    promql_expr_test: [
+      {
+        expr: 'ALERTS{alertstate="firing"}',
+        eval_time: '25h',
+        exp_samples: [
+          alert('IsrFlapping', 'instance="a"'),
+          alert('LeaderImbalance', 'job="a"'),
+          alert('ReassignmentStuck', 'job="a"'),
+          alert('SecuritySettingsDiffer', 'job="a"'),
+          alert('TransactionStuck', 'job="a"'),
+          alert('TransactionStuck', 'job="c"'),
+        ],
+      },
+    ],
+  };
+  await expectRulesToPass(ruleTest, '5m');
+});
+
+test('promtool finds no problems in the alert rules', () => {
+  const args = ['check', 'rules', '--lint=all', '--lint-fatal', join(root, 'examples/alerts.yml')];
+  expect(execFileSync('promtool', args, { encoding: 'utf8' })).toContain('SUCCESS');
 });
 
 test('promtool finds no problems in the names or format of the metrics', async () => {

@@ -20,6 +20,7 @@ import { shardMetrics } from '../shard/metrics.js';
 import { transactionMetrics } from '../transactions/metrics.js';
 import type { Versions } from '../wire/kafka/api.js';
 import { apis } from '../wire/kafka/apis.js';
+import { grafanaDashboard } from './dashboard.js';
 import { profileSchema } from './profile-schema.js';
 import { protocolJavascript } from './protocol/javascript.js';
 import { protocolTypes } from './protocol/types.js';
@@ -36,6 +37,7 @@ const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/generated/kafka-api-versions.md': kafkaApiVersionsPage,
   'docs/generated/metrics.md': metricsPage,
   'docs/generated/topic-configs.md': topicConfigsPage,
+  'examples/grafana-dashboard.json': grafanaDashboard,
   'hardware-profiles/schema.json': profileSchema,
   'ts/wire/proto/generated/messages.js': () => protocolJavascript(...protocol),
   'ts/wire/proto/generated/messages.d.ts': () => protocolTypes(...protocol),

@@ -92,8 +92,19 @@ test('the systemd unit restarts a node unless the exit code needs operator actio
   expect(codes.split(' ').map(Number)).toEqual([wrongUsage, corruption, diskOffline].map(({ code }) => code));
 });
 
-test('the alert rules refer only to existing metrics', () => {
+test('every alert links to its runbook, and every runbook belongs to an alert', () => {
   const rules = readFileSync(join(root, 'examples/alerts.yml'), 'utf8');
+  const alerts = rules.match(/(?<=- alert: )\w+/g) ?? [];
+  expect(rules.match(/(?<=runbook: ).*/g)).toEqual(alerts.map((name) => `docs/OPERATING.md#${name.toLowerCase()}`));
+  expect(
+    page('../OPERATING.md')
+      .match(/(?<=^### )\w+/gm)
+      ?.sort(),
+  ).toEqual(alerts.toSorted());
+});
+
+test.each(['alerts.yml', 'grafana-dashboard.json'])('examples/%s refers only to existing metrics', (file) => {
+  const rules = readFileSync(join(root, 'examples', file), 'utf8');
   const metrics = readFileSync(join(root, 'docs/generated/metrics.md'), 'utf8');
   const named = new Set([...rules.matchAll(/\bmillrace_\w+/g)].map(([name]) => name.replace(/_bucket$/, '')));
   expect(named.size).toBeGreaterThan(5);

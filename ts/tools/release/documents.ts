@@ -4,7 +4,7 @@ import { root } from '../stages/spawn-stage.js';
 import { PackagingError, run } from './run.js';
 
 /** These keep their paths, so that the links between them work. */
-const documents = ['README.md', 'CHANGELOG.md', 'LICENSE', 'docs', 'examples/alerts.yml'];
+const documents = ['README.md', 'CHANGELOG.md', 'LICENSE', 'docs', 'examples/alerts.yml', 'examples/grafana-dashboard.json'];
 
 interface Component {
   readonly name: string;
