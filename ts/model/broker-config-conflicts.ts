@@ -38,7 +38,7 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
 function clusterConflict(config: BrokerConfig): string | undefined {
   const { quorum, peer, join, 'node-id': nodeId, 'peer-advertised': advertised } = config;
   if (quorum !== undefined && !quorum.some((voter) => voter.nodeId === nodeId)) {
-    return `quorum must include this node (${nodeId}), but it lists only ${quorum.map((voter) => voter.nodeId).join(', ')}; use join for a node that does not vote`;
+    return `quorum must include this node (${nodeId}), but it lists only ${quorum.map((voter) => voter.nodeId).join(', ')}; use join to add a node to an existing cluster`;
   }
   if (quorum !== undefined && quorum.length > 1 && peer === undefined)
     return 'a quorum with more than one voter requires the peer setting';
@@ -47,8 +47,9 @@ function clusterConflict(config: BrokerConfig): string | undefined {
   if (quorum !== undefined && new Set(quorum.map(({ address }) => formatAddress(address))).size < quorum.length)
     return 'quorum lists the same address for two nodes';
   if (join !== undefined && quorum !== undefined)
-    return 'join and quorum exclude each other: voters use quorum, and other nodes join';
-  if (join !== undefined && peer === undefined) return 'join requires the peer setting';
+    return 'join and quorum exclude each other: the nodes that found a cluster use quorum, and later ones use join';
+  if (join !== undefined && peer === undefined)
+    return 'join requires the peer setting: add --peer HOST:PORT, the address on which this node listens for other nodes';
   if (peer !== undefined && isWildcard(peer) && advertised === undefined && quorum === undefined)
     return `peer is bound to a wildcard address (${formatAddress(peer)}): set peer-advertised to the address that other nodes should connect to`;
   return (

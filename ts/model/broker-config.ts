@@ -107,7 +107,7 @@ export const brokerSettings = {
   },
   join: {
     kind: 'address',
-    help: 'Peer address of any node of a cluster, to join it as a node that does not vote.',
+    help: 'Peer address of any node of a cluster, to join that cluster. The node votes only if the cluster needs a voter.',
   },
   rack: {
     kind: 'text',

@@ -1,4 +1,6 @@
 import { randomBytes } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import type { ReassignmentList } from '../../../ts/model/reassignment.js';
 import { type Client, connect } from '../../../ts/sdk/node/index.js';
@@ -129,5 +131,37 @@ test('internal topics grow to three replicas once there are three nodes, with th
   await open.commit();
   expect((await client.admin.fetchOffsets('g')).get('t')?.get(0)?.offset).toBe(7);
   await expect.poll(() => valuesOf(client, 't'), patience).toEqual(['open']);
+  await client.close();
+}, 240_000);
+
+test('mistakes in reassignment commands are reported, and a copy in progress is not shown as a replica in sync', async () => {
+  const directory = await newDirectory();
+  const cluster = await ProcessCluster.start(directory, { options: smallInternalTopics });
+  const client = await connect(cluster.gateways);
+  const cli = commandsAt(cluster.gateways.join(','));
+  await client.admin.createTopic('orders', { replicationFactor: 1 });
+  await fill(client, 'orders');
+  await cli.out(['topic', 'alter', 'orders', '--replication-factor', '3', '--throttle', '1', '--no-wait']);
+
+  for (const command of [['list'], ['cancel'], ['throttle', '0']]) {
+    const result = await cli.run(['reassignment', ...command, '--topic', 'ordrs']);
+    expect(result).toMatchObject({ status: 1, stderr: expect.stringContaining("topic 'ordrs' does not exist") });
+  }
+  await expect.poll(() => cli.out(['topic', 'describe', 'orders']), patience).toContain('1 partition is being reassigned');
+
+  const file = join(directory, 'plan.json');
+  const startPlan = async (...partitions: readonly object[]) => {
+    await writeFile(file, JSON.stringify({ partitions }));
+    return (await cli.run(['reassignment', 'start', '--file', file, '--no-wait'])).stderr;
+  };
+  const first = { topic: 'orders', partition: 0 };
+  expect(await startPlan({ ...first, replicas: [1] }, { ...first, replicas: [2] })).toContain('lists orders-0 twice');
+  expect(await startPlan({ ...first, replica: [1] })).toContain('entry 1 needs "topic", "partition" and "replicas"');
+
+  await cli.out(['topic', 'alter', 'orders', '--replication-factor', '3', '--throttle', '0']);
+  expect(await cli.out(['topic', 'describe', 'orders'])).not.toContain('being reassigned');
+  await client.admin.fetchOffsets('g');
+  const lowered = await cli.run(['topic', 'alter', '__consumer_offsets', '--replication-factor', '1']);
+  expect(lowered.stderr).toContain('offsets.topic.replication.factor=1');
   await client.close();
 }, 240_000);

@@ -28,7 +28,7 @@ export async function requestNode(address: GatewayAddress, restRequest: RestRequ
       `${formatAddress(address)} does not support this operation; the node is older than this CLI`,
     );
   const detail = typeof error === 'object' && error !== null && 'message' in error ? String(error.message) : text.trim();
-  if (status === 400) throw new ServerError('invalid-request', detail);
+  if (status === 400 || status === 404) throw new ServerError('invalid-request', detail);
   throw new ServerError('unknown-error', `${formatAddress(address)} returned HTTP ${status}: ${detail}`);
 }
 

@@ -5,9 +5,11 @@ import type { ExitReason } from '../../model/exit-codes.js';
 import type { ReassignmentList } from '../../model/reassignment.js';
 import { requestAnyNode } from '../client/any-node.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
+import { withClientOf } from '../client/client-session.js';
 import { counted, printable } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
 import { type RestRequest, requestNode } from '../client/rest.js';
+import { existingTopic } from '../client/topics.js';
 import type { Terminal } from '../command.js';
 
 export type Addresses = readonly [GatewayAddress, ...GatewayAddress[]];
@@ -36,6 +38,15 @@ export const startOptions = {
 export const topicOption = {
   topic: { kind: 'text', short: 't', value: 'NAME', help: 'only partitions of this topic (default: all topics)' },
 } as const;
+
+/** Throws if `--topic` names an unknown topic, which would otherwise look like a topic without reassignments. */
+export async function checkTopic(address: GatewayAddress, topic: string | undefined, terminal: Terminal): Promise<void> {
+  if (topic === undefined) return;
+  await withClientOf([address], terminal, async (client) => {
+    await existingTopic(client, topic);
+    return 'done';
+  });
+}
 
 export function listRequest(topic: string | undefined) {
   return {

@@ -1,6 +1,6 @@
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
-import { changeReassignments, reassignmentsPath, reportResults, topicOption } from '../cluster/reassignments.js';
+import { changeReassignments, checkTopic, reassignmentsPath, reportResults, topicOption } from '../cluster/reassignments.js';
 import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
@@ -19,6 +19,7 @@ export const command = defineCommand({
     const body = partition === undefined ? { topic } : { partitions: [{ topic, partition }] };
     return withGateway(options, terminal, async (address) => {
       const results = await changeReassignments(address, { method: 'POST', path: `${reassignmentsPath}/cancel`, body }, terminal);
+      if (results.length === 0) await checkTopic(address, topic, terminal);
       return reportResults(results, 'cancelled', options.json, terminal);
     });
   },

@@ -3,7 +3,7 @@ import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { columns, counted, sizeText } from '../client/columns.js';
 import { requestNode } from '../client/rest.js';
-import { listRequest, topicOption } from '../cluster/reassignments.js';
+import { checkTopic, listRequest, topicOption } from '../cluster/reassignments.js';
 import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
@@ -13,6 +13,7 @@ export const command = defineCommand({
   run({ options }, terminal) {
     return withGateway(options, terminal, async (address) => {
       const list = (await requestNode(address, listRequest(options.topic))) as unknown as ReassignmentList;
+      if (list.count === 0) await checkTopic(address, options.topic, terminal);
       terminal.out(options.json ? `${JSON.stringify(list)}\n` : describe(list));
       return 'done';
     });

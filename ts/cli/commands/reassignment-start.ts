@@ -62,7 +62,16 @@ function readPlan(path: string): readonly Target[] {
   try {
     const { partitions } = JSON.parse(readFileSync(path, 'utf8'));
     if (!Array.isArray(partitions) || partitions.length === 0) throw new Error('it has no list of "partitions"');
-    return partitions.map(({ topic, partition, replicas }) => ({ topic, partition, replicas }));
+    const seen = new Set<string>();
+    return partitions.map((entry, index) => {
+      const { topic, partition, replicas } = Object(entry);
+      if (typeof topic !== 'string' || !Number.isInteger(partition) || !Array.isArray(replicas))
+        throw new Error(`entry ${index + 1} needs "topic", "partition" and "replicas", such as "orders", 0 and [1, 2, 3]`);
+      const name = `${topic}-${partition}`;
+      if (seen.has(name)) throw new Error(`it lists ${name} twice`);
+      seen.add(name);
+      return { topic, partition, replicas };
+    });
   } catch (error) {
     throw new UsageError(`cannot read the plan ${path}: ${(error as Error).message}`);
   }

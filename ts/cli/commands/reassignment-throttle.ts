@@ -1,7 +1,7 @@
 import { parseSize } from '../../model/quantities.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
-import { changeReassignments, reassignmentsPath, reportResults, topicOption } from '../cluster/reassignments.js';
+import { changeReassignments, checkTopic, reassignmentsPath, reportResults, topicOption } from '../cluster/reassignments.js';
 import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
@@ -15,12 +15,9 @@ export const command = defineCommand({
     if (throttle === undefined) throw new UsageError(`SIZE must be a size such as 64MiB, not "${size}"`);
     return withGateway(options, terminal, async (address) => {
       const request = { method: 'PUT', path: `${reassignmentsPath}/throttle`, body: { throttle, topic: options.topic } } as const;
-      return reportResults(
-        await changeReassignments(address, request, terminal),
-        'changed the throttle of',
-        options.json,
-        terminal,
-      );
+      const results = await changeReassignments(address, request, terminal);
+      if (results.length === 0) await checkTopic(address, options.topic, terminal);
+      return reportResults(results, 'changed the throttle of', options.json, terminal);
     });
   },
 });

@@ -1,7 +1,7 @@
 import type { PartitionDescription, PartitionUsage, TopicDetails } from '../../sdk/node/index.js';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
-import { columns, nodeIdText, plainRows, sizeText } from '../client/columns.js';
+import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';
 import { existingTopic } from '../client/topics.js';
 import { defineCommand } from '../command.js';
 
@@ -63,7 +63,17 @@ function partitionTable(topic: TopicDetails): string {
   const failed = topic.usage.flatMap(({ partition, compaction }) => (compaction?.isUncleanable ? [partition] : []));
   const warning =
     failed.length === 0 ? '' : `\ncompaction failed for partition ${failed.join(', ')}; see the log of its leader\n`;
-  return columns(heading, partitionRows(topic, sizeText)) + warning;
+  return columns(heading, partitionRows(topic, sizeText)) + warning + reassignmentNote(topic);
+}
+
+/** A healthy partition has more replicas than in-sync replicas only while a reassignment adds some. */
+function reassignmentNote({ partitions }: TopicDetails): string {
+  const { length } = partitions.filter((each) => each.health === 'healthy' && each.inSyncReplicas.length < each.replicas.length);
+  if (length === 0) return '';
+  return (
+    `\n${counted(length, 'partition')} ${length === 1 ? 'is' : 'are'} being reassigned, so the replicas above include ` +
+    'copies that are not complete; see millrace reassignment list\n'
+  );
 }
 
 function isCompacted({ configs }: TopicDetails): boolean {

@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest';
 import { targetReplicas } from '../../model/reassignment.js';
 import { TestCluster, testDefaults } from './cluster.fixture.js';
+import { setDeparture } from './departures.js';
+import { reassignPartitions } from './reassign-partitions.js';
 import { changeReplicationFactor, growTopics } from './replication-factor.js';
 
 const change = ({ image }: TestCluster, replicationFactor: number) =>
@@ -55,4 +57,34 @@ test('a topic grows only once the cluster has enough nodes, and never shrinks', 
   ]);
   cluster.setIsr('t', [1, 2, 3]);
   expect([grow(3), grow(2)]).toEqual([[], []]);
+});
+
+test('repeating a change that is in progress changes its throttle, but not that of a move between nodes', () => {
+  const cluster = new TestCluster(3);
+  cluster.create('t', { assignments: [[1, 2]] });
+  const move = { partitions: [{ topic: 't', partition: 0, replicas: [1, 3] }], throttle: 7 };
+  cluster.commit(reassignPartitions(cluster.image, move, testDefaults));
+  const throttleAfter = (replicationFactor: number, throttle: number) => {
+    cluster.commit(changeReplicationFactor(cluster.image, { topic: 't', replicationFactor, throttle }, testDefaults));
+    return cluster.partitions('t')[0]?.reassignment?.throttle;
+  };
+  expect([throttleAfter(2, 10), throttleAfter(3, 10), throttleAfter(3, 5000)]).toEqual([7, 10, 5000]);
+});
+
+test('a replication factor that the controller would raise again at once is rejected', () => {
+  const cluster = new TestCluster(3);
+  cluster.create('t', { assignments: [[1, 2, 3]] });
+  const minimum = { factor: 3, setting: 'offsets.topic.replication.factor' };
+  const lower = () => changeReplicationFactor(cluster.image, { topic: 't', replicationFactor: 2 }, testDefaults, minimum);
+  expect(lower()).toMatchObject({ error: { message: expect.stringContaining('offsets.topic.replication.factor=2') } });
+  cluster.fence(3);
+  expect(cluster.commit(lower())).toBe(1);
+});
+
+test('a lower replication factor drops the replica of a leaving node, even if it is the preferred leader', () => {
+  const cluster = new TestCluster(4);
+  cluster.create('t', { assignments: [[1, 2, 3]] });
+  cluster.commit(setDeparture(cluster.image, { nodeId: 1, departure: 'draining' }, { ...testDefaults, throttle: 0 }));
+  cluster.commit(change(cluster, 2));
+  expect(targetsOf(cluster)).toEqual([[2, 3]]);
 });

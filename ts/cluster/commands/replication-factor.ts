@@ -2,33 +2,57 @@
 
 import { noNode } from '../../model/cluster.js';
 import { hasFeature } from '../../model/metadata-features.js';
-import { type PartitionTarget, type ReplicationFactorChange, targetReplicas } from '../../model/reassignment.js';
+import {
+  type PartitionTarget,
+  type ReplicationFactorChange,
+  replicationFactorOf,
+  targetReplicas,
+} from '../../model/reassignment.js';
 import { failed, ok } from '../../model/result.js';
-import type { Image, NodeImage, PartitionImage, TopicImage } from '../metadata/image.js';
+import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { replicasOn } from './place.js';
 import { reassignPartitions } from './reassign-partitions.js';
 import { cheapest, Tally } from './tally.js';
 import { topicOfName } from './topic-of-name.js';
 
-/** Changes every partition of the topic or none, and responds with the number that had another replication factor. */
+/** The replication factor to which the controller raises an internal topic, and the setting that changes it. */
+export interface MinimumReplication {
+  readonly factor: number;
+  readonly setting: string;
+}
+
+/**
+ * Changes every partition of the topic or none, and responds with the number of reassignments that it started. Repeating a
+ * change that is in progress changes its throttle.
+ */
 export function changeReplicationFactor(
   image: Image,
   { topic: name, replicationFactor, throttle }: ReplicationFactorChange,
   defaults: ClusterDefaults,
+  minimum?: MinimumReplication,
 ): Decision<number> {
   const topic = topicOfName(image, name);
   if (!topic.ok) return topic;
   const error = 'invalid-replication-factor';
   if (!Number.isInteger(replicationFactor) || replicationFactor < 1)
     return failed({ error, message: 'Replication factor must be larger than 0.' });
+  if (minimum !== undefined && replicationFactor < minimum.factor && availableNodes(image).length >= minimum.factor) {
+    const message = `The controller would raise ${name} to ${minimum.factor} replicas again; first start all voters with ${minimum.setting}=${replicationFactor}.`;
+    return failed({ error, message });
+  }
   const partitions = replicationFactorTargets(image, topic.value, replicationFactor);
   const short = partitions.find(({ replicas }) => replicas.length < replicationFactor);
   if (short !== undefined) {
     const message = `The target replication factor of ${replicationFactor} cannot be reached because only ${short.replicas.length} node(s) are available; start or add nodes first.`;
     return failed({ error, message });
   }
-  const decision = reassignPartitions(image, { partitions, throttle }, defaults);
+  const running = topic.value.partitions.flatMap((state, partition) => {
+    const replicas = targetReplicas(state);
+    const isChanging = replicas.length === replicationFactor && replicationFactorOf(state) !== replicationFactor;
+    return isChanging && state.leader !== noNode ? [{ topic: name, partition, replicas }] : [];
+  });
+  const decision = reassignPartitions(image, { partitions: [...partitions, ...running], throttle }, defaults);
   if (!decision.ok) return decision;
   const failure = decision.value.response.find((result) => result.failure !== undefined)?.failure;
   return failure === undefined ? ok({ records: decision.value.records, response: partitions.length }) : failed(failure);
@@ -56,26 +80,29 @@ export function needsGrowth(image: Image, name: string, factor: number): boolean
   return (
     image.byName.get(name)?.partitions.some((state) => mayGrow(state, factor)) === true &&
     hasFeature(image, 'reassigning partitions') &&
-    [...image.nodes.values()].filter(mayTakeReplicas).length >= factor
+    availableNodes(image).length >= factor
   );
 }
 
-function mayTakeReplicas({ state, departure }: NodeImage): boolean {
-  return state === 'active' && departure === undefined;
+/** The nodes that may take new replicas. */
+function availableNodes({ nodes }: Image): readonly number[] {
+  return [...nodes.values()]
+    .filter(({ state, departure }) => state === 'active' && departure === undefined)
+    .map(({ nodeId }) => nodeId);
 }
 
 function mayGrow({ replicas, reassignment, leader }: PartitionImage, factor: number): boolean {
   return replicas.length < factor && reassignment === undefined && leader !== noNode;
 }
 
-/** The new replicas of the partitions that have another replication factor. A list is too short if nodes are lacking. */
+/** The new replicas of the partitions whose replication factor differs. With too few nodes, a list is too short. */
 function replicationFactorTargets(
   image: Image,
   { name, partitions }: TopicImage,
   factor: number,
   isWanted: (state: PartitionImage) => boolean = () => true,
 ): readonly (PartitionTarget & { readonly replicas: readonly number[] })[] {
-  const available = [...image.nodes.values()].filter(mayTakeReplicas).map(({ nodeId }) => nodeId);
+  const available = availableNodes(image);
   const inTopic = new Tally();
   for (const nodeId of partitions.flatMap(targetReplicas)) inTopic.add(nodeId, 0);
   return partitions.flatMap((state, partition) => {
@@ -91,6 +118,7 @@ function replicationFactorTargets(
     while (replicas.length > factor) {
       const dropped = cheapest(replicas, [
         (nodeId) => Number(state.isr.includes(nodeId)),
+        (nodeId) => Number(image.nodes.get(nodeId)?.departure === undefined),
         (nodeId) => Number(nodeId === replicas[0]),
         ...crowding.map((cost) => (nodeId: number) => -cost(nodeId)),
       ]);

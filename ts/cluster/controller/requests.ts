@@ -37,6 +37,7 @@ import { alterTopicDefaults } from '../commands/topic-defaults.js';
 import { alterUsers, createTokenKey, storeInitialUsers } from '../commands/users.js';
 import type { Image } from '../metadata/image.js';
 import type { RunIdentity } from '../quorum/run-identity.js';
+import { internalReplication } from './internal-replication.js';
 
 /** The settings that a node applies while it is the controller. */
 export interface ControllerSettings {
@@ -197,7 +198,8 @@ const decisions = {
   ),
   changeReplicationFactor: once(
     { topic: isText, replicationFactor: isNumber, throttle: optional(isNumber) },
-    (image, body: Parameters<typeof changeReplicationFactor>[1], { defaults }) => changeReplicationFactor(image, body, defaults),
+    (image, body: Parameters<typeof changeReplicationFactor>[1], settings) =>
+      changeReplicationFactor(image, body, settings.defaults, internalReplication(settings).get(body.topic)),
   ),
   moveToShards: once(
     { moves: listOf(shape({ topic: isText, partition: isCount, nodeId: isCount, shard: isCount })) },

@@ -1,4 +1,3 @@
-import { auditTopic, offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
 import { ok } from '../../model/result.js';
 import type { Decision } from '../commands/decision.js';
 import { forgetRegrownTopics, formerReplicationFactors } from '../commands/recover-cluster.js';
@@ -6,10 +5,8 @@ import { growTopics, needsGrowth } from '../commands/replication-factor.js';
 import type { Image } from '../metadata/image.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import type { Controller } from './controller.js';
+import { internalReplication } from './internal-replication.js';
 import type { ControllerSettings } from './requests.js';
-
-/** With two replicas and min.insync.replicas=2, either node's failure would stop writes, so one replica grows straight to three. */
-const replicationFactorDefault = 3;
 
 /**
  * On the controller, gives internal topics that were created in a small cluster the replicas that a new one would get. After a
@@ -27,11 +24,7 @@ export class TopicGrowth {
     this.#replica = replica;
     this.#controller = controller;
     this.#settings = settings;
-    this.#wanted = new Map([
-      [offsetsTopic, settings.offsetsTopic.replicationFactor ?? replicationFactorDefault],
-      [transactionsTopic, settings.transactionsTopic.replicationFactor ?? replicationFactorDefault],
-      [auditTopic, settings.auditTopic.replicationFactor ?? replicationFactorDefault],
-    ]);
+    this.#wanted = new Map([...internalReplication(settings)].map(([name, { factor }]) => [name, factor]));
   }
 
   tick(): void {
