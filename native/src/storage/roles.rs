@@ -89,6 +89,10 @@ pub fn assign(
         return Err(StoreError::LeaderEpochUsed { used, given: assignment.leader_epoch });
     }
     let (log, now_ms, isr_before) = (state.log_ends(), env.now.monotonic_ms, state.replica.isr_count());
+    // Replication must also learn of the role with which a partition stops being replicated, to end its sessions.
+    if state.replica.is_replicated() {
+        env.replicas.changed.insert(handle);
+    }
     with_replica(env, state, handle, |replica, release| replica.assign(node, assignment, log, now_ms, release));
     state.has_assigned_epoch = true;
     if let (false, Some(before), Some(after)) = (is_new_role, isr_before, state.replica.isr_count()) {

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { cpSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import type { ClusterRecoveryReport } from '../../../ts/broker/cluster-recovery.js';
@@ -115,4 +116,21 @@ test('recovery is refused while the quorum is alive, or could be', async () => {
   await cluster.node(2).kill('SIGKILL');
   expect(await recover(cluster, 3)).toMatchObject({ status: 1, stderr: expect.stringContaining('the quorum is not lost') });
   await cluster.start(3);
+}, 120_000);
+
+test('a survivor that had fallen behind says from which offset records may be lost, and keeps a large batch', async () => {
+  const cluster = await ProcessCluster.start(await newDirectory(), { options: ['--message-size-max', '8MiB'] });
+  let client = await connect(cluster.gateways);
+  await client.admin.createTopic('t', { partitions: 1, configs: { 'max.message.bytes': String(8 << 20) } });
+  const large = randomBytes(2 << 20).toString('hex');
+  await client.producer({ maxBatchSize: 8 << 20 }).send({ topic: 't', partition: 0, value: large });
+  await cluster.node(3).kill('SIGTERM');
+  await client.producer().send({ topic: 't', partition: 0, value: 'lost' });
+  await client.close();
+  await Promise.all([1, 2].map((nodeId) => cluster.node(nodeId).kill('SIGKILL')));
+  expect((await recover(cluster, 3)).stdout).toMatch(/\nt +0 +behind +0-0 +\d,\d +offsets from 1\n/);
+  await cluster.start(3);
+  client = await connect(cluster.gateways);
+  expect((await valuesOf(client, 't', 0)).map((value) => value === large)).toEqual([true]);
+  await client.close();
 }, 120_000);
