@@ -13,7 +13,7 @@ import { metricsOf, totalOf } from '../../support/metrics.js';
 /** Repair must take less than a minute. */
 export const patience = { timeout: 60_000, interval: 50 };
 
-export function overwrite(file: string, position: number, bytes: Uint8Array): void {
+function overwrite(file: string, position: number, bytes: Uint8Array): void {
   const descriptor = openSync(file, 'r+');
   writeSync(descriptor, bytes, 0, bytes.length, position);
   closeSync(descriptor);
