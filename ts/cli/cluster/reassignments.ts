@@ -63,16 +63,16 @@ export async function changeReassignments(address: GatewayAddress, request: Rest
   return results;
 }
 
-/** Prints how many reassignments were changed. `verb` is in the past tense. */
+/** Prints how many reassignments were changed. `action` is in the past tense. */
 export function reportResults(
   results: readonly PartitionResult[],
-  verb: string,
+  action: string,
   isJson: boolean,
   terminal: Terminal,
 ): ExitReason {
   const count = results.filter(({ error }) => error === undefined).length;
   if (isJson) terminal.out(`${JSON.stringify({ results })}\n`);
-  else terminal.out(results.length === 0 ? 'no reassignment is in progress\n' : `${verb} ${counted(count, 'reassignment')}\n`);
+  else terminal.out(results.length === 0 ? 'no reassignment is in progress\n' : `${action} ${counted(count, 'reassignment')}\n`);
   return count === results.length ? 'done' : 'failed';
 }
 
