@@ -185,3 +185,21 @@ fn retention_needs_a_role_and_confirmed_settings_and_stops_at_the_high_watermark
     fixture.run_until_idle();
     assert_eq!(fixture.offsets().log_start, Offset(3));
 }
+
+#[test]
+fn replication_learns_of_the_role_that_leaves_a_partition_with_one_replica() {
+    for (before, after, remaining) in [(1, 1, 1), (2, 1, 1), (2, NO_NODE, 2)] {
+        let mut fixture = Fixture::replica(1, small_log());
+        fixture.assign(&role(before, 1));
+        fixture.store().take_changed_replicas(&mut Vec::new());
+        fixture.assign(&RoleAssignment {
+            replicas: vec![remaining],
+            isr: vec![remaining],
+            min_in_sync_replicas: 1,
+            ..role(after, 2)
+        });
+        let mut changed = Vec::new();
+        fixture.store().take_changed_replicas(&mut changed);
+        assert_eq!(changed, [fixture.handle(id(1))]);
+    }
+}
