@@ -101,6 +101,19 @@ groups:
         annotations:
           summary: "Partitions have been moving for a day. See millrace reassignment list."
           runbook: docs/OPERATING.md#millracereassignmentstuck
+      - alert: MillraceDamageFound
+        expr: increase(millrace_damage_found_total[1h]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "A replica on this node was found damaged. Check its disk."
+          runbook: docs/OPERATING.md#millracedamagefound
+      - alert: MillraceDamagedReplicas
+        expr: millrace_damaged_replicas > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "Damaged replicas have not been repaired from another node. See millrace cluster scrub."
+          runbook: docs/OPERATING.md#millracedamagedreplicas
       - alert: MillraceSlowProduce
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(millrace_gateway_produce_duration_seconds_bucket[5m]))) > 0.5
         for: 10m

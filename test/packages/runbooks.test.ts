@@ -123,6 +123,16 @@ const incidents: Readonly<Record<string, Incident>> = {
       millrace reassignment start --topic moving --partition 0 --replicas 1,2,3 --throttle 1KiB --no-wait`,
     diagnosis: /\nmoving +0 /,
   },
+  DamageFound: {
+    // The restart writes the records to their segment.
+    cause: `millrace topic create damaged; seq 1000 | millrace produce damaged; systemctl restart millrace
+      segment=$(ls /var/lib/millrace/topics/$(millrace topic describe damaged | grep -oP ', id \\K\\w+')-0/*.log)
+      echo garbage | dd of=$segment bs=1 seek=100 conv=notrunc,fsync
+      until curl --silent --cacert node-1/ca.pem --fail https://broker-1.example:9080/readyz; do sleep 1; done
+      millrace cluster scrub --start --wait`,
+    diagnosis: /damaged +repaired\n +1 .* 0 +1\n/,
+    lingers: true,
+  },
   CertificateReloadFailed: { cause: 'echo broken >/etc/millrace/node.pem', diagnosis: /has no certificate in PEM format/ },
   FailedLogins: {
     cause: `for attempt in {1..80}; do

@@ -20,7 +20,7 @@ const indicators: readonly Indicator[] = [
   ['Offline partitions', 'max(millrace_cluster_offline_partitions)', 0, 'red'],
   ['Below min ISR', 'sum(millrace_under_min_isr_partitions)', 0, 'red'],
   ['Under-replicated', 'sum(millrace_under_replicated_partitions)', 0, 'orange'],
-  ['Fenced nodes', 'max(millrace_cluster_nodes{state="fenced"})', 0, 'red'],
+  ['Damaged replicas', 'sum(millrace_damaged_replicas)', 0, 'red'],
   ['Failed disks', 'sum(max by (instance) (millrace_shard_log_directory_offline))', 0, 'red'],
   ['Full disks', 'sum(millrace_produce_blocked{reason="disk-full"})', 0, 'red'],
 ];
@@ -137,6 +137,13 @@ const sections: Readonly<Record<string, readonly Chart[]>> = {
       'bytes',
       'Closed segments that wait for the log cleaner.',
       byNode('millrace_cleaner_dirty_bytes'),
+    ),
+    chart(
+      'Scrub and repair',
+      'Bps',
+      'Bytes that the scrub verifies, and bytes that repairs copy from other replicas.',
+      total(rate('scrub_read_bytes_total'), 'verified'),
+      total(rate('repair_copied_bytes_total'), 'repaired'),
     ),
   ],
   'Consumers and transactions': [
