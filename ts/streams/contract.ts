@@ -3,8 +3,8 @@ import type { ConsumerHeader } from '../sdk/node/index.js';
 // The boundary between a topology and whatever runs it: the runtime on a cluster, or the test driver.
 //
 // A topology compiles to a Plan. The runner creates one Task for each partition of each sub-topology. A task does no I/O, and
-// calls its host only from inside `process`, `poll`, `drain` and `flush`. It keeps its durable state in stores, so a runner
-// undoes uncommitted work by closing the task, rolling the stores back and creating a new task.
+// calls its host only from inside `process`, `poll`, `setWatermark`, `drain` and `flush`. It keeps its durable state in
+// stores, so a runner undoes uncommitted work by closing the task, rolling the stores back and creating a new task.
 
 /** A compiled topology. All topic names are complete: those of internal topics start with the application id. */
 export interface Plan {
@@ -14,6 +14,18 @@ export interface Plan {
   /** Each group lists source topics, external or internal, that must have the same number of partitions. */
   readonly copartitionGroups: readonly (readonly string[])[];
   readonly globalTables: readonly GlobalTableSpec[];
+  readonly watermarkedTopics: readonly WatermarkedTopic[];
+  /** The compacted topic in which tasks report their progress. Used only if there are watermarked topics. */
+  readonly progressTopic: string;
+}
+
+/** A repartition topic whose records can reach a window or a stream-stream join, directly or through further such topics. */
+export interface WatermarkedTopic {
+  readonly topic: string;
+  /** The id of the sub-topology that writes it. */
+  readonly writer: number;
+  /** The writer's source topics from which records can reach it. These links form no cycle, even where sub-topologies do. */
+  readonly sources: readonly string[];
 }
 
 export interface Subtopology {
@@ -143,6 +155,8 @@ export type DropReason = 'late' | 'null' | 'skipped' | 'dead-letter';
 /** An error thrown by a host or a store bypasses the error policy and propagates out of the task. */
 export interface TaskHost {
   readonly partition: number;
+  /** Whether the runner calls `setWatermark`. A runner that keeps records in order through repartition topics need not. */
+  readonly setsWatermarks?: boolean;
   store(spec: StoreSpec): Store;
   globalStore(spec: GlobalTableSpec): GlobalStore;
   /** Writes a record. Without `partition`, it goes where `partitionForKey` says, or anywhere if the key is null. */
@@ -169,7 +183,7 @@ export interface TaskHost {
  * 2. `flush()`.
  * 3. Commit the stores, the output and, for each topic, `lowestPendingOffset(topic)` or else the next offset to process.
  *
- * After `process`, `poll`, `drain` or `flush` has thrown, the task must be closed without a commit.
+ * After `process`, `poll`, `setWatermark`, `drain` or `flush` has thrown, the task must be closed without a commit.
  */
 export interface Task {
   /** Has no side effects and never throws, so the runner may decode records ahead of their turn. */
@@ -177,6 +191,10 @@ export interface Task {
   process(record: DecodedRecord): void;
   /** Forwards the results of finished asynchronous calls and fires due wall-clock timers. Call it at least every 100 ms. */
   poll(): void;
+  /** Lets the windows that a watermarked topic feeds close as far as stream time `time`, and forwards their results. */
+  setWatermark(topic: string, time: number): void;
+  /** The highest timestamp that those windows have seen in this task, or -1. A higher watermark would close no more of them. */
+  awaitedTime(topic: string): number;
   /** Whether `mapAsync` holds as many records as it may. The runner then processes none until a `poll` clears this. */
   readonly isFull: boolean;
   /** Whether asynchronous calls may depend on state or timers, so that replaying the input would not repeat them. */

@@ -55,7 +55,7 @@ export function aggregateWindows(
     claimWindows(context, context.open(definition).store, name, labelOf(windows));
     return aggregate(context, ...outputs);
   };
-  const port = flow.graph.add({ name, inputs: [flow.port], stores: [definition], operator });
+  const port = flow.graph.add({ name, inputs: [flow.port], stores: [definition], operator, hasWindows: true });
   // The results are partitioned by the inner key, and not by the windowed key that they carry.
   return { ...flow, port, key: windowedSerde(flow.key), value, isRekeyed: true, lookup: undefined };
 }

@@ -31,7 +31,7 @@ export function joinStreams(input: Flow, other: Flow, kind: JoinKind, joiner: Jo
   const storeOf = (side: string, { value }: Flow) => ({ name: flow.graph.name(`${name}-${side}`, ''), key, value });
   const stores = [storeOf('left', left), storeOf('right', right)] as const;
   const operator = streamJoin({ name, kind, joiner, stores, beforeMs, afterMs, graceMs });
-  const port = flow.graph.add({ name, inputs: [left.port, right.port], stores, operator });
+  const port = flow.graph.add({ name, inputs: [left.port, right.port], stores, operator, hasWindows: true });
   return { ...left, port, value: json, topics: copartition(left, right) };
 }
 

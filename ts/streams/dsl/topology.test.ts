@@ -49,6 +49,8 @@ test('re-keying adds a repartition topic, and stateless operators do not change 
     return { ...rest, changelogs: subtopologies.map(({ stores }) => stores.map((store) => store.changelogTopic)) };
   };
   expect(planOf((stream) => stream)).toEqual({
+    watermarkedTopics: [],
+    progressTopic: 'app-task-progress-changelog',
     repartitionTopics: [{ topic: 'app-in-group-repartition', partitions: undefined, writers: [0] }],
     copartitionGroups: [['app-in-group-repartition', 'names']],
     globalTables: [],

@@ -1,4 +1,4 @@
-import type { GlobalTableSpec, Plan, SinkSpec, StoreSpec, Subtopology } from '../contract.js';
+import type { GlobalTableSpec, Plan, SinkSpec, StoreSpec, Subtopology, WatermarkedTopic } from '../contract.js';
 import { TopologyError } from '../errors.js';
 import { bufferOf, KeyCodec, toBytes } from '../serde.js';
 import { type GlobalDefinition, type StoreDefinition, type TopicName, topicNameOf } from './definitions.js';
@@ -11,7 +11,12 @@ export function compile(graph: Graph, applicationId: string): Plan {
     throw new TopologyError('the topology reads no topic; call stream() or table() first');
   const nameOf = (topic: TopicName) => topicNameOf(topic, applicationId);
   const globals = new Map(graph.globals.map((global) => [global, globalSpecOf(global)]));
-  const subtopologies = subtopologiesOf(graph).map((nodes, id): Subtopology => {
+  const sources = sourcesOf(graph);
+  const repartitionedInputs = (node: Node) => sources(node).filter(({ isInternal }) => isInternal);
+  const windowed = graph.nodes.filter(({ hasWindows }) => hasWindows);
+  const clockTopics = new Map(windowed.map((node) => [node.name, repartitionedInputs(node).map(nameOf)]));
+  const groups = subtopologiesOf(graph);
+  const subtopologies = groups.map((nodes, id): Subtopology => {
     const stores = new Map(nodes.flatMap((node) => node.stores ?? []).map((store) => [store, storeSpecOf(store, applicationId)]));
     const sinks = nodes.flatMap(({ sink }) => (sink ? [{ topic: nameOf(sink.topic), kind: sink.kind }] : []));
     return {
@@ -19,7 +24,7 @@ export function compile(graph: Graph, applicationId: string): Plan {
       sourceTopics: nodes.flatMap(({ source }) => (source ? [nameOf(source.topic)] : [])),
       sinks: [...new Map([...sinks, ...deadLetterSinks(graph)].map((sink) => [sink.topic, sink])).values()],
       stores: [...stores.values()],
-      createTask: (host) => new GraphTask(nodes, { applicationId, policies: graph.policies, stores, globals }, host),
+      createTask: (host) => new GraphTask(nodes, { applicationId, policies: graph.policies, stores, globals, clockTopics }, host),
     };
   });
   const internal = graph.nodes.flatMap(({ source }) => (source?.topic.isInternal ? [source.topic] : []));
@@ -31,7 +36,32 @@ export function compile(graph: Graph, applicationId: string): Plan {
   const copartitionGroups = connected(graph.copartitioned.map((group) => group.map(nameOf)))
     .filter((group) => group.size > 1)
     .map((group) => [...group].sort());
-  return { subtopologies, repartitionTopics, copartitionGroups, globalTables: [...globals.values()] };
+  const watermarkedTopics: WatermarkedTopic[] = [];
+  const watermarked = new Set(windowed.flatMap(repartitionedInputs));
+  // The loop also visits the topics that it adds.
+  for (const topic of watermarked) {
+    const node = graph.nodes.find(({ sink }) => sink?.topic === topic) as Node;
+    const writer = groups.findIndex((nodes) => nodes.includes(node));
+    watermarkedTopics.push({ topic: nameOf(topic), writer, sources: sources(node).map(nameOf) });
+    for (const earlier of repartitionedInputs(node)) watermarked.add(earlier);
+  }
+  return {
+    subtopologies,
+    repartitionTopics,
+    copartitionGroups,
+    globalTables: [...globals.values()],
+    watermarkedTopics,
+    progressTopic: `${applicationId}-task-progress-changelog`,
+  };
+}
+
+/** Returns a function that lists the topics from which records can reach a node within its task. */
+function sourcesOf({ nodes }: Graph): (node: Node) => TopicName[] {
+  const found = new Map<Node, TopicName[]>();
+  const sources = (node: Node) => found.get(node) as TopicName[];
+  for (const node of nodes)
+    found.set(node, node.source ? [node.source.topic] : [...new Set(node.inputs.flatMap((input) => sources(input.node)))]);
+  return sources;
 }
 
 /** Splits the nodes into sets that share no edge and no store. Nodes keep the order in which they were added. */

@@ -12,6 +12,14 @@ export interface Compiled {
   readonly policies: ErrorPolicies;
   readonly stores: ReadonlyMap<StoreDefinition, StoreSpec>;
   readonly globals: ReadonlyMap<GlobalDefinition, GlobalTableSpec>;
+  /** The watermarked topics that feed each operator with windows, by its name. */
+  readonly clockTopics: ReadonlyMap<string, readonly string[]>;
+}
+
+/** The stream time of one operator, as far as watermarks hold it back. */
+export interface HeldClock {
+  setWatermark(topic: string, time: number): void;
+  awaitedTime(topic: string): number;
 }
 
 export interface OpenStore {
@@ -43,8 +51,9 @@ export class TaskContext {
   readonly streamTimers = new Timers();
   readonly wallClockTimers = new Timers();
   readonly pending = new PendingOffsets();
-  /** Operators are created downstream first and add themselves at the front, so both lists are in topological order. */
+  /** Operators are created downstream first and add themselves at the front, so these lists are in topological order. */
   readonly asyncCalls: AsyncCalls[] = [];
+  readonly clocks: HeldClock[] = [];
   readonly beforeCommit: (() => void)[] = [];
   /** Set while the task drains. */
   onWake: (() => void) | undefined;
@@ -62,6 +71,11 @@ export class TaskContext {
   setRecord(input: InputRecord | undefined, headers = input?.headers ?? noHeaders): void {
     this.input = input;
     this.headers = headers;
+  }
+
+  /** The topics whose watermarks hold back an operator's stream time. */
+  clockTopics(operator: string): readonly string[] {
+    return this.host.setsWatermarks ? (this.#compiled.clockTopics.get(operator) as readonly string[]) : [];
   }
 
   open(definition: StoreDefinition): OpenStore {

@@ -34,4 +34,6 @@ export interface Node {
   readonly global?: GlobalDefinition;
   /** Whether the node can emit records that no input record caused. */
   readonly emitsByItself?: boolean;
+  /** Whether stream time closes its windows. Its operator then has a `WindowClock` of the node's name. */
+  readonly hasWindows?: boolean;
 }

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { Store, StoreEntry, Subtopology, TaskHost } from '../contract.js';
-import { type Stream, sliding, Topology, type TopologyOptions, tumbling } from '../index.js';
+import { type Stream, session, sliding, Topology, type TopologyOptions, tumbling } from '../index.js';
 import { SortedMap } from '../sorted-map.js';
 
 /** A task with an asynchronous function whose calls the test finishes by hand. */
@@ -112,14 +112,57 @@ test('a failure of the host is not skipped', () => {
   expect(() => send('a0')).toThrow(/^producer closed$/);
 });
 
-test('a named store rejects other windows than those that it was written with, but accepts another grace period', () => {
+function memoryStore(): Store {
   const entries = new SortedMap<StoreEntry>();
-  const store: Store = {
+  return {
     get: (key) => entries.get(key),
     range: (from, to, limit) => entries.range(from, to, limit),
     put: (key, entry) => entries.set(key, entry),
     delete: (key) => entries.delete(key),
   };
+}
+
+test.each([tumbling({ sizeMs: 10 }), sliding({ sizeMs: 10 }), session({ gapMs: 10 })])(
+  '$kind windows stay open until the watermark passes them, and close after a restart without another record',
+  (windows) => {
+    const store = memoryStore();
+    const topology = new Topology();
+    topology
+      .stream('in')
+      .groupBy(String)
+      .windowedBy(windows as ReturnType<typeof tumbling>)
+      .count({ emit: 'final' })
+      .to('out');
+    const reader = topology.compile('app').subtopologies[1] as Subtopology;
+    const topic = reader.sourceTopics[0] as string;
+    const closed: number[] = [];
+    const start = () =>
+      reader.createTask({
+        partition: 0,
+        setsWatermarks: true,
+        store: () => store,
+        globalStore: () => ({ get: () => undefined }),
+        emit: (_topic, _key, _value, timestamp) => void closed.push(timestamp),
+        dropped: (reason) => expect.unreachable(reason),
+        now: () => 0,
+        wake: () => undefined,
+      });
+    const first = start();
+    const record = { topic, partition: 0, key: Buffer.from('a'), value: Buffer.from('1'), headers: [] };
+    for (const [offset, timestamp] of [300, 100, 200].entries()) first.process(first.decode({ ...record, offset, timestamp }));
+    expect(closed).toEqual([]);
+    first.setWatermark(topic, 150);
+    expect(closed).toEqual([100]);
+    first.flush();
+    const second = start();
+    expect(second.awaitedTime(topic)).toBe(300);
+    second.setWatermark(topic, 1000);
+    expect(closed).toEqual([100, 200]);
+  },
+);
+
+test('a named store rejects other windows than those that it was written with, but accepts another grace period', () => {
+  const store = memoryStore();
   const startWith = (windows: ReturnType<typeof tumbling>) =>
     setUp((stream) => stream.groupByKey().windowedBy(windows).count({ name: 'views' }), {}, { store: () => store });
   startWith(tumbling({ sizeMs: 10 })).send('a');

@@ -72,6 +72,17 @@ export class GraphTask implements Task {
     context.checkAlive();
   }
 
+  setWatermark(topic: string, time: number): void {
+    const context = this.#context;
+    context.setRecord(undefined);
+    for (const clock of context.clocks) clock.setWatermark(topic, time);
+    context.checkAlive();
+  }
+
+  awaitedTime(topic: string): number {
+    return Math.max(-1, ...this.#context.clocks.map((clock) => clock.awaitedTime(topic)));
+  }
+
   async drain(): Promise<void> {
     const context = this.#context;
     for (;;) {

@@ -1,6 +1,8 @@
 import type { Operator } from '../graph/node.js';
 import { withoutNulls } from './aggregate.js';
+import { Counter } from './store-layout.js';
 import type { WindowedAggregation } from './time-windows.js';
+import { WindowClock } from './window-clock.js';
 import { WindowTimeline } from './window-timeline.js';
 
 /**
@@ -10,13 +12,17 @@ import { WindowTimeline } from './window-timeline.js';
 export function sessionWindows(aggregation: WindowedAggregation, gapMs: number): Operator {
   const { definition, aggregator, graceMs } = aggregation;
   return (context, forward) => {
-    const { keys, copy } = context.open(definition);
+    const { store, keys, copy } = context.open(definition);
     const windows = new WindowTimeline(context, aggregation, gapMs, 0, forward);
+    const closeAt = (time: number) => windows.closeBefore(time - gapMs - graceMs);
+    const clock = new WindowClock(context, definition.name, store, closeAt);
+    // Bounds the search for sessions, because with a backlog the store can reach far beyond a record's time.
+    const longestMs = new Counter(context, store, 'longest');
     return withoutNulls(context, definition.name, (key, value, timestamp) => {
       const keyBytes = keys.encode(key);
-      const open = windows.closeBefore(timestamp - gapMs - graceMs);
+      const open = closeAt(clock.observe(timestamp));
       const near = windows
-        .endingBetween(keyBytes, Math.max(open, timestamp - gapMs), Infinity)
+        .endingBetween(keyBytes, Math.max(open, timestamp - gapMs), timestamp + gapMs + longestMs.value)
         .filter(({ start }) => start <= timestamp + gapMs);
       const start = Math.min(timestamp, ...near.map((session) => session.start));
       const end = Math.max(timestamp, ...near.map((session) => session.end));
@@ -26,6 +32,7 @@ export function sessionWindows(aggregation: WindowedAggregation, gapMs: number):
       for (const session of near)
         merged = merged == null ? copy(session.value) : aggregator.merge?.(merged, copy(session.value), key);
       const aggregate = aggregator.add(merged, value, key) ?? null;
+      longestMs.raise(end - start);
       // Like Kafka Streams, delete the old session first even if its bounds stay, unless it is a single point in time.
       const isInPlace = start === end;
       if (!isInPlace) for (const session of near) windows.remove(key, keyBytes, session);

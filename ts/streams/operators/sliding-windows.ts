@@ -1,6 +1,7 @@
 import type { Operator } from '../graph/node.js';
 import { withoutNulls } from './aggregate.js';
 import type { WindowedAggregation } from './time-windows.js';
+import { WindowClock } from './window-clock.js';
 import { type StoredWindow, WindowTimeline } from './window-timeline.js';
 
 /** A window to write. It starts from the aggregate of `base`, and adds the new record unless that lies before it. */
@@ -18,11 +19,13 @@ interface Change {
 export function slidingWindows(aggregation: WindowedAggregation, sizeMs: number): Operator {
   const { definition, aggregator, graceMs } = aggregation;
   return (context, forward) => {
-    const { keys, copy } = context.open(definition);
+    const { store, keys, copy } = context.open(definition);
     const windows = new WindowTimeline(context, aggregation, sizeMs, sizeMs + 1, forward);
+    const closeAt = (time: number) => windows.closeBefore(time - graceMs);
+    const clock = new WindowClock(context, definition.name, store, closeAt);
     return withoutNulls(context, definition.name, (key, value, time) => {
       const keyBytes = keys.encode(key);
-      const open = windows.closeBefore(time - graceMs);
+      const open = closeAt(clock.observe(time));
       if (Math.max(time, sizeMs) < open) context.host.dropped('late', definition.name);
       if (time + sizeMs < open) return;
       const near = windows.endingBetween(keyBytes, Math.max(time - sizeMs, open - sizeMs - 1), time + 1 + sizeMs);

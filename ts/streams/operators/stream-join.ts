@@ -5,6 +5,7 @@ import type { Handler, Operator } from '../graph/node.js';
 import type { KeyCodec } from '../serde.js';
 import { Counter } from './store-layout.js';
 import { TimeIndex, Timeline } from './timeline.js';
+import { WindowClock } from './window-clock.js';
 
 export type JoinKind = 'inner' | 'left' | 'outer';
 export type Joiner = (left: unknown, right: unknown, key: unknown) => unknown;
@@ -42,6 +43,7 @@ class WindowedJoin {
   readonly #forward: Handler;
   readonly #sides: readonly [Side, Side];
   readonly #retentionMs: number;
+  readonly #clock: WindowClock;
   readonly #streamTime: Counter;
   /** Numbers the records, because several can have the same key and time. */
   readonly #sequence: Counter;
@@ -63,6 +65,7 @@ class WindowedJoin {
     this.#sides = [left, right];
     const { store } = context.open(stores[0]);
     this.#streamTime = new Counter(context, store, 'time');
+    this.#clock = new WindowClock(context, join.name, store, (time) => this.#forwardClosed(this.#streamTime.raise(time)));
     this.#sequence = new Counter(context, store, 'sequence');
     this.handlers = [
       (key, value, time) => this.#receive(left, right, key, value, time),
@@ -71,7 +74,7 @@ class WindowedJoin {
   }
 
   #receive(side: Side, other: Side, key: unknown, value: unknown, time: number): void {
-    const streamTime = this.#streamTime.raise(time);
+    const streamTime = this.#streamTime.raise(this.#clock.observe(time));
     this.#forwardClosed(streamTime);
     if (value == null || key == null) {
       if (value != null && side.unmatched) this.#emit(side, key, value, null, time);
@@ -94,7 +97,7 @@ class WindowedJoin {
   }
 
   #firstKept(side: Side): number {
-    return side.records.latest - this.#retentionMs + 1;
+    return Math.min(side.records.latest, this.#streamTime.value) - this.#retentionMs + 1;
   }
 
   /** Forwards the unmatched records whose windows have closed, oldest first. */

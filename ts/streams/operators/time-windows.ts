@@ -2,6 +2,7 @@ import type { StoreDefinition } from '../graph/definitions.js';
 import type { Operator } from '../graph/node.js';
 import { type Aggregator, putOrDelete, withoutNulls } from './aggregate.js';
 import { Counter, decodeNumber, encodeNumber, numberSize, scan } from './store-layout.js';
+import { WindowClock } from './window-clock.js';
 
 /** What all windowed aggregations have in common. */
 export interface WindowedAggregation {
@@ -23,9 +24,12 @@ export function timeWindows(aggregation: WindowedAggregation, sizeMs: number, ad
     const { store, keys, copy } = context.open(definition);
     const firstOpen = new Counter(context, store, 'open');
     let firstKept = 0;
+    const clock = new WindowClock(context, definition.name, store, closeAt);
 
-    function closeBefore(start: number): void {
+    function closeAt(time: number): void {
+      const start = firstStart(time - graceMs);
       const from = firstOpen.value;
+      if (start <= from) return;
       firstOpen.raise(start);
       for (const [key, { value, timestamp }] of isFinal ? scan(store, encodeNumber(from), encodeNumber(start)) : []) {
         const closed = decodeNumber(key, 0);
@@ -38,8 +42,7 @@ export function timeWindows(aggregation: WindowedAggregation, sizeMs: number, ad
 
     return withoutNulls(context, definition.name, (key, value, timestamp) => {
       const keyBytes = keys.encode(key);
-      const open = firstStart(timestamp - graceMs);
-      if (open > firstOpen.value) closeBefore(open);
+      closeAt(clock.observe(timestamp));
       const first = firstStart(timestamp);
       if (first < firstOpen.value) context.host.dropped('late', definition.name);
       for (let start = Math.max(first, firstOpen.value); start <= timestamp; start += advanceMs) {

@@ -6,6 +6,7 @@ import { type Context, warn } from './context.js';
 import type { InputQueue } from './input-queue.js';
 import type { TaskStatus } from './metrics.js';
 import { changelogsOf, checkpointRenewalMs, Restorer, taskIdOf } from './restorer.js';
+import { PartitionWatermark, type Progress } from './watermarks.js';
 
 export interface ActiveTaskHost {
   readonly context: Context;
@@ -28,6 +29,11 @@ export class ActiveTask {
   /** Undefined if the task has no stores. */
   readonly restorer: Restorer | undefined;
   readonly stores = new Map<StoreSpec, CachedStore>();
+  /** For each watermarked topic that it reads. */
+  readonly watermarks = new Map<string, PartitionWatermark>();
+  /** The highest timestamp in each watermarked topic that it writes. */
+  readonly #written = new Map<string, { time: number }>();
+  #lastReport = '';
   readonly #host: ActiveTaskHost;
   readonly #stopped = new AbortController();
   #task: Task | undefined;
@@ -47,6 +53,10 @@ export class ActiveTask {
     this.partition = partition;
     this.inputs = inputs;
     this.#host = host;
+    for (const { topic, writer } of host.context.plan.watermarkedTopics) {
+      if (writer === subtopology.id) this.#written.set(topic, { time: -1 });
+      if (inputs.some((input) => input.topic === topic)) this.watermarks.set(topic, new PartitionWatermark());
+    }
     if (subtopology.stores.length === 0) return;
     this.restorer = new Restorer(host.context, this.id, changelogsOf(subtopology, partition), this.#stopped.signal);
     this.restorer.catchUp(true).then(host.wake, host.onFailed);
@@ -96,6 +106,8 @@ export class ActiveTask {
       hasMore = ++count % 16 === 0 && performance.now() >= deadline;
     }
     this.#host.context.metrics.processed.add(count);
+    for (const [topic, watermark] of this.watermarks)
+      if (watermark.advance(this.#offsetOf(topic))) task.setWatermark(topic, watermark.time);
     return hasMore;
   }
 
@@ -108,15 +120,16 @@ export class ActiveTask {
     this.#task?.flush();
   }
 
-  /** Writes the changelogs, and returns the offsets to commit. A task that wrote anything has some, so the group can fence it. */
+  /**
+   * Writes the changelogs and the progress, and returns the offsets to commit. A task that wrote anything has some, so the group
+   * can fence it.
+   */
   flushStores(): readonly GroupOffset[] {
     const { partition } = this;
     for (const [{ changelogTopic: topic }, store] of this.stores)
       store.flush((key, value) => this.#write({ topic, partition, key: Buffer.from(key, 'latin1'), value }));
-    const offsets = this.#queues.map(({ position }, index) => {
-      const { topic } = this.inputs[index] as Input;
-      return { topic, partition, offset: this.#task?.lowestPendingOffset(topic) ?? position };
-    });
+    const offsets = this.isRunning ? this.inputs.map(({ topic }) => ({ topic, partition, offset: this.#offsetOf(topic) })) : [];
+    this.#reportProgress(offsets);
     const hasMoved = offsets.some(({ offset }, index) => offset !== this.inputs[index]?.committedOffset);
     this.#committing = hasMoved || this.#hasWritten ? offsets : [];
     return this.#committing;
@@ -152,6 +165,30 @@ export class ActiveTask {
     this.interrupt();
     this.restorer?.database.rollBack();
     for (const input of this.inputs) this.#host.assignment.stop(input);
+  }
+
+  /** The offset below which a running task has finished every record. */
+  #offsetOf(topic: string): number {
+    const queue = this.#queues[this.inputs.findIndex((input) => input.topic === topic)] as InputQueue;
+    return this.#task?.lowestPendingOffset(topic) ?? queue.position;
+  }
+
+  #reportProgress(offsets: readonly GroupOffset[]): void {
+    const task = this.#task;
+    if (task === undefined || this.#written.size + this.watermarks.size === 0) return;
+    const { plan, topics } = this.#host.context;
+    const timesOf = (times: ReadonlyMap<string, { time: number }>) =>
+      Object.fromEntries([...times].map(([topic, { time }]) => [topic, time]));
+    const progress: Progress = {
+      offsets: Object.fromEntries(offsets.map(({ topic, offset }) => [topic, offset])),
+      written: timesOf(this.#written),
+      watermarks: timesOf(this.watermarks),
+      awaited: Object.fromEntries([...this.watermarks.keys()].map((topic) => [topic, task.awaitedTime(topic)])),
+    };
+    const report = JSON.stringify({ generation: topics.generation, ...progress });
+    if (report === this.#lastReport) return;
+    this.#lastReport = report;
+    this.#write({ topic: plan.progressTopic, partition: 0, key: Buffer.from(this.id), value: Buffer.from(report) });
   }
 
   /** Chooses the oldest record. An empty queue whose partition has more records may hold an older one, so the task waits for it. */
@@ -205,9 +242,12 @@ export class ActiveTask {
     const { context, wake, globalStore } = this.#host;
     return {
       partition: this.partition,
+      setsWatermarks: true,
       store: (spec) => this.stores.get(spec) as CachedStore,
       globalStore,
       emit: (topic, key, value, timestamp, headers, partition) => {
+        const written = this.#written.get(topic);
+        if (written !== undefined && timestamp > written.time) written.time = timestamp;
         if (headers.length === 0 && partition === undefined) return this.#write({ topic, key, value, timestamp });
         const pairs = headers.map((header) => [header.name, header.value] as const);
         this.#write({ topic, key, value, timestamp, headers: pairs, ...(partition !== undefined && { partition }) });

@@ -5,6 +5,7 @@ import { Assignment, type Input } from './assignment.js';
 import { AssignmentChangedError, type Context, isFatal, messageOf, pause, rootCauseOf } from './context.js';
 import { GlobalTables } from './global-tables.js';
 import { createGuarantee, type Guarantee, type Output } from './guarantees.js';
+import { ProgressFollower } from './progress-follower.js';
 import { Tasks } from './tasks.js';
 
 // The loop of an instance. Each cycle processes records for one commit interval, and then commits for all tasks together:
@@ -25,6 +26,7 @@ import { Tasks } from './tasks.js';
 //      back LMDB, replace the producer, and start the tasks again as in B.
 //   E. A partition is handed over only after its task has committed or rolled back, and has closed.
 //   F. Memory is bounded: a full input queue pauses its partition, and a full cache or output buffer ends the cycle early.
+//   G. A task reports its progress in step 2, so a report never precedes the output that it covers. See watermarks.ts.
 
 /** How long a task may process before the next one, and the event loop, get a turn. */
 const sliceMs = 5;
@@ -81,6 +83,7 @@ export class TaskRunner {
       wake,
       onFailed,
     });
+    new ProgressFollower(context, this.tasks.active).follow(this.#stopping.signal).catch(onFailed);
   }
 
   /** Whether every assigned task is running. */

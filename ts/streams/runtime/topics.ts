@@ -7,6 +7,8 @@ import type { Settings } from './options.js';
 const repartitionConfigs = { 'cleanup.policy': 'delete', 'retention.ms': '-1', 'segment.bytes': String(50 * 1024 * 1024) };
 /** The open segment is never compacted, so its size bounds the outdated records that a restore reads. */
 const compactedConfigs = { 'cleanup.policy': 'compact', 'segment.bytes': String(50 * 1024 * 1024) };
+/** Every instance reads the whole progress topic when it starts. */
+const progressConfigs = { ...compactedConfigs, 'segment.bytes': String(1024 * 1024) };
 
 type Counts = ReadonlyMap<string, number>;
 
@@ -48,6 +50,7 @@ export function partitionCounts(plan: Plan, existing: Counts): Counts {
     }
     for (const { changelogTopic } of subtopology.stores) counts.set(changelogTopic, taskCountOf(subtopology, counts));
   }
+  if (plan.watermarkedTopics.length > 0) counts.set(plan.progressTopic, 1);
   return counts;
 }
 
@@ -73,6 +76,14 @@ export class Topics {
     return taskCountOf(subtopology, this.#counts);
   }
 
+  /** Changes when a watermarked topic is recreated, so that progress from before a partial reset is ignored. */
+  get generation(): string {
+    return this.#plan.watermarkedTopics
+      .map(({ topic }) => this.#details.get(topic)?.topicId.slice(-8))
+      .sort()
+      .join('');
+  }
+
   /** How long compaction keeps the tombstones of a changelog or a global table. */
   tombstoneRetentionMs(topic: string): number {
     return Number(configOf(this.#details.get(topic), 'delete.retention.ms'));
@@ -80,7 +91,7 @@ export class Topics {
 
   /** Creates the internal and output topics that are missing, and checks the others. */
   async prepare(): Promise<void> {
-    const { subtopologies, repartitionTopics, globalTables } = this.#plan;
+    const { subtopologies, repartitionTopics, globalTables, progressTopic } = this.#plan;
     const globals = globalTables.map(({ topic }) => topic);
     const listed = await this.#admin.listTopics([...subtopologies.flatMap(({ sourceTopics }) => sourceTopics), ...globals]);
     const counts = partitionCounts(this.#plan, new Map(listed.map(({ name, partitions }) => [name, partitions.length])));
@@ -96,6 +107,7 @@ export class Topics {
     const described = Promise.all([
       ...repartitionTopics.map(({ topic }) => this.#ensureInternal(topic, counts, repartitionConfigs)),
       ...changelogs.map((topic) => this.#ensureInternal(topic, counts, compactedConfigs)),
+      ...(counts.has(progressTopic) ? [this.#ensureInternal(progressTopic, counts, progressConfigs)] : []),
       ...globals.map((topic) => this.#admin.describeTopic(topic)),
     ]);
     const [details] = await Promise.all([described, ...outputs]);

@@ -1,0 +1,39 @@
+import type { Store } from '../contract.js';
+import type { HeldClock, TaskContext } from '../graph/context.js';
+import { Counter } from './store-layout.js';
+
+/**
+ * Decides how far an operator may close its windows: up to the highest timestamp that it has seen, but not beyond the watermark
+ * of any repartition topic that feeds it.
+ */
+export class WindowClock implements HeldClock {
+  readonly #watermarks: Map<string, number>;
+  #lowestWatermark = -1;
+  /** Saved, so that held windows close after a restart without another record. Undefined if no watermark applies. */
+  readonly #highestSeen: Counter | undefined;
+  readonly #close: (time: number) => void;
+
+  /** `close` is called when a watermark moves. Its time, like that of `observe`, may be below an earlier one. */
+  constructor(context: TaskContext, name: string, store: Store, close: (time: number) => void) {
+    this.#watermarks = new Map(context.clockTopics(name).map((topic) => [topic, -1]));
+    this.#close = close;
+    if (this.#watermarks.size === 0) return;
+    this.#highestSeen = new Counter(context, store, 'seen');
+    context.clocks.unshift(this);
+  }
+
+  /** Takes a record's timestamp, and returns the time up to which windows may close. */
+  observe(timestamp: number): number {
+    return this.#highestSeen === undefined ? timestamp : Math.min(this.#highestSeen.raise(timestamp), this.#lowestWatermark);
+  }
+
+  setWatermark(topic: string, time: number): void {
+    if (!this.#watermarks.has(topic)) return;
+    this.#lowestWatermark = Math.min(...this.#watermarks.set(topic, time).values());
+    this.#close(this.observe(0));
+  }
+
+  awaitedTime(topic: string): number {
+    return this.#watermarks.has(topic) ? (this.#highestSeen as Counter).value : -1;
+  }
+}
