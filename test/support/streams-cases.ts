@@ -89,7 +89,10 @@ const pair = (left: string | null, right: string | null) => `${left}+${right}`;
 const append = (all: string, value: string) => all + value;
 const initial = (value: string | null) => (value === null || value.startsWith('_') ? null : value.charAt(0));
 
-function build(topology: Topology, { topology: name, size, other, grace: graceMs }: Case): Stream<string | null, string | null> {
+function build(
+  topology: Topology,
+  { topology: name, size, other, grace: graceMs }: Case,
+): Pick<Stream<string | null, string | null>, 'to'> {
   const [family, variant] = name.split(' ');
   const stream = (topic: string) => topology.stream(topic, text);
   const table = (topic: string) => topology.table(topic, text);
