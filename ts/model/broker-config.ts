@@ -107,7 +107,7 @@ export const brokerSettings = {
   },
   join: {
     kind: 'address',
-    help: 'Peer address of any node of a cluster, to join that cluster. The node votes only if the cluster needs a voter.',
+    help: 'Peer address of any node of the cluster to join.',
   },
   rack: {
     kind: 'text',
