@@ -34,7 +34,7 @@ export interface ClusterNode {
   /** Increases with each registration, so it identifies one run of the node. */
   readonly brokerEpoch: number;
   readonly state: NodeState;
-  /** Absent unless the node is leaving. */
+  /** Set while the node is being drained or removed. */
   readonly departure?: Departure;
   readonly rack: string | undefined;
   readonly shardsCount: number;

@@ -8,7 +8,7 @@ export type RunStep = (name: PartitionName, call: RepairCall) => Promise<StepOut
 /** Bytes per check. It bounds how long a check holds up a truncation or deletion. */
 export const checkSizeMax = 4 << 20;
 
-/** The start of the segment that contains the offset. */
+/** Returns a scrub cursor at the start of the segment that contains `offset`. */
 export function segmentOf(offset: number): ScrubCursor {
   return { segment: 0, generation: 0, truncationCount: 0, position: 0, offset };
 }

@@ -171,7 +171,7 @@ export function lastBrokerEpoch({ nodes, removedNodes }: Pick<Image, 'nodes' | '
   return last;
 }
 
-/** The nodes that are not being drained or removed. Only they get new replicas. */
+/** Returns the nodes that are not being drained or removed. New replicas are placed only on these. */
 export function stayingNodes({ nodes }: Pick<Image, 'nodes'>): readonly NodeImage[] {
   return [...nodes.values()].filter(({ departure }) => departure === undefined);
 }

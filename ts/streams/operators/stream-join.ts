@@ -115,7 +115,7 @@ class WindowedJoin {
     }
   }
 
-  /** A joiner that throws loses one result, and not the other matches of the record. */
+  /** Emits one joined pair. If the user's joiner throws, the error policy applies to that pair only. */
   #emit({ isLeft }: Side, key: unknown, own: unknown, other: unknown, time: number): void {
     const { joiner, name } = this.#join;
     try {

@@ -1,7 +1,7 @@
 import type { ConsumerBatch } from '../../sdk/node/index.js';
 import type { DecodedRecord, InputRecord, Task } from '../contract.js';
 
-/** The partition is paused above the first size, and resumed below the second. */
+/** Fetching from a partition pauses above `pauseSize` buffered bytes, and resumes below `resumeSize`. */
 const pauseSize = 4 * 1024 * 1024;
 const resumeSize = 1024 * 1024;
 const recordOverhead = 250;

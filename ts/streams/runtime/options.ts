@@ -106,7 +106,7 @@ export function settingsOf(options: ApplicationOptions): Settings {
   return settings;
 }
 
-/** Logs at most one failed record a second, because a bad producer can send millions. */
+/** Returns the default event logger. It logs at most one failed record per second, so bad input cannot flood the log. */
 function logTo(applicationId: string): Settings['onEvent'] {
   let quietUntil = 0;
   return ({ type, message }) => {

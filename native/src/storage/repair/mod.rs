@@ -41,7 +41,7 @@ pub struct ScrubCursor {
 }
 
 impl ScrubCursor {
-    /// The start of the segment that contains the offset.
+    /// Returns a scrub cursor at the start of the segment that contains `offset`.
     #[must_use]
     pub fn segment_of(offset: Offset) -> Self {
         Self { offset, ..Self::default() }
