@@ -1,0 +1,42 @@
+// Sink connectors copy records from topics into an external system.
+
+import type { ConfigOf, Fields } from './config.js';
+import type { ConnectorDefinition, TaskContext } from './connector.js';
+import type { PartitionOffset, SinkRecord, TopicPartition } from './records.js';
+
+/** Consecutive committed records of one partition. `records` is empty if transforms or dead-lettering removed them all. */
+export interface SinkBatch extends TopicPartition {
+  readonly records: readonly SinkRecord[];
+  /** The offset at which the partition continues after this batch. An exactly-once sink stores it atomically with the records. */
+  readonly nextOffset: number;
+}
+
+export interface SinkContext<Config> extends TaskContext<Config> {
+  /**
+   * Reports a record of the current batch that can never be written. With `errors.tolerance=all`, this resolves once the record is durable in
+   * the dead-letter topic, so await it before storing an offset. Otherwise it rejects, which fails the task.
+   */
+  reject(record: SinkRecord, reason: unknown): Promise<void>;
+}
+
+/** The worker calls one method at a time. If a method throws, the task is closed and restarted. */
+export interface SinkTask {
+  /**
+   * Called before the first batch of newly assigned partitions. A sink that stores offsets returns the `nextOffset` that it has for each, and
+   * reading resumes there. Other partitions resume at the consumer group's offset. A previous owner that was frozen may still call `write`, so
+   * such a sink must also check its stored offset in each of its transactions.
+   */
+  assign?(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]>;
+  /** Resolves when the records are durable in the external system. The worker then commits the group's offset. */
+  write(batch: SinkBatch): Promise<void>;
+  close?(): Promise<void>;
+}
+
+export interface SinkConnector<Declared extends Fields = Fields> extends ConnectorDefinition<Declared> {
+  readonly kind: 'sink';
+  open(context: SinkContext<ConfigOf<Declared>>): Promise<SinkTask> | SinkTask;
+}
+
+export function defineSink<Declared extends Fields>(definition: Omit<SinkConnector<Declared>, 'kind'>): SinkConnector<Declared> {
+  return { ...definition, kind: 'sink' };
+}
