@@ -119,6 +119,13 @@ export const errors = {
     retry: 'never',
     text: 'a newer transaction coordinator has already written a marker for this producer',
   },
+  'offset-conflict': {
+    code: 53,
+    kafka: 42,
+    retry: 'never',
+    text: 'the log does not end at the expected offset; nothing was imported',
+  },
+  'read-only-topic': { code: 54, kafka: 44, retry: 'never', text: 'the topic is read-only (read.only=true)' },
 
   'storage-failed': {
     code: 60,

@@ -5,15 +5,23 @@ export const transactionsTopic = '__transaction_state';
 /** The internal topic that stores logins, denials and administrative changes. */
 export const auditTopic = '__audit_log';
 
+const serviceTopics: ReadonlySet<string> = new Set(['__schemas', '__mirrors', '__backups', '__remote_segments']);
+
 const names: ReadonlySet<string> = new Set([
   offsetsTopic,
   transactionsTopic,
   auditTopic,
   '__share_group_state',
   '__cluster_metadata',
+  ...serviceTopics,
 ]);
 
 /** Whether the name is reserved for an internal topic. Clients may only read internal topics. */
 export function isInternalTopic(name: string): boolean {
   return names.has(name);
+}
+
+/** Whether the topic holds the state of a node service. It is written by imports, and only super users have access to its records. */
+export function isServiceTopic(name: string): boolean {
+  return serviceTopics.has(name);
 }

@@ -13,6 +13,7 @@ export const metadataFeatures = {
   'changing the voters': 3,
   'draining or removing a node': 3,
   'repairing a replica': 3,
+  'importing batches': 4,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

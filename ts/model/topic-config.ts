@@ -260,6 +260,12 @@ export const topicConfigs = {
     synonym: 'log.preallocate',
     doc: 'Whether to preallocate disk space when a segment is created.',
   },
+  'read.only': {
+    type: 'boolean',
+    default: 'false',
+    reader: 'produce',
+    doc: 'Whether the topic rejects producers and accepts imports instead, which keep their offsets. Mirrors and restores set it while they write the topic. Kafka does not have this config.',
+  },
   'record.validation': {
     type: 'choice',
     choices: ['full', 'header'],

@@ -64,6 +64,7 @@ const statuses: Partial<Readonly<Record<ErrorName, number>>> = {
   'not-leader': 503,
   'not-enough-replicas': 503,
   'not-enough-replicas-after-append': 503,
+  'read-only-topic': 409,
   'no-controller': 503,
   'leader-not-available': 503,
   'leader-changed': 503,

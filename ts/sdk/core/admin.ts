@@ -42,6 +42,15 @@ import {
 import { connectionLost, fromWireError, MillraceError } from './errors.js';
 import { groupStatusOf, groupSummaryOf, resetRequest } from './group-admin.js';
 import { aclOf, aclShape, passwordRequest, questionShape } from './security-admin.js';
+import {
+  type FetchBatchesOptions,
+  fetchBatchesRequest,
+  type ImportOptions,
+  importRequest,
+  type OpenTransaction,
+  type StoredBatches,
+  storedBatchesOf,
+} from './stored-batches.js';
 import { type TokenOptions, tokenRequest } from './tokens.js';
 import { fetchStableOffsets } from './transaction/offsets.js';
 import { aName } from './transaction/options.js';
@@ -221,6 +230,33 @@ export class Admin {
     checkArgument('deleteRecords', 'the partition', partition, aCount);
     checkArgument('deleteRecords', 'offset', offset, aCount);
     await this.#change({ deleteRecords: { topic, partition, offset } }, 'deleteRecords');
+  }
+
+  /**
+   * Appends batches at their own offsets to a topic with `read.only=true`. If the log does not end at `expectedEndOffset`, it fails
+   * with `offset-conflict` and stores nothing. After any other failure, some of the first batches may have been stored.
+   */
+  async importBatches(options: ImportOptions): Promise<{ readonly endOffset: number }> {
+    const body = { importBatches: importRequest(options) };
+    const { endOffset } = await this.#context.connection.call(body, 'importBatches', this.#timeoutMs);
+    return { endOffset };
+  }
+
+  /** Reads batches exactly as they are stored, including markers and aborted batches. */
+  async fetchBatches(options: FetchBatchesOptions): Promise<StoredBatches> {
+    const body = { fetch: fetchBatchesRequest(options) };
+    const { topic, maxWaitMs = 0 } = options;
+    const reply = await this.#queryTopic(topic, (ms) => this.#context.connection.call(body, 'fetch', ms + maxWaitMs));
+    return storedBatchesOf(reply, options);
+  }
+
+  /** Lists a partition's transactions that have no marker yet, including imported ones. If there are very many, only some. */
+  async listOpenTransactions(topic: string, partition: number): Promise<readonly OpenTransaction[]> {
+    checkTopicName('listOpenTransactions', topic);
+    checkArgument('listOpenTransactions', 'the partition', partition, aCount);
+    const body = { listOpenTransactions: { topic, partition } };
+    const reply = await this.#queryTopic(topic, (ms) => this.#context.connection.call(body, 'listOpenTransactions', ms));
+    return reply.transactions.map(({ producerId, producerEpoch, firstOffset }) => ({ producerId, producerEpoch, firstOffset }));
   }
 
   /** Increases a topic's partition count. `partitions` is the new total, not the number to add. */

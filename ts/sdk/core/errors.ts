@@ -214,6 +214,8 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'no-reassignment-in-progress': InvalidArgumentError,
   'not-enough-replicas-after-append': UnavailableError,
   'transaction-coordinator-fenced': UnavailableError,
+  'offset-conflict': BatchRejectedError,
+  'read-only-topic': BatchRejectedError,
   'storage-failed': StorageError,
   'disk-full': StorageError,
   'offset-out-of-range': OffsetOutOfRangeError,

@@ -84,6 +84,7 @@ export type { ProducerRecord, RecordMetadata } from './producer/record.js';
 export type { QueueOptions, QueueRecord, QueueRunOptions } from './queue/options.js';
 export type { Queue } from './queue/queue.js';
 export { type Bytes, type Deserializer, json, type Serializer, text } from './serde.js';
+export type { FetchBatchesOptions, ImportOptions, OpenTransaction, StoredBatches } from './stored-batches.js';
 export type { TableChange } from './table/entries.js';
 export type { TableKey, TableOptions } from './table/options.js';
 export type { Table, TableEvents, TableStatus } from './table/table.js';

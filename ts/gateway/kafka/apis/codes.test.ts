@@ -49,6 +49,8 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'no-reassignment-in-progress': 'NO_REASSIGNMENT_IN_PROGRESS',
   'not-enough-replicas-after-append': 'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
   'transaction-coordinator-fenced': 'TRANSACTION_COORDINATOR_FENCED',
+  'offset-conflict': 'INVALID_REQUEST',
+  'read-only-topic': 'POLICY_VIOLATION',
   'storage-failed': 'KAFKA_STORAGE_ERROR',
   'disk-full': 'KAFKA_STORAGE_ERROR',
   'offset-out-of-range': 'OFFSET_OUT_OF_RANGE',

@@ -46,6 +46,9 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
 
   produce: 'per-resource',
   allocateProducer: () => [actions.allocateProducer],
+  // An import bypasses the topic's rules and can forge any producer's batches.
+  importBatches: ({ topic }) => [actions.alterCluster, actions.produce(topic)],
+  listOpenTransactions: ({ topic }) => [actions.describeProducers(topic)],
 
   subscribe: ({ topic }) => [actions.consume(topic)],
   unsubscribe: 'own-state',

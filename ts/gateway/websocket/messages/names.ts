@@ -9,6 +9,8 @@ const names: { readonly [Name in RequestName]: Name } = {
   issueToken: 'issueToken',
   produce: 'produce',
   allocateProducer: 'allocateProducer',
+  importBatches: 'importBatches',
+  listOpenTransactions: 'listOpenTransactions',
   subscribe: 'subscribe',
   unsubscribe: 'unsubscribe',
   credit: 'credit',

@@ -24,6 +24,7 @@ import {
 import { groupHeartbeat, joinGroup, leaveGroup } from './group-members.js';
 import { commitOffsets, fetchOffsets, sendOffsets } from './group-offsets.js';
 import type { MessageContext, MessageHandler } from './handler.js';
+import { importBatches, listOpenTransactions } from './import-batches.js';
 import { listOffsets } from './list-offsets.js';
 import { issueToken, refreshLogin } from './login.js';
 import { metadata } from './metadata.js';
@@ -53,6 +54,8 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   issueToken,
   produce,
   allocateProducer,
+  importBatches,
+  listOpenTransactions,
   subscribe,
   unsubscribe,
   credit,

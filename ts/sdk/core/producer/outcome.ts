@@ -62,6 +62,8 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'no-reassignment-in-progress': 'not-stored',
   'not-enough-replicas-after-append': 'maybe-stored',
   'transaction-coordinator-fenced': 'not-stored',
+  'offset-conflict': 'not-stored',
+  'read-only-topic': 'not-stored',
   'storage-failed': 'not-stored',
   'disk-full': 'not-stored',
   'offset-out-of-range': 'not-stored',

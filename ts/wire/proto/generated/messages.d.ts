@@ -113,6 +113,11 @@ export declare const millrace: {
     readonly GroupConfig: Codec<GroupConfig>;
     readonly AlterGroupConfigsRequest: Codec<AlterGroupConfigsRequest>;
     readonly AlterGroupConfigsResponse: Codec<AlterGroupConfigsResponse>;
+    readonly ImportBatchesRequest: Codec<ImportBatchesRequest>;
+    readonly ImportBatchesResponse: Codec<ImportBatchesResponse>;
+    readonly ListOpenTransactionsRequest: Codec<ListOpenTransactionsRequest>;
+    readonly ListOpenTransactionsResponse: Codec<ListOpenTransactionsResponse>;
+    readonly OpenTransaction: Codec<OpenTransaction>;
     readonly Credentials: Codec<Credentials>;
     readonly Password: Codec<Password>;
     readonly Identity: Codec<Identity>;
@@ -173,7 +178,7 @@ export declare const millrace: {
     readonly ConfigSource: { readonly CONFIG_SOURCE_DEFAULT: 0; readonly CONFIG_SOURCE_NODE: 1; readonly CONFIG_SOURCE_TOPIC: 2 };
     readonly Durability: { readonly DURABILITY_UNSPECIFIED: 0; readonly DURABILITY_BUFFERED: 1; readonly DURABILITY_FSYNC: 2 };
     readonly Acks: { readonly ACKS_ALL: 0; readonly ACKS_LEADER: 1; readonly ACKS_NONE: 2 };
-    readonly ErrorCode: { readonly ERROR_CODE_NONE: 0; readonly ERROR_CODE_MALFORMED: 1; readonly ERROR_CODE_UNSUPPORTED_VERSION: 2; readonly ERROR_CODE_UNEXPECTED_MESSAGE: 3; readonly ERROR_CODE_LIMIT_EXCEEDED: 4; readonly ERROR_CODE_IDLE: 5; readonly ERROR_CODE_SHUTTING_DOWN: 6; readonly ERROR_CODE_INVALID_REQUEST: 7; readonly ERROR_CODE_TIMED_OUT: 8; readonly ERROR_CODE_INTERNAL: 9; readonly ERROR_CODE_OVERLOADED: 10; readonly ERROR_CODE_NO_CONTROLLER: 11; readonly ERROR_CODE_UNKNOWN_TOPIC: 20; readonly ERROR_CODE_UNKNOWN_PARTITION: 21; readonly ERROR_CODE_TOPIC_EXISTS: 22; readonly ERROR_CODE_INVALID_TOPIC: 23; readonly ERROR_CODE_INVALID_CONFIG: 24; readonly ERROR_CODE_INVALID_PARTITIONS: 25; readonly ERROR_CODE_INVALID_REPLICATION_FACTOR: 26; readonly ERROR_CODE_STALE_TOPIC_ID: 27; readonly ERROR_CODE_NOT_LEADER: 28; readonly ERROR_CODE_DELETION_INCOMPLETE: 29; readonly ERROR_CODE_INVALID_ASSIGNMENT: 30; readonly ERROR_CODE_POLICY_VIOLATION: 31; readonly ERROR_CODE_LEADER_NOT_AVAILABLE: 32; readonly ERROR_CODE_LEADER_CHANGED: 33; readonly ERROR_CODE_OFFSET_NOT_AVAILABLE: 34; readonly ERROR_CODE_ELECTION_NOT_NEEDED: 35; readonly ERROR_CODE_PREFERRED_LEADER_NOT_AVAILABLE: 36; readonly ERROR_CODE_ELIGIBLE_LEADERS_NOT_AVAILABLE: 37; readonly ERROR_CODE_NO_REASSIGNMENT_IN_PROGRESS: 38; readonly ERROR_CODE_CORRUPT_BATCH: 40; readonly ERROR_CODE_BATCH_TOO_LARGE: 41; readonly ERROR_CODE_INVALID_TIMESTAMP: 42; readonly ERROR_CODE_OUT_OF_ORDER_SEQUENCE: 43; readonly ERROR_CODE_UNKNOWN_PRODUCER: 44; readonly ERROR_CODE_PRODUCER_FENCED: 45; readonly ERROR_CODE_DUPLICATE_SEQUENCE: 46; readonly ERROR_CODE_INVALID_BATCH: 47; readonly ERROR_CODE_UNSUPPORTED_COMPRESSION: 48; readonly ERROR_CODE_NO_TRANSACTION: 49; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS: 50; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS_AFTER_APPEND: 51; readonly ERROR_CODE_TRANSACTION_COORDINATOR_FENCED: 52; readonly ERROR_CODE_STORAGE_FAILED: 60; readonly ERROR_CODE_DISK_FULL: 61; readonly ERROR_CODE_OFFSET_OUT_OF_RANGE: 62; readonly ERROR_CODE_CORRUPT_LOG: 63; readonly ERROR_CODE_DURABILITY_UNAVAILABLE: 64; readonly ERROR_CODE_UNCONFIRMED: 65; readonly ERROR_CODE_COORDINATOR_NOT_AVAILABLE: 70; readonly ERROR_CODE_NOT_COORDINATOR: 71; readonly ERROR_CODE_COORDINATOR_LOAD_IN_PROGRESS: 72; readonly ERROR_CODE_CONCURRENT_TRANSACTIONS: 73; readonly ERROR_CODE_INVALID_PRODUCER_ID_MAPPING: 74; readonly ERROR_CODE_INVALID_TRANSACTION_TIMEOUT: 75; readonly ERROR_CODE_TRANSACTIONAL_ID_NOT_FOUND: 76; readonly ERROR_CODE_TRANSACTION_ABORTABLE: 77; readonly ERROR_CODE_UNSTABLE_OFFSET_COMMIT: 78; readonly ERROR_CODE_GROUP_ID_NOT_FOUND: 80; readonly ERROR_CODE_NON_EMPTY_GROUP: 81; readonly ERROR_CODE_UNKNOWN_MEMBER_ID: 82; readonly ERROR_CODE_STALE_MEMBER_EPOCH: 83; readonly ERROR_CODE_UNRELEASED_INSTANCE_ID: 84; readonly ERROR_CODE_FENCED_INSTANCE_ID: 85; readonly ERROR_CODE_UNSUPPORTED_ASSIGNOR: 86; readonly ERROR_CODE_INVALID_REGULAR_EXPRESSION: 87; readonly ERROR_CODE_GROUP_MAX_SIZE_REACHED: 88; readonly ERROR_CODE_INCONSISTENT_GROUP_PROTOCOL: 89; readonly ERROR_CODE_INVALID_RECORD_STATE: 100; readonly ERROR_CODE_TOPIC_AUTHORIZATION_FAILED: 110; readonly ERROR_CODE_GROUP_AUTHORIZATION_FAILED: 111; readonly ERROR_CODE_CLUSTER_AUTHORIZATION_FAILED: 112; readonly ERROR_CODE_TRANSACTIONAL_ID_AUTHORIZATION_FAILED: 113; readonly ERROR_CODE_SECURITY_DISABLED: 114; readonly ERROR_CODE_AUTHENTICATION_FAILED: 115; readonly ERROR_CODE_SESSION_ENDED: 116; readonly ERROR_CODE_TOO_MANY_LOGINS: 117; readonly ERROR_CODE_UNKNOWN_USER: 118; readonly ERROR_CODE_USER_EXISTS: 119; readonly ERROR_CODE_UNACCEPTABLE_CREDENTIAL: 120; readonly ERROR_CODE_QUOTA_EXCEEDED: 130 };
+    readonly ErrorCode: { readonly ERROR_CODE_NONE: 0; readonly ERROR_CODE_MALFORMED: 1; readonly ERROR_CODE_UNSUPPORTED_VERSION: 2; readonly ERROR_CODE_UNEXPECTED_MESSAGE: 3; readonly ERROR_CODE_LIMIT_EXCEEDED: 4; readonly ERROR_CODE_IDLE: 5; readonly ERROR_CODE_SHUTTING_DOWN: 6; readonly ERROR_CODE_INVALID_REQUEST: 7; readonly ERROR_CODE_TIMED_OUT: 8; readonly ERROR_CODE_INTERNAL: 9; readonly ERROR_CODE_OVERLOADED: 10; readonly ERROR_CODE_NO_CONTROLLER: 11; readonly ERROR_CODE_UNKNOWN_TOPIC: 20; readonly ERROR_CODE_UNKNOWN_PARTITION: 21; readonly ERROR_CODE_TOPIC_EXISTS: 22; readonly ERROR_CODE_INVALID_TOPIC: 23; readonly ERROR_CODE_INVALID_CONFIG: 24; readonly ERROR_CODE_INVALID_PARTITIONS: 25; readonly ERROR_CODE_INVALID_REPLICATION_FACTOR: 26; readonly ERROR_CODE_STALE_TOPIC_ID: 27; readonly ERROR_CODE_NOT_LEADER: 28; readonly ERROR_CODE_DELETION_INCOMPLETE: 29; readonly ERROR_CODE_INVALID_ASSIGNMENT: 30; readonly ERROR_CODE_POLICY_VIOLATION: 31; readonly ERROR_CODE_LEADER_NOT_AVAILABLE: 32; readonly ERROR_CODE_LEADER_CHANGED: 33; readonly ERROR_CODE_OFFSET_NOT_AVAILABLE: 34; readonly ERROR_CODE_ELECTION_NOT_NEEDED: 35; readonly ERROR_CODE_PREFERRED_LEADER_NOT_AVAILABLE: 36; readonly ERROR_CODE_ELIGIBLE_LEADERS_NOT_AVAILABLE: 37; readonly ERROR_CODE_NO_REASSIGNMENT_IN_PROGRESS: 38; readonly ERROR_CODE_CORRUPT_BATCH: 40; readonly ERROR_CODE_BATCH_TOO_LARGE: 41; readonly ERROR_CODE_INVALID_TIMESTAMP: 42; readonly ERROR_CODE_OUT_OF_ORDER_SEQUENCE: 43; readonly ERROR_CODE_UNKNOWN_PRODUCER: 44; readonly ERROR_CODE_PRODUCER_FENCED: 45; readonly ERROR_CODE_DUPLICATE_SEQUENCE: 46; readonly ERROR_CODE_INVALID_BATCH: 47; readonly ERROR_CODE_UNSUPPORTED_COMPRESSION: 48; readonly ERROR_CODE_NO_TRANSACTION: 49; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS: 50; readonly ERROR_CODE_NOT_ENOUGH_REPLICAS_AFTER_APPEND: 51; readonly ERROR_CODE_TRANSACTION_COORDINATOR_FENCED: 52; readonly ERROR_CODE_OFFSET_CONFLICT: 53; readonly ERROR_CODE_READ_ONLY_TOPIC: 54; readonly ERROR_CODE_STORAGE_FAILED: 60; readonly ERROR_CODE_DISK_FULL: 61; readonly ERROR_CODE_OFFSET_OUT_OF_RANGE: 62; readonly ERROR_CODE_CORRUPT_LOG: 63; readonly ERROR_CODE_DURABILITY_UNAVAILABLE: 64; readonly ERROR_CODE_UNCONFIRMED: 65; readonly ERROR_CODE_COORDINATOR_NOT_AVAILABLE: 70; readonly ERROR_CODE_NOT_COORDINATOR: 71; readonly ERROR_CODE_COORDINATOR_LOAD_IN_PROGRESS: 72; readonly ERROR_CODE_CONCURRENT_TRANSACTIONS: 73; readonly ERROR_CODE_INVALID_PRODUCER_ID_MAPPING: 74; readonly ERROR_CODE_INVALID_TRANSACTION_TIMEOUT: 75; readonly ERROR_CODE_TRANSACTIONAL_ID_NOT_FOUND: 76; readonly ERROR_CODE_TRANSACTION_ABORTABLE: 77; readonly ERROR_CODE_UNSTABLE_OFFSET_COMMIT: 78; readonly ERROR_CODE_GROUP_ID_NOT_FOUND: 80; readonly ERROR_CODE_NON_EMPTY_GROUP: 81; readonly ERROR_CODE_UNKNOWN_MEMBER_ID: 82; readonly ERROR_CODE_STALE_MEMBER_EPOCH: 83; readonly ERROR_CODE_UNRELEASED_INSTANCE_ID: 84; readonly ERROR_CODE_FENCED_INSTANCE_ID: 85; readonly ERROR_CODE_UNSUPPORTED_ASSIGNOR: 86; readonly ERROR_CODE_INVALID_REGULAR_EXPRESSION: 87; readonly ERROR_CODE_GROUP_MAX_SIZE_REACHED: 88; readonly ERROR_CODE_INCONSISTENT_GROUP_PROTOCOL: 89; readonly ERROR_CODE_INVALID_RECORD_STATE: 100; readonly ERROR_CODE_TOPIC_AUTHORIZATION_FAILED: 110; readonly ERROR_CODE_GROUP_AUTHORIZATION_FAILED: 111; readonly ERROR_CODE_CLUSTER_AUTHORIZATION_FAILED: 112; readonly ERROR_CODE_TRANSACTIONAL_ID_AUTHORIZATION_FAILED: 113; readonly ERROR_CODE_SECURITY_DISABLED: 114; readonly ERROR_CODE_AUTHENTICATION_FAILED: 115; readonly ERROR_CODE_SESSION_ENDED: 116; readonly ERROR_CODE_TOO_MANY_LOGINS: 117; readonly ERROR_CODE_UNKNOWN_USER: 118; readonly ERROR_CODE_USER_EXISTS: 119; readonly ERROR_CODE_UNACCEPTABLE_CREDENTIAL: 120; readonly ERROR_CODE_QUOTA_EXCEEDED: 130 };
     readonly Retry: { readonly RETRY_NEVER: 0; readonly RETRY_LATER: 1; readonly RETRY_RECONNECT: 2; readonly RETRY_REFRESH: 3 };
     readonly NodeState: { readonly NODE_STATE_ACTIVE: 0; readonly NODE_STATE_STOPPING: 1; readonly NODE_STATE_FENCED: 2 };
     readonly Isolation: { readonly ISOLATION_READ_COMMITTED: 0; readonly ISOLATION_READ_UNCOMMITTED: 1 };
@@ -190,6 +195,8 @@ export type ClientMessage = {
   | { readonly body: 'issueToken'; readonly issueToken: IssueTokenRequest }
   | { readonly body: 'produce'; readonly produce: ProduceRequest }
   | { readonly body: 'allocateProducer'; readonly allocateProducer: AllocateProducerRequest }
+  | { readonly body: 'importBatches'; readonly importBatches: ImportBatchesRequest }
+  | { readonly body: 'listOpenTransactions'; readonly listOpenTransactions: ListOpenTransactionsRequest }
   | { readonly body: 'subscribe'; readonly subscribe: SubscribeRequest }
   | { readonly body: 'unsubscribe'; readonly unsubscribe: UnsubscribeRequest }
   | { readonly body: 'credit'; readonly credit: Credit }
@@ -252,6 +259,8 @@ export type ServerMessage = {
   | { readonly body: 'issueToken'; readonly issueToken: IssueTokenResponse }
   | { readonly body: 'produce'; readonly produce: ProduceResponse }
   | { readonly body: 'allocateProducer'; readonly allocateProducer: AllocateProducerResponse }
+  | { readonly body: 'importBatches'; readonly importBatches: ImportBatchesResponse }
+  | { readonly body: 'listOpenTransactions'; readonly listOpenTransactions: ListOpenTransactionsResponse }
   | { readonly body: 'subscribe'; readonly subscribe: SubscribeResponse }
   | { readonly body: 'unsubscribe'; readonly unsubscribe: UnsubscribeResponse }
   | { readonly body: 'fetch'; readonly fetch: FetchResponse }
@@ -1078,6 +1087,39 @@ export interface AlterGroupConfigsRequest {
 }
 
 export interface AlterGroupConfigsResponse {}
+
+/** Appends batches that already have their offsets, with ACKS_ALL. The topic must have read.only=true. OFFSET_CONFLICT means that nothing was stored. After any other error, some of the first batches may have been stored. */
+export interface ImportBatchesRequest {
+  readonly topic: string;
+  /** If set, the request fails with STALE_TOPIC_ID unless the topic has this id. */
+  readonly topicId: Uint8Array;
+  readonly partition: number;
+  /** The request fails with OFFSET_CONFLICT unless the log ends at this offset. */
+  readonly expectedEndOffset: number;
+  /** Whole record batches with ascending offsets. Gaps, empty batches and markers are allowed. Only their leader epoch is changed. */
+  readonly batches: Uint8Array;
+}
+
+export interface ImportBatchesResponse {
+  /** The offset after the last batch. */
+  readonly endOffset: number;
+}
+
+/** Lists the transactions that have records in a partition but no marker yet, including imported ones. */
+export interface ListOpenTransactionsRequest {
+  readonly topic: string;
+  readonly partition: number;
+}
+
+export interface ListOpenTransactionsResponse {
+  readonly transactions: readonly OpenTransaction[];
+}
+
+export interface OpenTransaction {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly firstOffset: number;
+}
 
 export type Credentials = {} & (
   | { readonly kind: 'password'; readonly password: Password }

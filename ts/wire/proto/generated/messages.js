@@ -31,6 +31,8 @@ export const millrace = $root.millrace = (() => {
             ClientMessage.prototype.issueToken = null;
             ClientMessage.prototype.produce = null;
             ClientMessage.prototype.allocateProducer = null;
+            ClientMessage.prototype.importBatches = null;
+            ClientMessage.prototype.listOpenTransactions = null;
             ClientMessage.prototype.subscribe = null;
             ClientMessage.prototype.unsubscribe = null;
             ClientMessage.prototype.credit = null;
@@ -109,6 +111,10 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.ProduceRequest.encode(message.produce, writer.uint32(82).fork(), _depth + 1).ldelim();
                 if (message.allocateProducer != null && $Object.hasOwnProperty.call(message, "allocateProducer"))
                     $root.millrace.v1.AllocateProducerRequest.encode(message.allocateProducer, writer.uint32(90).fork(), _depth + 1).ldelim();
+                if (message.importBatches != null && $Object.hasOwnProperty.call(message, "importBatches"))
+                    $root.millrace.v1.ImportBatchesRequest.encode(message.importBatches, writer.uint32(98).fork(), _depth + 1).ldelim();
+                if (message.listOpenTransactions != null && $Object.hasOwnProperty.call(message, "listOpenTransactions"))
+                    $root.millrace.v1.ListOpenTransactionsRequest.encode(message.listOpenTransactions, writer.uint32(106).fork(), _depth + 1).ldelim();
                 if (message.subscribe != null && $Object.hasOwnProperty.call(message, "subscribe"))
                     $root.millrace.v1.SubscribeRequest.encode(message.subscribe, writer.uint32(162).fork(), _depth + 1).ldelim();
                 if (message.unsubscribe != null && $Object.hasOwnProperty.call(message, "unsubscribe"))
@@ -285,6 +291,20 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.allocateProducer = $root.millrace.v1.AllocateProducerRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.allocateProducer);
                             message.body = "allocateProducer";
+                            continue;
+                        }
+                    case 12: {
+                            if (wireType !== 2)
+                                break;
+                            message.importBatches = $root.millrace.v1.ImportBatchesRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.importBatches);
+                            message.body = "importBatches";
+                            continue;
+                        }
+                    case 13: {
+                            if (wireType !== 2)
+                                break;
+                            message.listOpenTransactions = $root.millrace.v1.ListOpenTransactionsRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.listOpenTransactions);
+                            message.body = "listOpenTransactions";
                             continue;
                         }
                     case 20: {
@@ -654,6 +674,8 @@ export const millrace = $root.millrace = (() => {
             ServerMessage.prototype.issueToken = null;
             ServerMessage.prototype.produce = null;
             ServerMessage.prototype.allocateProducer = null;
+            ServerMessage.prototype.importBatches = null;
+            ServerMessage.prototype.listOpenTransactions = null;
             ServerMessage.prototype.subscribe = null;
             ServerMessage.prototype.unsubscribe = null;
             ServerMessage.prototype.fetch = null;
@@ -740,6 +762,10 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.ProduceResponse.encode(message.produce, writer.uint32(82).fork(), _depth + 1).ldelim();
                 if (message.allocateProducer != null && $Object.hasOwnProperty.call(message, "allocateProducer"))
                     $root.millrace.v1.AllocateProducerResponse.encode(message.allocateProducer, writer.uint32(90).fork(), _depth + 1).ldelim();
+                if (message.importBatches != null && $Object.hasOwnProperty.call(message, "importBatches"))
+                    $root.millrace.v1.ImportBatchesResponse.encode(message.importBatches, writer.uint32(98).fork(), _depth + 1).ldelim();
+                if (message.listOpenTransactions != null && $Object.hasOwnProperty.call(message, "listOpenTransactions"))
+                    $root.millrace.v1.ListOpenTransactionsResponse.encode(message.listOpenTransactions, writer.uint32(106).fork(), _depth + 1).ldelim();
                 if (message.subscribe != null && $Object.hasOwnProperty.call(message, "subscribe"))
                     $root.millrace.v1.SubscribeResponse.encode(message.subscribe, writer.uint32(162).fork(), _depth + 1).ldelim();
                 if (message.unsubscribe != null && $Object.hasOwnProperty.call(message, "unsubscribe"))
@@ -938,6 +964,20 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.allocateProducer = $root.millrace.v1.AllocateProducerResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.allocateProducer);
                             message.body = "allocateProducer";
+                            continue;
+                        }
+                    case 12: {
+                            if (wireType !== 2)
+                                break;
+                            message.importBatches = $root.millrace.v1.ImportBatchesResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.importBatches);
+                            message.body = "importBatches";
+                            continue;
+                        }
+                    case 13: {
+                            if (wireType !== 2)
+                                break;
+                            message.listOpenTransactions = $root.millrace.v1.ListOpenTransactionsResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.listOpenTransactions);
+                            message.body = "listOpenTransactions";
                             continue;
                         }
                     case 20: {
@@ -5280,6 +5320,8 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[50] = "ERROR_CODE_NOT_ENOUGH_REPLICAS"] = 50;
             values[valuesById[51] = "ERROR_CODE_NOT_ENOUGH_REPLICAS_AFTER_APPEND"] = 51;
             values[valuesById[52] = "ERROR_CODE_TRANSACTION_COORDINATOR_FENCED"] = 52;
+            values[valuesById[53] = "ERROR_CODE_OFFSET_CONFLICT"] = 53;
+            values[valuesById[54] = "ERROR_CODE_READ_ONLY_TOPIC"] = 54;
             values[valuesById[60] = "ERROR_CODE_STORAGE_FAILED"] = 60;
             values[valuesById[61] = "ERROR_CODE_DISK_FULL"] = 61;
             values[valuesById[62] = "ERROR_CODE_OFFSET_OUT_OF_RANGE"] = 62;
@@ -12551,6 +12593,501 @@ export const millrace = $root.millrace = (() => {
             };
 
             return AlterGroupConfigsResponse;
+        })();
+
+        v1.ImportBatchesRequest = (function() {
+
+            const ImportBatchesRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ImportBatchesRequest.prototype.topic = "";
+            ImportBatchesRequest.prototype.topicId = $util.newBuffer([]);
+            ImportBatchesRequest.prototype.partition = 0;
+            ImportBatchesRequest.prototype.expectedEndOffset = 0;
+            ImportBatchesRequest.prototype.batches = $util.newBuffer([]);
+
+            ImportBatchesRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.topic != null && $Object.hasOwnProperty.call(message, "topic") && message.topic !== "")
+                    writer.uint32(10).string(message.topic);
+                if (message.topicId != null && $Object.hasOwnProperty.call(message, "topicId") && message.topicId.length)
+                    writer.uint32(18).bytes(message.topicId);
+                if (message.partition != null && $Object.hasOwnProperty.call(message, "partition") && message.partition !== 0)
+                    writer.uint32(24).uint32(message.partition);
+                if (message.expectedEndOffset != null && $Object.hasOwnProperty.call(message, "expectedEndOffset") && (typeof message.expectedEndOffset === "object" ? message.expectedEndOffset.low || message.expectedEndOffset.high : message.expectedEndOffset !== 0))
+                    writer.uint32(32).uint64(message.expectedEndOffset);
+                if (message.batches != null && $Object.hasOwnProperty.call(message, "batches") && message.batches.length)
+                    writer.uint32(42).bytes(message.batches);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ImportBatchesRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ImportBatchesRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.topic = value;
+                            else
+                                delete message.topic;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.bytes()).length)
+                                message.topicId = value;
+                            else
+                                delete message.topicId;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.partition = value;
+                            else
+                                delete message.partition;
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.expectedEndOffset = value;
+                            else
+                                delete message.expectedEndOffset;
+                            continue;
+                        }
+                    case 5: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.bytes()).length)
+                                message.batches = value;
+                            else
+                                delete message.batches;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ImportBatchesRequest;
+        })();
+
+        v1.ImportBatchesResponse = (function() {
+
+            const ImportBatchesResponse = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ImportBatchesResponse.prototype.endOffset = 0;
+
+            ImportBatchesResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.endOffset != null && $Object.hasOwnProperty.call(message, "endOffset") && (typeof message.endOffset === "object" ? message.endOffset.low || message.endOffset.high : message.endOffset !== 0))
+                    writer.uint32(8).uint64(message.endOffset);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ImportBatchesResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ImportBatchesResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.endOffset = value;
+                            else
+                                delete message.endOffset;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ImportBatchesResponse;
+        })();
+
+        v1.ListOpenTransactionsRequest = (function() {
+
+            const ListOpenTransactionsRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ListOpenTransactionsRequest.prototype.topic = "";
+            ListOpenTransactionsRequest.prototype.partition = 0;
+
+            ListOpenTransactionsRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.topic != null && $Object.hasOwnProperty.call(message, "topic") && message.topic !== "")
+                    writer.uint32(10).string(message.topic);
+                if (message.partition != null && $Object.hasOwnProperty.call(message, "partition") && message.partition !== 0)
+                    writer.uint32(16).uint32(message.partition);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ListOpenTransactionsRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ListOpenTransactionsRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.topic = value;
+                            else
+                                delete message.topic;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.partition = value;
+                            else
+                                delete message.partition;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ListOpenTransactionsRequest;
+        })();
+
+        v1.ListOpenTransactionsResponse = (function() {
+
+            const ListOpenTransactionsResponse = function (properties) {
+                this.transactions = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ListOpenTransactionsResponse.prototype.transactions = $util.emptyArray;
+
+            ListOpenTransactionsResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.transactions != null && message.transactions.length)
+                    for (let i = 0; i < message.transactions.length; ++i)
+                        $root.millrace.v1.OpenTransaction.encode(message.transactions[i], writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ListOpenTransactionsResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ListOpenTransactionsResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.transactions && message.transactions.length))
+                                message.transactions = [];
+                            message.transactions.push($root.millrace.v1.OpenTransaction.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ListOpenTransactionsResponse;
+        })();
+
+        v1.OpenTransaction = (function() {
+
+            const OpenTransaction = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            OpenTransaction.prototype.producerId = 0;
+            OpenTransaction.prototype.producerEpoch = 0;
+            OpenTransaction.prototype.firstOffset = 0;
+
+            OpenTransaction.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.producerId != null && $Object.hasOwnProperty.call(message, "producerId") && (typeof message.producerId === "object" ? message.producerId.low || message.producerId.high : message.producerId !== 0))
+                    writer.uint32(8).uint64(message.producerId);
+                if (message.producerEpoch != null && $Object.hasOwnProperty.call(message, "producerEpoch") && message.producerEpoch !== 0)
+                    writer.uint32(16).uint32(message.producerEpoch);
+                if (message.firstOffset != null && $Object.hasOwnProperty.call(message, "firstOffset") && (typeof message.firstOffset === "object" ? message.firstOffset.low || message.firstOffset.high : message.firstOffset !== 0))
+                    writer.uint32(24).uint64(message.firstOffset);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            OpenTransaction.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.OpenTransaction();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.producerId = value;
+                            else
+                                delete message.producerId;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.producerEpoch = value;
+                            else
+                                delete message.producerEpoch;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.firstOffset = value;
+                            else
+                                delete message.firstOffset;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return OpenTransaction;
         })();
 
         v1.Credentials = (function() {
