@@ -30,6 +30,7 @@ const may = {
     'security',
   ],
   sdk: ['model', 'wire'],
+  backup: ['model', 'metrics', 'wire', 'sdk', 'services'],
   streams: ['model', 'metrics', 'sdk'],
   connect: ['model', 'metrics', 'sdk'],
   mirror: ['model', 'metrics', 'sdk', 'connect'],

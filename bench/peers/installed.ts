@@ -72,3 +72,12 @@ export async function installedKafkaPython(): Promise<string> {
   });
   return join(home, 'venv/bin/python');
 }
+
+/** Returns the path of a statically linked program from the conda-forge package that conda/NAME.txt pins. */
+export async function installedCondaProgram(name: string, program: string): Promise<string> {
+  const pin = join(benchFolder, `peers/conda/${name}.txt`);
+  const home = await installed(name, [pin], async (draft) => {
+    await run('micromamba', ['create', '--quiet', '--yes', '--prefix', join(draft, 'env'), '-c', 'conda-forge', '--file', pin]);
+  });
+  return join(home, 'env/bin', program);
+}

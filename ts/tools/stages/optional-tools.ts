@@ -71,6 +71,8 @@ export const optionalTools = {
   },
   // A Kafka client based on librdkafka.
   kcat: { probe: ['kcat', '-V'], install: 'apt-get install kcat' },
+  // Installs SeaweedFS, the S3 server of the tests, from conda-forge.
+  micromamba: { probe: ['micromamba', '--version'], install: 'micromamba, from the Mamba project' },
   // The Prometheus server and promtool.
   prometheus: { probe: ['promtool', '--version'], install: 'apt-get install prometheus' },
   // The binary of uWebSockets.js. Without it, HTTP is tested only on node:http and WebSockets only on native sockets.

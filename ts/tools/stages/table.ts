@@ -109,6 +109,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('kafka-static-members', ['static-members'], 'jvm'),
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'], 'jvm'),
   conformanceStage('prometheus', ['prometheus'], 'prometheus'),
+  conformanceStage('backup', ['s3-client'], 'micromamba'),
   conformanceStage('captures', ['captures'], 'jvm'),
   // The client suite again, on three nodes.
   conformanceStage('cluster-java', ['cluster-java', 'cluster-tools'], 'jvm'),

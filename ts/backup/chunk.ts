@@ -1,0 +1,112 @@
+// The chunk: the unit in which backups and tiered storage keep records in a bucket.
+//
+// A chunk is a run of whole record batches of one partition, in offset order and exactly as the log stores them. It has no
+// header of its own, so Kafka's tools read it as a segment file. An object holds one chunk, or several small ones back to back,
+// and never changes. The descriptor is kept outside the object, in a manifest or an index.
+
+import { crc32 } from 'node:zlib';
+import { BatchHeader, noTimestamp } from '../wire/records/header.js';
+import type { Cancellable, ObjectStore } from './s3/client.js';
+import { S3Error } from './s3/errors.js';
+
+/** A chunk is closed once it has reached this size, so it can be larger by one batch. */
+export const chunkSizeTarget = 8 * 2 ** 20;
+
+export interface ChunkDescriptor {
+  /** The base offset of the first batch. */
+  readonly baseOffset: number;
+  /** The offset after the last batch. */
+  readonly endOffset: number;
+  readonly maxTimestamp: number;
+  readonly size: number;
+  /** CRC-32 of all bytes. Unlike the CRC of each batch, it also covers the offsets. */
+  readonly crc32: number;
+}
+
+export interface Chunk {
+  readonly descriptor: ChunkDescriptor;
+  /** The bytes, in the form that `S3Client.put` takes. */
+  readonly parts: readonly Uint8Array[];
+}
+
+export interface StoredChunk extends ChunkDescriptor {
+  readonly key: string;
+  /** The position of the chunk in its object. The default is 0. */
+  readonly position?: number;
+}
+
+export interface StoredBatch {
+  readonly header: BatchHeader;
+  readonly bytes: Uint8Array;
+}
+
+/** Yields views on consecutive whole batches. Throws if the bytes are anything else. */
+export function* batchesOf(bytes: Uint8Array): Generator<StoredBatch> {
+  for (let position = 0; position < bytes.length; ) {
+    const parsed = BatchHeader.parse(bytes.subarray(position));
+    if (!parsed.ok || position + parsed.value.size > bytes.length) {
+      throw new Error(`the record batch at byte ${position} of ${bytes.length} is malformed or incomplete`);
+    }
+    yield { header: parsed.value, bytes: bytes.subarray(position, position + parsed.value.size) };
+    position += parsed.value.size;
+  }
+}
+
+/** Collects batches for one chunk without copying them, so their bytes must not change until the chunk is uploaded. */
+export class ChunkBuilder {
+  readonly #parts: Uint8Array[] = [];
+  #baseOffset = 0;
+  #endOffset = 0;
+  #maxTimestamp = noTimestamp;
+  #size = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  add({ header, bytes }: StoredBatch): void {
+    if (header.baseOffset < this.#endOffset) {
+      throw new Error(`the batch at offset ${header.baseOffset} overlaps the previous one, which ends at ${this.#endOffset}`);
+    }
+    if (this.#size === 0) this.#baseOffset = header.baseOffset;
+    this.#endOffset = header.lastOffset + 1;
+    this.#maxTimestamp = Math.max(this.#maxTimestamp, header.maxTimestamp);
+    this.#size += bytes.length;
+    this.#append(bytes);
+  }
+
+  finish(): Chunk {
+    const descriptor = {
+      baseOffset: this.#baseOffset,
+      endOffset: this.#endOffset,
+      maxTimestamp: this.#maxTimestamp,
+      size: this.#size,
+      crc32: this.#parts.reduce((checksum, part) => crc32(part, checksum), 0),
+    };
+    return { descriptor, parts: this.#parts };
+  }
+
+  /** Batches that are adjacent in memory become one part, which is checksummed and written in one call. */
+  #append(bytes: Uint8Array): void {
+    const last = this.#parts.at(-1);
+    if (last?.buffer === bytes.buffer && last.byteOffset + last.length === bytes.byteOffset) {
+      this.#parts[this.#parts.length - 1] = new Uint8Array(last.buffer, last.byteOffset, last.length + bytes.length);
+    } else this.#parts.push(bytes);
+  }
+}
+
+/** Downloads that must fail their check before the object itself, and not the transfer, counts as damaged. */
+const downloadsMax = 3;
+
+/** Downloads a chunk with one GET and checks it. Throws an S3Error of the kind `damaged` if it does not match its descriptor. */
+export async function readChunk(store: ObjectStore, chunk: StoredChunk, { signal }: Cancellable = {}): Promise<Buffer> {
+  const range = { position: chunk.position ?? 0, size: chunk.size };
+  for (let count = 1; ; count++) {
+    const bytes = await store.get(chunk.key, { range, signal });
+    if (bytes.length === chunk.size && crc32(bytes) === chunk.crc32) return bytes;
+    if (count < downloadsMax) continue;
+    const problem = bytes.length === chunk.size ? 'fail their checksum' : `have ${bytes.length} of ${chunk.size} bytes`;
+    const offsets = `offsets ${chunk.baseOffset} to ${chunk.endOffset - 1}`;
+    throw new S3Error('damaged', `${store.urlOf(chunk.key)} is damaged: ${offsets} ${problem}`);
+  }
+}
