@@ -33,7 +33,10 @@ const may = {
   backup: ['model', 'metrics', 'wire', 'sdk', 'services'],
   streams: ['model', 'metrics', 'sdk'],
   connect: ['model', 'metrics', 'sdk'],
-  mirror: ['model', 'metrics', 'sdk', 'connect'],
+  services: ['model', 'metrics', 'wire', 'sdk'],
+  registry: ['model', 'metrics', 'wire', 'sdk', 'services'],
+  mirror: ['model', 'metrics', 'wire', 'sdk', 'services'],
+  backup: ['model', 'metrics', 'wire', 'sdk', 'services'],
   cli: ['model', 'sdk', 'security'],
   console: ['model', 'sdk'],
 };
@@ -41,6 +44,7 @@ const may = {
 /** Files and subfolders that may import more than their parent folder. */
 const exceptions = [
   { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: ['native'] },
+  { from: 'ts/broker/services/', also: ['sdk', 'services', 'registry', 'mirror', 'backup'] },
   { from: 'ts/gateway/proxy/', also: ['peer'] },
   { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['broker'] },
   { from: 'ts/cli/(commands/(doctor|tune)\\.|doctor/|tune/)', also: ['native'] },

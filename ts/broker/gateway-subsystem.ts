@@ -30,6 +30,7 @@ import { chooseHttpServer } from './http-library.js';
 import { KafkaListener } from './kafka-listener.js';
 import { ProgramFiles } from './program-files.js';
 import { DecodeQueue } from './record-pool.js';
+import { ServiceLinks } from './services/service-links.js';
 import type { ShardSubsystem } from './shard-subsystem.js';
 import { openGatewayLinks } from './threads/gateway-links.js';
 import type { CommandCall, GatewayAddresses, NodeHealth } from './threads/messages.js';
@@ -79,6 +80,7 @@ const largeShare = 2;
 export class GatewaySubsystem {
   readonly watch: ViewWatch;
   readonly commands: RemoteCommands;
+  readonly services: ServiceLinks;
   readonly #gateway: Gateway;
   readonly #log: ThreadLog;
   readonly #settings: GatewaySettings;
@@ -109,6 +111,12 @@ export class GatewaySubsystem {
     this.#settings = settings;
     this.watch = new ViewWatch(facts);
     this.commands = new RemoteCommands(sendCommand);
+    this.services = new ServiceLinks({
+      createServiceTopic: this.commands.createServiceTopic,
+      requireService: this.commands.requireService,
+      serve: (request) => this.#gateway.serve(request),
+      accept: (port) => this.#gateway.acceptInProcess(port),
+    });
     const largeSizeMax = settings.waitingSizeMax / largeShare;
     this.#links = openGatewayLinks(wiring, {
       loop,
@@ -143,6 +151,7 @@ export class GatewaySubsystem {
       shareHosts: wiring.links.map(({ shares }) => remoteShares(shares)),
       commands: this.commands,
       nodeCommands: this.commands,
+      services: this.services,
       log,
       cluster: this.watch,
       node: nodeView(
@@ -198,6 +207,7 @@ export class GatewaySubsystem {
     registry.collect(() => healthMetrics(this.#health));
     registry.collect(() => balanceMetrics(this.#health.balance));
     registry.collect(processMetrics);
+    registry.collect(() => this.services.collectMetrics());
     registry.collect(() => limitMetrics(metricsBuffers));
     return registry;
   }

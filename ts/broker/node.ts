@@ -20,6 +20,7 @@ import type { ReplicaLogEnd } from '../model/replication.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { unsecuredStartError } from '../model/security/node-policies.js';
 import type { InitialUser } from '../model/security/users.js';
+import type { ServiceName } from '../model/services.js';
 import { startingResponse } from '../model/starting-response.js';
 import { createConnectionLimiter } from '../native/connection-limiter.js';
 import { diskSpace } from '../native/disk-space.js';
@@ -51,6 +52,7 @@ import { RecordPool } from './record-pool.js';
 import { NodeRepair } from './repair/node-repair.js';
 import { RepairReporter } from './repair/reporter.js';
 import { securityWarnings } from './security-warnings.js';
+import { ServiceSupervisor } from './services/supervisor.js';
 import type { DataThreadStart } from './threads/data-thread.js';
 import { FanIn } from './threads/fan-in.js';
 import type { CommandCall, CommandName, NodeHealth } from './threads/messages.js';
@@ -92,6 +94,7 @@ const commandsThatCreateFiles: ReadonlySet<CommandName> = new Set<CommandName>([
   'createOffsetsTopic',
   'createTransactionsTopic',
   'createAuditTopic',
+  'createServiceTopic',
   'addPartitions',
 ]);
 
@@ -123,6 +126,7 @@ export class Node {
   readonly #records = new RecordPool(defaultSettings.bodiesSizeMax);
   readonly #cleaner: LogCleaner;
   readonly #repair: NodeRepair;
+  readonly #services: ServiceSupervisor;
   readonly #tls: NodeTls;
   #addresses: NodeAddresses | undefined;
   readonly #health: HealthMonitor;
@@ -155,7 +159,14 @@ export class Node {
         { connectionsMax: connectionLimiter.countMax },
         'the open file limit is too low for connections-max; raise LimitNOFILE (systemd) or ulimit -n',
       );
-    const { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells } = wire(plan, memory);
+    const nodeId = config['node-id'];
+    const facts = { nodeId, autoCreateTopics: config['auto.create.topics.enable'], groupSettings: groupConfigSettingsOf(config) };
+    this.#services = new ServiceSupervisor({ config, facts, clock, log, dataThreads: () => this.#threads });
+    const { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells } = wire(
+      plan,
+      memory,
+      this.#services.metricsBuffers,
+    );
     const { cores = [] } = config;
     keepAlive.push(connectionLimiter, ...doorbells);
     const viewApplied = new FanIn(threads.length, (version) => this.#controlPlane.viewApplied(version));
@@ -178,7 +189,6 @@ export class Node {
     };
     const consensus = directory.takeConsensus();
     assert(consensus.ok, 'a newly opened data directory must have a metadata log');
-    const nodeId = config['node-id'];
     this.#logDedup = new LogDeduplicator(clock);
     const nameOf = (topicId: TopicId) => {
       const { topics, deleted } = this.#controlPlane.image;
@@ -194,6 +204,7 @@ export class Node {
         onView: (change) => {
           for (const { topicId } of change.removed) this.#cleaner.forgetTopic(topicId);
           for (const thread of this.#threads) thread.view(change);
+          this.#services.onView(change);
         },
         onReady: () => this.#ready(),
         logEnds: (names, done) => void this.#logEnds(names).then(done),
@@ -218,7 +229,6 @@ export class Node {
       },
       peerTls,
     );
-    const facts = { nodeId, autoCreateTopics: config['auto.create.topics.enable'], groupSettings: groupConfigSettingsOf(config) };
     const { batchSizeMax } = directory.report;
     const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax, tls.clients?.credentialsId);
     const node = { dataDirectory: resolve(config.data), settings: nodeSettings(config) };
@@ -374,6 +384,7 @@ export class Node {
     this.#stallDetector.start();
     this.#cleaner.start();
     this.#repair.start();
+    this.#services.start();
     this.#health.broadcast();
     return ok(undefined);
   }
@@ -458,6 +469,7 @@ export class Node {
       this.#health.setLogLevel(call.args[0] as LogLevel);
       return ok(undefined);
     }
+    if (call.name === 'requireService') return ok(this.#services.require(call.args[0] as ServiceName));
     if (call.name === 'scrub') return this.#repair.scrubCluster(call.args[0] === true).then(ok);
     if (call.name === 'decodeRecords') return this.#records.decode(...(call.args as Parameters<RecordPool['decode']>));
     return call.name === 'listConnections' ? this.#listConnections() : this.#clusterCommand(call);
@@ -470,7 +482,11 @@ export class Node {
 
   #clusterCommand({ name, args }: CommandCall): Promise<Result<unknown, Failure>> {
     assert(
-      name !== 'setLogLevel' && name !== 'listConnections' && name !== 'decodeRecords' && name !== 'scrub',
+      name !== 'setLogLevel' &&
+        name !== 'listConnections' &&
+        name !== 'decodeRecords' &&
+        name !== 'scrub' &&
+        name !== 'requireService',
       'node commands must not be sent to the controller',
     );
     const rejection = commandsThatCreateFiles.has(name) ? this.#health.rejection : undefined;
@@ -495,6 +511,7 @@ export class Node {
     const repairStopped = this.#repair.stop();
     this.#health.drain();
     await this.#controlPlane.handOver();
+    await this.#services.stop();
     await Promise.all(this.#threads.map((thread) => thread.drain(reason, reconnectAfterMs)));
     this.#peerListener.close();
     this.#controlPlane.close();

@@ -1,3 +1,4 @@
+import type { MessagePort } from 'node:worker_threads';
 import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
 import type { MetricsRegistry } from '../metrics/registry.js';
 import { assert } from '../model/assert.js';
@@ -21,6 +22,7 @@ import type {
 } from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import { type AuditLog, noAuditLog } from '../model/security/audit.js';
+import { noServices, type ServiceCaller } from '../model/services.js';
 import type { ShareHost } from '../model/share-records.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
 import { withLeases } from '../ring/link/held.js';
@@ -69,6 +71,7 @@ import { Subscriptions } from './subscriptions/subscriptions.js';
 import { Tails } from './tails.js';
 import { TrafficSampler } from './traffic.js';
 import { Connection, type ConnectionPorts, type Socket } from './websocket/connection.js';
+import { InProcessSockets } from './websocket/in-process.js';
 import type { WebSocketListener, WebSocketListenerPorts } from './websocket/listener.js';
 import { Budget } from './websocket/message-assembler.js';
 import { delegatedSizeMin, NativeWebSocketServer, type WebSocketSockets } from './websocket/native/server.js';
@@ -86,6 +89,7 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   readonly shareHosts: readonly ShareHost[];
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
+  readonly services?: ServiceCaller;
   readonly log: DebugLog;
   /** Receives the security events if there is no audit topic. By default they are discarded. */
   readonly audit?: AuditLog;
@@ -157,6 +161,7 @@ export class Gateway implements Deadline {
   readonly #connections = new Set<Connection>();
   readonly #metrics: GatewayMetrics;
   readonly #listener: WebSocketListener;
+  readonly #inProcess: InProcessSockets;
   /** Set when WebSockets run on native sockets. */
   readonly webSockets: NativeWebSocketServer | undefined;
   readonly #http: HttpHandler;
@@ -176,6 +181,7 @@ export class Gateway implements Deadline {
     const metricsBuffer = ports.metricsBuffer ?? createMetricsBuffer(gatewayMetricDefinitions);
     ports.metrics.add(metricsBuffer);
     this.#metrics = new GatewayMetrics(metricsBuffer);
+    this.#inProcess = new InProcessSockets(ports.copy);
     this.#deadlines = new Deadlines(ports.clock);
     const calls = { sizeMax: settings.waitingSizeMax, countMax: settings.waitingCallsMax };
     this.#shards = ports.shards.map((shard) => new ShardCalls(shard, calls));
@@ -241,7 +247,7 @@ export class Gateway implements Deadline {
       count: this.#metrics,
       log: ports.log,
       onClosed: (connection) => {
-        if (this.#connections.delete(connection)) ports.connectionLimiter.leave();
+        if (this.#connections.delete(connection) && !connection.transport.isInProcess) ports.connectionLimiter.leave();
       },
     };
     this.#admission = new Admission(settings);
@@ -288,6 +294,11 @@ export class Gateway implements Deadline {
   /** Takes over a proxy connection from a gateway of another node. */
   acceptProxy(...connection: Parameters<ProxyServer['accept']>): void {
     this.#proxyServer.accept(...connection);
+  }
+
+  /** Serves one of the node's services, which the connection limits do not apply to. */
+  acceptInProcess(port: MessagePort): void {
+    this.#inProcess.accept(port, (socket) => this.#addConnection(socket));
   }
 
   /** Starts listening. Returns the bound port of each listener, or an error message. */
@@ -373,7 +384,7 @@ export class Gateway implements Deadline {
   }
 
   #closeClients(failure: Failure): void {
-    for (const connection of [...this.#connections]) connection.onSessionEnded(failure);
+    for (const connection of [...this.#connections]) if (!connection.transport.isInProcess) connection.onSessionEnded(failure);
     this.kafkaServer?.endSessions(failure.message ?? failure.error);
   }
 
@@ -407,7 +418,10 @@ export class Gateway implements Deadline {
         frameSizeMax: limits.fetchSizeMax,
         directMax,
         frame: (routed, batches, ends) => framer.push(routed, batches, ends),
-        publish: (channel, frame) => this.#listener.publish(channel, frame),
+        publish: (channel, frame) => {
+          this.#inProcess.publish(channel, frame);
+          this.#listener.publish(channel, frame);
+        },
         countPublished: (size, deliveries, pushes) => {
           this.#metrics.pushed.add(size);
           this.#metrics.publishes.add(pushes);
@@ -415,8 +429,10 @@ export class Gateway implements Deadline {
         },
         delegate: this.#ports.webSockets?.fastPath && {
           sizeMin: delegatedSizeMin,
-          takeOver: (routed, ...feed) =>
-            this.#tails.hasOneFollower(routed) && this.webSockets?.delegateFeed(routed, ...feed) === true,
+          takeOver: (routed, channel, ...feed) =>
+            this.#tails.hasOneFollower(routed) &&
+            !this.#inProcess.hasFollower(channel) &&
+            this.webSockets?.delegateFeed(routed, channel, ...feed) === true,
           recall: (channel) => this.webSockets?.recall(channel),
         },
       },
@@ -457,6 +473,7 @@ export class Gateway implements Deadline {
       followerReads: this.#followerReads,
       commands,
       nodeCommands,
+      services: this.#ports.services ?? noServices,
       missing,
       produce,
       fetch: this.#fetch,
@@ -571,7 +588,7 @@ export class Gateway implements Deadline {
       admit: (name, origin, isTls) => this.#admission.check(name, origin, isTls),
       open: (socket) => this.#open(socket),
       hasCapacity: () => !this.#isDraining && this.#ports.connectionLimiter.hasCapacity(),
-      serve: (request) => this.#serve(request),
+      serve: (request) => this.serve(request),
       screen: (head) => this.#http.screen(head),
       rejected: ({ by, reason, address }) => {
         this.#metrics.rejected(by);
@@ -588,13 +605,17 @@ export class Gateway implements Deadline {
   #open(socket: Socket): Connection | undefined {
     if (!this.operations.quotaEnforcer.admitsAddress(socket.transport.host)) return undefined;
     if (this.#isDraining || this.#isClosed || !this.#ports.connectionLimiter.enter()) return undefined;
+    return this.#addConnection(socket);
+  }
+
+  #addConnection(socket: Socket): Connection {
     const connection = new Connection(socket, this.#connectionPorts);
     this.#connections.add(connection);
     this.#metrics.opened.add();
     return connection;
   }
 
-  async #serve(request: HttpRequest): Promise<HttpResponse> {
+  async serve(request: HttpRequest): Promise<HttpResponse> {
     const reply = await this.#http.serve(request);
     this.#metrics.http(reply.status);
     return reply;

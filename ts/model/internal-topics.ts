@@ -5,7 +5,7 @@ export const transactionsTopic = '__transaction_state';
 /** The internal topic that stores logins, denials and administrative changes. */
 export const auditTopic = '__audit_log';
 
-const serviceTopics: ReadonlySet<string> = new Set(['__schemas', '__mirrors', '__backups', '__remote_segments']);
+export const serviceTopics: ReadonlySet<string> = new Set(['__schemas', '__mirrors', '__backups', '__remote_segments']);
 
 const names: ReadonlySet<string> = new Set([
   offsetsTopic,

@@ -81,4 +81,8 @@ export interface ClientTransport {
   readonly isTls: boolean;
   /** `undefined` unless the listener asks for client certificates and the client has presented one. */
   readonly certificate: ClientCertificate | undefined;
+  /** Set for the node's own services, which reach the gateway through a message port. */
+  readonly isInProcess?: true;
 }
+
+export const inProcessTransport: ClientTransport = { host: '127.0.0.1', isTls: false, certificate: undefined, isInProcess: true };

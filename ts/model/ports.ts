@@ -486,6 +486,8 @@ export interface ClusterCommands {
   createTransactionsTopic(): Promise<Result<TopicRoute, Failure>>;
   /** Creates the internal `__audit_log` topic from the broker settings. */
   createAuditTopic(): Promise<Result<TopicRoute, Failure>>;
+  /** Creates the topic in which a service keeps its state. */
+  createServiceTopic(name: string): Promise<Result<TopicRoute, Failure>>;
   /** If `topicId` is given, the topic is deleted only if it has that ID. */
   deleteTopic(name: string, topicId?: TopicId): Promise<Result<TopicId, Failure>>;
   /** If `assignments` is given, it must have one entry per new partition. */

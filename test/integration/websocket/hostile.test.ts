@@ -21,6 +21,7 @@ import { Connection, type Socket } from '../../../ts/gateway/websocket/connectio
 import { Budget } from '../../../ts/gateway/websocket/message-assembler.js';
 import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.js';
 import { failed, ok } from '../../../ts/model/result.js';
+import { noServices } from '../../../ts/model/services.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
@@ -139,6 +140,7 @@ class Harness implements Socket {
         leaders,
         followerReads: this.subscriptions.followerReads,
         commands: cluster,
+        services: noServices,
         nodeCommands,
         missing,
         produce,

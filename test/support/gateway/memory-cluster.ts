@@ -178,6 +178,10 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     return this.createTopic({ name: '__transaction_state', configs: {} }, false);
   }
 
+  createServiceTopic(name: string): Promise<Result<TopicRoute, Failure>> {
+    return this.createTopic({ name, partitions: 1, configs: {} }, false);
+  }
+
   createAuditTopic(): Promise<Result<TopicRoute, Failure>> {
     return this.createTopic({ name: '__audit_log', partitions: 3, configs: {} }, false);
   }

@@ -36,6 +36,7 @@ import { readBrokerConfig } from '../../../ts/model/broker-config-reader.js';
 import { nodeSettings } from '../../../ts/model/node-settings.js';
 import type { ClusterWatch, Failure, SystemClock } from '../../../ts/model/ports.js';
 import { failed, ok } from '../../../ts/model/result.js';
+import { noServices } from '../../../ts/model/services.js';
 import type { ShareHost } from '../../../ts/model/share-records.js';
 import { topicDefaultsOf } from '../../../ts/model/topic-defaults.js';
 import { copierOf } from '../../../ts/native/copy.js';
@@ -176,6 +177,7 @@ export class KafkaHarness implements Peer {
       followerReads: quietFollowerReads(routing),
       commands,
       ...quietAuthorization(watch.view.security, commands, gatewaySettings(config.value, memory, 1).authorization),
+      services: noServices,
       nodeCommands: { setLogLevel: async () => ok(undefined), listConnections: async () => ok([]), scrub: async () => ok([]) },
       ...quietLoginOperations(watch, commands, clock),
       missing,

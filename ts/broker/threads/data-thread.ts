@@ -194,6 +194,9 @@ export class DataThread {
         for (const { replication } of this.#shards.values()) replication.setPaused(message.isPaused);
         this.#loop.wakeSoon();
         return;
+      case 'service':
+        this.#gateway.services.attach(message.name, message.port);
+        return;
       case 'listen':
         return void this.#listen();
       case 'command-result':

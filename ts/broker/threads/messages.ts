@@ -1,3 +1,4 @@
+import type { MessagePort } from 'node:worker_threads';
 import type { ViewChange } from '../../cluster/view.js';
 import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
 import type { LogLevel } from '../../model/log-level.js';
@@ -6,6 +7,7 @@ import type { ClusterCommands, ConnectionUsage, Failure, NodeCommands } from '..
 import type { BalanceCounts } from '../../model/rebalance.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
 import type { Result } from '../../model/result.js';
+import type { ServiceName } from '../../model/services.js';
 import type { HandoverCall, HandoverResult } from '../../model/shard-moves.js';
 import type { TopicUsage } from '../../native/log.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
@@ -54,7 +56,7 @@ export interface ThreadUsage extends GroupLagInput {
   readonly topics: readonly TopicUsage[];
 }
 
-export type CommandName = keyof ClusterCommands | keyof NodeCommands | 'decodeRecords';
+export type CommandName = keyof ClusterCommands | keyof NodeCommands | 'decodeRecords' | 'requireService';
 
 export interface CommandCall {
   readonly name: CommandName;
@@ -84,6 +86,7 @@ export type ToDataThread =
       readonly call: RepairCall;
     }
   | { readonly kind: 'pause-replication'; readonly isPaused: boolean }
+  | { readonly kind: 'service'; readonly name: ServiceName; readonly port: MessagePort }
   | { readonly kind: 'listen' }
   | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
   | { readonly kind: 'health'; readonly health: NodeHealth }

@@ -1,6 +1,7 @@
 import type { RecordViews } from '../../gateway/http/ports.js';
 import type { ClusterCommands, Failure, NodeCommands } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
+import type { ServiceName } from '../../model/services.js';
 import type { CommandCall, CommandName } from './messages.js';
 import { PendingRequests } from './requests.js';
 
@@ -17,6 +18,7 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   createOffsetsTopic: ClusterCommands['createOffsetsTopic'] = (...args) => this.#call('createOffsetsTopic', args);
   createTransactionsTopic: ClusterCommands['createTransactionsTopic'] = (...args) => this.#call('createTransactionsTopic', args);
   createAuditTopic: ClusterCommands['createAuditTopic'] = (...args) => this.#call('createAuditTopic', args);
+  createServiceTopic: ClusterCommands['createServiceTopic'] = (...args) => this.#call('createServiceTopic', args);
   deleteTopic: ClusterCommands['deleteTopic'] = (...args) => this.#call('deleteTopic', args);
   addPartitions: ClusterCommands['addPartitions'] = (...args) => this.#call('addPartitions', args);
   alterTopic: ClusterCommands['alterTopic'] = (...args) => this.#call('alterTopic', args);
@@ -48,6 +50,7 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   setLogLevel: NodeCommands['setLogLevel'] = (...args) => this.#call('setLogLevel', args);
   listConnections: NodeCommands['listConnections'] = () => this.#call('listConnections', []);
   scrub: NodeCommands['scrub'] = (...args) => this.#call('scrub', args);
+  requireService = (name: ServiceName) => this.#call('requireService', [name]);
   decodeRecords: RecordViews['decode'] = (...args) => this.#call('decodeRecords', args);
 
   #call<T>(name: CommandName, args: readonly unknown[]): Promise<Result<T, Failure>> {

@@ -15,6 +15,15 @@ export class PendingRequests<T> {
     });
   }
 
+  get count(): number {
+    return this.#pending.size;
+  }
+
+  /** Ends all requests, because their responses can no longer arrive. */
+  completeAll(response: T): void {
+    for (const id of this.#pending.keys()) this.complete(id, response);
+  }
+
   complete(id: number, complete: T): void {
     const resolve = this.#pending.get(id);
     assert(resolve !== undefined, `request ${id} received more than one response`);

@@ -7,12 +7,14 @@ import type { ReplicaUsage } from '../../model/node-usage.js';
 import type { ConnectionUsage, Failure } from '../../model/ports.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
 import type { Result } from '../../model/result.js';
+import type { ServiceName } from '../../model/services.js';
 import type { HandoverCall, HandoverResult } from '../../model/shard-moves.js';
 import type { AcceptedConnection } from '../../peer/hello.js';
 import type { RepairCall, StepOutcome, Suspect } from '../../shard/repair.js';
 import type { CleanedShard } from '../cleaner/scheduler.js';
 import { exitOnFailure } from '../fault.js';
 import type { DataThreadData } from '../http-library.js';
+import type { ServiceStart } from '../services/messages.js';
 import type { DataThreadStart } from './data-thread.js';
 import type { CommandCall, FromDataThread, GatewayAddresses, NodeHealth, ThreadUsage, ToDataThread } from './messages.js';
 import { remoteCleaning } from './remote-cleaning.js';
@@ -74,6 +76,14 @@ export function prepareThreads(count: number, workerData: DataThreadData): reado
     });
     worker.unref();
     return worker;
+  });
+}
+
+export function startServiceThread(workerData: ServiceStart, heapMiBMax: number): Worker {
+  return new Worker(new URL('./service-worker.js', import.meta.url), {
+    workerData,
+    transferList: [...workerData.gateways],
+    resourceLimits: { maxOldGenerationSizeMb: heapMiBMax },
   });
 }
 
@@ -216,6 +226,10 @@ export class DataThreadHost {
   /** Passes a connection from another node to the thread, which closes its descriptor. */
   adopt(connection: AcceptedConnection): void {
     this.#send({ kind: 'peer-connection', connection });
+  }
+
+  attachService(name: ServiceName, port: MessagePort): void {
+    this.#worker.postMessage({ kind: 'service', name, port } satisfies ToDataThread, [port]);
   }
 
   pauseReplication(isPaused: boolean): void {

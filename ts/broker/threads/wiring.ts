@@ -82,7 +82,7 @@ export interface Wiring {
 }
 
 /** Allocates all rings, ports and metrics buffers for a thread plan. Called once, by the thread that outlives all others. */
-export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
+export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan, serviceBuffers: readonly MetricsBuffer[] = []): Wiring {
   const doorbells = plan.map(() => createDoorbell());
   const doorbellOf = (kind: 'gateways' | 'shards', number: number) => {
     const thread = plan.findIndex((thread) => thread[kind].includes(number));
@@ -108,6 +108,7 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan): Wiring {
     ...groupsBuffers,
     ...transactionsBuffers,
     ...gatewayBuffers,
+    ...serviceBuffers,
   ];
   const threads = plan.map((thread, index) => ({
     doorbell: doorbells[index]?.id ?? -1,

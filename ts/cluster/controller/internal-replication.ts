@@ -1,4 +1,4 @@
-import { auditTopic, offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
+import { auditTopic, offsetsTopic, serviceTopics, transactionsTopic } from '../../model/internal-topics.js';
 import type { NewTopic } from '../../model/ports.js';
 import type { MinimumReplication } from '../commands/replication-factor.js';
 
@@ -14,7 +14,9 @@ export function internalReplication(settings: Settings): ReadonlyMap<string, Min
     setting,
   });
   return new Map([
-    [offsetsTopic, minimum('offsetsTopic', 'offsets.topic.replication.factor')],
+    ...[offsetsTopic, ...serviceTopics].map(
+      (name) => [name, minimum('offsetsTopic', 'offsets.topic.replication.factor')] as const,
+    ),
     [transactionsTopic, minimum('transactionsTopic', 'transaction.state.log.replication.factor')],
     [auditTopic, minimum('auditTopic', 'audit.log.replication.factor')],
   ]);

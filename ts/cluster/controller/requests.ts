@@ -19,6 +19,7 @@ import { alterGroupConfigs } from '../commands/alter-group-configs.js';
 import { alterIsr } from '../commands/alter-isr.js';
 import { alterNodeConfigs } from '../commands/alter-node-configs.js';
 import { alterTopic } from '../commands/alter-topic.js';
+import { createServiceTopic } from '../commands/create-service-topic.js';
 import { type CreateTopic, createInternalTopic, createTopic } from '../commands/create-topic.js';
 import type { ClusterDefaults, Decision } from '../commands/decision.js';
 import { deleteTopic } from '../commands/delete-topic.js';
@@ -148,6 +149,12 @@ const decisions = {
     (image, { topicId }: { readonly topicId: TopicId }, settings) =>
       alreadyCreated(image, topicId) ??
       createInternalTopic(image, { ...settings.auditTopic, name: auditTopic, topicId }, settings.defaults),
+  ),
+  // A service topic has the replication factor of the offsets topic.
+  createServiceTopic: repeatable(
+    { name: isText, topicId: isId },
+    (image, { name, topicId }: Pick<CreateTopic, 'name' | 'topicId'>, settings) =>
+      alreadyCreated(image, topicId) ?? createServiceTopic(image, { ...settings.offsetsTopic, name, topicId }, settings.defaults),
   ),
   addPartitions: once(
     { name: isText, partitions: isNumber, assignments: isAssignments },

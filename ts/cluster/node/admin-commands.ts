@@ -45,6 +45,7 @@ type TopicRequestName =
   | 'createOffsetsTopic'
   | 'createTransactionsTopic'
   | 'createAuditTopic'
+  | 'createServiceTopic'
   | 'addPartitions'
   | 'alterTopic';
 
@@ -73,6 +74,10 @@ export class AdminCommands implements ClusterCommands {
 
   createTransactionsTopic(): Promise<Result<TopicRoute, Failure>> {
     return this.#changeTopic('createTransactionsTopic', { topicId: this.#freshTopicId() }, false);
+  }
+
+  createServiceTopic(name: string): Promise<Result<TopicRoute, Failure>> {
+    return this.#changeTopic('createServiceTopic', { name, topicId: this.#freshTopicId() }, false);
   }
 
   createAuditTopic(): Promise<Result<TopicRoute, Failure>> {

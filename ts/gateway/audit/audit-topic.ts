@@ -1,6 +1,6 @@
 import type { Failure } from '../../model/errors.js';
 import { auditTopic } from '../../model/internal-topics.js';
-import { batchOf } from '../http/new-records.js';
+import { batchOf } from '../../wire/records/build.js';
 import { InternalTopic } from '../operations/internal-topic.js';
 import type { Operations } from '../operations/operations.js';
 import type { AuditWriterPorts } from './audit-writer.js';

@@ -8,13 +8,13 @@
 // date. `node.clientRejection()` then returns the error for the client.
 
 import type { Failure } from '../../model/errors.js';
-import type { ClientCertificate } from '../../model/listeners.js';
+import type { ClientTransport } from '../../model/listeners.js';
 import type { NodeView } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { aclOperations, resourceTypes } from '../../model/security/acl.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Authenticator, Login, LoginClient, LoginResult } from '../../model/security/login.js';
-import { anonymous, type Principal } from '../../model/security/principal.js';
+import { anonymous, nodePrincipalName, type Principal } from '../../model/security/principal.js';
 
 export type Credentials = { readonly username: string; readonly password: string } | { readonly token: string };
 
@@ -52,14 +52,15 @@ export async function callerWithCredentials(
   );
 }
 
-/** Cases 2 and 3 above. With security off, every caller is anonymous. */
+/** Cases 2 and 3 above, and the node's own services. With security off, every caller is anonymous. */
 export function callerWithoutCredentials(
   { authorizer, authenticator, node }: CallerPorts,
   client: LoginClient,
-  certificate: ClientCertificate | undefined,
+  { certificate, isInProcess }: ClientTransport,
 ): CallerResult {
   const principal = anonymous(client.host);
   if (!authorizer.isEnforced) return ok({ principal });
+  if (isInProcess) return ok({ principal: { ...principal, name: nodePrincipalName } });
   const cutOffError = node.clientRejection();
   if (cutOffError !== undefined) return failed(cutOffError);
   if (certificate !== undefined) return callerFromLogin(authenticator.certificate(client, certificate));

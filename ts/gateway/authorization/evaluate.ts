@@ -21,7 +21,7 @@ import {
 } from '../../model/security/acl.js';
 import type { Action } from '../../model/security/actions.js';
 import { canonicalHost } from '../../model/security/host.js';
-import type { Principal, ScopeEntry } from '../../model/security/principal.js';
+import { nodePrincipalName, type Principal, type ScopeEntry } from '../../model/security/principal.js';
 import type { AuthorizationSettings } from '../settings.js';
 import type { AclIndex, IndexedAcl } from './acl-index.js';
 
@@ -36,7 +36,9 @@ const notAllowed: Verdict = { isAllowed: false, reason: 'no-allowing-acl' };
 
 export function evaluate(policy: AccessPolicy, principal: Principal, action: Action): Verdict {
   if (principal.scope !== undefined && !isInScope(principal.scope, action)) return outsideScope;
-  return policy.superUsers.includes(principal.name) ? superUser : byAcls(policy, principal, action);
+  return principal.name === nodePrincipalName || policy.superUsers.includes(principal.name)
+    ? superUser
+    : byAcls(policy, principal, action);
 }
 
 function isInScope(scope: readonly ScopeEntry[], { operation, resourceType, resourceName, alternative }: Action): boolean {

@@ -17,7 +17,7 @@ const malformed = failed({
 export async function authenticate(ports: CallerPorts, { header, transport }: Omit<HttpRequest, 'body'>): Promise<CallerResult> {
   const client = { protocol: 'http', host: transport.host, isPerRequest: true } as const;
   const authorization = ports.authorizer.isEnforced ? header('authorization') : '';
-  if (authorization === '') return callerWithoutCredentials(ports, client, transport.certificate);
+  if (authorization === '') return callerWithoutCredentials(ports, client, transport);
   const credentials = credentialsIn(authorization);
   return credentials === undefined ? malformed : callerWithCredentials(ports, client, credentials);
 }

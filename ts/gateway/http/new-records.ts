@@ -1,8 +1,7 @@
 import { decodeBase64 } from '../../model/base64.js';
 import { exactJson } from '../../model/exact-json.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import { type BatchOptions, BatchPlan, type NewRecord } from '../../wire/records/build.js';
-import { crc32c } from '../../wire/records/crc32c.js';
+import type { NewRecord } from '../../wire/records/build.js';
 import type { RecordHeader } from '../../wire/records/iterate.js';
 import { partitionOfKey } from '../../wire/records/murmur2.js';
 import { isFields, isNonNegativeInteger, unknownField } from './body.js';
@@ -78,11 +77,4 @@ export function assignPartitions(
     byPartition.set(target, group);
   }
   return byPartition;
-}
-
-export function batchOf(records: readonly NewRecord[], options?: BatchOptions): Uint8Array {
-  const plan = new BatchPlan(records);
-  const batch = new Uint8Array(plan.size);
-  plan.write(batch, crc32c, options);
-  return batch;
 }

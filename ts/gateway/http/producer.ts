@@ -1,12 +1,12 @@
 import { failed } from '../../model/result.js';
 import type { TransactionalProducer } from '../../model/transactions.js';
 import type { NewRecord } from '../../wire/records/build.js';
+import { batchOf } from '../../wire/records/build.js';
 import { attributeBits } from '../../wire/records/header.js';
 import { leaderWaitMs } from '../leader-waits.js';
 import { mustWait } from '../leaders.js';
 import type { Operations } from '../operations/operations.js';
 import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../operations/produce.js';
-import { batchOf } from './new-records.js';
 import { ProducerIds } from './producer-ids.js';
 
 export interface RestWrite {

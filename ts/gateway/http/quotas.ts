@@ -61,7 +61,8 @@ export async function withinQuotas(
   request: HttpRequest,
   serve: () => HttpResponse | Promise<HttpResponse>,
 ): Promise<HttpResponse> {
-  const meter = path.startsWith('/api/') ? quotaEnforcer.limitsOf(caller.principal.name, '').meter : undefined;
+  const isMetered = path.startsWith('/api/') && !request.transport.isInProcess;
+  const meter = isMetered ? quotaEnforcer.limitsOf(caller.principal.name, '').meter : undefined;
   if (meter === undefined) return serve();
   const throttle = meter.throttle(quota);
   if (throttle !== undefined) {

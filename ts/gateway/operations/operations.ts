@@ -2,6 +2,7 @@ import type { Clock, ClusterCommands, NodeCommands, NodeView } from '../../model
 import type { AuditLog } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Authenticator } from '../../model/security/login.js';
+import type { ServiceCaller } from '../../model/services.js';
 import type { FollowerReads } from '../follower-reads.js';
 import type { Leaders } from '../leaders.js';
 import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';
@@ -32,6 +33,7 @@ export interface Operations {
   readonly followerReads: FollowerReads;
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
+  readonly services: ServiceCaller;
   readonly missing: MissingTopics;
   readonly produce: Produce;
   readonly fetch: Fetch;

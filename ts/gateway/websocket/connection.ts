@@ -215,7 +215,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   /** Returns an error if the client has too many connections, which cannot be the case if this one `isOpen` already. */
   #applyQuotas(isOpen: boolean): Failure | undefined {
     const { quotaEnforcer, clock } = this.operations;
-    if (!quotaEnforcer.isActive || this.flow.isClosed) return undefined;
+    if (!quotaEnforcer.isActive || this.flow.isClosed || this.transport.isInProcess) return undefined;
     const { fastPath } = this.#socket;
     const quota = new ConnectionQuota(quotaEnforcer, fastPath && this.#ports.allowanceOf?.(fastPath.number));
     this.#throttle = new MessageThrottle(quota, {

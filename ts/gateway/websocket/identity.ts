@@ -61,10 +61,10 @@ export class ConnectionIdentity {
       done(undefined);
       return;
     }
-    const { host, certificate } = this.#transport;
+    const { host } = this.#transport;
     const client = { protocol: 'websocket', host } as const;
     const finish = (result: CallerResult) => done(result.ok ? this.#adopt(result.value) : result.error);
-    if (wire === null) finish(callerWithoutCredentials(this.#ports, client, certificate));
+    if (wire === null) finish(callerWithoutCredentials(this.#ports, client, this.#transport));
     else void callerWithCredentials(this.#ports, client, credentialsOf(wire)).then(finish);
   }
 

@@ -43,6 +43,9 @@ export interface Principal {
   readonly scope?: readonly ScopeEntry[] | undefined;
 }
 
+/** The principal of a node's own services, a super user. No client can have it, because every login yields a `User:` name. */
+export const nodePrincipalName = 'Node:services';
+
 export const anonymousName = 'User:ANONYMOUS';
 
 /** The principal of a client that has not authenticated. */

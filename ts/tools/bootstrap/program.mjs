@@ -20,9 +20,11 @@ const entryPoints = {
   'end-with-parent': 'ts/cli/tune/end-with-parent.ts',
 };
 const command = 'ts/cli/main.ts';
+/** Split into chunks, so that each service's thread loads only its own code. */
+const serviceWorker = 'ts/broker/services/service-worker.ts';
 
-export const programSources = [command, ...Object.values(entryPoints)].map((source) => join(root, source));
-const outputs = [cliMain, ...Object.keys(entryPoints).map((name) => join(programFolder, `${name}.js`))];
+export const programSources = [command, serviceWorker, ...Object.values(entryPoints)].map((source) => join(root, source));
+const outputs = [cliMain, ...['service-worker', ...Object.keys(entryPoints)].map((name) => join(programFolder, `${name}.js`))];
 
 export function isProgramComplete() {
   return outputs.every(existsSync);
@@ -54,6 +56,12 @@ export async function buildProgram() {
       entryPoints: { 'cli/main': command },
       splitting: true,
       chunkNames: 'program/[name]-[hash]',
+    }),
+    esbuild.build({
+      ...options,
+      entryPoints: { 'program/service-worker': serviceWorker },
+      splitting: true,
+      chunkNames: 'program/service-[name]-[hash]',
     }),
     esbuild.build({ ...options, entryPoints: Object.fromEntries(inFolder) }),
   ]);

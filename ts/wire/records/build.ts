@@ -1,6 +1,6 @@
 import { assert } from '../../model/assert.js';
 import type { Offset } from '../../model/offset.js';
-import type { Crc32c } from './crc32c.js';
+import { type Crc32c, crc32c } from './crc32c.js';
 import { noProducerId, noTimestamp } from './header.js';
 import type { RecordHeader } from './iterate.js';
 import { layout, magic } from './layout.js';
@@ -116,4 +116,12 @@ function putNullable(cursor: Cursor, bytes: Uint8Array | null): void {
   if (bytes === null) return;
   cursor.bytes.set(bytes, cursor.position);
   cursor.position += bytes.length;
+}
+
+/** Encodes records as one uncompressed batch. */
+export function batchOf(records: readonly NewRecord[], options?: BatchOptions): Uint8Array {
+  const plan = new BatchPlan(records);
+  const batch = new Uint8Array(plan.size);
+  plan.write(batch, crc32c, options);
+  return batch;
 }

@@ -1,0 +1,79 @@
+// Entry point of a service's thread. An uncaught error ends the thread, and the supervisor then starts it again.
+
+import { parentPort, workerData } from 'node:worker_threads';
+import type { ViewChange } from '../../cluster/view.js';
+import { MetricsWriter } from '../../metrics/buffer.js';
+import { type ErrorName, errors, type Failure } from '../../model/errors.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { ServiceName } from '../../model/services.js';
+import { Client } from '../../sdk/core/client.js';
+import { MillraceError } from '../../sdk/core/errors.js';
+import { nodeRuntime } from '../../sdk/node/runtime.js';
+import type { ServiceLog, ServiceLogLevel, StartService } from '../../services/service.js';
+import { ViewWatch } from '../cluster-watch.js';
+import { GatewayLinks } from './gateway-links.js';
+import type { ServiceLogLine, ServiceStart } from './messages.js';
+
+const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
+  registry: async () => () => ({}),
+
+  mirror: async () => () => ({}),
+
+  backup: async () => () => ({}),
+
+  tier: async () => () => ({}),
+};
+
+const { name, config, facts, view, metricsBuffer, gateways } = workerData as ServiceStart;
+
+const logAt = (level: ServiceLogLevel) => (fields: object, text: string) =>
+  parentPort?.postMessage({ level, fields, text } satisfies ServiceLogLine);
+const log: ServiceLog = { debug: logAt('debug'), info: logAt('info'), warn: logAt('warn'), error: logAt('error') };
+
+const cluster = new ViewWatch(facts);
+cluster.apply(view);
+parentPort?.on('message', (change: ViewChange) => cluster.apply(change));
+
+const links = new GatewayLinks(gateways, handleCall);
+const service = startService();
+
+async function startService(): Promise<object> {
+  const options = { clientId: `millrace-${name}`, directConnections: false };
+  const client = new Client('localhost', options, { ...nodeRuntime, dial: (_, events) => links.dial(events) });
+  const [start] = await Promise.all([loaders[name](), client.waitUntilConnected(60_000)]);
+  return start({
+    client,
+    cluster,
+    config,
+    clock: nodeRuntime.clock,
+    log,
+    metrics: new MetricsWriter(metricsBuffer),
+    fetch: (path, init) => links.fetch(path, init),
+    publishMetrics: (collected) => links.publishMetrics(collected),
+    createServiceTopic: (topic) => links.createServiceTopic(topic),
+    restart,
+  });
+}
+
+function restart(reason: string): never {
+  log.warn({}, `restarting a service: ${reason}`);
+  // On a worker thread this ends only the thread.
+  process.exit(1);
+}
+
+async function handleCall(method: string, args: readonly unknown[]): Promise<Result<unknown, Failure>> {
+  const api = await service;
+  try {
+    return ok(await Reflect.apply(Reflect.get(api, method), api, args));
+  } catch (error) {
+    if (error instanceof MillraceError) return failed(failureOf(error));
+    log.error({ method, err: error }, 'a service could not handle a request');
+    return failed({ error: 'internal' });
+  }
+}
+
+/** Errors that only the SDK raises, such as a lost connection, have no code in the protocol. */
+function failureOf({ code, message, retriable }: MillraceError): Failure {
+  const substitute = retriable ? 'timed-out' : 'internal';
+  return { error: code in errors ? (code as ErrorName) : substitute, message };
+}

@@ -1,0 +1,113 @@
+import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
+import type { StaticViewInfo, ViewChange, ViewedCluster, ViewedTopic } from '../../cluster/view.js';
+import { createMetricsBuffer, type MetricsBuffer, MetricsWriter } from '../../metrics/buffer.js';
+import type { BrokerConfig } from '../../model/broker-config.js';
+import type { TopicId } from '../../model/ids.js';
+import type { Clock } from '../../model/ports.js';
+import type { ServiceName } from '../../model/services.js';
+import type { ServiceLog } from '../../services/service.js';
+import { startServiceThread } from '../threads/threads.js';
+import type { ServiceLogLine } from './messages.js';
+import { serviceMetrics } from './metrics.js';
+import { serviceDefinitions } from './table.js';
+
+export interface SupervisorPorts {
+  readonly config: BrokerConfig;
+  readonly facts: StaticViewInfo;
+  readonly clock: Clock;
+  readonly log: ServiceLog;
+  dataThreads(): readonly { attachService(name: ServiceName, port: MessagePort): void }[];
+}
+
+interface Supervised {
+  readonly name: ServiceName;
+  /** The service writes this buffer, and the supervisor writes `statusBuffer`. */
+  readonly metricsBuffer: MetricsBuffer;
+  readonly statusBuffer: MetricsBuffer;
+  /** Once a service has been needed, it runs until the node stops. */
+  isNeeded: boolean;
+  worker: Worker | undefined;
+}
+
+const restartDelayMs = 1000;
+
+/** Starts each service's thread when it is first needed, and again whenever it ends. Runs on the cluster thread. */
+export class ServiceSupervisor {
+  readonly #ports: SupervisorPorts;
+  readonly #services: readonly Supervised[];
+  /** The current view, for threads that start later. */
+  readonly #topics = new Map<TopicId, ViewedTopic>();
+  #cluster: ViewedCluster | undefined;
+  #isRunning = false;
+
+  constructor(ports: SupervisorPorts) {
+    this.#ports = ports;
+    this.#services = Object.entries(serviceDefinitions).map(([name, { metrics }]) => ({
+      name: name as ServiceName,
+      metricsBuffer: createMetricsBuffer(metrics),
+      statusBuffer: createMetricsBuffer(serviceMetrics, { service: name }),
+      isNeeded: false,
+      worker: undefined,
+    }));
+  }
+
+  get metricsBuffers(): readonly MetricsBuffer[] {
+    return this.#services.flatMap(({ metricsBuffer, statusBuffer }) => [metricsBuffer, statusBuffer]);
+  }
+
+  /** Call when the node is ready. No service runs before that. */
+  start(): void {
+    this.#isRunning = true;
+    for (const service of this.#services) if (service.isNeeded) this.#spawn(service);
+  }
+
+  require(name: ServiceName): void {
+    const service = this.#services.find((each) => each.name === name);
+    if (service === undefined || service.isNeeded) return;
+    service.isNeeded = true;
+    this.#spawn(service);
+  }
+
+  onView({ version, cluster, changed, removed }: ViewChange): void {
+    this.#cluster = cluster ?? this.#cluster;
+    for (const { topicId } of removed) this.#topics.delete(topicId);
+    for (const topic of changed) this.#topics.set(topic.route.topicId, topic);
+    for (const { name, worker } of this.#services) {
+      worker?.postMessage({ version, cluster, changed, removed } satisfies ViewChange);
+      if (changed.some(serviceDefinitions[name].isNeededFor)) this.require(name);
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#isRunning = false;
+    await Promise.all(this.#services.map(({ worker }) => worker?.terminate()));
+  }
+
+  #spawn(service: Supervised): void {
+    if (!this.#isRunning) return;
+    const { config, facts, clock, log } = this.#ports;
+    const { name, metricsBuffer } = service;
+    const gateways = this.#ports.dataThreads().map((thread) => {
+      const { port1, port2 } = new MessageChannel();
+      thread.attachService(name, port1);
+      return port2;
+    });
+    const view = { version: 0, cluster: this.#cluster, changed: [...this.#topics.values()], removed: [] };
+    const worker = startServiceThread(
+      { name, config, facts, view, metricsBuffer, gateways },
+      serviceDefinitions[name].heapMiBMax,
+    );
+    const status = new MetricsWriter(service.statusBuffer);
+    service.worker = worker;
+    status.gauge('running').set(1);
+    worker.on('message', ({ level, fields, text }: ServiceLogLine) => log[level]({ service: name, ...fields }, text));
+    worker.on('error', (error) => log.error({ service: name, err: error }, 'a service failed and will be restarted'));
+    worker.on('exit', () => {
+      service.worker = undefined;
+      status.gauge('running').set(0);
+      if (!this.#isRunning) return;
+      status.counter('restarts').add();
+      clock.after(restartDelayMs, () => this.#spawn(service));
+    });
+  }
+}

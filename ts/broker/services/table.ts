@@ -1,0 +1,22 @@
+import type { ViewedTopic } from '../../cluster/view.js';
+import type { MetricDefinitions } from '../../metrics/definitions.js';
+import type { ServiceName } from '../../model/services.js';
+
+/** What the cluster thread knows about a service. Its code is named in service-worker.ts, and only its own thread loads it. */
+export interface ServiceDefinition {
+  /** Whether this topic gives the service background work. Without such a topic, it starts at its first call. */
+  isNeededFor(topic: ViewedTopic): boolean;
+  readonly metrics: MetricDefinitions;
+  /** The service is restarted if its JavaScript heap exceeds this. */
+  readonly heapMiBMax: number;
+}
+
+const registry: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 1024 };
+
+const mirror: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 512 };
+
+const backup: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 1024 };
+
+const tier: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 1024 };
+
+export const serviceDefinitions: Readonly<Record<ServiceName, ServiceDefinition>> = { registry, mirror, backup, tier };

@@ -1,0 +1,88 @@
+// The WebSocket protocol over a message port, for the node's own services. Each port message is one protocol message, or the
+// code and reason that precede the closing of the port.
+
+import type { MessagePort } from 'node:worker_threads';
+import { inProcessTransport } from '../../model/listeners.js';
+import type { CopyInto } from '../../model/ports.js';
+import { type Frame, frameOf } from '../frame.js';
+import type { Socket } from './connection.js';
+import type { SocketEvents } from './listener.js';
+
+export class InProcessSockets {
+  readonly #sockets = new Set<InProcessSocket>();
+  readonly #copy: CopyInto;
+
+  constructor(copy: CopyInto) {
+    this.#copy = copy;
+  }
+
+  accept(port: MessagePort, open: (socket: Socket) => SocketEvents): void {
+    const socket = new InProcessSocket(port, this.#copy);
+    const events = open(socket);
+    this.#sockets.add(socket);
+    port.on('message', (bytes: Uint8Array) => events.onMessage(bytes, true));
+    port.on('close', () => {
+      this.#sockets.delete(socket);
+      events.onClosed();
+    });
+  }
+
+  publish(channel: number, frame: Frame): void {
+    for (const socket of this.#sockets) if (socket.channels.has(channel)) socket.send(frame);
+  }
+
+  hasFollower(channel: number): boolean {
+    for (const socket of this.#sockets) if (socket.channels.has(channel)) return true;
+    return false;
+  }
+}
+
+class InProcessSocket implements Socket {
+  readonly transport = inProcessTransport;
+  readonly address = inProcessTransport.host;
+  readonly canSendFile = false;
+  readonly channels = new Set<number>();
+  readonly #port: MessagePort;
+  readonly #copy: CopyInto;
+
+  constructor(port: MessagePort, copy: CopyInto) {
+    this.#port = port;
+    this.#copy = copy;
+  }
+
+  send({ parts, size }: Frame): void {
+    const message = Buffer.allocUnsafeSlow(size);
+    let position = 0;
+    for (const part of parts) {
+      this.#copy(message, position, part);
+      position += part.length;
+    }
+    this.#port.postMessage(message, [message.buffer]);
+  }
+
+  sendAll(messages: readonly Uint8Array[]): void {
+    for (const message of messages) this.send(frameOf(message));
+  }
+
+  /** The port accepts everything. The service's requests in flight and its subscription credit bound what waits there. */
+  bufferedSize(): number {
+    return 0;
+  }
+
+  follow(channel: number): void {
+    this.channels.add(channel);
+  }
+
+  unfollow(channel: number): void {
+    this.channels.delete(channel);
+  }
+
+  close(code: number, reason: string): void {
+    this.#port.postMessage({ code, reason });
+    this.terminate();
+  }
+
+  terminate(): void {
+    this.#port.close();
+  }
+}

@@ -1,0 +1,40 @@
+// The contract between a node and its services. docs/internals/services.md explains how to add one.
+
+import type { MetricsWriter } from '../metrics/buffer.js';
+import type { Collected } from '../metrics/registry.js';
+import type { BrokerConfig } from '../model/broker-config.js';
+import type { Clock, ClusterView, ClusterWatch } from '../model/ports.js';
+import type { Client } from '../sdk/core/client.js';
+
+export type ServiceLogLevel = 'debug' | 'info' | 'warn' | 'error';
+export type ServiceLog = Readonly<Record<ServiceLogLevel, (fields: object, text: string) => void>>;
+
+/** The cluster's nodes and topics, as this node knows them. */
+export interface ServiceCluster extends Pick<ClusterWatch, 'onChange'> {
+  readonly view: Omit<ClusterView, 'security' | 'groupConfigs' | 'groupConfigOf'>;
+}
+
+export interface ServiceContext {
+  /** Connected in-process to this node, as a super user that no quota applies to. It reaches other nodes through the proxy. */
+  readonly client: Client;
+  /** Calls this node's REST API as the same user. Of a full URL, only the path and the query are used. */
+  fetch(path: string | URL, init?: RequestInit): Promise<Response>;
+  readonly cluster: ServiceCluster;
+  readonly config: BrokerConfig;
+  readonly clock: Clock;
+  readonly log: ServiceLog;
+  /** Writes the metrics that the service's row in ts/broker/services/table.ts declares. */
+  readonly metrics: MetricsWriter;
+  /** Replaces the service's series whose labels are not known in advance, such as one per topic. */
+  publishMetrics(collected: readonly Collected[]): void;
+  /** Creates a service topic, unless it exists. `StateTopic` does this before its first write. */
+  createServiceTopic(name: string): Promise<void>;
+  /** Ends this thread. The node logs the reason and starts the service again. */
+  restart(reason: string): void;
+}
+
+/**
+ * Starts a service and returns the object whose methods gateways call. A method rejects a request by throwing a
+ * `MillraceError`. There is no stop hook: the thread is ended without notice, as in a crash, which it must survive anyway.
+ */
+export type StartService = (context: ServiceContext) => object | Promise<object>;
