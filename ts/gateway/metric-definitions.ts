@@ -40,6 +40,7 @@ export const rejectionErrors = [
   'unknown-topic',
   'unknown-partition',
   'invalid-topic',
+  'read-only-topic',
   'topic-authorization-failed',
   'transactional-id-authorization-failed',
   'stale-topic-id',

@@ -1,4 +1,4 @@
-import type { Acks, Appended, AppendSubmitStatus, Failure, ShardPort, SubmitStatus, TransactionContext } from '../model/ports.js';
+import type { Acks, AppendContext, Appended, AppendSubmitStatus, Failure, ShardPort, SubmitStatus } from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
 import type { SequenceCheck } from './operations/sequence-guard.js';
@@ -41,17 +41,17 @@ export class ShardCalls {
     done: (result: Result<Appended, Failure>) => void,
     sequenceCheck?: Pick<SequenceCheck, 'rejection'>,
     acks: Acks = 'all',
-    transaction?: TransactionContext,
+    context?: AppendContext,
   ): SubmitResult {
     let status: AppendSubmitStatus | undefined;
     if (!this.#appends.mustQueue(handle)) {
-      status = this.#append(handle, batch, done, acks, transaction);
+      status = this.#append(handle, batch, done, acks, context);
       if (status === 'accepted') return 'started';
       if (status === 'closed' || status === 'unordered') return status;
     }
     // The queued copy is passed as an argument. If the closure captured it, it would stay alive as long as the queue entry,
     // even after cancellation.
-    const call = (copy: Uint8Array) => this.#append(handle, copy, done, acks, transaction);
+    const call = (copy: Uint8Array) => this.#append(handle, copy, done, acks, context);
     // An earlier batch of the same producer may be abandoned while this one is queued.
     const rejection = () => sequenceCheck?.rejection();
     const waiting = { partition: handle, batch, call, rejection, fail: (error: Failure) => done({ ok: false, error }) };
@@ -71,9 +71,9 @@ export class ShardCalls {
     batch: Uint8Array,
     done: (result: Result<Appended, Failure>) => void,
     acks: Acks,
-    transaction: TransactionContext | undefined,
+    context: AppendContext | undefined,
   ): AppendSubmitStatus {
-    const status = this.port.append(handle, batch, done, acks, transaction);
+    const status = this.port.append(handle, batch, done, acks, context);
     if (status === 'accepted' || status === 'unordered') this.#sentSize += batch.length;
     return status;
   }

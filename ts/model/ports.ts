@@ -392,15 +392,22 @@ export interface TransactionContext {
   readonly transactionVersion: TransactionVersion;
 }
 
+/** Makes an append an import: several batches that keep their offsets, stored only if the log ends at `expectedEnd`. */
+export interface ImportContext {
+  readonly expectedEnd: Offset;
+}
+
+export type AppendContext = TransactionContext | ImportContext;
+
 /** One gateway's interface to one shard. Calls of the same kind for the same partition start in call order. */
 export interface ShardPort {
-  /** The batch is copied before this returns. `acks` defaults to `all`. Only a shard of another node uses `transaction`. */
+  /** The batch is copied before this returns. `acks` defaults to `all`. Only a shard of another node uses a transaction. */
   append(
     handle: number,
     batch: Uint8Array,
     done: (result: Result<Appended, Failure>) => void,
     acks?: Acks,
-    transaction?: TransactionContext,
+    context?: AppendContext,
   ): AppendSubmitStatus;
   /** Absent on a shard of another node. */
   readonly transactions?: TransactionPort | undefined;

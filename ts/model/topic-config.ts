@@ -264,7 +264,7 @@ export const topicConfigs = {
     type: 'boolean',
     default: 'false',
     reader: 'produce',
-    doc: 'Whether the topic rejects producers and accepts imports instead, which keep their offsets. Mirrors and restores set it while they write the topic. Kafka does not have this config.',
+    doc: 'Whether the topic rejects producers and accepts imports instead, which keep their offsets. Mirrors and restores set it while they write the topic. Imports are always synced to disk. Kafka does not have this config.',
   },
   'record.validation': {
     type: 'choice',

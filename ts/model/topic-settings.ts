@@ -40,7 +40,8 @@ export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): Comp
   const number = (key: TopicConfigKey) => numberOf(text(key));
   const deletes = text('cleanup.policy').split(',').includes('delete');
   return {
-    durability: text('flush.messages') === '1' ? 'fsync' : 'buffered',
+    // Only the journal can tell an imported gap from lost batches (durability.md rule 40).
+    durability: text('flush.messages') === '1' || text('read.only') === 'true' ? 'fsync' : 'buffered',
     batchSizeMax: number('max.message.bytes'),
     segmentSizeMax: number('segment.bytes'),
     segmentAgeMaxMs: number('segment.ms'),

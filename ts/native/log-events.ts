@@ -63,6 +63,7 @@ export const rejectionCodes = [
   'not-enough-replicas-after-append',
   'leader-changed',
   'replication-timed-out',
+  'read-only',
 ] as const;
 
 type RejectionCode = (typeof rejectionCodes)[number];

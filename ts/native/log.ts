@@ -302,9 +302,15 @@ export class LogStore {
     return resultOf(this.#native.createPartitions(exact(requestId), partitions));
   }
 
-  /** Appends a batch that is too large for a ring. The bytes are copied, so the caller may reuse them on return. */
-  appendLarge(partition: number, requestId: number, batch: Uint8Array, acks: Acks = 'all'): Failure | undefined {
-    return this.#native.append(partition, exact(requestId), false, acks === 'all', batch) ?? undefined;
+  /** Appends a batch, or an import, that is too large for a ring. The bytes are copied, so the caller may reuse them on return. */
+  appendLarge(
+    partition: number,
+    requestId: number,
+    batch: Uint8Array,
+    acks: Acks = 'all',
+    expectedEnd?: number,
+  ): Failure | undefined {
+    return this.#native.append(partition, exact(requestId), false, acks === 'all', batch, expectedEnd) ?? undefined;
   }
 
   /** Like `appendLarge`, for a coordinator on this shard, which may write batches that clients may not. */

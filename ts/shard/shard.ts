@@ -316,8 +316,8 @@ export class Shard implements LogEvents {
     gateway.respond(partition.handle, requestId, [logStart, highWatermark, lastStable]);
   }
 
-  #appendLarge(gateway: ShardEnd, { handle, requestId, batch, acks }: LargeAppend): void {
-    const failure = this.#ports.store.appendLarge(handle, requestId, batch, acks);
+  #appendLarge(gateway: ShardEnd, { handle, requestId, batch, acks, expectedEnd }: LargeAppend): void {
+    const failure = this.#ports.store.appendLarge(handle, requestId, batch, acks, expectedEnd);
     if (failure !== undefined) gateway.failed(handle, requestId, { error: 'internal', message: failure.message });
   }
 

@@ -14,9 +14,15 @@ const inFlightMax = 256;
 
 /**
  * Failures that leave nothing to do. The coordinator's view had each partition when it was added, so one that is missing now
- * was deleted. A partition that knows a later epoch of the producer has already ended this transaction.
+ * was deleted. A partition that knows a later epoch of the producer has already ended this transaction. A read-only
+ * partition rejects a marker only if it has none of the records.
  */
-const finalErrors: ReadonlySet<ErrorName> = new Set<ErrorName>(['unknown-topic', 'unknown-partition', 'producer-fenced']);
+const finalErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'unknown-topic',
+  'unknown-partition',
+  'producer-fenced',
+  'read-only-topic',
+]);
 
 /**
  * Writes one transaction's marker to each of its partitions, however long that takes.

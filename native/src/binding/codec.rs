@@ -8,6 +8,7 @@ use crate::protocol::records::compression::{decompress, Compression, Compression
 use crate::protocol::records::decode::{split_payload, RecordError};
 use crate::protocol::records::recompress::recompress;
 use crate::protocol::records::scan::{RecordScanner, RecordSummary, DECOMPRESSED_SIZE_MAX};
+use crate::protocol::records::schema_ids::{schema_uses, SchemaId, SchemaUse};
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
 
@@ -67,6 +68,37 @@ pub fn first_record_without_key(batch: &[u8]) -> Either<i32, BindingFailure> {
 pub fn first_record_older_than(batch: &[u8], timestamp: f64) -> Either<i32, BindingFailure> {
     let timestamp = timestamp as i64;
     first_record(batch, |record| record.timestamp != NO_TIMESTAMP && record.timestamp < timestamp)
+}
+
+/// The first record whose key, or value, has a schema ID.
+#[napi(object, js_name = "SchemaUse")]
+pub struct BindingSchemaUse {
+    pub index: i32,
+    pub is_key: bool,
+    /// A number, or a GUID as 32 hexadecimal digits. Absent if the record has neither.
+    pub id: Option<Either<u32, String>>,
+}
+
+/// Lists the distinct schema IDs in a batch. Stops once it has more than `count_max`.
+#[napi]
+pub fn find_schema_uses(
+    batch: &[u8],
+    of_keys: bool,
+    of_values: bool,
+    count_max: u32,
+) -> Either<Vec<BindingSchemaUse>, BindingFailure> {
+    let convert = |SchemaUse { index, is_key, id }| {
+        let id = match id {
+            SchemaId::Missing => None,
+            SchemaId::Number(id) => Some(Either::A(id)),
+            SchemaId::Guid(guid) => Some(Either::B(format!("{guid:032x}"))),
+        };
+        BindingSchemaUse { index, is_key, id }
+    };
+    guarded(|| match schema_uses(batch, of_keys, of_values, count_max as usize) {
+        Ok(uses) => Either::A(uses.into_iter().map(convert).collect()),
+        Err(error) => Either::B(BindingFailure::new(FailureCode::Corrupt, error.to_string())),
+    })
 }
 
 /// Re-encodes a whole batch with another compression codec, or returns null if it already uses that codec. `level` applies

@@ -39,7 +39,7 @@ pub const HEADER_WORDS: usize = 4;
 pub const EVENT_WORDS: usize = 10;
 
 /// Reasons for rejecting an append. Events carry an index into this list.
-pub const REJECTION_CODES: [&str; 51] = [
+pub const REJECTION_CODES: [&str; 52] = [
     "too-short",
     "unsupported-magic",
     "invalid-length",
@@ -91,6 +91,7 @@ pub const REJECTION_CODES: [&str; 51] = [
     "not-enough-replicas-after-append",
     "leader-changed",
     "replication-timed-out",
+    "read-only",
 ];
 
 /// Reasons why a partition operation or a read failed. Index 0 means success.
@@ -241,6 +242,7 @@ pub(super) fn rejection(error: &AppendError) -> Details {
         AppendError::LeaderEpochUsed { needed, got } => ("leader-epoch-used", pair(f64::from(needed), f64::from(got))),
         AppendError::NotLeader => ("not-leader", [0.0; 3]),
         AppendError::NotFollower => ("not-follower", [0.0; 3]),
+        AppendError::ReadOnly => ("read-only", [0.0; 3]),
         AppendError::UnexpectedEnd { end, expected } => ("unexpected-end", pair(end.0 as f64, expected.0 as f64)),
         AppendError::NotEnoughReplicas => ("not-enough-replicas", [0.0; 3]),
         AppendError::NotEnoughReplicasAfterAppend => ("not-enough-replicas-after-append", [0.0; 3]),

@@ -214,7 +214,7 @@ impl BindingStore {
     }
 
     /// Appends a batch that is too large for a ring, copying it into its own aligned buffer (durability.md rule 19).
-    /// `is_coordinator` allows the batches that only a coordinator may write.
+    /// `is_coordinator` allows the batches that only a coordinator may write. With `expected_end`, it is an import.
     #[napi]
     pub fn append(
         &mut self,
@@ -223,10 +223,15 @@ impl BindingStore {
         is_coordinator: bool,
         waits_for_all: bool,
         batch: &[u8],
+        expected_end: Option<f64>,
     ) -> Option<BindingFailure> {
         guarded(|| {
             let Some(mut store) = self.enter() else { return Some(BindingFailure::closed()) };
-            let origin = if is_coordinator { AppendOrigin::Coordinator } else { AppendOrigin::Leader };
+            let origin = match expected_end {
+                Some(end) => AppendOrigin::Import { expected_end: Offset(end as u64) },
+                None if is_coordinator => AppendOrigin::Coordinator,
+                None => AppendOrigin::Leader,
+            };
             let acks = if waits_for_all { Acks::All } else { Acks::Leader };
             let mut buffer = AlignedBuffer::new(batch.len());
             buffer.bytes_mut()[..batch.len()].copy_from_slice(batch);
@@ -323,7 +328,7 @@ impl BindingStore {
             let Some(store) = self.enter() else { return 0 };
             let Some(state) = store.partition(partition) else { return 0 };
             let targets = words.words().as_chunks_mut::<PRODUCER_WORDS>().0;
-            let written = state.producers.latest().zip(targets).map(|(known, target)| {
+            let written = state.producers.imported().chain(state.producers.latest()).zip(targets).map(|(known, target)| {
                 let start = state.producers.transactions.open_of(known.producer_id).map_or(-1.0, |open| exact(open.first.0));
                 let (id, timestamp) = (known.producer_id as f64, known.timestamp as f64);
                 *target = [

@@ -63,13 +63,13 @@ impl BindingStore {
     }
 
     /// The oldest open transactions of the partitions that this node leads: handle, producer id, producer epoch, first offset,
-    /// start time and the partition's high watermark of each.
+    /// start time and the partition's high watermark of each. Imported transactions are left to their importer.
     #[napi]
     pub fn open_transactions(&mut self, count_max: u32) -> Vec<f64> {
         guarded(|| {
             let Some(store) = self.enter() else { return Vec::new() };
             let states = store.handles().filter_map(|handle| Some((handle, store.partition(handle)?)));
-            let led = states.filter(|(_, state)| state.replica.is_leader() && !state.is_leaving);
+            let led = states.filter(|(_, state)| state.replica.is_leader() && !state.is_leaving && !state.is_read_only());
             let mut all: Vec<_> = led
                 .flat_map(|(handle, state)| {
                     let oldest = state.producers.transactions.open().take(count_max as usize);

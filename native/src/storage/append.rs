@@ -3,6 +3,7 @@
 //! No log state changes until the batch has preallocated space in its segment (durability.md rules 8 and 14). Once its
 //! offset is assigned, the append cannot be undone.
 
+mod import;
 mod record_validation;
 mod reservations;
 pub mod responses;
@@ -52,6 +53,8 @@ const FLAG_VERBATIM: u32 = 2;
 const FLAG_STRICT_MARKER: u32 = 3;
 /// The slot flag for `Acks::Leader`. Without it, an append waits for all in-sync replicas.
 pub const FLAG_ACKS_LEADER: u32 = 4;
+/// The slot flag of an import. See `import::split_payload`.
+pub const FLAG_IMPORT: u32 = 8;
 
 enum Decision {
     Appended,
@@ -159,16 +162,17 @@ impl AppendPath {
         while group.len() < count_max {
             let Some(slot) = ring.reader.next() else { break };
             let memory = BatchMemory::Ring { ring: index, slot: ring.add(&slot, slot.target) };
-            let origin = match slot.flags & 3 {
-                FLAG_COORDINATOR => AppendOrigin::Coordinator,
-                FLAG_VERBATIM => AppendOrigin::Verbatim,
-                FLAG_STRICT_MARKER => AppendOrigin::StrictMarker,
-                _ => AppendOrigin::Leader,
+            let (origin, slice) = match slot.flags & (3 | FLAG_IMPORT) {
+                FLAG_COORDINATOR => (AppendOrigin::Coordinator, slot.payload),
+                FLAG_VERBATIM => (AppendOrigin::Verbatim, slot.payload),
+                FLAG_STRICT_MARKER => (AppendOrigin::StrictMarker, slot.payload),
+                FLAG_IMPORT => import::split_payload(slot.payload),
+                _ => (AppendOrigin::Leader, slot.payload),
             };
             let acks = if slot.flags & FLAG_ACKS_LEADER == 0 { Acks::All } else { Acks::Leader };
             group.push((
                 slot.target,
-                PendingAppend { request_id: RequestId(slot.request_id), slice: slot.payload, memory, origin, acks, since_ms },
+                PendingAppend { request_id: RequestId(slot.request_id), slice, memory, origin, acks, since_ms },
             ));
         }
         let count = group.len();
@@ -193,9 +197,12 @@ impl AppendPath {
         }
         // Checking here is enough, because a change of role rejects the appends that wait.
         let has_role = match append.origin {
+            // The gateway's view and this role disagree for a moment. The gateway decides again when the client retries.
+            AppendOrigin::Leader if state.is_read_only() => false,
             AppendOrigin::Leader | AppendOrigin::Coordinator | AppendOrigin::StrictMarker => state.replica.is_leader(),
             AppendOrigin::Follower { leader_epoch, .. } => state.replica.is_following_in(leader_epoch),
             AppendOrigin::Verbatim => !cx.env.config.needs_roles,
+            AppendOrigin::Import { .. } => state.replica.is_leader() && state.is_read_only(),
         };
         if !has_role {
             return reject_from(cx.env, state, cx.rings, partition, &append, AppendError::NotLeader);
@@ -228,8 +235,12 @@ impl AppendPath {
     }
 
     /// Processes one append. Returns false if it has to wait, in which case it is at the front of the partition's queue.
-    fn process_append(&mut self, cx: &mut Context<'_>, partition: u32, append: PendingAppend) -> bool {
-        match self.try_append(cx, partition, &append) {
+    fn process_append(&mut self, cx: &mut Context<'_>, partition: u32, mut append: PendingAppend) -> bool {
+        let decision = match append.origin {
+            AppendOrigin::Import { .. } => self.try_import(cx, partition, &mut append),
+            _ => self.try_append(cx, partition, &append),
+        };
+        match decision {
             Decision::Appended => {}
             Decision::Rejected(error) => reject_from(cx.env, cx.partitions.live(partition), cx.rings, partition, &append, error),
             Decision::Duplicate(ack) => {
@@ -248,6 +259,21 @@ impl AppendPath {
             }
         }
         true
+    }
+
+    /// Appends an import batch by batch. If one is not appended, `rest` is left holding that batch and the later ones.
+    fn try_import(&mut self, cx: &mut Context<'_>, handle: u32, rest: &mut PendingAppend) -> Decision {
+        while let Some((batch, after)) = import::next_batch(cx.partitions.live(handle), rest) {
+            cx.rings.pin(&batch.memory);
+            let decision = self.try_append(cx, handle, &batch);
+            if !matches!(decision, Decision::Appended) {
+                cx.rings.unpin(&batch.memory);
+                return decision;
+            }
+            rest.slice = after;
+            rest.origin = AppendOrigin::Import { expected_end: cx.partitions.live(handle).end };
+        }
+        self.try_append(cx, handle, rest)
     }
 
     fn try_append(&mut self, cx: &mut Context<'_>, handle: u32, append: &PendingAppend) -> Decision {
@@ -447,7 +473,7 @@ fn plan(
         AppendOrigin::Coordinator | AppendOrigin::StrictMarker => {
             BatchRules::coordinator(state.config.batch_size_max.max(MARKER_SIZE_MAX).min(batch_size_max))
         }
-        AppendOrigin::Follower { .. } | AppendOrigin::Verbatim => {
+        AppendOrigin::Follower { .. } | AppendOrigin::Verbatim | AppendOrigin::Import { .. } => {
             BatchRules { size_max: batch_size_max, ..BatchRules::replica() }
         }
     };
@@ -455,6 +481,10 @@ fn plan(
     match append.origin {
         AppendOrigin::Follower { expected_end, .. } if expected_end != state.end => {
             return rejected(AppendError::UnexpectedEnd { end: state.end, expected: expected_end })
+        }
+        AppendOrigin::Import { .. } if state.replica.is_under_min_isr() => return rejected(AppendError::NotEnoughReplicas),
+        AppendOrigin::Import { expected_end: expected } if expected != state.end => {
+            return rejected(AppendError::UnexpectedEnd { end: state.end, expected })
         }
         _ if append.acks == Acks::All && state.replica.is_under_min_isr() => return rejected(AppendError::NotEnoughReplicas),
         _ => {}
@@ -471,8 +501,8 @@ fn plan(
             Verdict::Deferred => return Err(Decision::Deferred),
         }
     }
-    let (base, leader_epoch) =
-        if append.origin.is_copy() { (header.base(), header.leader_epoch) } else { (state.end, state.leader_epoch()) };
+    let base = if append.origin.is_copy() { header.base() } else { state.end };
+    let leader_epoch = if append.origin.keeps_leader_epoch() { header.leader_epoch } else { state.leader_epoch() };
     if base < state.end {
         return rejected(AppendError::OffsetBelowEnd { end: state.end, got: base });
     }
@@ -488,7 +518,7 @@ fn plan(
     if matches!(append.origin, AppendOrigin::Follower { .. }) && leader_epoch > state.leader_epoch() {
         return rejected(AppendError::NotFollower);
     }
-    if !append.origin.is_copy() && leader_epoch < state.leader_epoch_min {
+    if !append.origin.keeps_leader_epoch() && leader_epoch < state.leader_epoch_min {
         return rejected(AppendError::LeaderEpochUsed { needed: state.leader_epoch_min, got: leader_epoch });
     }
     let marker = Marker::of(&header, append.slice.bytes());

@@ -123,7 +123,7 @@ pub enum AppendError {
         current: i32,
         got: i32,
     },
-    /// A follower append has a base offset below the log end.
+    /// A copied batch has a base offset below the log end.
     OffsetBelowEnd {
         end: Offset,
         got: Offset,
@@ -141,7 +141,9 @@ pub enum AppendError {
     NotLeader,
     /// The partition does not follow a leader in the epoch that the batch was sent in.
     NotFollower,
-    /// A follower's log does not end where the leader assumed, because an earlier batch was rejected.
+    /// A coordinator's marker has nothing to end in a read-only partition.
+    ReadOnly,
+    /// The log does not end where the leader or the importer expected.
     UnexpectedEnd {
         end: Offset,
         expected: Offset,

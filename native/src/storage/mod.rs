@@ -51,7 +51,7 @@ pub mod topics;
 pub mod types;
 mod writeback;
 
-pub use append::FLAG_ACKS_LEADER;
+pub use append::{FLAG_ACKS_LEADER, FLAG_IMPORT};
 pub use config::StoreConfig;
 pub use event::{AppendError, Event, OfflineCause, ReadBytes, ReadError, StoreError, TimestampMatch};
 pub use handover::{Handover, HandoverStep};

@@ -15,7 +15,7 @@ struct PinnedSlot {
     /// The slot's position in the ring.
     position: u64,
     end: u64,
-    pins: u8,
+    pins: u32,
     partition: u32,
 }
 
@@ -148,6 +148,12 @@ impl Rings {
         self.rings.iter_mut().for_each(|ring| ring.reader.after_wake());
     }
 
+    pub fn pin(&mut self, memory: &BatchMemory) {
+        if let BatchMemory::Ring { ring, slot } = memory {
+            self[*ring].pin(*slot);
+        }
+    }
+
     pub fn unpin(&mut self, memory: &BatchMemory) {
         if let BatchMemory::Ring { ring, slot } = memory {
             self[*ring].unpin(*slot);
@@ -177,7 +183,7 @@ impl Rings {
         let needed =
             waiting.chain(unwritten).chain(journaled).filter(|memory| matches!(memory, BatchMemory::Ring { .. })).count();
         let slots = self.rings.iter().flat_map(|ring| ring.pinned.range((ring.first_pinned - ring.first) as usize..));
-        assert_eq!(slots.map(|slot| usize::from(slot.pins)).sum::<usize>(), needed, "ring pins differ from the batches in use");
+        assert_eq!(slots.map(|slot| slot.pins as usize).sum::<usize>(), needed, "ring pins differ from the batches in use");
     }
 }
 

@@ -52,6 +52,8 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
     needing({ fetch: { topic } }, read),
     needing({ listOffsets: { topic } }, describe),
     needing({ deleteRecords: { topic } }, onTopic(topic, 'delete')),
+    needing({ importBatches: { topic } }, onCluster('alter'), onTopic(topic, 'write')),
+    needing({ listOpenTransactions: { topic } }, read),
     needing({ metadata: { topics: [topic] } }, describe),
     needing({ metadata: { topics: [looked], createMissing: true } }, onTopic(looked, 'describe'), onTopic(looked, 'create')),
     listing({ metadata: {} }, topic, describe),

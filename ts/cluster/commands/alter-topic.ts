@@ -17,6 +17,7 @@ import { settingsOf } from '../../model/topic-settings.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 import { areSameValues, type Decision } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
+import { checkTopicFeatures } from './topic-features.js';
 import { topicOfName } from './topic-of-name.js';
 
 export interface AlterTopic extends ConfigChange {
@@ -42,6 +43,8 @@ export function changeConfigs(image: Image, topic: TopicImage, change: ConfigCha
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
   const configs = changed.value;
   if (areSameValues(configs, current)) return ok({ records: [], response: { topicId } });
+  const unsupported = checkTopicFeatures(image, { ...topic, configs });
+  if (unsupported !== undefined) return failed(unsupported);
   const changes = new PartitionChanges(image);
   changes.reconsider({ ...topic, configs });
   return ok({

@@ -9,6 +9,7 @@ import { settingsOf } from '../../model/topic-settings.js';
 import { collisionKey, type Image, stayingNodes } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { placePartitions } from './place.js';
+import { checkTopicFeatures } from './topic-features.js';
 
 export interface CreateTopic {
   readonly name: string;
@@ -66,12 +67,16 @@ function decideCreateTopic(
       message: `Topic '${name}' collides with existing topic: ${collision}. The characters '.' and '_' are treated as equal.`,
     });
   }
-  const placed = placePartitions(image, { topicId, partitions: [] }, { partitions, replicationFactor, assignments }, defaults);
-  if (!placed.ok) return placed;
   const configs = checkTopicConfigs(request.configs);
+  // An invalid placement is reported before invalid configs.
+  const topic = { topicId, name, configs: configs.ok ? configs.value : {}, partitions: [] };
+  const placed = placePartitions(image, topic, { partitions, replicationFactor, assignments }, defaults);
+  if (!placed.ok) return placed;
   if (!configs.ok) return failed({ error: 'invalid-config', message: configs.error });
   const conflict = topicConfigsConflict(configs.value, image.topicDefaults);
   if (conflict !== undefined) return failed({ error: 'invalid-config', message: conflict });
+  const unsupported = checkTopicFeatures(image, topic);
+  if (unsupported !== undefined) return failed(unsupported);
   if (image.topics.has(topicId) || image.deleted.has(topicId))
     return failed({ error: 'internal', message: `topic ID ${topicId} is already in use` });
   return ok({

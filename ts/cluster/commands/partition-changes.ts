@@ -1,5 +1,6 @@
 import type { PartitionName } from '../../model/assignment.js';
 import type { TopicId } from '../../model/ids.js';
+import { isReadOnlyEpoch, isReadOnlyTopic } from '../../model/read-only.js';
 import { effectiveConfig, minInSyncReplicasOf } from '../../model/topic-config.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { partitionsRecord } from '../metadata/records/partitions-reassigned.js';
@@ -44,11 +45,14 @@ export class PartitionChanges {
 
   /**
    * Applies a topic's new configs to its partitions. A lower min.insync.replicas lets the high watermark move, so it must
-   * clear the ELR in the same entry. Enabling unclean elections brings offline partitions back.
+   * clear the ELR in the same entry. Enabling unclean elections brings offline partitions back. A change of read.only
+   * takes effect with a new leader epoch.
    */
   reconsider(topic: TopicImage): void {
-    for (const [partition, { isr, replicas }] of topic.partitions.entries()) {
-      if (isr.length < replicas.length) this.#change(topic, partition, () => undefined);
+    for (const [partition, { isr, replicas, leaderEpoch }] of topic.partitions.entries()) {
+      if (isReadOnlyEpoch(leaderEpoch) !== isReadOnlyTopic(topic))
+        this.#change(topic, partition, (draft) => draft.renewLeaderEpoch());
+      else if (isr.length < replicas.length) this.#change(topic, partition, () => undefined);
     }
   }
 
@@ -67,6 +71,7 @@ export class PartitionChanges {
     const draft = new PartitionDraft(before, {
       minInSyncReplicas: minInSyncReplicasOf(configs, topicDefaults),
       allowsUncleanElection: effectiveConfig(configs, 'unclean.leader.election.enable', topicDefaults) === 'true',
+      isReadOnly: isReadOnlyTopic(topic),
       stateOf: (nodeId) => nodes.get(nodeId)?.state,
       isLeaving: (nodeId) => nodes.get(nodeId)?.departure !== undefined,
       choose: (candidates) => this.#balance.choose(topic, partition, candidates),

@@ -22,6 +22,7 @@
 // the image, so a new controller has nothing to resume.
 
 import { type NodeState, noNode } from '../../model/cluster.js';
+import { leaderEpochFrom } from '../../model/read-only.js';
 import { replicationFactorOf, requiredIsrCount } from '../../model/reassignment.js';
 import type { PartitionImage } from '../metadata/image.js';
 import { areSameNodes } from '../metadata/partition-state.js';
@@ -31,6 +32,7 @@ export interface PartitionContext {
   /** `min.insync.replicas`, before it is capped by the number of replicas. */
   readonly minInSyncReplicas: number;
   readonly allowsUncleanElection: boolean;
+  readonly isReadOnly: boolean;
   stateOf(nodeId: number): NodeState | undefined;
   /** Whether the node is being drained or removed. It then leads only while no other in-sync replica can. */
   isLeaving(nodeId: number): boolean;
@@ -304,7 +306,7 @@ export class PartitionDraft {
 
   #setLeader(nodeId: number): void {
     this.#next.leader = nodeId;
-    this.#next.leaderEpoch = this.#before.leaderEpoch + 1;
+    this.#next.leaderEpoch = leaderEpochFrom(this.#before.leaderEpoch + 1, this.#context.isReadOnly);
     this.touch();
   }
 

@@ -1,4 +1,5 @@
 import type { Failure } from '../../model/errors.js';
+import { isReadOnlyTopic, leaderEpochFrom } from '../../model/read-only.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Assignments } from '../../model/topic-changes.js';
 import {
@@ -25,7 +26,7 @@ export interface Placement {
 /** Places a topic's new partitions, and returns the record that gives them their replicas and leaders. */
 export function placePartitions(
   image: Image,
-  topic: Pick<TopicImage, 'topicId' | 'partitions'>,
+  topic: Pick<TopicImage, 'topicId' | 'name' | 'configs' | 'partitions'>,
   { partitions, replicationFactor, assignments }: Placement,
   { partitionsMax }: ClusterDefaults,
 ): Result<MetadataRecord, Failure> {
@@ -40,7 +41,8 @@ export function placePartitions(
   if (invalid !== undefined) return failed(invalid);
   const replicas = assignments ?? spreadReplicas(image, topic, added, replicationFactor);
   if (exceedsLimit(image, replicas, partitionsMax)) return failed(tooMany(image, added, partitionsMax));
-  const changes = replicas.map((nodes, index) => ({ partition: first + index, state: initialState(image, nodes) }));
+  const isReadOnly = isReadOnlyTopic(topic);
+  const changes = replicas.map((nodes, index) => ({ partition: first + index, state: initialState(image, nodes, isReadOnly) }));
   return ok({ type: 'partitions-changed', topicId: topic.topicId, changes });
 }
 
@@ -87,11 +89,11 @@ function tooMany(image: Image, added: number, partitionsMax: number): Failure {
 }
 
 /** Replicas on nodes that are not active start outside the ISR. A stopping node leads only if no replica is active. */
-function initialState({ nodes }: Image, replicas: readonly number[]): PartitionImage {
+function initialState({ nodes }: Image, replicas: readonly number[], isReadOnly: boolean): PartitionImage {
   const active = replicas.filter((nodeId) => nodes.get(nodeId)?.state === 'active');
   const isr = active.length > 0 ? active : replicas.filter((nodeId) => nodes.get(nodeId)?.state === 'stopping').slice(0, 1);
   const [leader = unplaced.leader] = isr;
   // The only node of a cluster uses its start count as the leader epoch, as `log append` does (durability.md rule 15).
-  const leaderEpoch = nodes.size === 1 ? (nodes.get(leader)?.startCount ?? 0) : 0;
+  const leaderEpoch = leaderEpochFrom(nodes.size === 1 ? (nodes.get(leader)?.startCount ?? 0) : 0, isReadOnly);
   return { ...unplaced, replicas, isr, leader, leaderEpoch, partitionEpoch: 1 };
 }

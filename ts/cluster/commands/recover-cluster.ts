@@ -5,6 +5,7 @@
 
 import { metadataVersions } from '../../model/cluster.js';
 import type { TopicId } from '../../model/ids.js';
+import { isReadOnlyEpoch, leaderEpochFrom } from '../../model/read-only.js';
 import { replicationFactorOf, targetReplicas } from '../../model/reassignment.js';
 import {
   type Image,
@@ -74,7 +75,7 @@ export function forgetRegrownTopics({ recovery, topics }: Image): readonly Metad
 }
 
 function ledBy(leader: number, before: PartitionImage): PartitionImage {
-  const leaderEpoch = before.leaderEpoch + epochsSkipped;
+  const leaderEpoch = leaderEpochFrom(before.leaderEpoch + epochsSkipped, isReadOnlyEpoch(before.leaderEpoch));
   const epochs = { leaderEpoch, uncleanEpoch: leaderEpoch, partitionEpoch: before.partitionEpoch + epochsSkipped };
   return { ...unplaced, replicas: [leader], isr: [leader], leader, ...epochs };
 }

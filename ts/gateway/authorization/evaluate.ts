@@ -2,13 +2,15 @@
 //
 //   1. The principal has a scope that does not cover the action: denied. Kafka has no such rule.
 //   2. The principal is a super user: allowed.
-//   3. An ACL denies the operation: denied, however specific an allowing ACL is.
-//   4. An ACL allows the operation, or one that implies it: allowed.
-//   5. No ACL at all covers the resource, and `allow.everyone.if.no.acl.found` is set: allowed.
-//   6. Otherwise: denied.
+//   3. The resource is a service topic, and the operation does more than describe it: denied. Kafka has no such rule.
+//   4. An ACL denies the operation: denied, however specific an allowing ACL is.
+//   5. An ACL allows the operation, or one that implies it: allowed.
+//   6. No ACL at all covers the resource, and `allow.everyone.if.no.acl.found` is set: allowed.
+//   7. Otherwise: denied.
 //
 // An action with an alternative is allowed if either is. All functions here are pure.
 
+import { isServiceTopic } from '../../model/internal-topics.js';
 import {
   type Acl,
   coversName,
@@ -31,14 +33,19 @@ export interface AccessPolicy extends AuthorizationSettings {
 
 const outsideScope: Verdict = { isAllowed: false, reason: 'outside-scope' };
 const superUser: Verdict = { isAllowed: true, reason: 'super-user' };
+const serviceTopic: Verdict = { isAllowed: false, reason: 'service-topic' };
 const unprotected: Verdict = { isAllowed: true, reason: 'unprotected-resource' };
 const notAllowed: Verdict = { isAllowed: false, reason: 'no-allowing-acl' };
 
 export function evaluate(policy: AccessPolicy, principal: Principal, action: Action): Verdict {
   if (principal.scope !== undefined && !isInScope(principal.scope, action)) return outsideScope;
-  return principal.name === nodePrincipalName || policy.superUsers.includes(principal.name)
-    ? superUser
-    : byAcls(policy, principal, action);
+  if (principal.name === nodePrincipalName || policy.superUsers.includes(principal.name)) return superUser;
+  return needsSuperUser(action) ? serviceTopic : byAcls(policy, principal, action);
+}
+
+/** Service topics hold credentials, and state that has ACLs of its own, so an ACL on all topics must not reach them. */
+function needsSuperUser({ operation, resourceType, resourceName = '' }: Action): boolean {
+  return resourceType === 'topic' && isServiceTopic(resourceName) && operation !== 'describe' && operation !== 'describe-configs';
 }
 
 function isInScope(scope: readonly ScopeEntry[], { operation, resourceType, resourceName, alternative }: Action): boolean {

@@ -1,5 +1,6 @@
 import { isInternalTopic } from '../../model/internal-topics.js';
 import type { TopicRoute } from '../../model/ports.js';
+import { isReadOnlyEpoch } from '../../model/read-only.js';
 import type { ProducePolicy, TopicPolicy } from '../../native/fast-path.js';
 
 /**
@@ -24,7 +25,8 @@ export function topicPolicyOf(
  */
 function producePolicyOf(topic: TopicRoute, nodeMax: number): ProducePolicy | undefined {
   const { name, batchSizeMax, isLogAppendTime, rules, partitions } = topic;
-  if (partitions.some(({ produceRejection }) => produceRejection !== undefined)) return undefined;
+  if (partitions.some(({ produceRejection, leaderEpoch }) => produceRejection !== undefined || isReadOnlyEpoch(leaderEpoch)))
+    return undefined;
   const { needsKeys, timestampBeforeMaxMs, timestampAfterMaxMs, compression } = rules;
   const inspectsRecords = needsKeys || timestampBeforeMaxMs !== Number.POSITIVE_INFINITY;
   if (inspectsRecords || isInternalTopic(name)) return undefined;

@@ -44,7 +44,7 @@ export function transactionPartitions(leaders: Leaders): TransactionPartitions {
       if (!found.ok) return later(found);
       writeMarker(found.value, marker, (result) => {
         // Only the view can say that a partition was deleted. A shard also lacks one that it has not opened.
-        const isFinal = result.ok || result.error.error === 'producer-fenced';
+        const isFinal = result.ok || result.error.error === 'producer-fenced' || result.error.error === 'read-only-topic';
         later(isFinal ? result : failed({ error: 'leader-not-available' }));
       });
     },

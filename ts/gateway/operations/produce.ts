@@ -17,6 +17,7 @@ import type { Deadline, Deadlines } from '../deadlines.js';
 import { leaderWaitMs } from '../leader-waits.js';
 import { type Leaders, mustWait, remoteShard, waitKeyOf } from '../leaders.js';
 import type { RoutedPartition } from '../routing.js';
+import { checkImportable, checkWritable, type ImportTerms } from './import-rules.js';
 import type { MissingTopics } from './missing-topics.js';
 import { recompressed } from './recompressed.js';
 import type { SequenceCheck } from './sequence-guard.js';
@@ -61,6 +62,8 @@ export interface ProduceRequest {
   readonly connection?: object;
   /** Allows writing to the audit topic. Never set for a client's request. */
   readonly isFromNode?: boolean;
+  /** Makes the only entry an import. Its `batch` then holds several batches, to which the topic's rules do not apply. */
+  readonly asImport?: ImportTerms | undefined;
   readonly entries: readonly ProduceEntry[];
 }
 
@@ -162,13 +165,13 @@ class PendingProduce implements Deadline {
   }
 
   start(): void {
-    const { entries, transaction } = this.#request;
+    const { entries, transaction, asImport } = this.#request;
     if (entries.length === 0) {
       this.#done([]);
       return;
     }
     // The store would add the batch to its producer's open transaction, although no transactional ID has been authorized.
-    if (transaction === undefined && entries.some(({ batch }) => isTransactionalBatch(batch))) {
+    if (transaction === undefined && asImport === undefined && entries.some(({ batch }) => isTransactionalBatch(batch))) {
       for (const index of entries.keys()) this.#complete(index, failed(noTransactionalId));
       return;
     }
@@ -187,7 +190,9 @@ class PendingProduce implements Deadline {
   }
 
   #startEntry(index: number, entry: ProduceEntry): void {
-    const isReserved = isInternalTopic(entry.topic) && !(entry.topic === auditTopic && this.#request.isFromNode === true);
+    const { isFromNode, asImport } = this.#request;
+    const isReserved =
+      isInternalTopic(entry.topic) && asImport === undefined && !(entry.topic === auditTopic && isFromNode === true);
     const earlyRejection = entry.sequenceCheck?.rejection() ?? (isReserved ? internalTopic : undefined);
     if (earlyRejection !== undefined) {
       this.#complete(index, failed(earlyRejection));
@@ -297,7 +302,7 @@ class PendingProduce implements Deadline {
 
   #compressed(routed: RoutedPartition, batch: Uint8Array): Result<Uint8Array, Failure> {
     const { compression } = routed.topic.rules;
-    if (compression === undefined) return ok(batch);
+    if (compression === undefined || this.#request.asImport !== undefined) return ok(batch);
     const stored = recompressed(batch, compression, this.#operation.recordWork);
     // Recompression can make the batch larger.
     const sizeError = stored.ok ? this.#checkSize(routed, stored.value) : undefined;
@@ -306,30 +311,34 @@ class PendingProduce implements Deadline {
 
   #checkSize({ topic }: RoutedPartition, batch: Uint8Array): Failure | undefined {
     if (batch.length > this.#operation.batchSizeMax) return tooLarge(batch, 'this node', this.#operation.batchSizeMax);
+    if (this.#request.asImport !== undefined) return undefined;
     return batch.length > topic.batchSizeMax ? tooLarge(batch, topic.name, topic.batchSizeMax) : undefined;
   }
 
   #validate(routed: RoutedPartition, batch: Uint8Array): Failure | undefined {
     const { topic, route } = routed;
+    const { asImport } = this.#request;
+    const modeError = asImport === undefined ? checkWritable(routed) : checkImportable(routed, asImport);
+    if (modeError !== undefined) return modeError;
     const sizeError = this.#checkSize(routed, batch);
     if (sizeError !== undefined) return sizeError;
     if (batch.length === 0) return noBatch;
     // Only the leader's disk matters, and a remote leader checks its own.
     const blocked = route.shard === remoteShard ? undefined : (this.#operation.node.produceRejection() ?? route.produceRejection);
-    if (blocked !== undefined) return blocked;
+    if (blocked !== undefined || asImport !== undefined) return blocked;
     if (this.#request.minDurability === 'fsync' && topic.durability !== 'fsync') return durabilityUnavailable;
     const { clock, recordWork } = this.#operation;
     return validateTimestamp(batch, topic.rules, clock) ?? validateRecords(batch, topic.rules, clock, recordWork);
   }
 
   #send(index: number, { topic, route, calls }: RoutedPartition, batch: Uint8Array): void {
-    const { acks, minDurability, entries, forwards, transaction } = this.#request;
+    const { acks, minDurability, entries, forwards, transaction, asImport } = this.#request;
     const done = (result: Result<Appended, Failure>) => {
       if (acks === 'none') this.#onAcksNoneResult(index, result);
       else this.#complete(index, resultOf(result, topic.isLogAppendTime, minDurability));
     };
     const storeAcks = acks === 'all' || forwards === true || transaction !== undefined ? 'all' : 'leader';
-    const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck, storeAcks, transaction);
+    const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck, storeAcks, asImport ?? transaction);
     if (submitted === 'overloaded') {
       this.#complete(index, failed({ error: 'overloaded' }));
       return;
@@ -355,7 +364,8 @@ class PendingProduce implements Deadline {
 
   /** Records a rejection immediately, because later batches may start before the rest of this request completes. */
   #onRejected(index: number, failure: Failure): void {
-    this.#operation.count.rejected(failure.error);
+    // Importers that compete expect conflicts.
+    if (failure.error !== 'offset-conflict') this.#operation.count.rejected(failure.error);
     this.#request.entries[index]?.sequenceCheck?.onRejected(failure);
   }
 

@@ -34,7 +34,7 @@ export interface Target {
 /** The methods of `ShardPort` that cross the connection, with their arguments. */
 export type Method =
   | RemoteTransactionCall
-  | { readonly method: 'append'; readonly transaction?: TransactionContext | undefined }
+  | { readonly method: 'append'; readonly transaction?: TransactionContext | undefined; readonly expectedEnd?: Offset }
   | { readonly method: 'describe' | 'producers' | 'watch' }
   | { readonly method: 'read'; readonly offset: Offset; readonly sizeMax: number; readonly isolation?: Isolation | undefined }
   | { readonly method: 'find'; readonly timestampMs: number; readonly isolation?: Isolation | undefined }
@@ -94,6 +94,7 @@ function isMethod(header: Header): boolean {
   if (isolation !== 'read_uncommitted' && isolation !== 'read_committed') return false;
   switch (method) {
     case 'append':
+      if (header['expectedEnd'] !== undefined) return hasCounts(header, 'expectedEnd') && header['transaction'] === undefined;
       return header['transaction'] === undefined || isTransactionContext(header['transaction']);
     case 'writeMarker':
       return isMarker(header['marker']);

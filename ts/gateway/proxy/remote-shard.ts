@@ -1,6 +1,7 @@
 import type { Offset } from '../../model/offset.js';
 import type {
   Acks,
+  AppendContext,
   Appended,
   Failure,
   FoundOffset,
@@ -15,7 +16,6 @@ import type {
   ReadResult,
   SubmitStatus,
   Tail,
-  TransactionContext,
 } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { BytesChunk } from '../../ring/link/held.js';
@@ -151,9 +151,11 @@ export class RemoteShard implements RemoteShardPort {
     return true;
   }
 
-  append(handle: number, batch: Uint8Array, done: Done<Appended>, _acks?: Acks, transaction?: TransactionContext): SubmitStatus {
+  append(handle: number, batch: Uint8Array, done: Done<Appended>, _acks?: Acks, context?: AppendContext): SubmitStatus {
+    const fields =
+      context !== undefined && 'expectedEnd' in context ? { expectedEnd: context.expectedEnd } : { transaction: context };
     const sizeMax = this.#connection?.window.batchSizeMax ?? batch.length;
-    if (batch.length <= sizeMax) return this.#call(handle, { method: 'append', transaction }, done, batch.length, [batch]);
+    if (batch.length <= sizeMax) return this.#call(handle, { method: 'append', ...fields }, done, batch.length, [batch]);
     const message = `a batch of ${batch.length} bytes is larger than the maximum for its leader, ${sizeMax} bytes`;
     return reject(done, { error: 'batch-too-large', message });
   }

@@ -145,8 +145,10 @@ export class ServedGateway {
     }
     const entries = [{ topic: topic.name, partition: route.partition, batch }];
     const request = { acks: 'all', timeoutMs: appendTimeoutMs, minDurability: undefined, createsTopics: false, entries } as const;
+    const { transaction, expectedEnd } = call;
+    const asImport = expectedEnd === undefined ? undefined : { expectedEnd };
     // The other node has already rejected its clients' writes to internal topics.
-    this.#ports.produce.start({ ...request, isFromNode: true, transaction: call.transaction }, (results) => {
+    this.#ports.produce.start({ ...request, isFromNode: true, transaction, asImport }, (results) => {
       for (const result of results) this.#respond(call, size, result);
     });
   }

@@ -227,7 +227,7 @@ export class Session {
     if (this.requestsCount + fastPath.count >= this.#limits.requestsMax) {
       return rejected('limit-exceeded', `too many requests in flight; the limit is ${this.#limits.requestsMax}`, 'later');
     }
-    const produceSize = body === 'produce' ? size : 0;
+    const produceSize = body === 'produce' || body === 'importBatches' ? size : 0;
     // A request that is alone in flight may exceed the limit. Otherwise it could never be accepted.
     const sizeInFlight = this.#produceSize + fastPath.size;
     if (produceSize > 0 && sizeInFlight > 0 && sizeInFlight + produceSize > this.#limits.produceSizeInFlightMax) {

@@ -71,7 +71,7 @@ export class MessageThrottle implements PushQuota {
     const mustWait = throttle !== undefined || this.#lanes.has(byteQuota);
     const rejection = mustWait ? this.#reserve(bytes.length + messageOverhead, throttle, byteQuota) : undefined;
     if (rejection !== undefined) return rejection;
-    if (request === 'produce') this.quota.charge('producer_byte_rate', bytes.length);
+    if (request === 'produce' || request === 'importBatches') this.quota.charge('producer_byte_rate', bytes.length);
     if (!mustWait) return 'start';
     if (throttle !== undefined) this.#ports.count.throttled(throttle.quota, throttle.delayMs);
     const lane = this.#lanes.get(byteQuota) ?? { messages: [], cancel: undefined };

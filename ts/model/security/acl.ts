@@ -83,7 +83,14 @@ export interface AccessQuestion {
 export interface Verdict {
   readonly isAllowed: boolean;
   /** The rule that decided. */
-  readonly reason: 'outside-scope' | 'super-user' | 'denying-acl' | 'allowing-acl' | 'unprotected-resource' | 'no-allowing-acl';
+  readonly reason:
+    | 'outside-scope'
+    | 'super-user'
+    | 'service-topic'
+    | 'denying-acl'
+    | 'allowing-acl'
+    | 'unprotected-resource'
+    | 'no-allowing-acl';
   /** The ACL that decided, if one did. */
   readonly acl?: Acl;
 }

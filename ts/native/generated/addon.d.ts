@@ -53,6 +53,8 @@ export interface Addon {
   duplicateDescriptor(descriptor: number): number | null
   /** Exits immediately, without flushing or waiting for threads. Acknowledged data is safe at any moment. */
   endProcess(code: number): void
+  /** Lists the distinct schema IDs in a batch. Stops once it has more than `count_max`. */
+  findSchemaUses(batch: Uint8Array, ofKeys: boolean, ofValues: boolean, countMax: number): ReadonlyArray<SchemaUse> | Failure
   /**
    * Returns the index of the batch's first record older than `timestamp`, or -1 if there is none. Records without a timestamp
    * do not count.
@@ -623,9 +625,9 @@ export interface BindingStore {
   createPartitions(requestId: number, partitions: ReadonlyArray<NewPartition>): ReadonlyArray<number> | Failure
   /**
    * Appends a batch that is too large for a ring, copying it into its own aligned buffer (durability.md rule 19).
-   * `is_coordinator` allows the batches that only a coordinator may write.
+   * `is_coordinator` allows the batches that only a coordinator may write. With `expected_end`, it is an import.
    */
-  append(partition: number, requestId: number, isCoordinator: boolean, waitsForAll: boolean, batch: Uint8Array): Failure | null
+  append(partition: number, requestId: number, isCoordinator: boolean, waitsForAll: boolean, batch: Uint8Array, expectedEnd?: number | undefined | null): Failure | null
   /**
    * Starts a partition operation: a truncation, log start change or reset to the offset `to`, a change of durability, or
    * the deletion.
@@ -744,7 +746,7 @@ export interface BindingStore {
   takeAborted(requestId: number): ReadonlyArray<number> | null
   /**
    * The oldest open transactions of the partitions that this node leads: handle, producer id, producer epoch, first offset,
-   * start time and the partition's high watermark of each.
+   * start time and the partition's high watermark of each. Imported transactions are left to their importer.
    */
   openTransactions(countMax: number): ReadonlyArray<number>
 }
@@ -1292,6 +1294,14 @@ export interface Role {
   readonly elr: ReadonlyArray<number>
   readonly minInSyncReplicas: number
   readonly uncleanEpoch: number
+}
+
+/** The first record whose key, or value, has a schema ID. */
+export interface SchemaUse {
+  readonly index: number
+  readonly isKey: boolean
+  /** A number, or a GUID as 32 hexadecimal digits. Absent if the record has neither. */
+  readonly id?: number | string
 }
 
 /** A batch boundary in a segment file. With position 0, it stands for the start of the segment that contains `offset`. */

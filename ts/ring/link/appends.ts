@@ -4,7 +4,7 @@ import type { Acks, Appended, AppendSubmitStatus, CopyInto, Failure } from '../.
 import { failed, ok, type Result } from '../../model/result.js';
 import { claimError, type RingWriter } from '../writer.js';
 import type { LargeBatches } from './large-batches.js';
-import { acksLeaderFlag, appendedFlag, appendedWords, wordSize } from './layout.js';
+import { acksLeaderFlag, appendedFlag, appendedWords, importFlag, wordSize } from './layout.js';
 import type { ReplySlot } from './read-reply.js';
 
 type Done = (result: Result<Appended, Failure>) => void;
@@ -39,9 +39,9 @@ export class Appends {
 
   /** `originFlags` marks a batch that no client may write. Such a batch must fit in the ring. */
   append(handle: number, batch: Uint8Array, done: Done, acks: Acks, originFlags = 0): AppendSubmitStatus {
-    const { ring, copy, large } = this.#channels;
-    if (large.isInFlight(handle)) return 'blocked';
-    if (this.#waiting.size + this.#deliveredCount >= this.#countMax) return 'full';
+    const { ring, copy } = this.#channels;
+    const obstacle = this.#obstacleFor(handle);
+    if (obstacle !== undefined) return obstacle;
     const claim = ring.claim(batch.length);
     if (claim === claimError.tooLarge) return this.#appendLarge(handle, batch, done, acks);
     if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
@@ -50,11 +50,30 @@ export class Appends {
     return 'accepted';
   }
 
+  /** All the batches share one slot and one acknowledgement. */
+  import(handle: number, batches: Uint8Array, done: Done, expectedEnd: number): AppendSubmitStatus {
+    const { ring, copy } = this.#channels;
+    const obstacle = this.#obstacleFor(handle);
+    if (obstacle !== undefined) return obstacle;
+    const claim = ring.claim(wordSize + batches.length);
+    if (claim === claimError.tooLarge) return this.#appendLarge(handle, batches, done, 'all', expectedEnd);
+    if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
+    new DataView(ring.data.buffer, ring.data.byteOffset).setBigUint64(claim, BigInt(expectedEnd), true);
+    copy(ring.data, claim + wordSize, batches);
+    ring.publish(claim, handle, importFlag, this.#expect(handle, done));
+    return 'accepted';
+  }
+
+  #obstacleFor(handle: number): 'blocked' | 'full' | undefined {
+    if (this.#channels.large.isInFlight(handle)) return 'blocked';
+    return this.#waiting.size + this.#deliveredCount >= this.#countMax ? 'full' : undefined;
+  }
+
   /** An oversize batch goes by message port, where it could overtake earlier batches, so it waits for those. */
-  #appendLarge(handle: number, batch: Uint8Array, done: Done, acks: Acks): AppendSubmitStatus {
+  #appendLarge(handle: number, batch: Uint8Array, done: Done, acks: Acks, expectedEnd?: number): AppendSubmitStatus {
     const { large } = this.#channels;
     if ((this.#counts.get(handle) ?? 0) > 0 || !large.hasCapacity(batch.length)) return 'blocked';
-    large.send(handle, this.#expect(handle, done), batch, acks);
+    large.send(handle, this.#expect(handle, done), batch, acks, expectedEnd);
     return 'unordered';
   }
 

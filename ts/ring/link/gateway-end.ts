@@ -3,6 +3,7 @@ import type { Offset } from '../../model/offset.js';
 import { offset as offsetOf } from '../../model/offset.js';
 import type {
   Acks,
+  AppendContext,
   Appended,
   AppendSubmitStatus,
   CopyInto,
@@ -154,8 +155,16 @@ export class GatewayEnd implements ShardPort, Sleeper {
     });
   }
 
-  append(handle: number, batch: Uint8Array, done: Done<Appended>, acks: Acks = 'all'): AppendSubmitStatus {
-    return this.#isClosed ? 'closed' : this.#appends.append(handle, batch, done, acks);
+  append(
+    handle: number,
+    batch: Uint8Array,
+    done: Done<Appended>,
+    acks: Acks = 'all',
+    context?: AppendContext,
+  ): AppendSubmitStatus {
+    if (this.#isClosed) return 'closed';
+    if (context !== undefined && 'expectedEnd' in context) return this.#appends.import(handle, batch, done, context.expectedEnd);
+    return this.#appends.append(handle, batch, done, acks);
   }
 
   #nextRequestId(): number {

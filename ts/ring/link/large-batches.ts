@@ -15,6 +15,8 @@ export interface LargeAppend {
   readonly requestId: number;
   readonly batch: Uint8Array;
   readonly acks: Acks;
+  /** Set for an import. */
+  readonly expectedEnd?: number | undefined;
 }
 
 /** A read result sent by message port, because it is too large for the reply ring or lists aborted transactions. */
@@ -60,12 +62,12 @@ export class LargeBatches {
   }
 
   /** Sends a copy of the batch, so the caller may reuse its memory. */
-  send(handle: number, requestId: number, batch: Uint8Array, acks: Acks = 'all'): void {
+  send(handle: number, requestId: number, batch: Uint8Array, acks: Acks = 'all', expectedEnd?: number): void {
     const copy = new Uint8Array(batch);
     if (this.#sizes.size === 0) this.#setPaused(true);
     this.#sizes.set(handle, copy.length);
     this.#size += copy.length;
-    this.#port.send({ handle, requestId, batch: copy, acks }, [copy.buffer]);
+    this.#port.send({ handle, requestId, batch: copy, acks, expectedEnd }, [copy.buffer]);
   }
 
   completed(handle: number): void {

@@ -13,5 +13,6 @@ pub mod masked;
 pub mod recompress;
 pub mod rewrite;
 pub mod scan;
+pub mod schema_ids;
 pub mod sealed;
 pub mod varint;

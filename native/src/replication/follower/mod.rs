@@ -404,9 +404,10 @@ impl Follower {
 }
 
 /// An unclean election can undo records that compaction has relied on. The values that they superseded are gone here but not on
-/// the leader, so the whole log is copied again.
+/// the leader, so the whole log is copied again. After a clean election, any gap that is truncated was imported (rule 48).
 fn truncation_to(store: &Store, partition: u32, to: Offset) -> PartitionOp {
-    match store.partition(partition) {
+    let log = store.partition(partition);
+    match log.filter(|log| log.replica.may_predate_unclean_election(log.epochs.latest().map(|latest| latest.leader_epoch))) {
         Some(log) if to < log.compaction.progress.reach() => PartitionOp::Reset { to: log.log_start },
         _ => PartitionOp::Truncate { to },
     }

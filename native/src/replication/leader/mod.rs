@@ -242,7 +242,9 @@ impl FollowerLink {
             return None;
         }
         let (log_start, log_end) = (status.offsets.log_start, status.offsets.log_end);
-        let purged_below = state.compaction.progress.purged_below;
+        // A follower with every committed record has missed no tombstone. Any gap beyond its end was imported (rule 48).
+        let is_electable = state.replica.is_electable(self.link.peer.node);
+        let purged_below = if is_electable { Offset(0) } else { state.compaction.progress.purged_below };
         let has_counted_follower = state.replica.has_counted(self.link.peer.node, open.log_end);
         let log = LeaderLog { epochs: &state.epochs, log_start, log_end, purged_below, has_counted_follower };
         let stream = match continuation(&log, open) {

@@ -7,7 +7,7 @@ use crate::storage::log::partition::{Ack, AppendOrigin, Partition, PendingAppend
 use crate::storage::partitions::Partitions;
 use crate::storage::rings::Rings;
 use crate::storage::types::RequestId;
-use crate::storage::{roles, AppendError, Event, JournalTag};
+use crate::storage::{roles, AppendError, Event, JournalTag, NO_REQUEST_ID};
 
 /// Passes on the duplicates whose original batch is durable here. Like any append, they then wait for their guarantee (rule 14).
 pub fn ack_duplicates(env: &mut Environment, partitions: &mut Partitions, partition: u32) {
@@ -56,7 +56,7 @@ pub fn reject_from(
     if state.replica.is_replicated() {
         env.replicas.changed.insert(partition);
     }
-    let error = if error == NotLeader && append.origin.is_copy() { NotFollower } else { error };
+    let error = if error == NotLeader && append.origin.keeps_leader_epoch() { NotFollower } else { error };
     reject(env, rings, partition, append, error);
 }
 
@@ -92,6 +92,8 @@ pub fn reject_unconfirmed(env: &mut Environment, partitions: &mut Partitions, jo
         let pending_acks = written.chain(state.duplicates.drain(..));
         unconfirmed.extend(pending_acks.map(|ack| (handle, ack.request_id)));
     }
+    // Only the last batch of an import has a response.
+    unconfirmed.retain(|(_, request_id)| *request_id != NO_REQUEST_ID);
     let rejected = |(partition, request_id)| Event::Rejected { partition, request_id, error: AppendError::Unconfirmed };
     env.events.extend(unconfirmed.into_iter().map(rejected));
 }

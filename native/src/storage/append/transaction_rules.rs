@@ -3,6 +3,7 @@
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::marker::Marker;
 use crate::storage::environment::Environment;
+use crate::storage::log::leader_epochs::is_read_only_epoch;
 use crate::storage::log::partition::{AppendOrigin, Partition};
 use crate::storage::log::transactions::OPEN_TRANSACTIONS_MAX;
 use crate::storage::types::BatchOffsets;
@@ -14,6 +15,9 @@ pub fn check(state: &Partition, header: &BatchHeader, marker: Option<Marker>, or
     let open = state.producers.transactions.open_of(header.producer_id);
     if !header.attributes.is_transactional() {
         return open.map_or(Ok(()), |open| Err(AppendError::TransactionOpen { first: open.first }));
+    }
+    if state.is_read_only() && !is_local_producer(state, header.producer_id) {
+        return Err(AppendError::ReadOnly);
     }
     check_epoch(state, producer)?;
     let Some(marker) = marker else {
@@ -32,6 +36,13 @@ pub fn check(state: &Partition, header: &BatchHeader, marker: Option<Marker>, or
         }
         _ => Ok(()),
     }
+}
+
+/// Whether the producer wrote here before the partition became read-only, and has no imported transaction open. Only then may
+/// a coordinator's marker take an offset.
+fn is_local_producer(state: &Partition, producer_id: i64) -> bool {
+    let opened_in = state.producers.transactions.open_of(producer_id).and_then(|open| state.epochs.epoch_of(open.first.signed()));
+    state.producers.contains(producer_id) && !opened_in.is_some_and(is_read_only_epoch)
 }
 
 fn check_epoch(state: &Partition, (producer_id, got): (i64, i16)) -> Result<(), AppendError> {

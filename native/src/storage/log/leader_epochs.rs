@@ -13,6 +13,15 @@ const MAGIC: [u8; 4] = *b"MREP";
 const VERSION: u16 = 1;
 const ENTRY_SIZE: usize = 12;
 
+/// The controller sets this bit in the leader epochs of a read-only partition, and in no others. Every batch therefore shows
+/// whether it was imported, on any replica and during recovery (durability.md rule 47). See ts/model/read-only.ts.
+pub const READ_ONLY_EPOCH_BIT: i32 = 1 << 22;
+
+#[must_use]
+pub fn is_read_only_epoch(leader_epoch: i32) -> bool {
+    leader_epoch >= 0 && leader_epoch & READ_ONLY_EPOCH_BIT != 0
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochStart {
     pub leader_epoch: i32,

@@ -9,7 +9,7 @@
 use super::compaction::Compaction;
 use super::config::LogConfig;
 use super::inherited_batches::InheritedBatches;
-use super::leader_epochs::{EpochEnd, LeaderEpochs};
+use super::leader_epochs::{is_read_only_epoch, EpochEnd, LeaderEpochs};
 use super::producer_state::{ProducerState, PRODUCERS_MAX};
 use super::rejected_first_batches::RejectedFirstBatches;
 use super::segment::{Segment, SegmentName};
@@ -120,12 +120,19 @@ pub enum AppendOrigin {
     /// The batch is stored with the offsets and leader epoch that it carries, which may leave a gap. Only a store without
     /// roles accepts this.
     Verbatim,
+    /// Several batches that keep their offsets and get this leader's epoch, to be appended when the log ends at `expected_end`.
+    Import { expected_end: Offset },
 }
 
 impl AppendOrigin {
-    /// Whether the batch comes from another log, and so already has its offsets, leader epoch and timestamps.
+    /// Whether the batch comes from another log, and so already has its offsets and timestamps.
     #[must_use]
     pub fn is_copy(self) -> bool {
+        matches!(self, Self::Follower { .. } | Self::Verbatim | Self::Import { .. })
+    }
+
+    #[must_use]
+    pub fn keeps_leader_epoch(self) -> bool {
         matches!(self, Self::Follower { .. } | Self::Verbatim)
     }
 }
@@ -361,6 +368,12 @@ impl Partition {
     #[must_use]
     pub fn leader_epoch(&self) -> i32 {
         self.replica.leader_epoch()
+    }
+
+    /// Whether the partition accepts imports instead of producers' batches.
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        is_read_only_epoch(self.leader_epoch())
     }
 
     /// The offset below which consumers may be served.

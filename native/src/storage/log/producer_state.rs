@@ -18,7 +18,9 @@
 //!   Removing them then leaves exactly the state of the shorter log, without reading it.
 //! - **Bounded**: at most `count_max` producers are kept. Adding another evicts the one that wrote least recently.
 //! - **Transactions** (`transactions.rs`) are part of this state. A producer with an open one is neither evicted nor expired.
+//! - **Imported batches** carry the producer ids of another log. They open and end transactions, but record no producer.
 
+use super::leader_epochs::is_read_only_epoch;
 use super::transactions::aborted::AbortedIndex;
 use super::transactions::{Transaction, Transactions};
 use crate::io::prefetch;
@@ -294,6 +296,17 @@ impl ProducerState {
         self.by_last_offset.values().rev().filter_map(|&producer_id| self.get(producer_id))
     }
 
+    /// The producers of open imported transactions, of which nothing else is recorded.
+    pub fn imported(&self) -> impl Iterator<Item = KnownProducer> + '_ {
+        self.transactions.open().filter(|open| !self.contains(open.producer_id)).map(|open| KnownProducer {
+            producer_id: open.producer_id,
+            producer_epoch: open.producer_epoch,
+            last_sequence: NO_SEQUENCE,
+            timestamp: open.started_ms,
+            coordinator_epoch: NO_COORDINATOR_EPOCH,
+        })
+    }
+
     #[must_use]
     pub fn get(&self, producer_id: i64) -> Option<KnownProducer> {
         let producer = self.producers.get(&producer_id)?;
@@ -371,7 +384,9 @@ impl ProducerState {
         self.end_offset = header.next_offset();
         self.durable_offset = self.durable_offset.max(durable_offset.min(self.end_offset));
         if header.has_producer() {
-            self.record_batch(header, now);
+            if !is_read_only_epoch(header.leader_epoch) {
+                self.record_batch(header, now);
+            }
             if header.attributes.is_transactional() {
                 self.record_transaction(header, marker, now);
             }
@@ -381,8 +396,10 @@ impl ProducerState {
     fn record_transaction(&mut self, header: &BatchHeader, marker: Option<Marker>, now: i64) {
         let BatchHeader { producer_id, producer_epoch, .. } = *header;
         if let Some(marker) = marker {
-            let producer = self.producers.get_mut(&producer_id).expect("the marker's batch was just recorded");
-            producer.coordinator_epoch = producer.coordinator_epoch.max(marker.coordinator_epoch);
+            if !is_read_only_epoch(header.leader_epoch) {
+                let producer = self.producers.get_mut(&producer_id).expect("the marker's batch was just recorded");
+                producer.coordinator_epoch = producer.coordinator_epoch.max(marker.coordinator_epoch);
+            }
             self.transactions.end(producer_id, header.base(), marker.is_commit);
             self.forget_ended_transactions();
         } else if !header.attributes.is_control() && header.records_count > 0 {

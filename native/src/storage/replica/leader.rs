@@ -32,6 +32,7 @@ struct Progress {
     /// `None` while the follower is known to be at the log end.
     target: Option<Target>,
     is_in_isr: bool,
+    is_in_elr: bool,
     /// The pending proposal adds the follower.
     is_joining: bool,
 }
@@ -79,6 +80,7 @@ impl Leader {
                     log_start: Offset(0),
                     target,
                     is_in_isr: false,
+                    is_in_elr: false,
                     is_joining: false,
                 });
             }
@@ -88,6 +90,7 @@ impl Leader {
         }
         for follower in &mut self.followers {
             follower.is_in_isr = assignment.isr.contains(&follower.node);
+            follower.is_in_elr = assignment.elr.contains(&follower.node);
             follower.is_joining &= self.proposal.is_some();
         }
     }
@@ -112,6 +115,10 @@ impl Leader {
 
     pub fn waits_for(&self, node: NodeId) -> bool {
         self.followers.iter().any(|follower| follower.node == node && (follower.is_in_isr || follower.is_joining))
+    }
+
+    pub fn is_electable(&self, node: NodeId) -> bool {
+        self.waits_for(node) || self.followers.iter().any(|follower| follower.node == node && follower.is_in_elr)
     }
 
     pub fn isr_count(&self) -> usize {

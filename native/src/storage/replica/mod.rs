@@ -233,6 +233,12 @@ impl Replica {
         self.leader().is_some_and(|leader| leader.waits_for(node))
     }
 
+    /// On a leader: whether the controller may elect this follower, which therefore holds every committed record.
+    #[must_use]
+    pub fn is_electable(&self, node: NodeId) -> bool {
+        self.leader().is_some_and(|leader| leader.is_electable(node))
+    }
+
     /// The size of a leader's committed ISR.
     #[must_use]
     pub fn isr_count(&self) -> Option<usize> {

@@ -1365,7 +1365,7 @@ export interface ExplainAccessRequest {
 
 export interface ExplainAccessResponse {
   readonly isAllowed: boolean;
-  /** "super-user", "denying-acl", "allowing-acl", "unprotected-resource" or "no-allowing-acl". */
+  /** "super-user", "service-topic", "denying-acl", "allowing-acl", "unprotected-resource" or "no-allowing-acl". */
   readonly reason: string;
   /** The ACL that decided, if one did. */
   readonly acl: AclFields | null;

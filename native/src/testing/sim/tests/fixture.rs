@@ -528,6 +528,7 @@ fn flags_of(origin: AppendOrigin) -> u32 {
         AppendOrigin::Coordinator => 1,
         AppendOrigin::Verbatim => 2,
         AppendOrigin::StrictMarker => 3,
+        AppendOrigin::Import { .. } => crate::storage::FLAG_IMPORT,
         AppendOrigin::Follower { .. } => unreachable!("a follower's batches do not come through a ring"),
     }
 }

@@ -1,0 +1,69 @@
+//! Finds the schema IDs that the records of a batch carry, in the wire format of Confluent's serializers.
+//!
+//! ```text
+//!   0 · ID u32        at the start of the key or value, or in the header __key_schema_id or __value_schema_id
+//!   1 · GUID u128     in that header, which takes precedence
+//! ```
+
+use super::decode::{Input, RecordError, RecordParser, Records};
+use super::scan::DECOMPRESSED_SIZE_MAX;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SchemaId {
+    Missing,
+    Number(u32),
+    Guid(u128),
+}
+
+/// The first record of a batch whose key, or value, has this schema ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SchemaUse {
+    pub index: i32,
+    pub is_key: bool,
+    pub id: SchemaId,
+}
+
+/// Lists the distinct IDs of the keys, the values or both, skipping null ones. Stops once it has more than `count_max`.
+///
+/// # Errors
+/// Fails if the records cannot be decoded.
+pub fn schema_uses(batch: &[u8], of_keys: bool, of_values: bool, count_max: usize) -> Result<Vec<SchemaUse>, RecordError> {
+    let records = Records::open(batch, DECOMPRESSED_SIZE_MAX)?;
+    let (mut parser, mut rest) = (RecordParser::new(*records.header()), records.bytes());
+    let mut uses: Vec<SchemaUse> = Vec::new();
+    while parser.expects_more() && uses.len() <= count_max {
+        let index = parser.index;
+        let (key, value) = take_ids(&mut parser, &mut rest)?;
+        for (is_key, id) in [(true, key.filter(|_| of_keys)), (false, value.filter(|_| of_values))] {
+            let new_id = id.filter(|id| !uses.iter().any(|known| (known.is_key, known.id) == (is_key, *id)));
+            uses.extend(new_id.map(|id| SchemaUse { index, is_key, id }));
+        }
+    }
+    // Some consumers read records beyond the declared count, which would not have been checked.
+    if !parser.expects_more() && !rest.is_empty() {
+        return Err(RecordError::TrailingBytes { count: rest.len() });
+    }
+    Ok(uses)
+}
+
+/// Parses one record, and returns the IDs of its key and its value.
+fn take_ids(parser: &mut RecordParser, rest: &mut &[u8]) -> Result<(Option<SchemaId>, Option<SchemaId>), RecordError> {
+    let size = parser.length(rest)?;
+    let mut body = rest.bytes(size).ok_or(RecordError::Truncated { index: parser.index })?;
+    let (mut key_header, mut value_header) = (None, None);
+    let fields = parser.parse(&mut body, |name, value| match name {
+        b"__key_schema_id" => key_header = value,
+        b"__value_schema_id" => value_header = value,
+        _ => {}
+    })?;
+    Ok((fields.key.map(|key| id_of(key, key_header)), fields.value.map(|value| id_of(value, value_header))))
+}
+
+fn id_of(data: &[u8], header: Option<&[u8]>) -> SchemaId {
+    let id = match header.unwrap_or(data) {
+        [0, rest @ ..] => rest.first_chunk().map(|id| SchemaId::Number(u32::from_be_bytes(*id))),
+        [1, rest @ ..] if header.is_some() => rest.first_chunk().map(|guid| SchemaId::Guid(u128::from_be_bytes(*guid))),
+        _ => None,
+    };
+    id.unwrap_or(SchemaId::Missing)
+}

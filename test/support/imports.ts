@@ -1,0 +1,61 @@
+import { offset } from '../../ts/model/offset.js';
+import { type Client, type Isolation, text } from '../../ts/sdk/node/index.js';
+import { concatBytes } from '../../ts/wire/concat.js';
+import { type BatchOptions, BatchPlan } from '../../ts/wire/records/build.js';
+import { crc32c } from '../../ts/wire/records/crc32c.js';
+import { layout } from '../../ts/wire/records/layout.js';
+
+/** A batch of one record. */
+export function batchAt(baseOffset: number, value: string, options: BatchOptions = {}): Uint8Array {
+  const plan = new BatchPlan([{ timestamp: Date.now() - 1000, key: null, value: Buffer.from(value) }]);
+  const batch = new Uint8Array(plan.size);
+  plan.write(batch, crc32c, { baseOffset: offset(baseOffset), ...options });
+  return batch;
+}
+
+/** The batches without their leader epochs, as text that is quick to compare. */
+export function comparable(batches: readonly Uint8Array[]): string {
+  const bytes = Buffer.concat(batches);
+  for (let at = 0; at < bytes.length; at += layout.prefixSize + bytes.readInt32BE(at + layout.length))
+    bytes.writeInt32BE(0, at + layout.leaderEpoch);
+  return bytes.toString('base64');
+}
+
+/** Partition 0 of a topic, as an importer uses it. */
+export class ImportedLog {
+  readonly #client: Client;
+  readonly #name: { readonly topic: string; readonly partition: number };
+
+  constructor(client: Client, topic: string) {
+    this.#client = client;
+    this.#name = { topic, partition: 0 };
+  }
+
+  /** Returns the new log end. */
+  async import(expectedEndOffset: number, batches: readonly Uint8Array[]): Promise<number> {
+    return (await this.#client.admin.importBatches({ ...this.#name, expectedEndOffset, batches: concatBytes(batches) }))
+      .endOffset;
+  }
+
+  async end(): Promise<number> {
+    return (await this.#client.admin.fetchBatches({ ...this.#name, offset: 0, maxBytes: 1 })).highWatermark;
+  }
+
+  async stored(): Promise<string> {
+    const parts: Uint8Array[] = [];
+    for (let next = 0, end = await this.end(); next < end; ) {
+      const { batches, nextOffset } = await this.#client.admin.fetchBatches({ ...this.#name, offset: next });
+      parts.push(batches);
+      next = nextOffset;
+    }
+    return comparable(parts);
+  }
+
+  /** Each record as `offset:value`. */
+  async records(isolation?: Isolation): Promise<readonly string[]> {
+    const records = [];
+    for await (const record of this.#client.read({ ...this.#name, isolation, valueDeserializer: text.deserialize }))
+      records.push(`${record.offset}:${record.value}`);
+    return records;
+  }
+}
