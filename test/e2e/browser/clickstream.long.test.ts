@@ -1,33 +1,20 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../ts/sdk/node/index.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { startExample } from '../../support/example.js';
 import { launch } from './chromium.js';
 
 // Runs what `npm run example` runs. SCREENSHOT_FILE names a file for a picture of the dashboard.
 
 removeDirectoriesAfterwards();
 
-const tool = fileURLToPath(new URL('../../../dist/tools/example.js', import.meta.url));
 const patiently = { timeout: 90_000 };
 
 test('the clickstream example shows sessions and top pages live, and cleans up after Ctrl-C', { timeout: 300_000 }, async () => {
-  const temporary = await newDirectory();
-  const example = spawn(process.execPath, [tool], {
-    env: { ...process.env, TMPDIR: temporary },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  const exited = once(example, 'exit');
-  onTestFinished(() => void example.kill());
-  let output = '';
-  example.stdout.on('data', (chunk) => {
-    output += chunk;
-  });
-  await expect.poll(() => output, patiently).toContain('Ctrl-C');
-  const url = new URL(/Dashboard +(\S+)/.exec(output)?.[1] ?? '');
+  const { temporary, exited, output, interrupt } = await startExample('clickstream');
+  await expect.poll(output, patiently).toContain('Ctrl-C');
+  const url = new URL(/Dashboard +(\S+)/.exec(output())?.[1] ?? '');
 
   const browser = await launch();
   onTestFinished(() => browser.close());
@@ -64,7 +51,7 @@ test('the clickstream example shows sessions and top pages live, and cleans up a
   await client.close();
   expect(errors).toEqual([]);
 
-  example.kill('SIGINT');
+  interrupt();
   expect(await exited).toEqual([0, null]);
   expect(readdirSync(temporary)).toEqual([]);
   await expect.poll(() => page.getByRole('status').textContent(), patiently).toBe('stale');

@@ -19,8 +19,11 @@ Other options go to millrace start. Each node has one shard unless --shards is g
     example: 'npm run cluster -- --shards 2',
   },
   example: {
-    text: `Runs examples/clickstream until Ctrl-C: a temporary node, simulated visitors, a Streams application and a live dashboard.`,
-    example: 'npm run example',
+    text: `Runs an example with a temporary node.
+
+  NAME    a folder of examples/ (default: clickstream)
+  --list  lists the examples`,
+    example: 'npm run example -- clickstream',
   },
   build: { text: 'Installs dependencies and builds whatever is out of date.', example: 'npm run build' },
   check: {

@@ -1,0 +1,26 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
+import { onTestFinished } from 'vitest';
+import { newDirectory } from './directory.js';
+
+const tool = fileURLToPath(new URL('../../dist/tools/example.js', import.meta.url));
+
+/** Starts what `npm run example -- NAME` runs. The test file must call `removeDirectoriesAfterwards`. */
+export async function startExample(name: string) {
+  const temporary = await newDirectory();
+  const child = spawn(process.execPath, [tool, name], {
+    env: { ...process.env, TMPDIR: temporary },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const exited = once(child, 'close');
+  onTestFinished(async () => {
+    child.kill();
+    await exited;
+  });
+  let output = '';
+  child.stdout.on('data', (chunk) => {
+    output += chunk;
+  });
+  return { temporary, exited, output: () => output, interrupt: () => child.kill('SIGINT') };
+}
