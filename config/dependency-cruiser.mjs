@@ -89,7 +89,10 @@ const rules = [
   { name: 'resolvable', from: {}, to: { couldNotResolve: true } },
   {
     name: 'runs-in-a-browser',
-    from: { path: '^ts/(model|wire|sdk/core|sdk/browser|console)/', pathNot: '\\.(test|config)\\.ts$' },
+    from: {
+      path: '^ts/(model|wire|sdk/core|sdk/browser|sdk/registry|console)/',
+      pathNot: '(\\.test|\\.config|/registry/node)\\.ts$',
+    },
     to: { dependencyTypes: ['core'] },
   },
   {

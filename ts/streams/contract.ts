@@ -1,4 +1,4 @@
-import type { ConsumerHeader } from '../sdk/node/index.js';
+import type { ConsumerHeader, Prepare } from '../sdk/node/index.js';
 
 // The boundary between a topology and whatever runs it: the runtime on a cluster, or the test driver.
 //
@@ -17,6 +17,8 @@ export interface Plan {
   readonly watermarkedTopics: readonly WatermarkedTopic[];
   /** The compacted topic in which tasks report their progress. Used only if there are watermarked topics. */
   readonly progressTopic: string;
+  /** Must be awaited for each batch of input before a task decodes it. Undefined if no serde needs that. */
+  readonly prepare?: Prepare | undefined;
 }
 
 /** A repartition topic whose records can reach a window or a stream-stream join, directly or through further such topics. */
@@ -59,6 +61,8 @@ export interface RepartitionTopic {
 export interface GlobalTableSpec {
   readonly name: string;
   readonly topic: string;
+  /** Must be awaited for the topic's values before they are stored. */
+  readonly prepare?: Prepare | undefined;
   /** Answers a query by key. */
   get(table: GlobalStore, key: unknown): unknown;
 }
@@ -97,6 +101,8 @@ export interface StoreSpec {
   readonly changelogTopic: string;
   encode(entry: StoreEntry): Uint8Array;
   decode(bytes: Uint8Array): StoreEntry;
+  /** Must be awaited for the changelog's values before they are restored. */
+  readonly prepare?: Prepare | undefined;
   /** Undefined for the buffers of joins and suppression, which cannot be queried. */
   readonly queries: StoreQueries | undefined;
 }

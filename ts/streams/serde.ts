@@ -1,4 +1,4 @@
-import { json as clientJson, type Deserializer, type Serializer, text } from '../sdk/node/index.js';
+import { json as clientJson, type Deserializer, type Prepare, type Serializer, text } from '../sdk/node/index.js';
 import type { StoreKey } from './contract.js';
 
 /** Converts keys or values to bytes and back. The client's `text` and `json` are serdes too. */
@@ -167,6 +167,8 @@ function copyJson(value: unknown): unknown {
 
 /** Serializes an array whose items have the given serdes. Each item is a 4-byte size, or -1 for null, and its bytes. */
 export function tupleSerde(...items: readonly AnySerde[]): AnySerde {
+  const deserialize: Deserializer<unknown> = (serialized, topic) =>
+    splitTuple(serialized ?? new Uint8Array(), items).map((item, index) => item && items[index]?.deserialize(item, topic));
   return {
     serialize: (tuple, topic) => {
       const parts = items.map((serde, index) => toBytes(serde, (tuple as unknown[])[index], topic));
@@ -179,15 +181,40 @@ export function tupleSerde(...items: readonly AnySerde[]): AnySerde {
       }
       return buffer;
     },
-    deserialize: (serialized, topic) => {
-      const buffer = bufferOf(serialized ?? new Uint8Array());
-      let position = 0;
-      return items.map((serde) => {
-        const size = buffer.readInt32BE(position);
-        position += 4 + Math.max(size, 0);
-        return size < 0 ? null : serde.deserialize(buffer.subarray(position - size, position), topic);
-      });
-    },
+    deserialize: Object.assign(deserialize, { prepare: prepareItems(items, (tuple) => splitTuple(tuple, items)) }),
+  };
+}
+
+function splitTuple(serialized: Uint8Array, items: readonly AnySerde[]): (Uint8Array | null)[] {
+  const buffer = bufferOf(serialized);
+  let position = 0;
+  return items.map(() => {
+    const size = buffer.readInt32BE(position);
+    position += 4 + Math.max(size, 0);
+    return size < 0 ? null : buffer.subarray(position - size, position);
+  });
+}
+
+/** Returns the `prepare` of a format that contains items of other serdes. `split` returns the bytes of each item. */
+export function prepareItems(
+  items: readonly AnySerde[],
+  split: (bytes: Uint8Array) => (Uint8Array | null)[],
+): Prepare | undefined {
+  if (!items.some(({ deserialize }) => deserialize.prepare)) return undefined;
+  const itemOf = (bytes: Uint8Array | null, index: number) => {
+    try {
+      return (bytes && split(bytes)[index]) ?? null;
+    } catch {
+      // Deserializing this record fails too, and then the error policy applies.
+      return null;
+    }
+  };
+  return async (records, part, signal) => {
+    for (const [index, { deserialize }] of items.entries()) {
+      if (deserialize.prepare === undefined) continue;
+      const inner = Array.from(records, (record) => ({ ...record, headers: [], [part]: itemOf(record[part], index) }));
+      await deserialize.prepare(inner, part, signal);
+    }
   };
 }
 
@@ -202,14 +229,15 @@ export interface Windowed<Key> {
 export function windowedSerde(inner: AnySerde): AnySerde {
   if (inner === json || inner === defaultKeySerde) return json;
   const tuple = tupleSerde(inner, long as AnySerde, long as AnySerde);
+  const deserialize: Deserializer<unknown> = (serialized, topic) => {
+    const [key, start, end] = tuple.deserialize(serialized, topic) as unknown[];
+    return { key, start, end };
+  };
   return {
     serialize: (windowed, topic) => {
       const { key, start, end } = windowed as Windowed<unknown>;
       return tuple.serialize([key, start, end], topic);
     },
-    deserialize: (serialized, topic) => {
-      const [key, start, end] = tuple.deserialize(serialized, topic) as unknown[];
-      return { key, start, end };
-    },
+    deserialize: Object.assign(deserialize, { prepare: tuple.deserialize.prepare }),
   };
 }

@@ -4,7 +4,7 @@ import { type Client, type ConnectOptions, connectWith, type GatewayAddresses, t
 import { systemClock } from '../core/clock.js';
 import { codecLoaders } from '../core/compression/loaders.js';
 import { version } from '../core/version.js';
-import { page } from './page.js';
+import { defaultGateway, page } from './page.js';
 import { dial } from './websocket.js';
 
 export * from '../core/index.js';
@@ -42,9 +42,4 @@ function onWake(wake: () => void): () => void {
  */
 export function connect(addresses: GatewayAddresses = defaultGateway(), options: ConnectOptions = {}): Promise<Client> {
   return connectWith(addresses, options, runtime);
-}
-
-function defaultGateway(): string {
-  const { location } = page;
-  return location === undefined ? '127.0.0.1:9080' : `${location.protocol}//${location.host}`;
 }

@@ -23,3 +23,9 @@ interface Page extends Target {
 }
 
 export const page = globalThis as unknown as Page;
+
+/** The gateway that served this page. */
+export function defaultGateway(): string {
+  const { location } = page;
+  return location === undefined ? '127.0.0.1:9080' : `${location.protocol}//${location.host}`;
+}

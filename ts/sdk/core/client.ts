@@ -20,6 +20,7 @@ import type { Random } from './clock.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
 import { Connection, type KnownCluster } from './connection/connection.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from './connection/credentials.js';
+import { gatewayUrls } from './connection/gateway-url.js';
 import { anSslOption, checkSslOptions, type SslOptions } from './connection/ssl.js';
 import type { Dial } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
@@ -114,28 +115,6 @@ export interface Runtime {
 const attemptTimeoutMs = 5_000;
 const pingTimeoutMs = 30_000;
 const retryBackoff = { initialMs: 20, maxMs: 2_000 };
-
-/** Converts a gateway address (`host:port`, `http(s)://…` or `ws(s)://…`) to its WebSocket URL. */
-export function gatewayUrl(address: string, requiresTls = false): string {
-  const text = /^[a-z]+:\/\//i.test(address) ? address : `${requiresTls ? 'wss' : 'ws'}://${address}`;
-  let url: URL;
-  try {
-    url = new URL(text.replace(/^http/i, 'ws'));
-  } catch {
-    throw invalidArgument(`invalid gateway address '${address}': expected host:port or ws://host:port`);
-  }
-  if (url.protocol !== 'ws:' && url.protocol !== 'wss:')
-    throw invalidArgument(`invalid gateway address '${address}': the scheme must be ws, wss, http or https`);
-  if (requiresTls && url.protocol !== 'wss:') throw invalidArgument(`ssl is set, but '${address}' does not use TLS`);
-  if (url.pathname === '/' || url.pathname === '') url.pathname = '/v1';
-  return url.href;
-}
-
-function gatewayUrls(addresses: GatewayAddresses, requiresTls: boolean): readonly string[] {
-  const list = typeof addresses === 'string' ? addresses.split(',') : addresses;
-  if (list.length === 0) throw invalidArgument('connect: the list of addresses is empty');
-  return [...new Set(list.map((address) => gatewayUrl(address.trim(), requiresTls)))];
-}
 
 /**
  * A client for one cluster. The producers and consumers created from it share one connection. Extra connections are opened

@@ -22,12 +22,14 @@ export interface Context {
   readonly closeTimeoutMs: number;
 }
 
+type RetryContext = Pick<Context, 'clock' | 'random' | 'retryBackoff'>;
+
 export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => clock.after(delayMs, resolve));
 }
 
 /** The delay before retrying after `error`. `attempt` counts the earlier consecutive failures. */
-export function retryDelayMs({ retryBackoff, random }: Context, error: MillraceError, attempt: number): number {
+export function retryDelayMs({ retryBackoff, random }: RetryContext, error: MillraceError, attempt: number): number {
   const { initialMs, maxMs } = retryBackoff;
   // A failover takes from 0.1 to 5 s. With exponential growth, the last delay could be as long as the failover itself.
   const limitMs = error instanceof UnavailableError ? Math.min(maxMs, 50 + 4 * attempt) : maxMs;
@@ -36,7 +38,7 @@ export function retryDelayMs({ retryBackoff, random }: Context, error: MillraceE
 
 /** Runs `attempt`, retrying with backoff until it succeeds, throws a non-retriable error or `timeoutMs` expires. */
 export async function withRetries<T>(
-  context: Context,
+  context: RetryContext,
   timeoutMs: number,
   attempt: (remainingMs: number) => Promise<T>,
   isRetriable = (error: MillraceError) => error.retriable,

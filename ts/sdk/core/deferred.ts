@@ -6,3 +6,14 @@ export function deferred<T = void>(): { readonly promise: Promise<T>; readonly r
   });
   return { promise, resolve };
 }
+
+/** Settles like `promise`, but rejects immediately if `signal` is aborted. */
+export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return promise;
+  return new Promise((resolve, reject) => {
+    const onAbort = () => reject(signal.reason);
+    if (signal.aborted) onAbort();
+    signal.addEventListener('abort', onAbort, { once: true });
+    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
+  });
+}

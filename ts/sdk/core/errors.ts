@@ -14,6 +14,7 @@ type LocalCode =
   | 'corrupt-data'
   | 'delivery-uncertain'
   | 'invalid-argument'
+  | 'registry-error'
   | 'topic-deleted'
   | 'transaction-aborted'
   | 'transaction-outcome-unknown'

@@ -29,7 +29,7 @@ export type { Admin, ElectionOptions, ElectionResult, ListedOffset, NewTopic } f
 export type { Client, ConnectOptions, GatewayAddresses } from './client.js';
 export type { AuthOptions, TokenProvider } from './connection/credentials.js';
 export type { SslOptions } from './connection/ssl.js';
-export type { ConsumerBatch, ConsumerHeader, ConsumerRecord, RawBatch, TopicPartition } from './consumer/batch.js';
+export type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from './consumer/batch.js';
 export type { Consumer } from './consumer/consumer.js';
 export type { ConsumerEvent, Skip } from './consumer/events.js';
 export type { FetchOptions, FetchResult } from './consumer/fetch.js';
@@ -83,7 +83,18 @@ export type { Producer } from './producer/producer.js';
 export type { ProducerRecord, RecordMetadata } from './producer/record.js';
 export type { QueueOptions, QueueRecord, QueueRunOptions } from './queue/options.js';
 export type { Queue } from './queue/queue.js';
-export { type Bytes, type Deserializer, json, type Serializer, text } from './serde.js';
+export {
+  type Bytes,
+  type ConsumerHeader,
+  type Deserializer,
+  json,
+  type Prepare,
+  prepareOnly,
+  type RecordPart,
+  type SerializedRecord,
+  type Serializer,
+  text,
+} from './serde.js';
 export type { FetchBatchesOptions, ImportOptions, OpenTransaction, StoredBatches } from './stored-batches.js';
 export type { TableChange } from './table/entries.js';
 export type { TableKey, TableOptions } from './table/options.js';

@@ -4,7 +4,31 @@ import { CorruptDataError, invalidArgument } from './errors.js';
 // registry or any other encoding.
 
 export type Serializer<T> = (value: T, topic: string) => Uint8Array | null;
-export type Deserializer<T> = (bytes: Uint8Array | null, topic: string) => T;
+
+export interface Deserializer<T> {
+  (bytes: Uint8Array | null, topic: string, headers?: readonly ConsumerHeader[], part?: RecordPart): T;
+  readonly prepare?: Prepare | undefined;
+}
+
+export type RecordPart = 'key' | 'value';
+
+export interface ConsumerHeader {
+  readonly name: string;
+  readonly value: Uint8Array | null;
+}
+
+export interface SerializedRecord {
+  readonly topic: string;
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers: readonly ConsumerHeader[];
+}
+
+/**
+ * Loads what a deserializer needs for a batch, such as schemas. It is awaited before any of the records is deserialized. If it
+ * rejects, no position moves and the same batch is prepared again later. `signal` aborts when the reader closes.
+ */
+export type Prepare = (records: Iterable<SerializedRecord>, part: RecordPart, signal?: AbortSignal) => Promise<void>;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });
@@ -29,7 +53,21 @@ export function defaultSerializer(part: 'key' | 'value' | 'header'): Serializer<
  * The default deserializer: returns a view into the batch. Copy values that you keep for long, because a view keeps the
  * whole batch in memory.
  */
-export const defaultDeserializer: Deserializer<Uint8Array | null> = (value) => value;
+const defaultDeserializer: Deserializer<Uint8Array | null> = (value) => value;
+
+export type Deserializers = Readonly<Record<RecordPart, Deserializer<unknown>>>;
+
+export function deserializersOf(options: {
+  readonly keyDeserializer?: Deserializer<unknown>;
+  readonly valueDeserializer?: Deserializer<unknown>;
+}): Deserializers {
+  return { key: options.keyDeserializer ?? defaultDeserializer, value: options.valueDeserializer ?? defaultDeserializer };
+}
+
+/** Returns a deserializer that leaves bytes as they are, for a reader that applies the real deserializer later. */
+export function prepareOnly(prepare: Prepare | undefined): Deserializer<Uint8Array | null> {
+  return Object.assign((bytes: Uint8Array | null) => bytes, { prepare });
+}
 
 interface Serde<T> {
   readonly serialize: Serializer<T>;

@@ -1,8 +1,7 @@
-import { createSecureContext, type SecureContextOptions } from 'node:tls';
 import { WebSocket } from 'ws';
 import type { SslOptions } from '../core/connection/ssl.js';
 import { type Dial, subprotocol } from '../core/connection/transport.js';
-import { invalidArgument } from '../core/errors.js';
+import { adviceFor, tlsOptionsOf } from './tls.js';
 
 /** Larger than any push from a server that respects its own limits. */
 const messageSizeMax = 256 * 1024 * 1024;
@@ -10,20 +9,9 @@ const handshakeTimeoutMs = 10_000;
 
 export const dial: Dial = (url, events) => open(url, events, {});
 
-/** Parses the certificates once, so that an unusable one fails `connect` instead of every attempt. */
-export function dialWithSsl({ servername, ...certificates }: SslOptions): Dial {
-  // Node ignores an authority that it cannot parse.
-  if ([certificates.ca ?? []].flat().some((pem) => !Buffer.from(pem).includes('-----BEGIN')))
-    throw invalidArgument('connect: ssl.ca must be the contents of a PEM file, not its path');
-  try {
-    const tlsOptions = {
-      ...(servername && { servername }),
-      secureContext: createSecureContext(certificates as SecureContextOptions),
-    };
-    return (url, events) => open(url, events, tlsOptions);
-  } catch (error) {
-    throw invalidArgument(`connect: cannot use the certificates in ssl: ${(error as Error).message}`);
-  }
+export function dialWithSsl(ssl: SslOptions): Dial {
+  const tlsOptions = tlsOptionsOf(ssl);
+  return (url, events) => open(url, events, tlsOptions);
 }
 
 /**
@@ -60,10 +48,3 @@ function open(url: string, events: Parameters<Dial>[1], tlsOptions: object): Ret
 }
 
 const closeTimeoutMs = 2_000;
-
-/** Explains the errors that a wrong address or a missing TLS option causes. */
-function adviceFor(code: string): string {
-  if (code.startsWith('HPE_')) return ' (the port does not speak plain HTTP; use wss:// if it has TLS)';
-  if (/SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(code)) return " (pass the node's certificate authority as ssl: { ca })";
-  return '';
-}

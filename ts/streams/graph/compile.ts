@@ -1,6 +1,7 @@
+import type { Prepare } from '../../sdk/node/index.js';
 import type { GlobalTableSpec, Plan, SinkSpec, StoreSpec, Subtopology, WatermarkedTopic } from '../contract.js';
 import { TopologyError } from '../errors.js';
-import { bufferOf, KeyCodec, toBytes } from '../serde.js';
+import { bufferOf, KeyCodec, prepareItems, toBytes } from '../serde.js';
 import { type GlobalDefinition, type StoreDefinition, type TopicName, topicNameOf } from './definitions.js';
 import type { Graph } from './graph.js';
 import type { Node } from './node.js';
@@ -52,6 +53,18 @@ export function compile(graph: Graph, applicationId: string): Plan {
     globalTables: [...globals.values()],
     watermarkedTopics,
     progressTopic: `${applicationId}-task-progress-changelog`,
+    prepare: prepareInput(graph, nameOf),
+  };
+}
+
+/** Hands each batch, whose records all have one topic, to the serdes of that topic. */
+function prepareInput({ nodes }: Graph, nameOf: (topic: TopicName) => string): Prepare | undefined {
+  const sources = nodes.flatMap(({ source }) => source ?? []);
+  if (!sources.some(({ key, value }) => key.deserialize.prepare ?? value.deserialize.prepare)) return undefined;
+  const byTopic = new Map(sources.map((source) => [nameOf(source.topic), source]));
+  return async (records, part, signal) => {
+    const [first] = records;
+    if (first !== undefined) await byTopic.get(first.topic)?.[part].deserialize.prepare?.(records, part, signal);
   };
 }
 
@@ -113,6 +126,7 @@ function storeSpecOf({ name, key, value, queries }: StoreDefinition, application
     name,
     changelogTopic,
     queries: queries?.(new KeyCodec(key, changelogTopic)),
+    prepare: prepareItems([value], (bytes) => [bytes[8] === 0 ? null : bytes.subarray(entryHeaderSize)]),
     encode: (entry) => {
       const bytes = toBytes(value, entry.value, changelogTopic);
       const buffer = Buffer.allocUnsafe(entryHeaderSize + (bytes?.length ?? 0));
@@ -133,6 +147,7 @@ function globalSpecOf({ name, topic, key, value }: GlobalDefinition): GlobalTabl
   return {
     name,
     topic,
+    prepare: value.deserialize.prepare,
     get: (table, wanted) => {
       const bytes = table.get(keys.bytes(wanted));
       return bytes === undefined ? undefined : value.deserialize(bytes, topic);

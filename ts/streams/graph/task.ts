@@ -41,8 +41,8 @@ export class GraphTask implements Task {
   decode(input: InputRecord): DecodedRecord {
     const { source } = this.#entries.get(input.topic) as Entry;
     try {
-      const key = source.key.deserialize(input.key, input.topic);
-      const value = source.value.deserialize(input.value, input.topic);
+      const key = source.key.deserialize(input.key, input.topic, input.headers, 'key');
+      const value = source.value.deserialize(input.value, input.topic, input.headers, 'value');
       const timestamp = source.timestamp && value != null ? source.timestamp(value, key, input.timestamp) : input.timestamp;
       return { input, timestamp: checkTimestamp(timestamp), key, value, failure: undefined };
     } catch (cause) {

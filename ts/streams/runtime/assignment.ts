@@ -1,4 +1,4 @@
-import type { ConsumerEvent, GroupConsumer, TopicPartition } from '../../sdk/node/index.js';
+import { type ConsumerEvent, type GroupConsumer, prepareOnly, type TopicPartition } from '../../sdk/node/index.js';
 import { TopologyError } from '../errors.js';
 import { type Context, isFatal, messageOf, warn } from './context.js';
 import { InputQueue } from './input-queue.js';
@@ -47,6 +47,8 @@ export class Assignment {
       topics: context.plan.subtopologies.flatMap(({ sourceTopics }) => sourceTopics),
       from: 'beginning',
       autoCommit: false,
+      keyDeserializer: prepareOnly(context.plan.prepare),
+      valueDeserializer: prepareOnly(context.plan.prepare),
       assignor: 'copartitioned',
       onPartitionsAssigned: (partitions) => this.#add(partitions),
       onPartitionsRevoked: (partitions) => this.#revoke(partitions),

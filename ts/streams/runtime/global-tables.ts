@@ -15,8 +15,13 @@ export class GlobalTables {
   constructor(context: Context, signal: AbortSignal, listener: { wake(): void; onFailed(error: unknown): void }) {
     setMaxListeners(0, signal);
     for (const spec of context.plan.globalTables) {
-      const { name: table, topic } = spec;
-      const feeds = Array.from({ length: context.topics.partitionCount(topic) }, (_, partition) => ({ table, topic, partition }));
+      const { name: table, topic, prepare } = spec;
+      const feeds = Array.from({ length: context.topics.partitionCount(topic) }, (_, partition) => ({
+        table,
+        topic,
+        partition,
+        prepare,
+      }));
       const restorer = new Restorer(context, databaseNameOf(spec), feeds, signal);
       restorer.follow(intervalMs, listener.wake).catch(listener.onFailed);
       this.#restorers.set(spec, restorer);

@@ -1,4 +1,4 @@
-import type { Position } from '../../sdk/node/index.js';
+import { type Position, type Prepare, prepareOnly } from '../../sdk/node/index.js';
 import type { Subtopology } from '../contract.js';
 import type { StateDatabase } from '../state/database.js';
 import { storeKeyOf } from '../state/table.js';
@@ -9,12 +9,13 @@ export interface Feed {
   readonly table: string;
   readonly topic: string;
   readonly partition: number;
+  readonly prepare?: Prepare | undefined;
 }
 
 export const taskIdOf = ({ id }: Subtopology, partition: number) => `${id}_${partition}`;
 
 export const changelogsOf = ({ stores }: Subtopology, partition: number): Feed[] =>
-  stores.map(({ name, changelogTopic }) => ({ table: name, topic: changelogTopic, partition }));
+  stores.map(({ name, changelogTopic, prepare }) => ({ table: name, topic: changelogTopic, partition, prepare }));
 
 const progressIntervalMs = 2000;
 const retryMs = 1000;
@@ -130,12 +131,19 @@ export class Restorer {
     const { client, metrics } = this.#context;
     const { topic, partition } = feed;
     const table = this.database.table(feed.table);
+    const valueDeserializer = prepareOnly(feed.prepare);
     for (;;) {
       const checkpoint = this.#checkpointOf(feed);
       const offset = checkpoint?.offset ?? 0;
       if (this.isComplete && offset === end && startedAtMs - (checkpoint?.currentAtMs ?? 0) < checkpointRenewalMs) return true;
       const from = checkpoint ? ({ topicId: checkpoint.topicId, offset, leaderEpoch: undefined } as Position) : 0;
-      const { records, next, event } = await client.fetch({ topic, partition, offset: from, signal: this.#signal });
+      const { records, next, event } = await client.fetch({
+        topic,
+        partition,
+        offset: from,
+        valueDeserializer,
+        signal: this.#signal,
+      });
       this.#signal.throwIfAborted();
       if (event !== undefined && offset > 0)
         return this.#discard(`${topic}-${partition} no longer has its offset ${offset} (${event.type})`);

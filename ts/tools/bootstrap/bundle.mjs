@@ -57,7 +57,43 @@ const withoutKafkaCodes = {
   },
 };
 
-/** Builds the browser SDK: `sdk.js`, one file per codec, and the WebAssembly module that the zstd codec fetches. */
+/** The schema formats, by the name of their bundle. Each is a path in ts/sdk/registry, as that folder imports it. */
+const formats = {
+  'sdk-avro': './formats/avro/avro.js',
+  'sdk-protobuf': './formats/protobuf/protobuf.js',
+  'sdk-jsonschema': './formats/json-schema.js',
+};
+
+/** @type {import('esbuild').Plugin} */
+const externalFormats = {
+  name: 'formats-apart',
+  setup(build) {
+    build.onResolve({ filter: /^\.\/formats\// }, ({ path }) => {
+      const [name] = Object.entries(formats).find(([, source]) => source === path) ?? [];
+      return name === undefined ? undefined : { path: `./${name}.js`, external: true };
+    });
+  },
+};
+
+/**
+ * Takes the error classes from sdk.js, so that `instanceof` also works for the errors of sdk-registry.js.
+ * @type {import('esbuild').Plugin}
+ */
+const sharedErrors = {
+  name: 'shared-errors',
+  setup(build) {
+    build.onResolve({ filter: /^\.\/sdk\.js$/ }, ({ path }) => ({ path, external: true }));
+    build.onLoad({ filter: /sdk\/core\/errors\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll(
+        /^export class (\w+).*?^}/gms,
+        "import { $1 } from './sdk.js'; export { $1 };",
+      ),
+      loader: 'ts',
+    }));
+  },
+};
+
+/** Builds the browser SDK: `sdk.js`, `sdk-registry.js`, one file per codec and schema format, and zstd's WebAssembly module. */
 export async function buildBundle() {
   const stamp = inputs();
   const esbuild = await import('esbuild');
@@ -80,6 +116,15 @@ export async function buildBundle() {
   await esbuild.build({
     ...options,
     entryPoints: Object.fromEntries(codecs.map((name) => [`sdk-${name}`, join(compression, `${name}.ts`)])),
+  });
+  const registry = join(root, 'ts', 'sdk', 'registry');
+  await esbuild.build({
+    ...options,
+    entryPoints: {
+      'sdk-registry': join(registry, 'browser.ts'),
+      ...Object.fromEntries(Object.entries(formats).map(([name, path]) => [name, join(registry, path.replace(/js$/, 'ts'))])),
+    },
+    plugins: [externalFormats, sharedErrors, schemaCodec],
   });
   // The codec fetches this from its own directory.
   copyFileSync(join(nodeModules, '@bokuweb', 'zstd-wasm', 'dist', 'web', 'zstd.wasm'), join(output, 'zstd.wasm'));

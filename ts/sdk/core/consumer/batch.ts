@@ -2,16 +2,9 @@ import { BatchHeader, hasValidCrc, recordsOf } from '../../../wire/records/heade
 import { type BatchRecord, type RecordHeader, recordAt } from '../../../wire/records/iterate.js';
 import { RecordScan } from '../../../wire/records/scan.js';
 import type { Context } from '../context.js';
+import { unlessAborted } from '../deferred.js';
 import { CorruptDataError } from '../errors.js';
-import type { ConsumerSettings } from './options.js';
-
-/** The key and value deserializers. */
-type Deserializers = Pick<ConsumerSettings, 'key' | 'value'>;
-
-export interface ConsumerHeader {
-  readonly name: string;
-  readonly value: Uint8Array | null;
-}
+import { type ConsumerHeader, type Deserializers, deserializersOf } from '../serde.js';
 
 export interface ConsumerRecord<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly topic: string;
@@ -69,6 +62,9 @@ export interface TopicPartition {
   readonly topic: string;
   readonly partition: number;
 }
+
+/** How long groups and queues wait after a deserializer's `prepare` has failed with a retriable error. */
+export const prepareRetryMs = 500;
 
 /** Each header becomes several objects, and a batch of 2 KB can hold 30 million. `rawBatches` has no such limit. */
 const batchHeadersMax = 1_000_000;
@@ -157,6 +153,15 @@ export class StoredRecords {
     };
   }
 
+  /** Lets the deserializers load what these records need. */
+  async prepare(deserializers: Deserializers, signal: AbortSignal | undefined): Promise<void> {
+    const records = this.deserialized(deserializersOf({})) as Iterable<ConsumerRecord>;
+    for (const part of ['key', 'value'] as const) {
+      const preparing = deserializers[part].prepare?.(records, part, signal);
+      if (preparing !== undefined) await unlessAborted(preparing, signal);
+    }
+  }
+
   /** Returns the records deserialized for the application. */
   deserialized(settings: Deserializers): Iterable<ConsumerRecord<unknown, unknown>> {
     return { [Symbol.iterator]: () => this.#iterator(settings) };
@@ -182,7 +187,15 @@ export function deserializeRecord(
 ): ConsumerRecord<unknown, unknown> {
   const { offset, timestamp } = record;
   const headers = headersOf(record);
-  return { topic, partition, offset, timestamp, key: key(record.key, topic), value: value(record.value, topic), headers };
+  return {
+    topic,
+    partition,
+    offset,
+    timestamp,
+    key: key(record.key, topic, headers, 'key'),
+    value: value(record.value, topic, headers, 'value'),
+    headers,
+  };
 }
 
 function headersOf({ headers }: BatchRecord): readonly ConsumerHeader[] {

@@ -2,9 +2,16 @@ import { topicIdOf } from '../../../model/ids.js';
 import type { Push, SubscriptionEvent } from '../../../wire/proto/generated/messages.js';
 import type { BatchRecord } from '../../../wire/records/iterate.js';
 import { aCount, checkArgument, checkOptions, checkTopicName, partitionNumbers } from '../arguments.js';
-import type { Context } from '../context.js';
+import { type Context, sleep } from '../context.js';
 import { closedError, invalidArgument, type MillraceError } from '../errors.js';
-import { type ConsumerBatch, type ConsumerRecord, deserializeRecord, RawBatch } from './batch.js';
+import {
+  type ConsumerBatch,
+  type ConsumerRecord,
+  deserializeRecord,
+  prepareRetryMs,
+  RawBatch,
+  type StoredRecords,
+} from './batch.js';
 import type { ConnectionLease, ConnectionPool } from './connection-pool.js';
 import { Inbox } from './inbox.js';
 import {
@@ -64,6 +71,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #pushReader: PushReader | undefined;
   #removeAbortListener: () => void = () => undefined;
   #isClosed = false;
+  readonly #closing = new AbortController();
   #isStarted = false;
   #connectionError: Error | undefined;
   /** The batch currently being returned record by record, and the function that reads its next record. */
@@ -217,6 +225,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#closing.abort();
     this.#owner.onClosed?.();
     this.#removeAbortListener();
     this.#stopListening();
@@ -341,7 +350,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
         this.#pushReader = undefined;
         pushReader.release();
       } else {
-        const current = await pushReader.next(this.#settings.onSkip);
+        const current = await pushReader.next(this.#settings.onSkip, this.#prepare).catch(this.#handleReadError);
         if (current === undefined) continue;
         if (this.#owner.group) await this.#owner.group.admit(current);
         // The consumer may have been closed or reassigned meanwhile.
@@ -349,6 +358,17 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       }
     }
   }
+
+  readonly #prepare = (records: StoredRecords) => records.prepare(this.#settings, this.#closing.signal);
+
+  /** The push reader keeps a batch that could not be prepared. A group member tries it again by itself. */
+  readonly #handleReadError = async (error: MillraceError): Promise<undefined> => {
+    const { group } = this.#owner;
+    if (this.#isClosed) return;
+    if (!group || !error.retriable) throw error;
+    group.onError(error);
+    await sleep(this.#context.clock, prepareRetryMs);
+  };
 
   /** Processes the next inbox item, or waits for one. Returns false if nothing more will arrive. */
   async #advance(): Promise<boolean> {

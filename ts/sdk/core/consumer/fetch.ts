@@ -14,8 +14,9 @@ import {
   type Shape,
 } from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
+import { unlessAborted } from '../deferred.js';
 import { CorruptDataError, invalidArgument, ProtocolError } from '../errors.js';
-import { type Deserializer, defaultDeserializer } from '../serde.js';
+import { type Deserializer, deserializersOf } from '../serde.js';
 import { type ConsumerRecord, checkCrc, decompressRecords, hasNoRecords, parseBatchHeader, StoredRecords } from './batch.js';
 import type { ConsumerEvent } from './events.js';
 import { type IsolationOption, isolationShape, wireIsolation } from './isolation.js';
@@ -108,17 +109,6 @@ export async function fetchOnce<Key, Value>(
   return new FetchDecoder(context, options, position.offset, reply).decode();
 }
 
-/** Settles like `promise`, but rejects immediately if `signal` is aborted. */
-export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return promise;
-  return new Promise((resolve, reject) => {
-    const onAbort = () => reject(signal.reason);
-    if (signal.aborted) onAbort();
-    signal.addEventListener('abort', onAbort, { once: true });
-    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
-  });
-}
-
 /** Converts a fetch response to the result returned to the application. */
 class FetchDecoder<Key, Value> {
   readonly #context: Context;
@@ -182,6 +172,7 @@ class FetchDecoder<Key, Value> {
         size += recordBytes?.length ?? 0;
         const from = this.#from;
         const records = recordBytes && new StoredRecords(header, recordBytes, from, Number.POSITIVE_INFINITY, topicPartition);
+        await records?.prepare(deserializersOf(this.#options), this.#options.signal);
         batches.push({ end, records });
       }
     } catch (error) {
@@ -191,9 +182,9 @@ class FetchDecoder<Key, Value> {
   }
 
   *#recordsOf(batches: readonly DecodedBatch[]): Generator<ConsumerRecord<Key, Value>, void> {
-    const { keyDeserializer: key = defaultDeserializer, valueDeserializer: value = defaultDeserializer } = this.#options;
     for (const { records } of batches) {
-      if (records !== undefined) yield* records.deserialized({ key, value }) as Iterable<ConsumerRecord<Key, Value>>;
+      if (records !== undefined)
+        yield* records.deserialized(deserializersOf(this.#options)) as Iterable<ConsumerRecord<Key, Value>>;
     }
   }
 

@@ -15,7 +15,7 @@ import {
   type Shape,
 } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
-import { type Deserializer, defaultDeserializer } from '../serde.js';
+import { type Deserializer, deserializersOf } from '../serde.js';
 import type { ConsumerEvent, Skip } from './events.js';
 import { type IsolationOption, isolationShape } from './isolation.js';
 import { decodeToken, type Position } from './positions.js';
@@ -89,8 +89,7 @@ export interface ConsumerSettings extends IsolationOption {
 export function consumerSettings<Key, Value>(options: ConsumerOptions<Key, Value>): ConsumerSettings {
   checkOptions('consumer', options, consumerShape);
   return {
-    key: options.keyDeserializer ?? defaultDeserializer,
-    value: options.valueDeserializer ?? defaultDeserializer,
+    ...deserializersOf(options),
     maxBufferedBytes: checkRange('maxBufferedBytes', options.maxBufferedBytes ?? 4 * 1024 * 1024, 1, 2 ** 31),
     onEvent: options.onEvent ?? (() => undefined),
     onSkip: options.onSkip,

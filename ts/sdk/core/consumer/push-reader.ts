@@ -19,6 +19,8 @@ export interface DecodedBatch {
   readonly highWatermark: number;
 }
 
+type PrepareRecords = (records: StoredRecords) => Promise<void>;
+
 /** Reads the batches of one push message, one at a time. */
 export class PushReader {
   readonly #item: Extract<InboxItem, { readonly kind: 'push' }>;
@@ -48,7 +50,7 @@ export class PushReader {
    * Reads the next batch. Returns undefined if it has no records in the requested range. After an error, the next call
    * skips the batch if it is corrupt and retries it otherwise.
    */
-  async next(onSkip: ((skip: Skip) => void) | undefined): Promise<DecodedBatch | undefined> {
+  async next(onSkip: ((skip: Skip) => void) | undefined, prepare: PrepareRecords): Promise<DecodedBatch | undefined> {
     const { partition, push, generation, limit } = this.#item;
     const header = this.#nextHeader();
     const bytes = this.#rest.subarray(0, header.size);
@@ -60,9 +62,14 @@ export class PushReader {
     if (topicId === undefined || header.lastOffset < from || header.baseOffset >= limit) return undefined;
     checkCrc(bytes, header, partition, this.#context);
     const end: Position = { topicId, offset: Math.min(header.lastOffset + 1, limit), leaderEpoch: header.leaderEpoch };
-    const records = hasNoRecords(header) ? undefined : await this.#records(bytes, header, from);
-    // The partition may have been moved by a seek during decompression.
+    const records = hasNoRecords(header) ? undefined : await this.#records(bytes, header, from, prepare);
+    // The partition may have been moved by a seek in the meantime.
     if (this.#isStale) return undefined;
+    // Or its log may have been truncated, in which case the batch is read again up to the new limit.
+    if (this.#item.limit !== limit) {
+      this.#rest = this.#retryFrom;
+      return undefined;
+    }
     if (records?.isEmpty === false) return { partition, generation, records, end, highWatermark: push.highWatermark };
     partition.delivered = end;
     onSkip?.({
@@ -88,17 +95,15 @@ export class PushReader {
     }
   }
 
-  async #records(bytes: Uint8Array, header: BatchHeader, from: number): Promise<StoredRecords> {
+  async #records(bytes: Uint8Array, header: BatchHeader, from: number, prepare: PrepareRecords): Promise<StoredRecords> {
     const { partition, limit } = this.#item;
-    const recordBytes = await this.#decompress(bytes, header);
-    return new StoredRecords(header, recordBytes, from, limit, partition);
-  }
-
-  async #decompress(bytes: Uint8Array, header: BatchHeader): Promise<Uint8Array> {
     try {
-      return await decompressRecords(bytes, header, this.#item.partition, this.#context);
+      const recordBytes = await decompressRecords(bytes, header, partition, this.#context);
+      const records = new StoredRecords(header, recordBytes, from, limit, partition);
+      await prepare(records);
+      return records;
     } catch (error) {
-      // The batch itself is intact (for example, its codec failed to load), so keep it for a retry.
+      // The batch itself is intact (for example, its codec or a schema failed to load), so keep it for a retry.
       if (!(error instanceof CorruptDataError)) this.#rest = this.#retryFrom;
       throw error;
     }

@@ -1,8 +1,9 @@
 import { aCount, aFunction, checkedLater, checkOptions, type Shape } from '../arguments.js';
+import { unlessAborted } from '../deferred.js';
 import { UnknownTopicError } from '../errors.js';
 import type { ConsumerRecord } from './batch.js';
 import type { ConsumerEvent } from './events.js';
-import { type FetchOptions, type FetchResult, partitionReadShape, unlessAborted } from './fetch.js';
+import { type FetchOptions, type FetchResult, partitionReadShape } from './fetch.js';
 import { checkPosition, isPosition, type Position } from './positions.js';
 import type { StartPosition } from './start.js';
 

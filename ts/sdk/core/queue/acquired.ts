@@ -10,7 +10,11 @@ export interface AcquiredRecords {
 }
 
 /** Picks the acquired records out of their batches. Throws if a batch is corrupt or its codec cannot be loaded. */
-export async function readAcquired(acquired: AcquiredPartition, context: Context): Promise<AcquiredRecords> {
+export async function readAcquired(
+  acquired: AcquiredPartition,
+  context: Context,
+  prepare: (records: StoredRecords) => Promise<void>,
+): Promise<AcquiredRecords> {
   const { ranges } = acquired;
   const [from, limit] = [ranges[0]?.first ?? 0, (ranges.at(-1)?.last ?? 0) + 1];
   const stored: BatchRecord[] = [];
@@ -20,13 +24,9 @@ export async function readAcquired(acquired: AcquiredPartition, context: Context
     rest = rest.subarray(header.size);
     checkCrc(batch, header, acquired, context);
     if (hasNoRecords(header)) continue;
-    const read = new StoredRecords(
-      header,
-      await decompressRecords(batch, header, acquired, context),
-      from,
-      limit,
-      acquired,
-    ).reader();
+    const records = new StoredRecords(header, await decompressRecords(batch, header, acquired, context), from, limit, acquired);
+    await prepare(records);
+    const read = records.reader();
     for (let record = read(); record !== undefined; record = read()) stored.push(record);
   }
   const records: AcquiredRecords['records'][number][] = [];

@@ -3,14 +3,14 @@ import type { AcquiredPartition } from '../../../wire/proto/generated/messages.j
 import { checkOptions, checkRange, timerMsMax } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
-import { type ConsumerRecord, deserializeRecord } from '../consumer/batch.js';
+import { type ConsumerRecord, deserializeRecord, prepareRetryMs, type StoredRecords } from '../consumer/batch.js';
 import { startAt } from '../consumer/start.js';
-import type { Context } from '../context.js';
+import { type Context, sleep } from '../context.js';
 import { deferred } from '../deferred.js';
-import { closedError, fromWireError, invalidArgument, MillraceError } from '../errors.js';
+import { CorruptDataError, closedError, fromWireError, invalidArgument, MillraceError } from '../errors.js';
 import { runShape } from '../group/options.js';
 import { expectTopics } from '../missing-topics.js';
-import { defaultDeserializer } from '../serde.js';
+import { deserializersOf } from '../serde.js';
 import { Acknowledgements, type Lock } from './acknowledgements.js';
 import { type AcquiredRecords, readAcquired } from './acquired.js';
 import { QueueMembership } from './membership.js';
@@ -50,6 +50,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   #isAcquiring = false;
   #lockMs = 0;
   #closing: Promise<void> | undefined;
+  readonly #stopped = new AbortController();
   #hasLeft = false;
   /** The error that closed the queue, if one did. */
   #failure: MillraceError | undefined;
@@ -134,6 +135,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   async #close(): Promise<void> {
     const { connection, clock, closeTimeoutMs } = this.#context;
     this.#stopListening();
+    this.#stopped.abort();
     for (const taker of this.#takers.splice(0)) taker(this.#endOfRecords());
     this.#releaseBuffered();
     // Leaving the group releases these records.
@@ -212,7 +214,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     const { topic, partition, error } = acquired;
     try {
       if (error !== null) throw fromWireError(error, `${topic}-${partition}`);
-      const { records, gaps } = await readAcquired(acquired, this.#context);
+      const { records, gaps } = await readAcquired(acquired, this.#context, (stored) => this.#prepare(stored));
       for (const [first, last] of gaps) void this.#acknowledgements.add(lock, first, last, 'gap');
       for (const each of records) {
         this.#retries.cancel({ topic, partition, offset: each.record.offset });
@@ -224,9 +226,23 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     }
   }
 
+  /** Nothing more is acquired until this succeeds, so an outage of any length costs a record at most one delivery per member. */
+  async #prepare(records: StoredRecords): Promise<void> {
+    while (this.#closing === undefined) {
+      try {
+        return await records.prepare(deserializersOf(this.#options), this.#stopped.signal);
+      } catch (error) {
+        if (this.#closing !== undefined) return;
+        const isLasting = !(error as MillraceError).retriable && this.#options.onError === undefined;
+        if (isLasting || error instanceof CorruptDataError) throw error;
+        this.#report(error);
+        await sleep(this.#context.clock, prepareRetryMs);
+      }
+    }
+  }
+
   /** If a deserializer throws, the record is retried, as another member may be able to read it, and this returns undefined or throws. */
   #deliver({ record, deliveryCount, topic, lock: sharedLock }: Buffered): QueueRecord<Key, Value> | undefined {
-    const { keyDeserializer: key = defaultDeserializer, valueDeserializer: value = defaultDeserializer } = this.#options;
     let lock = sharedLock;
     let settled: Promise<void> | undefined;
     const send = (type: AcknowledgeType) => {
@@ -247,10 +263,11 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     };
     const methods = { acknowledge: settle('accept'), release: settle('release'), reject: settle('reject'), renew };
     try {
-      const fields = deserializeRecord(record, { topic, partition: lock.partition }, { key, value }) as ConsumerRecord<
-        Key,
-        Value
-      >;
+      const fields = deserializeRecord(
+        record,
+        { topic, partition: lock.partition },
+        deserializersOf(this.#options),
+      ) as ConsumerRecord<Key, Value>;
       return { ...fields, deliveryCount, ...methods };
     } catch (error) {
       this.#retryLater({ topic, partition: lock.partition, offset: record.offset, deliveryCount, ...methods }, error);

@@ -5,6 +5,7 @@ import { Consumer } from '../consumer/consumer.js';
 import type { ConsumerEvent } from '../consumer/events.js';
 import { type Context, sleep } from '../context.js';
 import { MillraceError, UnknownTopicError } from '../errors.js';
+import { type Deserializers, prepareOnly } from '../serde.js';
 
 export interface ScanPorts {
   readonly context: Context;
@@ -67,7 +68,7 @@ export class TopicScan {
   #retentionMs = Number.POSITIVE_INFINITY;
   #cancelTimer: () => void = () => undefined;
 
-  constructor(topic: string, ports: ScanPorts, listener: ScanListener) {
+  constructor(topic: string, ports: ScanPorts, { key, value }: Deserializers, listener: ScanListener) {
     this.#topic = topic;
     this.#ports = ports;
     this.#listener = listener;
@@ -75,7 +76,14 @@ export class TopicScan {
     this.#consumer = new Consumer(
       ports.context,
       ports.connectionPool,
-      { topics: [topic], from: 'beginning', onEvent: (event) => this.#handleEvent(event), onSkip: () => this.#advance() },
+      {
+        topics: [topic],
+        from: 'beginning',
+        keyDeserializer: prepareOnly(key.prepare),
+        valueDeserializer: prepareOnly(value.prepare),
+        onEvent: (event) => this.#handleEvent(event),
+        onSkip: () => this.#advance(),
+      },
       { onConnectionLost: () => this.#handleConnectionLost() },
     );
     void this.#read();

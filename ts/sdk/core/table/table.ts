@@ -2,7 +2,7 @@ import { aFunction, checkArgument, checkOptions, checkTopicName, oneOf } from '.
 import { invokeCallback, throwUncaught } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { closedError, invalidArgument } from '../errors.js';
-import { type Deserializer, text } from '../serde.js';
+import { type Deserializer, type RecordPart, text } from '../serde.js';
 import { changesBetween, type Entries, supersedes, type TableChange } from './entries.js';
 import { type TableKey, type TableOptions, tableShape } from './options.js';
 import { type ScanPorts, TopicScan } from './scan.js';
@@ -137,16 +137,21 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   #startScan(): void {
     this.#building = new Map();
-    this.#scan = new TopicScan(this.topic, this.#ports, {
-      onRecord: (record) => this.#apply(record),
-      onCheckStarted: () => {
-        this.#coveredCount = this.#waiters.length;
+    this.#scan = new TopicScan(
+      this.topic,
+      this.#ports,
+      { key: this.#key, value: this.#value },
+      {
+        onRecord: (record) => this.#apply(record),
+        onCheckStarted: () => {
+          this.#coveredCount = this.#waiters.length;
+        },
+        onCaughtUp: () => this.#handleCaughtUp(),
+        onConnectionLost: () => this.#markStale(),
+        onInvalid: () => void this.#rebuild().catch((error: unknown) => this.#fail(error)),
+        onFailed: (error) => this.#fail(error),
       },
-      onCaughtUp: () => this.#handleCaughtUp(),
-      onConnectionLost: () => this.#markStale(),
-      onInvalid: () => void this.#rebuild().catch((error: unknown) => this.#fail(error)),
-      onFailed: (error) => this.#fail(error),
-    });
+    );
   }
 
   async #rebuild(): Promise<void> {
@@ -159,7 +164,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   #apply(record: ConsumerRecord): void {
     this.#hasKeys ||= record.key !== null;
-    const key = this.#decode(record.key, this.#key);
+    const key = this.#decode(record, 'key', this.#key);
     if (key === undefined || key === null) return;
     if (typeof key === 'object') {
       this.#fail(invalidArgument('table: keyDeserializer must return a string or another primitive, not an object'));
@@ -169,16 +174,16 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     const entries = this.#building ?? this.#entries;
     const known = entries.get(key);
     // A value that cannot be decoded deletes its key, as a table that starts after compaction would not have the key either.
-    const entry = { value: this.#decode(record.value, this.#value), partition, offset, timestamp };
+    const entry = { value: this.#decode(record, 'value', this.#value), partition, offset, timestamp };
     if (!supersedes(entry, known)) return;
     if (entry.value !== undefined || entries === this.#building) entries.set(key, entry);
     else if (!entries.delete(key)) return;
     if (entries === this.#entries) this.#emit('change', { key, value: entry.value, previous: known?.value });
   }
 
-  #decode<T>(bytes: Uint8Array | null, deserialize: Deserializer<T>): T | undefined {
+  #decode<T>(record: ConsumerRecord, part: RecordPart, deserialize: Deserializer<T>): T | undefined {
     try {
-      return bytes === null ? undefined : deserialize(bytes, this.topic);
+      return record[part] === null ? undefined : deserialize(record[part], this.topic, record.headers, part);
     } catch (error) {
       this.#report(error);
       return undefined;

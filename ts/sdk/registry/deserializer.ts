@@ -1,0 +1,72 @@
+import { aBoolean, anObject, oneOf, type Shape } from '../core/arguments.js';
+import { CorruptDataError } from '../core/errors.js';
+import type { ConsumerHeader, Prepare, RecordPart } from '../core/index.js';
+import type { Decoders } from './decoders.js';
+import { messageOf } from './errors.js';
+import type { ValueOptions } from './formats/values.js';
+import { readFrame } from './framing.js';
+import type { SchemaDefinition, SchemaId } from './schema.js';
+
+export interface DeserializerOptions extends ValueOptions {
+  /**
+   * The schema that the application was written for. Avro and Protobuf values are converted to it, and JSON values are validated
+   * against it. Without it, each value has the shape of the schema that it was written with.
+   */
+  readonly readerSchema?: SchemaDefinition | undefined;
+}
+
+export const deserializerShape: Shape<DeserializerOptions> = {
+  readerSchema: anObject,
+  longs: oneOf('bigint', 'number'),
+  json: aBoolean,
+};
+
+/** Reads values of any registered schema. Null stays null. A value that cannot be read throws a `CorruptDataError`. */
+export interface SchemaDeserializer<T> {
+  (bytes: Uint8Array | null, topic?: string, headers?: readonly ConsumerHeader[], part?: RecordPart): T;
+  /** Fetches the schemas that the records need. The SDK calls it; call it yourself only for bytes from elsewhere. */
+  readonly prepare: Prepare;
+}
+
+export function createDeserializer<T>(decoders: Decoders): SchemaDeserializer<T> {
+  const prepare: Prepare = async (records, part, signal) => {
+    for (const id of missingIds(decoders, records, part)) await decoders.load(id, signal);
+  };
+  const deserialize = (
+    bytes: Uint8Array | null,
+    topic = '',
+    headers: readonly ConsumerHeader[] = [],
+    part: RecordPart = 'value',
+  ) => {
+    try {
+      return (bytes && decode(decoders, bytes, headers, part)) as T;
+    } catch (error) {
+      throw new CorruptDataError('corrupt-data', `cannot read a ${part}${topic && ` of topic '${topic}'`}: ${messageOf(error)}`);
+    }
+  };
+  return Object.assign(deserialize, { prepare });
+}
+
+/** The IDs in the records for which there is no decoder yet. */
+export function missingIds(decoders: Decoders, records: Parameters<Prepare>[0], part: RecordPart): Set<SchemaId> {
+  const missing = new Set<SchemaId>();
+  for (const record of records) {
+    const bytes = record[part];
+    const frame = bytes && readFrame(bytes, record.headers, part);
+    if (frame && decoders.get(frame.id) === undefined) missing.add(frame.id);
+  }
+  return missing;
+}
+
+function decode(decoders: Decoders, bytes: Uint8Array, headers: readonly ConsumerHeader[], part: RecordPart): unknown {
+  const frame = readFrame(bytes, headers, part);
+  if (frame === undefined) throw new Error('it has no schema ID, so it was not written by a schema registry serializer');
+  const decoder = decoders.get(frame.id);
+  if (decoder === undefined)
+    throw new Error(`schema ${frame.id} is not in the registry, or prepare was not called for the record`);
+  try {
+    return decoder.decode(frame.payload);
+  } catch (error) {
+    throw new Error(`schema ${frame.id}: ${messageOf(error)}`);
+  }
+}

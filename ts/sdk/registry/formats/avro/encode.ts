@@ -1,0 +1,176 @@
+import { isPlainObject } from '../../../core/arguments.js';
+import { ByteWriter } from '../binary.js';
+import {
+  expectArray,
+  expectBoolean,
+  expectBytes,
+  expectFields,
+  expectFloat,
+  expectInteger,
+  expectObject,
+  expectString,
+  type Fields,
+  getField,
+  inField,
+  latin1Bytes,
+  mismatch,
+  type ValueOptions,
+} from '../values.js';
+import { type AvroField, type AvroRecord, type AvroType, type AvroUnion, nameOf } from './types.js';
+
+interface EncodeOptions extends ValueOptions {
+  /** The value is a default from a schema, where bytes are Latin-1 strings and unions are never wrapped. */
+  readonly isDefault?: boolean;
+}
+
+const defaultSizeMax = 64 * 1024;
+/** Trying the branches of nested unions in turn can take exponential time. */
+const failedBranchesMax = 100_000;
+const encodedDefaults = new WeakMap<AvroField, Uint8Array | Error>();
+
+/** Each default is encoded once, even if that fails or the default contains itself. */
+export function encodedDefault(field: AvroField): Uint8Array {
+  const known = encodedDefaults.get(field);
+  if (known instanceof Error) throw known;
+  if (known !== undefined) return known;
+  encodedDefaults.set(field, new Error(`the default of the field '${field.name}' is invalid`));
+  const writer = new ByteWriter();
+  new AvroWriter(writer, { json: true, isDefault: true }).write(field.type, field.default);
+  const bytes = writer.copy();
+  encodedDefaults.set(field, bytes);
+  return bytes;
+}
+
+/** Writes one value in Avro's binary encoding. */
+export class AvroWriter {
+  readonly #out: ByteWriter;
+  readonly #options: EncodeOptions;
+  #failedBranches = 0;
+
+  constructor(out: ByteWriter, options: EncodeOptions) {
+    this.#out = out;
+    this.#options = options;
+  }
+
+  write(type: AvroType, value: unknown): unknown {
+    const [out, options] = [this.#out, this.#options];
+    switch (type.kind) {
+      case 'null':
+        return value === null || value === undefined || mismatch('null', value);
+      case 'boolean':
+        return out.byte(Number(expectBoolean(value)));
+      case 'int':
+        return out.zigzag(expectInteger(value, 'int32', {}));
+      case 'long':
+        return out.zigzag(expectInteger(value, 'int64', options));
+      case 'float':
+        return out.fixed(4, (view) => view.setFloat32(0, expectFloat(value, options), true));
+      case 'double':
+        return out.fixed(8, (view) => view.setFloat64(0, expectFloat(value, options), true));
+      case 'string':
+        return this.#string(expectString(value));
+      case 'bytes':
+        return this.#bytes(value, undefined);
+      case 'fixed':
+        return this.#bytes(value, type.size);
+      case 'enum':
+        return this.#symbol(type.symbols, value);
+      case 'array':
+        return this.#items(type.items, [...expectArray(value).entries()]);
+      case 'map':
+        return this.#items(type.items, Object.entries(expectObject(value)));
+      case 'record':
+        return this.#record(type, expectFields(value, type.name, type.fields));
+      case 'union':
+        return this.#union(type, value);
+    }
+  }
+
+  #string(text: string): void {
+    const start = this.#out.size;
+    this.#out.text(text);
+    this.#out.insertSize(start, 'zigzag');
+  }
+
+  #bytes(value: unknown, fixedSize: number | undefined): void {
+    const bytes = this.#options.isDefault ? latin1Bytes(expectString(value)) : expectBytes(value, this.#options);
+    if (fixedSize === undefined) this.#out.zigzag(bytes.length);
+    else if (bytes.length !== fixedSize) mismatch(`${fixedSize} bytes`, bytes.length);
+    this.#out.bytes(bytes);
+  }
+
+  #symbol(symbols: readonly string[], value: unknown): void {
+    const index = symbols.indexOf(value as string);
+    if (index < 0) mismatch(`one of ${symbols.join(', ')}`, value);
+    this.#out.zigzag(index);
+  }
+
+  /** Writes an array, whose keys are numbers, or a map as one block. */
+  #items(type: AvroType, entries: readonly [number | string, unknown][]): void {
+    if (entries.length > 0) this.#out.zigzag(entries.length);
+    for (const [key, value] of entries) {
+      if (typeof key === 'string') this.#string(key);
+      this.#writeField(key, type, value);
+    }
+    this.#out.byte(0);
+  }
+
+  #record(type: AvroRecord, fields: Fields): void {
+    for (const field of type.fields.values()) {
+      const value = getField(fields, field.name);
+      if (value === undefined && field.default !== undefined) this.#out.bytes(encodedDefault(field));
+      else this.#writeField(field.name, field.type, value);
+      // A default may consist of other defaults, and so double in size at each level.
+      if (this.#options.isDefault && this.#out.size > defaultSizeMax)
+        throw new Error(`a default is larger than ${defaultSizeMax} bytes`);
+    }
+  }
+
+  #writeField(name: string | number, type: AvroType, value: unknown): void {
+    try {
+      this.write(type, value);
+    } catch (error) {
+      throw inField(name, error);
+    }
+  }
+
+  #union(union: AvroUnion, value: unknown): void {
+    const { branches, isWrapped } = union;
+    const isNull = value === null || value === undefined;
+    if (isNull || !isWrapped) {
+      this.#branch(
+        union,
+        branches.find(({ kind }) => (kind === 'null') === isNull),
+        value,
+      );
+      return;
+    }
+    const names = isPlainObject(value) && !this.#options.isDefault ? Object.keys(value) : [];
+    const named = names.length === 1 ? branches.find((branch) => nameOf(branch) === names[0]) : undefined;
+    if (named === undefined) this.#firstFittingBranch(union, value);
+    else this.#branch(union, named, Object.values(value)[0]);
+  }
+
+  #firstFittingBranch(union: AvroUnion, value: unknown): void {
+    const start = this.#out.size;
+    // In the JSON form, a string could also pass for a long or for bytes.
+    const string = typeof value === 'string' && !this.#options.isDefault && union.branches.find(({ kind }) => kind === 'string');
+    for (const branch of string ? [string] : union.branches) {
+      try {
+        this.#branch(union, branch, value);
+        return;
+      } catch {
+        if (++this.#failedBranches > failedBranchesMax)
+          throw new Error("too many unions to guess; name their branches, as in { string: 'a' }");
+        this.#out.size = start;
+      }
+    }
+    this.#branch(union, undefined, value);
+  }
+
+  #branch({ branches }: AvroUnion, branch: AvroType | undefined, value: unknown): void {
+    if (branch === undefined) mismatch(branches.map(nameOf).join(' or '), value);
+    this.#out.zigzag(branches.indexOf(branch));
+    this.write(branch, value);
+  }
+}
