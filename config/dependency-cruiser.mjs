@@ -34,7 +34,7 @@ const may = {
   streams: ['model', 'metrics', 'sdk'],
   connect: ['model', 'metrics', 'sdk'],
   services: ['model', 'metrics', 'wire', 'sdk'],
-  registry: ['model', 'metrics', 'wire', 'sdk', 'services'],
+  registry: ['model', 'metrics', 'security', 'services'],
   mirror: ['model', 'metrics', 'wire', 'sdk', 'services'],
   backup: ['model', 'metrics', 'wire', 'sdk', 'services'],
   cli: ['model', 'sdk', 'security'],

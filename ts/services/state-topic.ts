@@ -103,12 +103,14 @@ export class StateTopic<Value> {
       await this.sync();
       const { changes, result } = decide(this.#entries);
       if (changes.length === 0) return result;
-      if (this.#topicId === undefined) await this.#createTopic();
+      if (this.#topicId === undefined) await this.ensureTopic();
       else if (await this.#append(changes, this.#topicId, deadlineMs)) return result;
     }
   }
 
-  async #createTopic(): Promise<void> {
+  /** Creates the topic, or waits until this node learns that another has. Until then, `sync` has nothing to wait for. */
+  async ensureTopic(): Promise<void> {
+    if (this.#topicId !== undefined) return;
     await this.#ports.createServiceTopic(this.#topic);
     await this.#until(() => this.#topicId !== undefined);
   }

@@ -6,6 +6,7 @@ import { clusterMetricDefinitions } from '../broker/health/cluster-metrics.js';
 import { machineMetrics } from '../broker/health/machine-metrics.js';
 import { collectedMetrics } from '../broker/health/scrape-metrics.js';
 import { repairMetrics } from '../broker/repair/metrics.js';
+import { registryMetrics } from '../registry/metrics.js';
 import { serviceMetrics } from '../broker/services/metrics.js';
 import { threadMetrics } from '../broker/threads/thread-metrics.js';
 import { commandHelp } from '../cli/help.js';
@@ -72,6 +73,7 @@ const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   'Transaction coordinators': transactionMetrics,
   'Log cleaner': cleanerMetrics,
   'Scrub and repair': repairMetrics,
+  'Schema registry': registryMetrics,
   Services: serviceMetrics,
   Threads: threadMetrics,
   Machine: machineMetrics,

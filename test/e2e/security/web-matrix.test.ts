@@ -9,7 +9,7 @@ import { aclOf, setAcls } from '../../support/security/kafka-acls.js';
 import type { Resources } from '../../support/security/kafka-cases.js';
 import { createResources } from '../../support/security/kafka-resources.js';
 import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
-import { httpCases, publicRoutes, type WebCase, webSocketCases } from '../../support/security/web-cases.js';
+import { firstSchema, httpCases, publicRoutes, type WebCase, webSocketCases } from '../../support/security/web-cases.js';
 import { errorNamesIn, logIn, rest, type StaticAuth, tokenFor, userAuth } from '../../support/security/web-clients.js';
 
 // Sends every WebSocket request and calls every HTTP route as an anonymous, an unauthorized and an authorized client.
@@ -59,6 +59,7 @@ describe.each([
     adminToken = await tokenFor(node.url, userAuth('admin'));
     alice = await senderWith(await tokenFor(node.url, userAuth('alice')));
     resources = await Promise.all((hasHttp ? ['ws-', 'http-'] : ['ws-']).map((prefix) => createResources(admin, prefix)));
+    if (hasHttp) await rest(node.url, adminToken, `POST /registry/subjects/${resources[1]?.topic.name}-value/versions`, firstSchema);
     cases = resources.flatMap((each, index) => (index === 0 ? webSocketCases(each) : httpCases(each)));
   });
 
@@ -66,7 +67,9 @@ describe.each([
   function state(): Promise<readonly unknown[]> {
     const own = resources.flatMap(({ topic, group }) => [`topics/${topic.name}`, `groups/${group}`]);
     const paths = ['topics', 'groups', 'transactions?idle=true', 'node/log-level', 'users', ...own];
-    return Promise.all(paths.map((path) => rest(node.url, adminToken, `GET /api/v1/${path}`)));
+    const registry = hasHttp ? ['/registry/schemas', '/registry/config'] : [];
+    const all = [...paths.map((path) => `/api/v1/${path}`), ...registry];
+    return Promise.all(all.map((path) => rest(node.url, adminToken, `GET ${path}`)));
   }
 
   if (hasHttp)

@@ -106,6 +106,37 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
   ];
 }
 
+export const firstSchema = { schema: '"int"', guid: '5810b015-8ec4-f806-9984-0d56f2a18e5e' };
+
+/** The registry must have only `firstSchema`, under the topic's subject for values. */
+function registryCases(topic: string): readonly WebCase[] {
+  const [describe, subject] = [onTopic(topic, 'describe'), `${topic}-value`];
+  const path = `/registry/subjects/${subject}`;
+  const schema = { schema: '"long"' };
+  const open = ['', '/schemas/types', '/contexts', '/config', '/mode', `/associations/resources/-/${topic}`];
+  const byId = ['ids/1', 'ids/1/schema', 'ids/1/versions', 'ids/1/subjects', `guids/${firstSchema.guid}`];
+  const bySubject = ['versions', 'versions/1', 'versions/latest', 'versions/1/schema', 'versions/1/referencedby', 'metadata'];
+  const settings = Object.entries({ config: { compatibility: 'NONE' }, mode: { mode: 'READWRITE' } });
+  return [
+    ...open.map((each) => needing(`GET /registry${each}`)),
+    ...byId.map((each) => needing(`GET /registry/schemas/${each}`, describe)),
+    ...bySubject.map((each) => needing(`GET ${path}/${each}`, describe)),
+    ...['subjects', 'schemas'].map((each) => listing(`GET /registry/${each}`, subject, describe)),
+    ...['', '/1'].map((each) => posting(`POST /registry/compatibility/subjects/${subject}/versions${each}`, schema, describe)),
+    posting(`POST ${path}`, schema, describe),
+    posting(`POST ${path}/versions`, schema, onTopic(topic, 'write')),
+    posting(`POST ${path}/versions`, { ...schema, id: 9 }, onTopic(topic, 'write'), onCluster('alter')),
+    ...settings.flatMap(([name, json]) => [
+      needing(`GET /registry/${name}/${subject}`, describe),
+      posting(`PUT /registry/${name}/${subject}`, json, onTopic(topic, 'alter-configs')),
+      needing(`DELETE /registry/${name}/${subject}`, onTopic(topic, 'alter-configs')),
+      posting(`PUT /registry/${name}`, json, onCluster('alter-configs')),
+      needing(`DELETE /registry/${name}`, onCluster('alter-configs')),
+    ]),
+    ...['/versions/1', ''].map((each) => needing(`DELETE ${path}${each}`, onTopic(topic, 'delete'))),
+  ];
+}
+
 export function httpCases(resources: Resources): readonly WebCase[] {
   const { group, transactionalId, doomedGroup, doomedTopics, newTopics } = resources;
   const topic = resources.topic.name;
@@ -174,6 +205,7 @@ export function httpCases(resources: Resources): readonly WebCase[] {
       onGroup(group, 'alter-configs'),
     ),
     needing(`DELETE /api/v1/groups/${doomedGroup}`, onGroup(doomedGroup, 'delete')),
+    ...registryCases(topic),
     needing('GET /api/v1/users', onCluster('describe')),
     posting('POST /api/v1/users', { name: 'dave', password: 'first' }, onCluster('alter')),
     posting('PUT /api/v1/users/dave/password', { password: 'second' }, onCluster('alter')),

@@ -15,7 +15,7 @@ import { GatewayLinks } from './gateway-links.js';
 import type { ServiceLogLine, ServiceStart } from './messages.js';
 
 const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
-  registry: async () => () => ({}),
+  registry: async () => (await import('../../registry/service.js')).startRegistry,
 
   mirror: async () => () => ({}),
 

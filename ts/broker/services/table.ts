@@ -1,6 +1,8 @@
 import type { ViewedTopic } from '../../cluster/view.js';
 import type { MetricDefinitions } from '../../metrics/definitions.js';
+import { schemasTopic } from '../../model/schema-registry.js';
 import type { ServiceName } from '../../model/services.js';
+import { registryMetrics } from '../../registry/metrics.js';
 
 /** What the cluster thread knows about a service. Its code is named in service-worker.ts, and only its own thread loads it. */
 export interface ServiceDefinition {
@@ -11,7 +13,11 @@ export interface ServiceDefinition {
   readonly heapMiBMax: number;
 }
 
-const registry: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 1024 };
+const registry: ServiceDefinition = {
+  isNeededFor: ({ route }) => route.name === schemasTopic,
+  metrics: registryMetrics,
+  heapMiBMax: 1024,
+};
 
 const mirror: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 512 };
 

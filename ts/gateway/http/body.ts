@@ -5,10 +5,17 @@ import type { HttpRequest } from './message.js';
 export type Fields = Readonly<Record<string, unknown>>;
 
 /** Parses the body as a JSON object. Returns an error message on failure. */
-export function jsonBody({ body, header }: HttpRequest): Result<Fields, string> {
-  const type = header('content-type').split(';')[0]?.trim().toLowerCase();
+export function jsonBody(request: HttpRequest): Result<Fields, string> {
   // A cross-site form cannot send this content type, so a forged submission is rejected before it is parsed.
-  if (type !== 'application/json') return failed('the body must be JSON, with content-type: application/json');
+  if (mediaTypeOf(request) !== 'application/json') return failed('the body must be JSON, with content-type: application/json');
+  return jsonObjectOf(request.body);
+}
+
+export function mediaTypeOf({ header }: HttpRequest): string {
+  return header('content-type').split(';')[0]?.trim().toLowerCase() ?? '';
+}
+
+export function jsonObjectOf(body: Uint8Array): Result<Fields, string> {
   try {
     const value: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(body));
     return isFields(value) ? ok(value) : failed('the body must be a JSON object');

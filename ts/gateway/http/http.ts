@@ -24,7 +24,11 @@ import { quotaRoutes, withinQuotas } from './quotas.js';
 import { reassignmentRoutes } from './reassignments.js';
 import { rebalanceRoutes } from './rebalance.js';
 import { produceRecords, readRecords } from './records.js';
-import { failure, securityHeaders, text } from './responses.js';
+import { registryReadRoutes } from './registry/read-routes.js';
+import { failureAt, isRegistryPath, registryError } from './registry/responses.js';
+import { registrySettingRoutes } from './registry/setting-routes.js';
+import { registrySubjectRoutes } from './registry/subject-routes.js';
+import { securityHeaders, text } from './responses.js';
 import type { Route, RoutePorts } from './route.js';
 import { getScrub, startScrub } from './scrub.js';
 import { shardMoveRoutes } from './shard-moves.js';
@@ -51,6 +55,7 @@ export interface HttpOptions {
 /** Handles HTTP requests. Tries the REST routes first, then static files. */
 export class HttpHandler {
   readonly routes: readonly Route[];
+  readonly #patterns: readonly { readonly route: Route; readonly segments: readonly string[] }[];
   readonly #files: StaticFiles;
   readonly #admission: Admission;
   readonly #ports: RoutePorts;
@@ -80,10 +85,14 @@ export class HttpHandler {
       writeTransaction,
       ...transactionRoutes,
       ...groupRoutes,
+      ...registryReadRoutes,
+      ...registrySubjectRoutes,
+      ...registrySettingRoutes,
       ...userRoutes,
       ...aclRoutes,
       ...quotaRoutes,
     ];
+    this.#patterns = this.routes.map((route) => ({ route, segments: route.path.split('/') }));
     this.#ports = {
       operations,
       producer: new RestProducer(operations),
@@ -106,7 +115,7 @@ export class HttpHandler {
   /** Returns the response for a client that is not identified. `serve` checks again, because a body can take long to arrive. */
   async screen(head: Omit<HttpRequest, 'body'>): Promise<HttpResponse | undefined> {
     const caller = await authenticate(this.#ports.operations, head);
-    return caller.ok ? undefined : this.#withHeaders(head, failure(caller.error));
+    return caller.ok ? undefined : this.#withHeaders(head, failureAt(head.path, caller.error));
   }
 
   #withHeaders(head: Omit<HttpRequest, 'body'>, reply: HttpResponse): HttpResponse {
@@ -126,13 +135,17 @@ export class HttpHandler {
   #route(request: HttpRequest): HttpResponse | Promise<HttpResponse> {
     const method = request.method === 'HEAD' ? 'GET' : request.method;
     const allowed: string[] = [];
-    for (const route of this.routes) {
-      const path = match(route.path, request.path);
+    const isRegistry = isRegistryPath(request.path);
+    // Confluent's registry ignores a slash at the end.
+    const given = (isRegistry ? request.path.replace(/\/$/, '') : request.path).split('/');
+    for (const { route, segments } of this.#patterns) {
+      const path = match(segments, given);
       if (path === undefined) continue;
       if (route.method === method) return this.#call(route, request, path);
       allowed.push(route.method);
     }
-    if (allowed.length > 0) return notAllowed(allowed);
+    if (allowed.length > 0) return notAllowed(allowed, isRegistry);
+    if (isRegistry) return registryError({ code: 404, message: 'HTTP 404 Not Found' });
     const file = staticFile(this.#files, request);
     if (file === undefined) return text(404, 'not found\n');
     return method === 'GET' ? file : notAllowed(['GET']);
@@ -142,7 +155,7 @@ export class HttpHandler {
     const { operations } = this.#ports;
     const identified = await authenticate(operations, request);
     const rejection = identified.ok ? undefined : identified.error;
-    if (rejection !== undefined && route.access !== 'public') return failure(rejection);
+    if (rejection !== undefined && route.access !== 'public') return failureAt(route.path, rejection);
     const caller: Caller = identified.ok ? identified.value : { principal: anonymous(request.transport.host) };
     const access = new Access(operations, {
       principal: caller.principal,
@@ -150,7 +163,7 @@ export class HttpHandler {
       request: `${route.method} ${route.path}`,
     });
     const denial = typeof route.access === 'function' ? access.checkAll(route.access(path)) : undefined;
-    if (denial !== undefined) return failure(denial);
+    if (denial !== undefined) return failureAt(route.path, denial);
     const context = { ...this.#ports, caller, access, rejection };
     const reply = await withinQuotas(context, route, request, () => route.handle(context, request, path));
     // What one principal may see must not stay in a cache for the next.
@@ -167,15 +180,14 @@ const preflight: HttpResponse = {
   body: '',
 };
 
-function notAllowed(methods: readonly string[]): HttpResponse {
-  const reply = text(405, `method not allowed; this path accepts ${methods.join(', ')}\n`);
+function notAllowed(methods: readonly string[], isRegistry = false): HttpResponse {
+  const message = `method not allowed; this path accepts ${methods.join(', ')}`;
+  const reply = isRegistry ? registryError({ code: 405, message }) : text(405, `${message}\n`);
   return { ...reply, headers: { ...reply.headers, allow: methods.join(', ') } };
 }
 
 /** Matches a path against a route pattern. Returns the path parameters, or `undefined` if it does not match. */
-function match(pattern: string, path: string): Readonly<Record<string, string>> | undefined {
-  const wanted = pattern.split('/');
-  const given = path.split('/');
+function match(wanted: readonly string[], given: readonly string[]): Readonly<Record<string, string>> | undefined {
   if (wanted.length !== given.length) return undefined;
   const found: Record<string, string> = {};
   for (const [index, segment] of wanted.entries()) {

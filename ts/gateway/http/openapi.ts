@@ -41,14 +41,11 @@ export function openapiDocument(routes: readonly Route[], version: string): obje
   };
 }
 
-function operation({ method, path, summary, parameters = [], body, replies }: Route): object {
+function operation({ method, path, summary, parameters = [], body, replies, errorReply }: Route): object {
   const responses: Record<string, object> = Object.fromEntries(
     Object.entries(replies).map(([status, reply]) => [status, response(reply)]),
   );
-  responses['default'] = {
-    description: 'An error',
-    content: { 'application/json': { schema: { $ref: '#/components/schemas/Failure' } } },
-  };
+  responses['default'] = response(errorReply ?? { description: 'An error', schema: { $ref: '#/components/schemas/Failure' } });
   return {
     operationId: `${method.toLowerCase()}${path.replaceAll(/[{}]/g, '').replaceAll(/[/.](\w?)/g, (_, first: string) => first.toUpperCase())}`,
     summary,

@@ -2,6 +2,7 @@ import { actions } from '../../model/security/actions.js';
 import { entityFields, type QuotaChange, quotaNames } from '../../model/security/quotas.js';
 import { jsonBody, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
+import { failureAt, isRegistryPath } from './registry/responses.js';
 import { badRequest, failure, json } from './responses.js';
 import type { Route, RouteContext } from './route.js';
 
@@ -61,7 +62,7 @@ export async function withinQuotas(
   request: HttpRequest,
   serve: () => HttpResponse | Promise<HttpResponse>,
 ): Promise<HttpResponse> {
-  const isMetered = path.startsWith('/api/') && !request.transport.isInProcess;
+  const isMetered = (path.startsWith('/api/') || isRegistryPath(path)) && !request.transport.isInProcess;
   const meter = isMetered ? quotaEnforcer.limitsOf(caller.principal.name, '').meter : undefined;
   if (meter === undefined) return serve();
   const throttle = meter.throttle(quota);
@@ -69,7 +70,7 @@ export async function withinQuotas(
     quotaEnforcer.count.rejected(throttle.quota);
     const seconds = Math.ceil(throttle.delayMs / 1000);
     const message = `the client is over its ${throttle.quota} quota; retry in ${seconds} s`;
-    const reply = failure({ error: 'quota-exceeded', message });
+    const reply = failureAt(path, { error: 'quota-exceeded', message });
     return { ...reply, headers: { ...reply.headers, 'retry-after': String(seconds) } };
   }
   if (quota === 'producer_byte_rate') meter.buckets[quota]?.charge(request.body.length);

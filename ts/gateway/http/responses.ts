@@ -81,7 +81,7 @@ const statuses: Partial<Readonly<Record<ErrorName, number>>> = {
   'corrupt-log': 500,
 };
 
-export function errorJson({ error, message, retry: retryOverride }: Failure): object {
+export function errorJson({ error, message, retry: retryOverride }: Failure) {
   const { code, retry, text: defaultMessage } = errorRow(error);
   return { name: error, code, retry: retryOverride ?? retry, message: message ?? defaultMessage };
 }

@@ -59,6 +59,8 @@ export interface Route {
   /** Request body schemas, by content type. */
   readonly body?: Readonly<Record<string, object>>;
   readonly replies: Readonly<Record<number, { readonly description: string; readonly type?: string; readonly schema?: object }>>;
+  /** Describes the errors, if they do not have the usual shape. */
+  readonly errorReply?: Route['replies'][number];
   handle(
     context: RouteContext,
     request: HttpRequest,

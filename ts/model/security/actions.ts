@@ -19,6 +19,11 @@ const on =
 
 const onCluster = (operation: Operation): Action => on('cluster', operation)(clusterResourceName);
 
+/** The subjects `orders-key` and `orders-value` follow the topic `orders`. Any other counts as a topic of its own name. */
+const onSubject =
+  (operation: Operation) =>
+  (subject: string): Action => ({ ...on('topic', operation)(subject.replace(/(?<=.)-(key|value)$/, '')), isNamedByClient: true });
+
 const describeAny = (resourceType: ResourceType): Action => ({
   operation: 'describe',
   resourceType,
@@ -46,6 +51,14 @@ export const actions = {
   /** A short retention would erase the audit log, so an ACL on all topics does not suffice for that one. */
   alterTopicConfigs: (name: string): Action => (name === auditTopic ? onCluster('alter') : on('topic', 'alter-configs')(name)),
   describeProducers: on('topic', 'read'),
+
+  /** Reading the subject's schemas and settings, and checking a schema against it. */
+  readSubject: onSubject('describe'),
+  registerSchema: onSubject('write'),
+  deleteSubject: onSubject('delete'),
+  configureSubject: onSubject('alter-configs'),
+  /** Choosing a schema's ID. All subjects share the IDs, and one import could use them up. */
+  importSchema: onCluster('alter'),
 
   /** Being a member of the group, and committing or resetting its offsets. */
   joinGroup: on('group', 'read'),

@@ -1,0 +1,80 @@
+import type { Result } from '../../../model/result.js';
+import type { ReadOptions, RegistryFailure, RegistryMethods, SchemaKey, SubjectVersion } from '../../../model/schema-registry.js';
+import { type Action, actions } from '../../../model/security/actions.js';
+import type { ServiceCaller } from '../../../model/services.js';
+import type { Access } from '../../authorization/access.js';
+import type { HttpRequest } from '../message.js';
+import type { RouteContext } from '../route.js';
+import { RegistryParameters } from './parameters.js';
+import { Rejection } from './responses.js';
+
+type ValueOf<Name extends keyof RegistryMethods> = Awaited<ReturnType<RegistryMethods[Name]>>;
+
+/** One request to the registry. Its methods throw a `Rejection` to end it. */
+export class RegistryCall {
+  readonly request: HttpRequest;
+  readonly parameters: RegistryParameters;
+  readonly #access: Access;
+  readonly #services: ServiceCaller;
+
+  constructor({ access, operations }: RouteContext, request: HttpRequest, path: Readonly<Record<string, string>>) {
+    this.request = request;
+    this.parameters = new RegistryParameters(path, request.query);
+    this.#access = access;
+    this.#services = operations.services;
+  }
+
+  get options(): ReadOptions {
+    const { name, host } = this.#access.requester.principal;
+    const { visibility, isSerialized } = this.parameters;
+    return { client: `${name} ${host}`, visibility, isSerialized };
+  }
+
+  async invoke<Name extends keyof RegistryMethods>(method: Name, ...args: Parameters<RegistryMethods[Name]>): Promise<ValueOf<Name>> {
+    const delivered = await this.#services.call('registry', method, args);
+    if (!delivered.ok) throw new Rejection(delivered.error);
+    const result = delivered.value as Result<ValueOf<Name>, RegistryFailure>;
+    if (!result.ok) throw new Rejection(result.error);
+    return result.value;
+  }
+
+  require(action: Action): void {
+    const denial = this.#access.check(action);
+    if (denial !== undefined) throw new Rejection(denial);
+  }
+
+  mayRead(subject: string): boolean {
+    return this.#access.allows(actions.readSubject(subject));
+  }
+
+  /** A client that may read a subject may also read the schemas that it references, or it could not decode the records. */
+  async requireReadable(key: SchemaKey | SubjectVersion): Promise<void> {
+    if (!this.#access.isEnforced || (typeof key === 'object' && this.mayRead(key.subject))) return;
+    let subjects: readonly string[] = [];
+    for (const isCurrent of [false, true]) {
+      subjects = await this.invoke('subjectsUsing', key, isCurrent);
+      if (subjects.some((subject) => this.mayRead(subject))) return;
+    }
+    this.require({ ...actions.readSubject(subjects[0] ?? ''), isNamedByClient: typeof key === 'object' });
+  }
+
+  /** Audits a change, whether or not it succeeds. `outcomeOf` adds details, or returns `undefined` if nothing changed. */
+  async audited<T>(
+    change: string,
+    details: object,
+    pending: Promise<T>,
+    outcomeOf: (result: T) => object | undefined = () => ({}),
+  ): Promise<T> {
+    const attempted = { subject: this.parameters.subject || undefined, ...details };
+    try {
+      const result = await pending;
+      const outcome = outcomeOf(result);
+      if (outcome !== undefined) this.#access.recordChange(change, { ...attempted, ...outcome });
+      return result;
+    } catch (error) {
+      if (error instanceof Rejection)
+        this.#access.recordChange(change, attempted, 'code' in error.reason ? String(error.reason.code) : error.reason.error);
+      throw error;
+    }
+  }
+}

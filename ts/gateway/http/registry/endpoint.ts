@@ -1,0 +1,55 @@
+import type { Action } from '../../../model/security/actions.js';
+import type { HttpRequest } from '../message.js';
+import { text } from '../responses.js';
+import type { Method, Parameter, Route } from '../route.js';
+import { integer, objectOf, string } from '../schemas.js';
+import { RegistryCall } from './call.js';
+import { type ParameterName, parameterDescriptions } from './parameters.js';
+import { Rejection, registryBase, registryContentType } from './responses.js';
+
+export interface Endpoint {
+  readonly summary: string;
+  /** The action that the subject in the path needs, or the reason why none is checked before the handler runs. */
+  readonly needs: ((subject: string) => Action) | 'per-resource' | 'login-only';
+  readonly query?: readonly ParameterName[];
+  /** JSON Schemas for /openapi.json. */
+  readonly body?: object;
+  readonly returns: object;
+  /** A string is sent as it is, and anything else as JSON. */
+  handle(call: RegistryCall): unknown;
+}
+
+const errorSchema = objectOf({ error_code: integer, message: string });
+
+export function endpoint(method: Method, path: string, { summary, needs, query = [], body, returns, handle }: Endpoint): Route {
+  const inPath = [...path.matchAll(/{(\w+)}/g)].map(([, name]) => parameter(name as ParameterName, 'path'));
+  return {
+    method,
+    path: registryBase + path,
+    summary,
+    access: needs === 'per-resource' ? needs : ({ subject = '' }) => (needs === 'login-only' ? [] : [needs(subject)]),
+    parameters: [...inPath, ...query.map((name) => parameter(name, 'query'))],
+    ...(body !== undefined && { body: { [registryContentType]: body } }),
+    replies: { 200: { description: 'Success', type: registryContentType, schema: returns } },
+    errorReply: { description: 'An error', type: registryContentType, schema: errorSchema },
+    async handle(context, request, values) {
+      try {
+        const result = await handle(new RegistryCall(context, request, values));
+        return text(200, typeof result === 'string' ? result : JSON.stringify(result), contentTypeFor(request));
+      } catch (error) {
+        if (error instanceof Rejection) return error.response;
+        throw error;
+      }
+    },
+  };
+}
+
+function parameter(name: ParameterName, location: Parameter['in']): Parameter {
+  const type = ['id', 'offset', 'limit'].includes(name) ? 'integer' : 'string';
+  return { name, in: location, description: parameterDescriptions[name], type };
+}
+
+function contentTypeFor({ header }: HttpRequest): string {
+  const offered = [registryContentType, 'application/vnd.schemaregistry+json', 'application/json'];
+  return offered.find((type) => header('accept').includes(type)) ?? registryContentType;
+}

@@ -1,0 +1,87 @@
+// The schema resolution rules of the Avro specification. test/conformance/avro-compatibility.test.ts compares the verdicts with
+// those of Apache Avro.
+
+import type { Budget } from '../budget.js';
+import { ComparedPairs, childPath, type Incompatibility } from '../format.js';
+import { hasValidDefault } from './defaults.js';
+import { type AvroType, type EnumType, type Field, nameOf, type RecordType } from './types.js';
+
+type Found = readonly Incompatibility[];
+
+/** The other types that a reader of each type can read. */
+const promotions: Partial<Record<AvroType['kind'], readonly string[]>> = {
+  long: ['int'],
+  float: ['int', 'long'],
+  double: ['int', 'long', 'float'],
+  bytes: ['string'],
+  string: ['bytes'],
+};
+
+function kindsMatch(reader: AvroType, writer: AvroType): boolean {
+  return reader.kind === writer.kind || (promotions[reader.kind]?.includes(writer.kind) ?? false);
+}
+
+function namesMatch(reader: AvroType, writer: AvroType): boolean {
+  return !('name' in reader && 'name' in writer) || reader.name === writer.name || reader.aliases.has(writer.fullName);
+}
+
+export class AvroComparison {
+  readonly #budget: Budget;
+  readonly #pairs: ComparedPairs<AvroType>;
+
+  constructor(budget: Budget) {
+    this.#budget = budget;
+    this.#pairs = new ComparedPairs(budget);
+  }
+
+  compare(reader: AvroType, writer: AvroType, path: string): Found {
+    return this.#pairs.resultOf(reader, writer, () => this.#types(reader, writer, path));
+  }
+
+  #types(reader: AvroType, writer: AvroType, path: string): Found {
+    if (writer.kind === 'union') return writer.branches.flatMap((branch) => this.compare(reader, branch, path));
+    if (reader.kind === 'union') return this.#union(reader.branches, writer, path);
+    const broken = (rule: string, description: string) => [{ rule, path, description }];
+    if (!kindsMatch(reader, writer)) return broken('TYPE_MISMATCH', `${writer.kind} cannot be read as ${reader.kind}`);
+    if (!namesMatch(reader, writer))
+      return broken('NAME_MISMATCH', `${nameOf(writer)} cannot be read as ${nameOf(reader)}; keep the name, or add an alias`);
+    if ('element' in reader && 'element' in writer) return this.compare(reader.element, writer.element, `${path}[]`);
+    if (reader.kind === 'fixed' && writer.kind === 'fixed' && reader.size !== writer.size)
+      return broken('FIXED_SIZE_MISMATCH', `${writer.size} bytes cannot be read as ${reader.size} bytes`);
+    if (reader.kind === 'enum' && writer.kind === 'enum') return this.#enum(reader, writer, path);
+    if (reader.kind === 'record' && writer.kind === 'record')
+      return [...reader.fields.values()].flatMap((field) => this.#field(field, writer, childPath(path, field.name)));
+    return [];
+  }
+
+  /** If a branch has the right name but the wrong contents, its own problems say more than "no branch matches". */
+  #union(branches: readonly AvroType[], writer: AvroType, path: string): Found {
+    this.#budget.spend(branches.length);
+    const candidates = branches.filter((branch) => kindsMatch(branch, writer) && namesMatch(branch, writer));
+    const results = candidates.map((branch) => this.compare(branch, writer, path));
+    if (results.some((found) => found.length === 0)) return [];
+    const description = `the reader's union has no branch for ${nameOf(writer)}`;
+    return results[0] ?? [{ rule: 'MISSING_UNION_BRANCH', path, description }];
+  }
+
+  #enum(reader: EnumType, writer: EnumType, path: string): Found {
+    this.#budget.spend(writer.symbols.size);
+    const missing = [...writer.symbols].find((symbol) => !reader.symbols.has(symbol));
+    if (missing === undefined || typeof reader.attributes.get('default') === 'string') return [];
+    const description = `the reader's enum ${reader.name} lacks the symbol ${missing} and has no default`;
+    return [{ rule: 'MISSING_ENUM_SYMBOLS', path, description }];
+  }
+
+  #field(field: Field, writer: RecordType, path: string): Found {
+    this.#budget.spend(8 + 2 * field.aliases.length);
+    const [written, other] = new Set([field.name, ...field.aliases].flatMap((name) => writer.fields.get(name) ?? []));
+    if (written !== undefined && other !== undefined)
+      return [{ rule: 'AMBIGUOUS_ALIAS', path, description: `the field matches both ${written.name} and ${other.name}` }];
+    if (written !== undefined) return this.compare(field.type, written.type, path);
+    if (hasValidDefault(field, this.#budget)) return [];
+    const problem = field.attributes.has('default')
+      ? "the reader's default is not of its type"
+      : 'the reader has no default for it';
+    return [{ rule: 'READER_FIELD_MISSING_DEFAULT_VALUE', path, description: `the writer lacks the field, and ${problem}` }];
+  }
+}

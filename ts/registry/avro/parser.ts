@@ -1,0 +1,154 @@
+import type { Budget } from '../budget.js';
+import { invalidSchema } from '../errors.js';
+import { childPath, type SchemaSource } from '../format.js';
+import { isStringList, type Json, JsonNumber, type JsonObject, parseJson } from '../json.js';
+import { type AvroType, elementKeys, type Named, type NamedType, nameOf, primitives, type RecordType } from './types.js';
+
+export interface AvroSchema {
+  readonly root: AvroType;
+  /** The types that referenced schemas define. */
+  readonly imported: readonly NamedType[];
+}
+
+export function parseAvro({ text, dependencies }: SchemaSource, budget: Budget): AvroSchema {
+  const parser = new AvroParser(budget);
+  for (const dependency of dependencies) parser.parse(dependency.text);
+  const imported = [...parser.named.values()];
+  return { root: parser.parse(text), imported };
+}
+
+interface Scope {
+  readonly namespace: string;
+  readonly path: string;
+}
+
+/** Apache Avro's Java library accepts letters and digits of any script. */
+const identifier = /^[\p{L}_][\p{L}\p{Nd}_]*$/u;
+
+function invalid({ path }: Scope, reason: string): Error {
+  return invalidSchema(path === '' ? reason : `field ${path}: ${reason}`);
+}
+
+function checkedName(name: Json | undefined, scope: Scope): string {
+  if (typeof name !== 'string') throw invalid(scope, '"name" is missing or not a string');
+  if (!identifier.test(name)) throw invalid(scope, `the name "${name}" must be letters, digits and "_", with no digit first`);
+  return name;
+}
+
+function aliasesIn(attributes: JsonObject, scope: Scope): string[] {
+  const aliases = attributes.get('aliases') ?? [];
+  if (!isStringList(aliases)) throw invalid(scope, '"aliases" must be an array of strings');
+  return aliases;
+}
+
+class AvroParser {
+  readonly named = new Map<string, NamedType>();
+  /** The names defined by the current text. Two referenced schemas may each embed the same type. */
+  readonly #defined = new Set<string>();
+  readonly #budget: Budget;
+
+  constructor(budget: Budget) {
+    this.#budget = budget;
+  }
+
+  parse(text: string): AvroType {
+    this.#defined.clear();
+    return this.#type(parseJson(text, this.#budget), { namespace: '', path: '' });
+  }
+
+  #type(json: Json | undefined, scope: Scope): AvroType {
+    if (typeof json === 'string') return this.#byName(json, new Map(), scope);
+    if (Array.isArray(json)) return this.#union(json, scope);
+    if (!(json instanceof Map)) throw invalid(scope, 'expected a type, which is a name, an object or an array');
+    const kind = json.get('type');
+    if (typeof kind !== 'string') throw invalid(scope, '"type" is missing or not a string');
+    if (kind === 'record' || kind === 'error') return this.#record(json, scope);
+    if (kind === 'enum') return this.#enum(json, scope);
+    if (kind === 'fixed') return this.#fixed(json, scope);
+    if (kind !== 'array' && kind !== 'map') return this.#byName(kind, json, scope);
+    if (!json.has(elementKeys[kind])) throw invalid(scope, `the ${kind} has no "${elementKeys[kind]}"`);
+    return { kind, attributes: json, element: this.#type(json.get(elementKeys[kind]), scope) };
+  }
+
+  #byName(name: string, attributes: JsonObject, scope: Scope): AvroType {
+    const kind = primitives.find((each) => each === name);
+    if (kind !== undefined) return { kind, attributes };
+    const type = this.named.get(this.#fullName(name, scope.namespace)) ?? this.named.get(name);
+    if (type === undefined) throw invalid(scope, `the type "${name}" is not defined; define it first, or add a reference`);
+    return type;
+  }
+
+  #union(json: readonly Json[], scope: Scope): AvroType {
+    const branches = json.map((each) => this.#type(each, scope));
+    const names = new Set<string>();
+    for (const branch of branches) {
+      if (branch.kind === 'union') throw invalid(scope, 'a union cannot contain another union');
+      if (names.has(nameOf(branch))) throw invalid(scope, `the union contains ${nameOf(branch)} twice`);
+      names.add(nameOf(branch));
+    }
+    return { kind: 'union', branches };
+  }
+
+  #record(json: JsonObject, scope: Scope): AvroType {
+    const record: RecordType = { ...this.#names(json, scope), kind: 'record', fields: new Map() };
+    this.#define(record, scope);
+    const fields = json.get('fields');
+    if (!Array.isArray(fields) || !fields.every((each) => each instanceof Map))
+      throw invalid(scope, `"fields" of the record ${record.name} must be an array of objects`);
+    for (const attributes of fields) {
+      const name = checkedName(attributes.get('name'), scope);
+      const inner = { namespace: record.namespace, path: childPath(scope.path, name) };
+      if (record.fields.has(name)) throw invalid(inner, 'it is declared twice');
+      const type = this.#type(attributes.get('type'), inner);
+      record.fields.set(name, { name, type, aliases: aliasesIn(attributes, inner), attributes });
+    }
+    return record;
+  }
+
+  #enum(json: JsonObject, scope: Scope): AvroType {
+    const names = this.#names(json, scope);
+    const listed = json.get('symbols');
+    if (!isStringList(listed)) throw invalid(scope, `"symbols" of the enum ${names.name} must be an array of strings`);
+    const symbols = new Set(listed.map((symbol) => checkedName(symbol, scope)));
+    if (symbols.size < listed.length) throw invalid(scope, `the enum ${names.name} lists a symbol twice`);
+    const fallback = json.get('default');
+    if (typeof fallback === 'string' && !symbols.has(fallback))
+      throw invalid(scope, `the default "${fallback}" is not a symbol of the enum ${names.name}`);
+    return this.#define({ ...names, kind: 'enum', symbols }, scope);
+  }
+
+  #fixed(json: JsonObject, scope: Scope): AvroType {
+    const names = this.#names(json, scope);
+    const size = json.get('size');
+    if (!(size instanceof JsonNumber) || !/^\d{1,9}$/.test(size.text))
+      throw invalid(scope, `"size" of ${names.name} must be a number of bytes`);
+    return this.#define({ ...names, kind: 'fixed', size: size.value }, scope);
+  }
+
+  #names(attributes: JsonObject, scope: Scope): Named {
+    const given = attributes.get('name');
+    const declared = attributes.get('namespace') ?? scope.namespace;
+    if (typeof given !== 'string' || typeof declared !== 'string')
+      throw invalid(scope, 'a record, enum or fixed needs a "name", and "name" and "namespace" must be strings');
+    const fullName = this.#fullName(given, declared);
+    const dot = fullName.lastIndexOf('.');
+    const name = checkedName(fullName.slice(dot + 1), scope);
+    const namespace = fullName.slice(0, Math.max(dot, 0));
+    // Namespaces are often made from topic names, and Avro before 1.12 accepts their hyphens.
+    if (/[^\p{L}\p{Nd}_.-]/u.test(namespace)) throw invalid(scope, `the namespace "${namespace}" has an invalid character`);
+    const aliases = new Set(aliasesIn(attributes, scope).map((alias) => this.#fullName(alias, namespace)));
+    return { name, namespace, fullName, aliases, attributes };
+  }
+
+  #fullName(name: string, namespace: string): string {
+    return this.#budget.qualify(name.includes('.') ? '' : namespace, name.replace(/^\./, ''));
+  }
+
+  #define(type: NamedType, scope: Scope): NamedType {
+    if (this.#defined.has(type.fullName) || primitives.some((each) => each === type.fullName))
+      throw invalid(scope, `the type ${type.fullName} is already defined; refer to it by name`);
+    this.#defined.add(type.fullName);
+    this.named.set(type.fullName, type);
+    return type;
+  }
+}

@@ -1,0 +1,64 @@
+import type { Budget } from './budget.js';
+
+export interface SchemaSource {
+  readonly text: string;
+  /** The schemas referenced directly or indirectly. Each comes after those that it references. */
+  readonly dependencies: readonly Dependency[];
+}
+
+export interface Dependency {
+  readonly name: string;
+  readonly text: string;
+}
+
+/** One reason why a reader's schema cannot read what was written with a writer's schema. */
+export interface Incompatibility {
+  /** The rule's name in Apache Avro or in Confluent's registry. */
+  readonly rule: string;
+  /** The field, or an empty string for the schema as a whole. */
+  readonly path: string;
+  readonly description: string;
+  /** JSON that the writer's schema accepts and the reader's rejects. */
+  readonly example?: string | undefined;
+}
+
+export interface CanonicalTexts {
+  /** The schema without differences in layout. */
+  readonly text: string;
+  /** The schema without differences in order either, where order has no meaning. */
+  readonly normalized: string;
+}
+
+/** A schema language. Both functions are pure, and throw a `RegistryError` for a schema that is invalid or over budget. */
+export interface Format {
+  canonicalize(source: SchemaSource, budget: Budget): CanonicalTexts;
+  compare(reader: SchemaSource, writer: SchemaSource, budget: Budget, isLenient?: boolean): readonly Incompatibility[];
+}
+
+/** A rejection lists at most this many reasons. */
+export const incompatibilitiesMax = 10;
+
+/** Compares each pair of types once. A pair that is met again inside itself counts as compatible, which ends the recursion. */
+export class ComparedPairs<T> {
+  readonly #results = new Map<T, Map<T, readonly Incompatibility[]>>();
+  readonly #budget: Budget;
+
+  constructor(budget: Budget) {
+    this.#budget = budget;
+  }
+
+  resultOf(reader: T, writer: T, compare: () => readonly Incompatibility[]): readonly Incompatibility[] {
+    const byWriter = this.#results.get(reader) ?? new Map<T, readonly Incompatibility[]>();
+    const known = byWriter.get(writer);
+    this.#budget.spend(known === undefined ? 20 : 2 + known.length);
+    if (known !== undefined) return known;
+    this.#results.set(reader, byWriter.set(writer, []));
+    const found = [...new Set(this.#budget.nested(compare))].slice(0, incompatibilitiesMax);
+    byWriter.set(writer, found);
+    return found;
+  }
+}
+
+export function childPath(path: string, name: string): string {
+  return path === '' ? name : `${path}.${name}`;
+}

@@ -1,0 +1,102 @@
+// A reader's schema is compatible if it accepts every value that the writer's accepts. As in Confluent's registry, this is decided
+// keyword by keyword, the alternatives of a `oneOf` are assumed not to overlap, and a default satisfies `required`.
+
+import type { Budget } from '../budget.js';
+import { ComparedPairs, type Incompatibility } from '../format.js';
+import { Examples } from './examples.js';
+import { type ComparisonContext, ObjectComparison } from './object-rules.js';
+import { Patterns } from './patterns.js';
+import { admits, type Combination, type Constraints, resolved, type Schema, unconstrained } from './types.js';
+import { compareValues } from './value-rules.js';
+
+type Found = readonly Incompatibility[];
+type Resolved = Constraints | Combination;
+
+const isTypeRule = (rule: string) => rule === 'TYPE_CHANGED' || rule === 'SUM_TYPE_NARROWED';
+
+export class JsonSchemaComparison implements ComparisonContext {
+  readonly budget: Budget;
+  readonly examples: Examples;
+  readonly patterns: Patterns;
+  readonly isLenient: boolean;
+  readonly #pairs: ComparedPairs<Resolved>;
+
+  constructor(budget: Budget, isLenient: boolean) {
+    this.budget = budget;
+    this.examples = new Examples(budget);
+    this.patterns = new Patterns(budget);
+    this.isLenient = isLenient;
+    this.#pairs = new ComparedPairs(budget);
+  }
+
+  compare(readerSchema: Schema, writerSchema: Schema, path: string): Found {
+    this.budget.spend(2);
+    const [reader, written] = [resolved(readerSchema), resolved(writerSchema)];
+    if (reader === true || written === false) return [];
+    if (reader === false) return [{ rule: 'TYPE_NARROWED', path, description: 'only the writer allows a value here' }];
+    const writer = written === true ? unconstrained : written;
+    return this.#pairs.resultOf(reader, writer, () => {
+      if (reader.kind === 'constraints' && writer.kind === 'constraints') return this.#constraints(reader, writer, path);
+      // An example for one part need not be an example for the whole.
+      return this.#combinations(reader, writer, path).map((each) => ({ ...each, example: undefined }));
+    });
+  }
+
+  #combinations(reader: Resolved, writer: Resolved, path: string): Found {
+    if (writer.kind === 'anyOf' || writer.kind === 'oneOf')
+      return writer.parts.flatMap((part, index) => {
+        // Most alternatives keep their position, and trying that first avoids comparing every pair.
+        const counterpart = reader.kind === writer.kind ? reader.parts[index] : undefined;
+        const isKept = counterpart !== undefined && this.compare(counterpart, part, path).length === 0;
+        return isKept ? [] : this.compare(reader, part, path);
+      });
+    if (reader.kind === 'allOf') return reader.parts.flatMap((part) => this.compare(part, writer, path));
+    return this.#anyCandidate(reader, writer, path);
+  }
+
+  /** It suffices that one of the reader's alternatives accepts the writer, or that the reader accepts one of its conditions. */
+  #anyCandidate(reader: Resolved, writer: Resolved, path: string): Found {
+    let closest: Found | undefined;
+    const fits = (found: Found) => {
+      const isSameType = !found.some((each) => isTypeRule(each.rule) && each.path.length === path.length);
+      if (isSameType && (closest === undefined || found.length < closest.length)) closest = found;
+      return found.length === 0;
+    };
+    if ('parts' in writer && writer.parts.some((part) => fits(this.compare(reader, part, path)))) return [];
+    if ('parts' in reader && reader.parts.some((part) => fits(this.compare(part, writer, path)))) return [];
+    const type = ('type' in writer && writer.type) || 'values';
+    return (
+      closest ?? [{ rule: 'SUM_TYPE_NARROWED', path, description: `the reader has no alternative for the writer's ${type}` }]
+    );
+  }
+
+  #constraints(reader: Constraints, writer: Constraints, path: string): Found {
+    const isWidened = reader.type === undefined || (reader.type === 'number' && writer.type === 'integer');
+    if (reader.type !== writer.type && !isWidened) {
+      const rule = admits(writer, reader.type ?? 'null') ? 'TYPE_NARROWED' : 'TYPE_CHANGED';
+      const description = `${writer.type ?? 'a value of any type'} cannot be read as ${reader.type}`;
+      return [{ rule, path, description, example: writer.type && this.examples.accepted(writer) }];
+    }
+    this.budget.spend((writer.values?.size ?? 0) + 4 * reader.limits.size);
+    return [
+      ...compareValues(reader, writer, path),
+      ...(admits(writer, 'object') ? new ObjectComparison(this, reader, writer, path).run() : []),
+      ...(admits(writer, 'array') ? this.#items(reader, writer, path) : []),
+      ...this.#negation(reader, writer, path),
+    ];
+  }
+
+  #items(reader: Constraints, writer: Constraints, path: string): Found {
+    const length = Math.max(reader.prefixItems.length, writer.prefixItems.length);
+    const positional = Array.from({ length }, (_, index) =>
+      this.compare(reader.prefixItems[index] ?? reader.items, writer.prefixItems[index] ?? writer.items, `${path}[${index}]`),
+    );
+    const found = [...positional.flat(), ...this.compare(reader.items, writer.items, `${path}[]`)];
+    return found.map((each) => ({ ...each, example: length > 0 ? undefined : this.examples.arrayWith(writer, each.example) }));
+  }
+
+  #negation(reader: Constraints, writer: Constraints, path: string): Found {
+    if (this.compare(writer.not ?? false, reader.not ?? false, path).length === 0) return [];
+    return [{ rule: 'NOT_TYPE_EXTENDED', path, description: 'the reader\'s "not" excludes values that the writer allows' }];
+  }
+}

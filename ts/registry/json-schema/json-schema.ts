@@ -1,0 +1,15 @@
+import type { Format } from '../format.js';
+import { printJson } from '../json.js';
+import { JsonSchemaComparison } from './compatibility.js';
+import { parseJsonSchema } from './parser.js';
+
+export const jsonSchema: Format = {
+  canonicalize(source, budget) {
+    const { json } = parseJsonSchema(source, budget);
+    return { text: printJson(json), normalized: printJson(json, 'sorted') };
+  },
+  compare(reader, writer, budget, isLenient = false) {
+    const comparison = new JsonSchemaComparison(budget, isLenient);
+    return comparison.compare(parseJsonSchema(reader, budget).root, parseJsonSchema(writer, budget).root, '');
+  },
+};

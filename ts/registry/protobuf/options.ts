@@ -1,0 +1,134 @@
+import protobuf from 'protobufjs/light.js';
+import type { Budget } from '../budget.js';
+import { invalidSchema, RegistryError } from '../errors.js';
+import { descriptorFileName } from './built-in.js';
+import type { Declared } from './declarations.js';
+import { type Declaration, type Enum, type Field, type File, kindOf, labels, type Option } from './descriptor.js';
+import type { Linker } from './linker.js';
+import { lengthDelimited, readScalar, wireTypeOf, writeScalar } from './option-values.js';
+
+/**
+ * Gives every declaration both forms of its options. Text is encoded and decoded again, so that it ends up spelled as it would be
+ * from a descriptor. An option that no import defines stays in the text, and is left out of the descriptor.
+ */
+export function interpretOptions(file: File, declarations: readonly Declared[], linker: Linker, budget: Budget): void {
+  const codec = new OptionCodec(linker, budget);
+  codec.interpret(file, 'File', file.package ?? '');
+  for (const { node, kind, scope } of declarations) codec.interpret(node, kind, scope);
+}
+
+/** What has been read for one field of an options message. */
+interface Occurrences {
+  readonly name: string;
+  readonly field: Field;
+  readonly literals: string[];
+  readonly messages: Uint8Array[];
+}
+
+class OptionCodec {
+  readonly #linker: Linker;
+  readonly #budget: Budget;
+
+  constructor(linker: Linker, budget: Budget) {
+    this.#linker = linker;
+    this.#budget = budget;
+  }
+
+  interpret(node: Declaration, kind: string, scope: string): void {
+    const { options = [] } = node;
+    if (options.length === 0 && node.encodedOptions === undefined) return;
+    const typeName = `.google.protobuf.${kind}Options`;
+    if (this.#linker.message(typeName) === undefined) this.#linker.load(descriptorFileName);
+    const encoded = options.map((option) => this.#encode(option, typeName, scope));
+    node.encodedOptions ??= Buffer.concat(encoded.filter((bytes) => bytes !== undefined));
+    try {
+      node.options = [...this.#decode(node.encodedOptions, typeName), ...options.filter((_, index) => !encoded[index])];
+    } catch (error) {
+      throw error instanceof RegistryError ? error : invalidSchema(`the options of ${node.name} cannot be decoded`);
+    }
+  }
+
+  #encode({ name, value }: Option, typeName: string, scope: string): Uint8Array | undefined {
+    const field = this.#fieldNamed(name, typeName, scope);
+    if (field === undefined) return undefined;
+    const kind = kindOf(field);
+    const tagged = (wireType: number) => protobuf.Writer.create().uint32(field.number * 8 + wireType);
+    if (kind !== 'message' && kind !== 'group') {
+      if (typeof value !== 'string') return undefined;
+      return writeScalar(tagged(wireTypeOf(kind)), kind, value, this.#enumValues(field))?.finish();
+    }
+    if (typeof value === 'string') return undefined;
+    const parts = value.map((option) => this.#encode(option, field.typeName ?? '', scope));
+    return parts.every((part) => part !== undefined) ? tagged(lengthDelimited).bytes(this.#joined(parts)).finish() : undefined;
+  }
+
+  #decode(bytes: Uint8Array, typeName: string): Option[] {
+    const reader = protobuf.Reader.create(bytes);
+    const byNumber = new Map<number, Occurrences>();
+    while (reader.pos < reader.len) {
+      const tag = reader.uint32();
+      const [number, wireType] = [tag >>> 3, tag & 7];
+      const occurrences = byNumber.get(number) ?? this.#fieldNumbered(number, typeName);
+      if (occurrences === undefined) {
+        reader.skipType(wireType);
+        continue;
+      }
+      byNumber.set(number, occurrences);
+      this.#read(reader, wireType, occurrences);
+    }
+    const sorted = [...byNumber.values()].sort((left, right) => left.field.number - right.field.number);
+    return sorted.flatMap((occurrences) => this.#optionsOf(occurrences));
+  }
+
+  #read(reader: protobuf.Reader, wireType: number, { field, literals, messages }: Occurrences): void {
+    const kind = kindOf(field);
+    if (kind === 'message' || kind === 'group') messages.push(reader.bytes());
+    else if (wireType === wireTypeOf(kind)) literals.push(readScalar(reader, kind, this.#enumValues(field)));
+    else {
+      const packed = protobuf.Reader.create(reader.bytes());
+      while (packed.pos < packed.len) literals.push(readScalar(packed, kind, this.#enumValues(field)));
+    }
+  }
+
+  /** If a field is not repeated, its last scalar counts and its messages merge. */
+  #optionsOf({ name, field, literals, messages }: Occurrences): Option[] {
+    const isRepeated = field.label === labels.repeated;
+    const merged = isRepeated || messages.length <= 1 ? messages : [this.#joined(messages)];
+    const decoded = merged.map((bytes) => this.#budget.nested(() => this.#decode(bytes, field.typeName ?? '')));
+    return [...(isRepeated ? literals : literals.slice(-1)), ...decoded].map((value) => {
+      this.#budget.spend(name.length + value.length);
+      return { name, value };
+    });
+  }
+
+  #fieldNamed(name: string, typeName: string, scope: string): Field | undefined {
+    if (!name.startsWith('(')) return this.#fields(typeName).find((field) => field.name === name);
+    const found = this.#linker.find(name.slice(1, -1), scope, ({ kind, node }) => kind === 'Field' && node.extendee === typeName);
+    return found?.kind === 'Field' ? found.node : undefined;
+  }
+
+  #fieldNumbered(number: number, typeName: string): Occurrences | undefined {
+    const field = this.#fields(typeName).find((each) => each.number === number);
+    if (field !== undefined) return { name: field.name, field, literals: [], messages: [] };
+    const found = this.#linker.extension(typeName, number);
+    return found?.kind === 'Field' ? { name: `(${found.fullName})`, field: found.node, literals: [], messages: [] } : undefined;
+  }
+
+  #fields(typeName: string): readonly Field[] {
+    const fields = this.#linker.message(typeName)?.field ?? [];
+    this.#budget.spend(10 + ((fields.length + typeName.length) >> 2));
+    return fields;
+  }
+
+  #enumValues({ typeName = '' }: Field): Enum['value'] {
+    const values = this.#linker.enum(typeName)?.value ?? [];
+    this.#budget.spend(4 + ((values.length + typeName.length) >> 2));
+    return values;
+  }
+
+  #joined(parts: readonly Uint8Array[]): Uint8Array {
+    const joined = Buffer.concat(parts);
+    this.#budget.spend(joined.length >> 4);
+    return joined;
+  }
+}
