@@ -35,7 +35,8 @@ test('a registered schema is found by ID, GUID, version and content, and other s
   const indented = { schema: JSON.stringify(JSON.parse(content.schema), null, 2), schemaType: null, references: [] };
   expect(await registry.register('orders-value', indented)).toEqual(stored);
   expect(await registry.ok('POST /subjects/orders-value', indented)).toEqual(stored);
-  for (const version of ['1', 'latest', '-1']) expect(await registry.ok(`GET /subjects/orders-value/versions/${version}`)).toEqual(stored);
+  for (const version of ['1', 'latest', '-1'])
+    expect(await registry.ok(`GET /subjects/orders-value/versions/${version}`)).toEqual(stored);
   for (const key of ['ids/1', `guids/${stored.guid}`]) expect(await registry.ok(`GET /schemas/${key}`)).toMatchObject(content);
   expect(await registry.ok('GET /schemas/ids/1/schema')).toEqual(JSON.parse(content.schema));
   for (const subject of ['a/b c', '__proto__']) expect(await registry.register(subject, content)).toMatchObject({ id: 1 });
@@ -95,7 +96,10 @@ test('an incompatible schema is rejected with the field and the rule, and counte
   await registry.register('users', avroRecord('User'));
   const [before, next] = [await count(), avroRecord('User', required('age'))];
   const reason = expect.stringContaining('READER_FIELD_MISSING_DEFAULT_VALUE at age');
-  expect(await registry.send('POST /subjects/users/versions', next)).toEqual({ status: 409, body: { error_code: 409, message: reason } });
+  expect(await registry.send('POST /subjects/users/versions', next)).toEqual({
+    status: 409,
+    body: { error_code: 409, message: reason },
+  });
   const check = 'POST /compatibility/subjects/users/versions/latest';
   expect(await registry.ok(check, next)).toEqual({ is_compatible: false });
   expect(await registry.ok(`${check}?verbose=true`, next)).toEqual({ is_compatible: false, messages: [reason] });
@@ -115,7 +119,9 @@ test.each([
   await registry.register(level, avroRecord('R', required('a'), required('b')));
   await registry.register(level, avroRecord('R', required('a'), optional('b'), optional('c')));
   const candidates = ['abd', 'abc', 'b', 'a'].map((names) => avroRecord('R', ...[...names].map((name) => required(name))));
-  const results = await Promise.all(candidates.map((each) => registry.ok(`POST /compatibility/subjects/${level}/versions`, each)));
+  const results = await Promise.all(
+    candidates.map((each) => registry.ok(`POST /compatibility/subjects/${level}/versions`, each)),
+  );
   expect(results).toEqual(verdicts.map((verdict) => ({ is_compatible: verdict })));
 });
 
@@ -139,7 +145,9 @@ test('a new optional JSON property is rejected with an example, and accepted und
   const object = (properties: object) => ({ schemaType: 'JSON', schema: JSON.stringify({ type: 'object', properties }) });
   await registry.register('json', object({}));
   const next = object({ email: { type: 'string' }, age: true });
-  await expect(registry.register('json', next)).rejects.toThrow(/PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL at email.*LENIENT.*email\\":1/);
+  await expect(registry.register('json', next)).rejects.toThrow(
+    /PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL at email.*LENIENT.*email\\":1/,
+  );
   await registry.ok('PUT /config/json', { compatibilityPolicy: 'LENIENT' });
   const stored = await registry.register('json', next);
   const reordered = object({ age: true, email: { type: 'string' } });
@@ -164,7 +172,10 @@ test('a Protobuf schema with a reference and a built-in import is the same as te
 test('a referenced version cannot be deleted, and a change in it counts for compatibility', async () => {
   await registry.ok('PUT /config/address', { compatibility: 'NONE' });
   for (const type of ['int', 'string']) await registry.register('address', avroRecord('Address', required('zip', type)));
-  const person = (version: number) => ({ ...avroRecord('Person', required('home', 'Address')), ...referencing('Address', 'address', version) });
+  const person = (version: number) => ({
+    ...avroRecord('Person', required('home', 'Address')),
+    ...referencing('Address', 'address', version),
+  });
   const { id } = await registry.register('person', person(1));
   await expect(registry.register('person', person(2))).rejects.toThrow('TYPE_MISMATCH at home.zip');
   expect(await registry.ok('GET /subjects/address/versions/1/referencedby')).toEqual([id]);

@@ -59,7 +59,8 @@ describe.each([
     adminToken = await tokenFor(node.url, userAuth('admin'));
     alice = await senderWith(await tokenFor(node.url, userAuth('alice')));
     resources = await Promise.all((hasHttp ? ['ws-', 'http-'] : ['ws-']).map((prefix) => createResources(admin, prefix)));
-    if (hasHttp) await rest(node.url, adminToken, `POST /registry/subjects/${resources[1]?.topic.name}-value/versions`, firstSchema);
+    if (hasHttp)
+      await rest(node.url, adminToken, `POST /registry/subjects/${resources[1]?.topic.name}-value/versions`, firstSchema);
     cases = resources.flatMap((each, index) => (index === 0 ? webSocketCases(each) : httpCases(each)));
   });
 

@@ -27,23 +27,27 @@ function textOf(type: protobuf.ReflectionObject): string {
 }
 
 const wellKnown = {
-    any: messages('Any'),
-    api: messages('Api Method Mixin'),
-    descriptor: descriptorTypes().nestedArray.map(textOf).join(' '),
-    duration: `message Duration ${seconds}`,
-    empty: messages('Empty'),
-    field_mask: 'message FieldMask { repeated string paths = 1; }',
-    source_context: messages('SourceContext'),
-    struct: messages('Struct Value ListValue') + enums('NullValue'),
-    timestamp: `message Timestamp ${seconds}`,
-    type: `${messages('Type Enum EnumValue Option')} ${enums('Syntax')} message Field { ${enums('Kind Cardinality')} }`,
-    wrappers: messages('DoubleValue FloatValue Int64Value UInt64Value Int32Value UInt32Value BoolValue StringValue BytesValue'),
+  any: messages('Any'),
+  api: messages('Api Method Mixin'),
+  descriptor: descriptorTypes().nestedArray.map(textOf).join(' '),
+  duration: `message Duration ${seconds}`,
+  empty: messages('Empty'),
+  field_mask: 'message FieldMask { repeated string paths = 1; }',
+  source_context: messages('SourceContext'),
+  struct: messages('Struct Value ListValue') + enums('NullValue'),
+  timestamp: `message Timestamp ${seconds}`,
+  type: `${messages('Type Enum EnumValue Option')} ${enums('Syntax')} message Field { ${enums('Kind Cardinality')} }`,
+  wrappers: messages('DoubleValue FloatValue Int64Value UInt64Value Int32Value UInt32Value BoolValue StringValue BytesValue'),
 };
 
 const meta = [
-      `import "${descriptorFileName}";`,
-      'message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }',
-      ...Object.entries(metaOptions).map(([kind, name]) => `extend google.protobuf.${kind}Options { Meta ${name}_meta = 1088; }`),
-    ].join(' ');
+  `import "${descriptorFileName}";`,
+  'message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }',
+  ...Object.entries(metaOptions).map(([kind, name]) => `extend google.protobuf.${kind}Options { Meta ${name}_meta = 1088; }`),
+].join(' ');
 
-export const builtInFiles: ReadonlyMap<string, string> = new Map([...protoFilesOf('google.protobuf', wellKnown), ...protoFilesOf('confluent', { meta }), ...commonProtoFiles]);
+export const builtInFiles: ReadonlyMap<string, string> = new Map([
+  ...protoFilesOf('google.protobuf', wellKnown),
+  ...protoFilesOf('confluent', { meta }),
+  ...commonProtoFiles,
+]);

@@ -124,7 +124,7 @@ class ProtoPrinter {
       const entry = entries.get(typeOf(first));
       if (oneofOf(first) !== undefined) this.#oneof(oneof, group);
       else if (entry === undefined) this.#labeledField(first);
-      else         this.#field(`map<${entry.field.map(typeOf).join(', ')}>`, first);
+      else this.#field(`map<${entry.field.map(typeOf).join(', ')}>`, first);
     }
     for (const nested of nestedType.slice(0, printedCount)) this.#message(nested, scope);
   }

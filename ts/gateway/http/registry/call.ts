@@ -30,7 +30,10 @@ export class RegistryCall {
     return { client: `${name} ${host}`, visibility, isSerialized };
   }
 
-  async invoke<Name extends keyof RegistryMethods>(method: Name, ...args: Parameters<RegistryMethods[Name]>): Promise<ValueOf<Name>> {
+  async invoke<Name extends keyof RegistryMethods>(
+    method: Name,
+    ...args: Parameters<RegistryMethods[Name]>
+  ): Promise<ValueOf<Name>> {
     const delivered = await this.#services.call('registry', method, args);
     if (!delivered.ok) throw new Rejection(delivered.error);
     const result = delivered.value as Result<ValueOf<Name>, RegistryFailure>;
