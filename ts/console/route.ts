@@ -7,6 +7,7 @@ export type Route =
   | { readonly view: 'groups' }
   | { readonly view: 'group'; readonly groupId: string }
   | { readonly view: 'transactions' }
+  | { readonly view: 'mirrors' }
   | { readonly view: 'cluster' }
   | { readonly view: 'node' }
   | { readonly view: 'users' }
@@ -14,7 +15,7 @@ export type Route =
   | { readonly view: 'quotas' }
   | { readonly view: 'not-found' };
 
-const plainViews = ['groups', 'transactions', 'cluster', 'node', 'users', 'acls', 'quotas'] as const;
+const plainViews = ['groups', 'transactions', 'mirrors', 'cluster', 'node', 'users', 'acls', 'quotas'] as const;
 
 /** Parses the URL hash into a route. */
 export function routeOf(hash: string): Route {

@@ -255,6 +255,8 @@ export const errors = {
     retry: 'later',
     text: 'the client has used up its quota; the request was not started',
   },
+
+  'unknown-mirror': { code: 160, kafka: 91, retry: 'never', text: 'the mirror does not exist' },
 } as const satisfies Readonly<Record<string, ErrorRow>>;
 
 export type ErrorName = keyof typeof errors;

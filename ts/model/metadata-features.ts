@@ -14,6 +14,7 @@ export const metadataFeatures = {
   'draining or removing a node': 3,
   'repairing a replica': 3,
   'importing batches': 4,
+  mirroring: 4,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

@@ -45,8 +45,12 @@ export function credentialOf(
 }
 
 /** PBKDF2 takes milliseconds, and runs on libuv's thread pool. */
+function saltPassword(mechanism: ScramMechanism, password: string, salt: string, iterations: number): Promise<Buffer> {
+  return promisify(pbkdf2)(password, bytesOf(salt), iterations, scramKeySizes[mechanism], hashNames[mechanism]);
+}
+
 async function derive(mechanism: ScramMechanism, password: string, salt: string, iterations: number): Promise<ScramCredential> {
-  const salted = await promisify(pbkdf2)(password, bytesOf(salt), iterations, scramKeySizes[mechanism], hashNames[mechanism]);
+  const salted = await saltPassword(mechanism, password, salt, iterations);
   return credentialOf(mechanism, salted, salt, iterations);
 }
 
@@ -90,4 +94,18 @@ export function matchesProof(
 /** Proves to the client that the server knows its keys. */
 export function serverSignature(mechanism: ScramMechanism, { serverKey }: ScramCredential, transcript: string): string {
   return hmac(mechanism, bytesOf(serverKey), transcript).toString('base64');
+}
+
+/** The client's side: its proof, and the signature that the server must respond with. */
+export async function clientProof(
+  mechanism: ScramMechanism,
+  password: string,
+  { salt, iterations }: Pick<ScramCredential, 'salt' | 'iterations'>,
+  transcript: string,
+): Promise<{ readonly proof: string; readonly expectedSignature: string }> {
+  const salted = await saltPassword(mechanism, password, salt, iterations);
+  const credential = credentialOf(mechanism, salted, salt, iterations);
+  const signature = hmac(mechanism, bytesOf(credential.storedKey), transcript);
+  const proof = hmac(mechanism, salted, 'Client Key').map((byte, index) => byte ^ (signature[index] ?? 0));
+  return { proof: Buffer.from(proof).toString('base64'), expectedSignature: serverSignature(mechanism, credential, transcript) };
 }

@@ -152,6 +152,12 @@ export function httpCases(resources: Resources): readonly WebCase[] {
     ...['/metrics', '/api/v1/node', '/api/v1/cluster', '/api/v1/connections'].map((each) =>
       needing(`GET ${each}`, onCluster('describe')),
     ),
+    needing('GET /api/v1/mirrors', onCluster('describe')),
+    needing('GET /api/v1/mirrors/east', onCluster('describe')),
+    needing('DELETE /api/v1/mirrors/east', onCluster('alter')),
+    ...['', '/east/pause', '/east/resume', '/east/promote'].map((each) =>
+      posting(`POST /api/v1/mirrors${each}`, {}, onCluster('alter')),
+    ),
     needing('GET /api/v1/cluster/scrub', onCluster('describe')),
     posting('POST /api/v1/cluster/scrub', {}, onCluster('alter')),
     needing('GET /api/v1/node/log-level', onCluster('describe-configs')),

@@ -17,7 +17,7 @@ import type { ServiceLogLine, ServiceStart } from './messages.js';
 const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
   registry: async () => (await import('../../registry/service.js')).startRegistry,
 
-  mirror: async () => () => ({}),
+  mirror: async () => (await import('../../mirror/service.js')).startMirrors,
 
   backup: async () => () => ({}),
 

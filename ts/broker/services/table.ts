@@ -1,6 +1,7 @@
 import type { ViewedTopic } from '../../cluster/view.js';
 import type { MetricDefinitions } from '../../metrics/definitions.js';
 import { schemasTopic } from '../../model/schema-registry.js';
+import { mirrorsTopic } from '../../model/mirror.js';
 import type { ServiceName } from '../../model/services.js';
 import { registryMetrics } from '../../registry/metrics.js';
 
@@ -19,7 +20,7 @@ const registry: ServiceDefinition = {
   heapMiBMax: 1024,
 };
 
-const mirror: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 512 };
+const mirror: ServiceDefinition = { isNeededFor: ({ route }) => route.name === mirrorsTopic, metrics: {}, heapMiBMax: 512 };
 
 const backup: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 1024 };
 

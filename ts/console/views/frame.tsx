@@ -11,6 +11,7 @@ import { GroupView } from './group-view.js';
 import { GroupsView } from './groups-view.js';
 import { Header } from './header.js';
 import { LoginView } from './login-view.js';
+import { MirrorsView } from './mirrors-view.js';
 import { NodeView } from './node-view.js';
 import { QuotasView } from './quotas-view.js';
 import { Shortcuts } from './shortcuts-list.js';
@@ -74,6 +75,8 @@ function View() {
       return <GroupView key={route.groupId} groupId={route.groupId} />;
     case 'transactions':
       return <TransactionsView />;
+    case 'mirrors':
+      return <MirrorsView />;
     case 'cluster':
       return isDenied(app.cluster.status.value) ? <ClusterDenied /> : <ClusterView />;
     case 'node':

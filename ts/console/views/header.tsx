@@ -33,6 +33,9 @@ export function Header() {
         <a href="#/transactions" aria-current={ariaCurrent(view === 'transactions')}>
           Transactions
         </a>
+        <a href="#/mirrors" aria-current={ariaCurrent(view === 'mirrors')}>
+          Mirrors
+        </a>
         <a href="#/cluster" aria-current={ariaCurrent(view === 'cluster')}>
           Cluster
         </a>

@@ -1,7 +1,7 @@
 import type { Clock } from '../../model/ports.js';
 import type { TopicView } from '../../model/security/authorizer.js';
+import { compileTopicRegex } from '../../model/topic-regex.js';
 import { PacedTask, sliceMs } from './paced-task.js';
-import { compileTopicRegex } from './topic-regex.js';
 
 export interface RegexLimits {
   /** Maximum number of different expressions. An expression counts once for each view that it is used with. */

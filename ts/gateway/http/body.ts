@@ -43,10 +43,14 @@ function fieldProblem(fields: Fields, checks: Checks): string | undefined {
   return invalid && `${invalid} is missing or invalid; /openapi.json describes the body`;
 }
 
+/** A check for an object with these fields. */
+export function isObjectOf<C extends Checks>(checks: C): Check<Checked<C>> {
+  return (value): value is Checked<C> => isFields(value) && fieldProblem(value, checks) === undefined;
+}
+
 /** A check for an array of objects with these fields. */
 export function isListOf<C extends Checks>(checks: C): Check<readonly Checked<C>[]> {
-  return (value): value is Checked<C>[] =>
-    Array.isArray(value) && value.every((each) => isFields(each) && fieldProblem(each, checks) === undefined);
+  return (value): value is Checked<C>[] => Array.isArray(value) && value.every(isObjectOf(checks));
 }
 
 export function optional<T>(check: Check<T>): Check<T | undefined> {

@@ -16,6 +16,7 @@ import { groupRoutes } from './groups.js';
 import { getLogLevel, setLogLevel } from './log-level.js';
 import { loginRoutes } from './login.js';
 import type { HttpRequest, HttpResponse } from './message.js';
+import { mirrorRoutes } from './mirrors.js';
 import { healthz, metrics, node, readyz } from './node.js';
 import { openapiDocument, openapiRoute } from './openapi.js';
 import type { RecordViews, StaticFiles } from './ports.js';
@@ -83,6 +84,7 @@ export class HttpHandler {
       produceRecords,
       readRecords,
       writeTransaction,
+      ...mirrorRoutes,
       ...transactionRoutes,
       ...groupRoutes,
       ...registryReadRoutes,

@@ -52,7 +52,7 @@ import {
   storedBatchesOf,
 } from './stored-batches.js';
 import { type TokenOptions, tokenRequest } from './tokens.js';
-import { fetchStableOffsets } from './transaction/offsets.js';
+import { type ConsumedOffsets, fetchStableOffsets, pendingOffsets } from './transaction/offsets.js';
 import { aName } from './transaction/options.js';
 
 export interface ListedOffset {
@@ -307,6 +307,11 @@ export class Admin {
   async fetchOffsets(groupId: string): Promise<Positions> {
     checkArgument('fetchOffsets', 'groupId', groupId, aName);
     return fetchStableOffsets(this.#context, this.#timeoutMs, groupId);
+  }
+
+  /** Stores exact offsets for a group, which need not exist. Fails with `unknown-member-id` if the group has members. */
+  async commitOffsets(groupId: string, offsets: ConsumedOffsets['offsets']): Promise<void> {
+    await this.#change({ commitOffsets: pendingOffsets({ groupId, offsets }, 'commitOffsets') }, 'commitOffsets');
   }
 
   /** Lists the cluster's classic, consumer and share groups, ordered by id. */

@@ -251,6 +251,7 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'authentication-failed': AuthenticationError,
   'session-ended': AuthenticationError,
   'too-many-logins': AuthenticationError,
+  'unknown-mirror': InvalidArgumentError,
   'unknown-user': InvalidArgumentError,
   'user-exists': InvalidArgumentError,
   'unacceptable-credential': InvalidArgumentError,

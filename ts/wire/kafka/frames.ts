@@ -53,6 +53,13 @@ export function readRequestHeader(reader: Reader): RequestHeader {
   return { key, version, correlationId, clientId };
 }
 
+/** Reads the header of the response to a request with this key and version, and returns its correlation id. */
+export function readResponseHeader(reader: Reader, key: number, version: number): number {
+  const correlationId = reader.int32();
+  if (responseHeaderVersion(key, version) === 1) skipTagged(reader);
+  return correlationId;
+}
+
 function readClientId(reader: Reader): string | null {
   const size = reader.int16();
   if (size < -1) reader.fail(`invalid client id length ${size}`);

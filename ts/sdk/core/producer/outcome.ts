@@ -98,6 +98,7 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'authentication-failed': 'not-stored',
   'session-ended': 'not-stored',
   'too-many-logins': 'not-stored',
+  'unknown-mirror': 'not-stored',
   'unknown-user': 'not-stored',
   'user-exists': 'not-stored',
   'unacceptable-credential': 'not-stored',

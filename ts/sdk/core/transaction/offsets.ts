@@ -33,9 +33,9 @@ export interface PendingOffsets {
 const someOffsets = rule('consumer.positions() or an array', (value) => value instanceof Map || Array.isArray(value));
 
 /** Checks and copies the offsets. */
-export function pendingOffsets(consumed: ConsumedOffsets): PendingOffsets {
-  checkOptions('sendOffsets', consumed, { groupId: required(aName), offsets: required(someOffsets) });
-  const offsets = offsetList('sendOffsets', consumed.offsets).map(({ topic, partition, topicId, offset, leaderEpoch }) => ({
+export function pendingOffsets(consumed: ConsumedOffsets, method = 'sendOffsets'): PendingOffsets {
+  checkOptions(method, consumed, { groupId: required(aName), offsets: required(someOffsets) });
+  const offsets = offsetList(method, consumed.offsets).map(({ topic, partition, topicId, offset, leaderEpoch }) => ({
     topic,
     partition,
     position: { topicId: topicId && topicIdBytes(topicId), offset, leaderEpoch },

@@ -5360,6 +5360,7 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[119] = "ERROR_CODE_USER_EXISTS"] = 119;
             values[valuesById[120] = "ERROR_CODE_UNACCEPTABLE_CREDENTIAL"] = 120;
             values[valuesById[130] = "ERROR_CODE_QUOTA_EXCEEDED"] = 130;
+            values[valuesById[160] = "ERROR_CODE_UNKNOWN_MIRROR"] = 160;
             return values;
         })();
 

@@ -1,5 +1,5 @@
 import { RE2JS } from 're2js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from './result.js';
 
 const lengthMax = 1_000;
 /** Compiling, and matching one character, both take time in proportion to the expanded length. */
@@ -8,13 +8,13 @@ const expandedLengthMax = 2_000;
 const unicodeClassesMax = 16;
 
 /**
- * Compiles a subscription's regular expression to a test of whole topic names, or returns an error message. The syntax is
+ * Compiles a regular expression to a test of whole topic names, or returns an error message. The syntax is
  * RE2's, as in Kafka, and the test takes linear time.
  */
-export function compileTopicRegex(regex: string): Result<(name: string) => boolean, string> {
+export function compileTopicRegex(regex: string, subject = 'SubscribedTopicRegex'): Result<(name: string) => boolean, string> {
   if (regex.length > lengthMax)
     return failed(`The regular expression has ${regex.length} characters; the limit is ${lengthMax}.`);
-  const rejected = (why: string) => failed(`SubscribedTopicRegex \`${regex}\` ${why}.`);
+  const rejected = (why: string) => failed(`${subject} \`${regex}\` ${why}.`);
   // Folding the case of one wide Unicode range takes many milliseconds.
   if (/[^\0-\x7f]|\\x\{/.test(regex)) return rejected('must not use \\x{…} or characters outside ASCII, which no topic name has');
   if (regex.split(/\\p/i).length - 1 > unicodeClassesMax)

@@ -1,0 +1,100 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { SourceCluster } from '../../../ts/mirror/source/cluster.js';
+import { sourceMechanisms } from '../../../ts/model/mirror.js';
+import { systemClock } from '../../../ts/sdk/core/clock.js';
+import { connect } from '../../../ts/sdk/node/index.js';
+import { TestAuthority } from '../../support/certificates.js';
+import { commandsAt } from '../../support/cli/command.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { eventually } from '../../support/mirror.js';
+import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { password, securityOptions, startSecuredNode } from '../../support/security/secured-node.js';
+import { smallInternalTopics } from '../../support/transactions.js';
+
+vi.setConfig({ testTimeout: 180_000 });
+removeDirectoriesAfterwards();
+afterAll(killAll);
+
+const authority = new TestAuthority();
+const sessionMs = 600_000;
+let directory: string;
+let source: RunningNode;
+
+beforeAll(async () => {
+  directory = await newDirectory();
+  writeFileSync(join(directory, 'password'), password);
+  const listener = ['--kafka', 'SASL_SSL://127.0.0.1:0', '--connections-max-reauth-ms', String(sessionMs)];
+  source = await startNode(join(directory, 'data'), [
+    ...listener,
+    ...authority.writeFiles(directory),
+    ...(await securityOptions()),
+  ]);
+});
+
+async function clientOf(node: RunningNode, username: string) {
+  const client = await connect(node.gateway, { auth: { username, password } });
+  onTestFinished(() => client.destroy());
+  return client;
+}
+
+test.each(sourceMechanisms)('a connection logs in again with %s before its session ends', async (mechanism) => {
+  let nowMs = 0;
+  const sasl = { mechanism, username: 'bob', password };
+  const settings = { bootstrap: [source.kafka.replace('SASL_SSL://', '')], ssl: { ca: authority.ca }, sasl };
+  const cluster = new SourceCluster(settings, { ...systemClock, monotonicMs: () => nowMs });
+  onTestFinished(() => cluster.close());
+  await cluster.metadata();
+  nowMs += sessionMs * 0.9;
+  await cluster.metadata();
+  // A wrong password shows when the next login happens.
+  sasl.password = 'wrong';
+  await cluster.metadata();
+  nowMs += sessionMs * 0.9;
+  await expect(cluster.metadata()).rejects.toThrow(/^source broker/);
+});
+
+test('mirrors work between secured clusters with the documented ACLs, are audited, and never show the password', async () => {
+  const node = await startSecuredNode(smallInternalTopics);
+  const [atSource, admin, alice] = [
+    await clientOf(source, 'admin'),
+    await clientOf(node, 'admin'),
+    await clientOf(node, 'alice'),
+  ];
+  const all = { principal: 'User:alice', resourceName: '*' };
+  await atSource.admin.createAcls([
+    { ...all, resourceType: 'topic', operation: 'read' },
+    { ...all, resourceType: 'topic', operation: 'describe-configs' },
+    { ...all, resourceType: 'group', operation: 'describe' },
+  ]);
+  await admin.admin.createAcls([{ ...all, resourceType: 'topic', operation: 'read' }]);
+  const file = join(directory, 'password');
+  const run = (...args: string[]) => commandsAt(node.gateway).out([...args, '--user', 'admin', '--password-file', file]);
+  const login = ['--from', source.kafka, '--from-user', 'alice', '--from-password-file', file];
+  await expect(run('mirror', 'create', 'untrusted', '--topics', '.*', ...login)).rejects.toThrow(/certificate/);
+
+  for (const mode of ['link', 'aggregate']) {
+    await atSource.producer().send({ topic: mode, value: 'a' });
+    await run('mirror', 'create', mode, '--mode', mode, '--topics', mode, ...login, '--from-ssl-ca', join(directory, 'ca.pem'));
+    await eventually(async () =>
+      expect([...(await alice.fetch({ topic: mode, partition: 0, offset: 0 })).records]).toHaveLength(1),
+    );
+  }
+  await atSource.admin.commitOffsets('billing', [{ topic: 'link', partition: 0, offset: 1 }]);
+  await run('mirror', 'promote', 'link');
+  expect((await admin.admin.fetchOffsets('billing')).get('link')?.get(0)?.offset).toBe(1);
+
+  const audit = await eventually(async () => {
+    const { batches } = await admin.admin.fetchBatches({ topic: '__audit_log', partition: 0, offset: 0 });
+    const events = Buffer.from(batches).toString();
+    expect(events).toMatch(/create-mirror.*promote-mirror/s);
+    return events;
+  });
+  expect(
+    [audit, await run('mirror', 'list', '--json'), await run('mirror', 'status', '--json'), ...node.log].join(),
+  ).not.toContain(password);
+  await expect(alice.fetch({ topic: '__mirrors', partition: 0, offset: 0 })).rejects.toMatchObject({
+    code: 'topic-authorization-failed',
+  });
+});

@@ -1,0 +1,85 @@
+import type { MirrorPorts } from '../ports.js';
+import type { SourceMetadata } from '../source/cluster.js';
+import { type CopiedPartition, keys } from '../store.js';
+import { BrokerFetcher } from './broker-fetcher.js';
+import { PartitionCopier } from './partition-copier.js';
+
+const opensPerTickMax = 64;
+
+/** Keeps a copier for each partition of a mirror that this node is to copy, and attaches it to its leader at the source. */
+export class MirrorCopier {
+  /** Bytes of source batches that this node has copied. */
+  copiedSize = 0;
+  readonly #ports: MirrorPorts;
+  readonly #copiers = new Map<string, PartitionCopier>();
+  readonly #fetchers = new Map<string, BrokerFetcher>();
+  #closingCount = 0;
+  #isFindingLeaders = false;
+
+  constructor(ports: MirrorPorts) {
+    this.#ports = ports;
+  }
+
+  get copiers(): readonly PartitionCopier[] {
+    return [...this.#copiers.values()];
+  }
+
+  /** Whether no partition is being copied and no write is in flight. */
+  get isIdle(): boolean {
+    return this.#copiers.size === 0 && this.#closingCount === 0;
+  }
+
+  /** Starts and ends copiers to match `partitions`, and retries those that have failed. */
+  tick(partitions: readonly CopiedPartition[]): void {
+    const { store } = this.#ports;
+    const wanted = new Map(partitions.map((each) => [`${keys.partition(each)}/${store.partition(each).restart?.count}`, each]));
+    for (const [key, copier] of this.#copiers) if (!wanted.has(key)) void this.#remove(key, copier);
+    for (const [key, target] of wanted) if (!this.#copiers.has(key)) this.#add(key, target);
+    for (const [broker, fetcher] of this.#fetchers) {
+      if (wanted.size === 0) fetcher.close();
+      if (fetcher.isClosed) this.#fetchers.delete(broker);
+    }
+    const opening = this.copiers.filter(({ needsOpening }) => needsOpening).slice(0, opensPerTickMax);
+    if (opening.length > 0) void Promise.all(opening.map((copier) => copier.open())).then(() => this.#findLeaders());
+    void this.#findLeaders();
+  }
+
+  #add(key: string, target: CopiedPartition): void {
+    const onCopied = (size: number) => {
+      this.copiedSize += size;
+    };
+    this.#copiers.set(key, new PartitionCopier(this.#ports, target, onCopied));
+  }
+
+  async #remove(key: string, copier: PartitionCopier): Promise<void> {
+    this.#copiers.delete(key);
+    this.#closingCount++;
+    await copier.close();
+    this.#closingCount--;
+  }
+
+  async #findLeaders(): Promise<void> {
+    const waiting = this.copiers.filter(({ needsLeader }) => needsLeader);
+    if (waiting.length === 0 || this.#isFindingLeaders) return;
+    this.#isFindingLeaders = true;
+    try {
+      const metadata = await this.#ports.source.metadata([...new Set(waiting.map(({ target }) => target.topic))]);
+      for (const copier of waiting) this.#attach(copier, metadata);
+    } catch (error) {
+      for (const copier of waiting) copier.fail(error);
+    }
+    this.#isFindingLeaders = false;
+  }
+
+  #attach(copier: PartitionCopier, metadata: SourceMetadata): void {
+    try {
+      const attachment = copier.attach(metadata);
+      if (attachment === undefined) return;
+      const fetcher = this.#fetchers.get(attachment.broker);
+      if (fetcher?.isClosed === false) fetcher.add(attachment);
+      else this.#fetchers.set(attachment.broker, new BrokerFetcher(this.#ports, attachment));
+    } catch (error) {
+      copier.fail(error);
+    }
+  }
+}
