@@ -216,3 +216,16 @@ groups:
         annotations:
           summary: "The nodes differ in their security settings, so they do not deny the same clients."
           runbook: docs/OPERATING.md#millracesecuritysettingsdiffer
+      - alert: MillraceMirrorStopped
+        expr: sum by (job) (millrace_mirror_stopped_partitions) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "A partition is no longer mirrored, because its source was truncated, trimmed, compacted or recreated."
+          runbook: docs/OPERATING.md#millracemirrorstopped
+      - alert: MillraceMirrorFailing
+        expr: sum by (job) (millrace_mirror_failures) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A mirror has been failing for ten minutes, so the copy is falling behind."
+          runbook: docs/OPERATING.md#millracemirrorfailing

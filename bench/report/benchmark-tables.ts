@@ -121,6 +121,14 @@ export const tables: readonly Table[] = [
   },
 ];
 
+export const mirroring: Table = {
+  title: 'Mirroring: a link, against MirrorMaker 2',
+  description:
+    'Both copy 8 prefilled partitions from one Millrace node to another, which syncs its writes. CPU is that of the destination and MirrorMaker together, after a warm-up. MirrorMaker is tuned for throughput.',
+  columns: { ...ratios, ...recordRates },
+  rows: { 'mirror/100 B lz4': '100 B, lz4', 'mirror/1 KiB': '1 KiB, not compressed' },
+};
+
 /** Shown for any baseline that has its cases. */
 export const streams: Table = {
   title: 'Streams: Nexmark, against Kafka Streams',

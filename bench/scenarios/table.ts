@@ -1,6 +1,7 @@
 import { clusterScenarios } from './cluster-scenarios.js';
 import type { Scenario } from './definition.js';
 import { kafkaScenarios } from './kafka-scenarios.js';
+import { mirrorScenarios } from './mirror-scenarios.js';
 import { nodeScenarios } from './node-scenarios.js';
 import { produceScenarios } from './produce-scenarios.js';
 import { streamsScenarios } from './streams-scenarios.js';
@@ -10,6 +11,7 @@ export const scenarios: readonly Scenario[] = [
   ...nodeScenarios,
   ...produceScenarios,
   ...kafkaScenarios,
+  ...mirrorScenarios,
   ...streamsScenarios,
   ...clusterScenarios,
 ];

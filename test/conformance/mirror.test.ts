@@ -77,7 +77,8 @@ async function migrate(source: Source, atSource: Driver, crashSource: (flows: ()
 
   for (const partition of partitions) await site.write(topic, [`new in ${partition}`], partition);
   const all = (await Promise.all(partitions.map((partition) => site.values(topic, partition)))).flat();
-  expect(all).toEqual(expect.arrayContaining([...load.committed]));
+  const stored = new Set(all);
+  expect(load.committed.filter((value) => !stored.has(value))).toEqual([]);
   expect(all.filter((value) => value?.startsWith('aborted'))).toEqual([]);
   const atDestination = await openJava('KafkaClient', site.kafka);
   await joinGroup(atDestination);

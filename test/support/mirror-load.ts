@@ -19,8 +19,9 @@ const transactionsMax = 20_000;
 
 /** Writes unique values to three partitions until it is stopped, in transactions of which every fourth aborts. */
 export class Load {
+  /** The values whose commit was acknowledged. */
+  readonly committed: string[] = [];
   readonly #running: Promise<void>;
-  #committedCount = 0;
   #isStopping = false;
   #isAbandoned = false;
 
@@ -32,8 +33,8 @@ export class Load {
   }
 
   advances(): Promise<void> {
-    const before = this.#committedCount;
-    return eventually(() => expect(this.#committedCount).toBeGreaterThan(before + 3));
+    const before = this.committed.length;
+    return eventually(() => expect(this.committed.length).toBeGreaterThan(before + 100));
   }
 
   /** Ends after the next commit, so that no transaction stays open. */
@@ -49,11 +50,11 @@ export class Load {
         topic,
         partition: index % 3,
         key: `${index}`,
-        value: `${number}.${index}`,
+        value: `${isCommit ? '' : 'aborted '}${number}.${index}`,
       }));
       const [{ status }] = await Promise.allSettled([transact(writes, isCommit), sleep(pauseMs)]);
       if (!isCommit || status === 'rejected') continue;
-      this.#committedCount++;
+      this.committed.push(...writes.map(({ value }) => value));
       if (this.#isStopping) return;
     }
   }

@@ -4,7 +4,7 @@ import { Coordinator } from './control/coordinator.js';
 import { condensed } from './control/status.js';
 import { MirrorCopier } from './copy/mirror-copier.js';
 import { messageOf } from './errors.js';
-import type { mirrorMetrics } from './metrics.js';
+import type { metricsByMirror } from './metrics.js';
 import { groupBy } from './partitions.js';
 import { PeriodicTask } from './periodic-task.js';
 import type { MirrorPorts, NodePorts } from './ports.js';
@@ -16,10 +16,10 @@ const reportIntervalMs = 1_000;
 /** This node's part of one mirror. */
 export class MirrorRunner {
   readonly ports: MirrorPorts;
+  stoppedCount = 0;
   readonly #copier: MirrorCopier;
   readonly #reporter: PeriodicTask;
   #coordinator: Coordinator | undefined;
-  #stoppedCount = 0;
 
   constructor(node: NodePorts, mirror: Definition) {
     const onError = (error: unknown) =>
@@ -33,7 +33,7 @@ export class MirrorRunner {
     const { mirror, store } = this.ports;
     const led = store.partitionsOf(mirror).filter((each) => this.#leads(each));
     const healthy = led.filter((each) => store.partition(each).stop === undefined);
-    this.#stoppedCount = led.length - healthy.length;
+    this.stoppedCount = led.length - healthy.length;
     this.#copier.tick(state === 'running' || state === 'draining' ? healthy : []);
     this.#coordinator = store.isCoordinator ? (this.#coordinator ?? new Coordinator(this.ports)) : undefined;
     this.#coordinator?.tick(state);
@@ -45,18 +45,17 @@ export class MirrorRunner {
     this.ports.source.close();
   }
 
-  samples(): Readonly<Record<keyof typeof mirrorMetrics, readonly Sample[]>> {
+  get failuresCount(): number {
+    return this.#problems().filter(({ kind }) => kind === 'retrying').length;
+  }
+
+  samples(): Readonly<Record<keyof typeof metricsByMirror, readonly Sample[]>> {
     const labels = { mirror: this.ports.mirror.name };
     const lag = [...groupBy(this.#copier.copiers, ({ target }) => target.topic)].map(([topic, copiers]) => ({
       labels: { ...labels, topic },
       value: copiers.reduce((sum, each) => sum + each.lag, 0),
     }));
-    return {
-      lag,
-      copied: [{ labels, value: this.#copier.copiedSize }],
-      stopped: [{ labels, value: this.#stoppedCount }],
-      failing: [{ labels, value: this.#problems().filter(({ kind }) => kind === 'retrying').length }],
-    };
+    return { lag, copied: [{ labels, value: this.#copier.copiedSize }] };
   }
 
   #leads({ copy, topic, partition }: CopiedPartition): boolean {

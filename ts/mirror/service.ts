@@ -11,7 +11,7 @@ import { statusOf, summaryOf } from './control/status.js';
 import { forgetDeletedTopics } from './control/topic-sync.js';
 import { PositionLog } from './copy/position-log.js';
 import { messageOf } from './errors.js';
-import { mirrorMetrics } from './metrics.js';
+import { metricsByMirror } from './metrics.js';
 import { PeriodicTask } from './periodic-task.js';
 import type { MirrorPorts, NodePorts } from './ports.js';
 import { MirrorRunner } from './runner.js';
@@ -124,13 +124,17 @@ class Mirrors implements MirrorService {
 
   /** Publishing wakes every data thread, so it is skipped while nothing changes. */
   #publishMetrics(): void {
-    const samples = [...this.#runners.values()].map((runner) => runner.samples());
+    const { metrics } = this.#context;
+    const runners = [...this.#runners.values()];
+    metrics.gauge('stopped').set(runners.reduce((sum, each) => sum + each.stoppedCount, 0));
+    metrics.gauge('failing').set(runners.reduce((sum, each) => sum + each.failuresCount, 0));
+    const samples = runners.map((runner) => runner.samples());
     const text = JSON.stringify(samples);
     if (text === this.#publishedSamples) return;
     this.#publishedSamples = text;
-    const names = Object.keys(mirrorMetrics) as (keyof typeof mirrorMetrics)[];
+    const names = Object.keys(metricsByMirror) as (keyof typeof metricsByMirror)[];
     this.#context.publishMetrics(
-      names.map((name) => ({ metric: mirrorMetrics[name], samples: samples.flatMap((each) => each[name]) })),
+      names.map((name) => ({ metric: metricsByMirror[name], samples: samples.flatMap((each) => each[name]) })),
     );
   }
 }

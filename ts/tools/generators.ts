@@ -13,7 +13,7 @@ import { registry } from '../cli/registry.js';
 import { coordinatorMetrics } from '../coordinator/metrics.js';
 import { gatewayMetricDefinitions } from '../gateway/metric-definitions.js';
 import { fullName, type MetricDefinitions } from '../metrics/definitions.js';
-import { mirrorMetrics } from '../mirror/metrics.js';
+import { metricsByMirror, mirrorMetrics } from '../mirror/metrics.js';
 import { describeSettings } from '../model/broker-config.js';
 import { errors } from '../model/errors.js';
 import { exitCodes } from '../model/exit-codes.js';
@@ -77,7 +77,7 @@ const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   'Schema registry': registryMetrics,
   Services: serviceMetrics,
   Threads: threadMetrics,
-  Mirroring: mirrorMetrics,
+  Mirroring: { ...mirrorMetrics, ...metricsByMirror },
   Machine: machineMetrics,
   Gateways: gatewayMetricDefinitions,
   Shards: shardMetrics,

@@ -67,9 +67,11 @@ const elsewhere = [
 const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json', import.meta.url));
 /** These need a cluster of several nodes. cluster-resize.test.ts and recover.long.test.ts run them. */
 const withCluster = ['cluster drain', 'cluster remove', 'cluster recover'];
+/** These need a second cluster. mirror.long.test.ts runs them. */
+const withSource = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('mirror '));
 
 test('the example in every --help runs successfully', { timeout: 120_000 }, async () => {
-  expect([...withNode, ...withoutNode, ...withCluster, ...elsewhere].sort()).toEqual(
+  expect([...withNode, ...withoutNode, ...withCluster, ...withSource, ...elsewhere].sort()).toEqual(
     registry.map(({ commandName }) => commandName).sort(),
   );
   const directory = await newDirectory();

@@ -66,7 +66,10 @@ test.concurrent('aggregating in both directions stores each committed record onc
   await west.write('clicks', ['w1']);
   await Promise.all([west.mirror('clicks', east, { mode: 'aggregate' }), east.mirror('clicks', west, { mode: 'aggregate' })]);
   // The second time, each mirror has also read what the other one wrote.
-  for (const site of [west, east, west, east]) await site.caughtUp('clicks');
+  for (const site of [west, east, west, east]) {
+    await site.caughtUp('clicks');
+    await eventually(async () => expect(await site.admin.listOpenTransactions('clicks', 0)).toEqual([]));
+  }
   const { clusterId } = await east.admin.describeCluster();
   expect(await west.records('clicks')).toMatchObject([
     { value: 'w1', headers: [] },

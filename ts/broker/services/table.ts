@@ -1,7 +1,8 @@
 import type { ViewedTopic } from '../../cluster/view.js';
 import type { MetricDefinitions } from '../../metrics/definitions.js';
-import { schemasTopic } from '../../model/schema-registry.js';
+import { mirrorMetrics } from '../../mirror/metrics.js';
 import { mirrorsTopic } from '../../model/mirror.js';
+import { schemasTopic } from '../../model/schema-registry.js';
 import type { ServiceName } from '../../model/services.js';
 import { registryMetrics } from '../../registry/metrics.js';
 
@@ -20,7 +21,11 @@ const registry: ServiceDefinition = {
   heapMiBMax: 1024,
 };
 
-const mirror: ServiceDefinition = { isNeededFor: ({ route }) => route.name === mirrorsTopic, metrics: {}, heapMiBMax: 512 };
+const mirror: ServiceDefinition = {
+  isNeededFor: ({ route }) => route.name === mirrorsTopic,
+  metrics: mirrorMetrics,
+  heapMiBMax: 512,
+};
 
 const backup: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 1024 };
 

@@ -107,6 +107,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('differential-acls', ['differential-acls'], 'jvm'),
   conformanceStage('differential-streams', ['differential-streams'], 'jvm'),
   conformanceStage('kafka-static-members', ['static-members'], 'jvm'),
+  conformanceStage('mirror', ['mirror'], 'jvm'),
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'], 'jvm'),
   conformanceStage('prometheus', ['prometheus'], 'prometheus'),
   conformanceStage('backup', ['s3-client'], 'micromamba'),

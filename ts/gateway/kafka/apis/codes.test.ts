@@ -86,6 +86,7 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'session-ended': 'SASL_AUTHENTICATION_FAILED',
   'too-many-logins': 'SASL_AUTHENTICATION_FAILED',
   'quota-exceeded': 'THROTTLING_QUOTA_EXCEEDED',
+  'unknown-mirror': 'RESOURCE_NOT_FOUND',
   'unknown-user': 'RESOURCE_NOT_FOUND',
   'user-exists': 'DUPLICATE_RESOURCE',
   'unacceptable-credential': 'UNACCEPTABLE_CREDENTIAL',
