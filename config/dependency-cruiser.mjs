@@ -43,6 +43,8 @@ const may = {
 
 /** Files and subfolders that may import more than their parent folder. */
 const exceptions = [
+  { from: 'ts/cli/(commands/connect|connect/)', also: ['connect'] },
+  { from: 'ts/console/connect/', also: ['connect'] },
   { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: ['native'] },
   { from: 'ts/broker/services/', also: ['sdk', 'services', 'registry', 'mirror', 'backup'] },
   { from: 'ts/gateway/proxy/', also: ['peer'] },
@@ -85,12 +87,17 @@ const rules = [
     from: { path: '^ts/streams/' },
     to: { path: '^ts/(sdk|model)/', pathNot: '^ts/(sdk/node/index|model/copartitioning)\\.ts$' },
   },
+  {
+    name: 'connect-on-the-public-sdk',
+    from: { path: '^ts/connect/' },
+    to: { path: '^ts/sdk/', pathNot: '^ts/sdk/(node/index|core/index|core/backoff|registry/node)\\.ts$' },
+  },
   { name: 'no-cycles', from: {}, to: { circular: true } },
   { name: 'resolvable', from: {}, to: { couldNotResolve: true } },
   {
     name: 'runs-in-a-browser',
     from: {
-      path: '^ts/(model|wire|sdk/core|sdk/browser|sdk/registry|console)/',
+      path: '^ts/(model|wire|sdk/core|sdk/browser|connect/control|sdk/registry|console)/',
       pathNot: '(\\.test|\\.config|/registry/node)\\.ts$',
     },
     to: { dependencyTypes: ['core'] },

@@ -36,6 +36,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'mirror resume', load: () => import('./commands/mirror-resume.js') },
   { commandName: 'mirror promote', load: () => import('./commands/mirror-promote.js') },
   { commandName: 'mirror delete', load: () => import('./commands/mirror-delete.js') },
+  { commandName: 'connect', load: () => import('./commands/connect.js') },
   { commandName: 'user create', load: () => import('./commands/user-create.js') },
   { commandName: 'user list', load: () => import('./commands/user-list.js') },
   { commandName: 'user set-password', load: () => import('./commands/user-set-password.js') },

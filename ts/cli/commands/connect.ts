@@ -1,0 +1,130 @@
+import { existsSync, statSync } from 'node:fs';
+import type { Logger } from '../../connect/api/connector.js';
+import { DEFAULT_GROUP } from '../../connect/control/status.js';
+import { messageOf } from '../../connect/errors.js';
+import type { ListenOptions } from '../../connect/rest/server.js';
+import type { WorkerOptions } from '../../connect/worker/worker.js';
+import type { ExitReason } from '../../model/exit-codes.js';
+import { formatAddress, isLoopback, parseAddress } from '../../model/quantities.js';
+import { clientOptions } from '../client/bootstrap.js';
+import { withGateway } from '../client/client-session.js';
+import { printable } from '../client/columns.js';
+import { readFileOfOption } from '../client/secrets.js';
+import { defineCommand, type Terminal } from '../command.js';
+import type { OptionTable, OptionValues } from '../options.js';
+import { UsageError } from '../usage-error.js';
+
+const workerOptions = {
+  listen: {
+    kind: 'text',
+    value: 'HOST:PORT',
+    default: '127.0.0.1:8083',
+    help: "address of Kafka Connect's REST API and of /metrics",
+  },
+  group: { kind: 'text', value: 'NAME', default: DEFAULT_GROUP, help: 'workers of the same group share their connectors' },
+  plugin: {
+    kind: 'list',
+    value: 'PACKAGE',
+    help: 'load connectors from a file, a folder, or an npm package installed in this directory',
+  },
+  'allow-path': { kind: 'list', value: 'DIR', help: 'let connectors use files only under this directory (default: anywhere)' },
+  'allow-env': {
+    kind: 'list',
+    value: 'NAME',
+    help: 'let settings refer only to these variables, such as DB_* (default: all but MILLRACE_*)',
+  },
+  'allow-host': {
+    kind: 'list',
+    value: 'HOST',
+    help: 'let connectors reach only these hosts, such as *.example.com (default: all)',
+  },
+  'advertised-host': { kind: 'text', value: 'NAME', help: 'host name under which clients reach the REST API' },
+  'listen-cert': { kind: 'text', value: 'FILE', help: 'serve the REST API over TLS, with the certificate in this PEM file' },
+  'listen-key': { kind: 'text', value: 'FILE', help: 'PEM file with its key (default: the certificate file)' },
+  ...clientOptions,
+} as const satisfies OptionTable;
+
+type Options = OptionValues<typeof workerOptions>;
+
+/** A connector that ignores its signal may keep a socket open, which must not keep the process alive. */
+const EXIT_DELAY_MS = 500;
+
+export const command = defineCommand({
+  summary: 'Run a Connect worker, which copies data between topics and other systems',
+  example: 'millrace connect --listen 127.0.0.1:8083 --allow-path /var/log',
+  options: workerOptions,
+  async run({ options }, terminal) {
+    const listen = listenOptionsOf(options);
+    const { loadPlugins } = await import('../../connect/worker/load-plugins.js');
+    const plugins = await loadPlugins(options.plugin).catch((error: unknown) => {
+      throw new UsageError(messageOf(error));
+    });
+    return withGateway(options, terminal, (address, others) => {
+      const cluster = { gateways: [address, ...others].map(formatAddress), ssl: address.ssl ?? false, auth: address.auth };
+      const log = loggerOf(terminal);
+      if (!isLoopback(listen.host) && (listen.tls === undefined || address.auth === undefined))
+        log.warn('other hosts can reach the REST API; it needs --listen-cert for encryption, and a secured cluster for logins');
+      if (options['allow-path'].length === 0)
+        log.warn("connectors can read and write all of this user's files; limit them with --allow-path");
+      return runWorker({ group: options.group, cluster, listen, plugins, limits: limitsOf(options), log }, terminal);
+    });
+  },
+});
+
+async function runWorker(options: Omit<WorkerOptions, 'onFailure'>, terminal: Terminal): Promise<ExitReason> {
+  const { Worker } = await import('../../connect/worker/worker.js');
+  let end: (reason: ExitReason) => void = () => undefined;
+  const ended = new Promise<ExitReason>((resolve) => {
+    end = resolve;
+  });
+  const onFailure = (error: unknown) => {
+    terminal.error(`millrace: ${messageOf(error)}\n`);
+    end('failed');
+  };
+  const worker = await Worker.start({ ...options, onFailure }).catch(onFailure);
+  if (worker === undefined) return 'failed';
+  terminal.onInterrupt(() => end('done'));
+  process.once('SIGTERM', () => end('done'));
+  options.log.info(`joined the group ${options.group}; the REST API is at ${worker.url}`);
+  if (!terminal.isStdoutTty) terminal.out(`${JSON.stringify({ event: 'ready', pid: process.pid, url: worker.url })}\n`);
+  const reason = await ended;
+  options.log.info('stopping');
+  await worker.close();
+  setTimeout(() => process.exit(), EXIT_DELAY_MS).unref();
+  return reason;
+}
+
+function listenOptionsOf(options: Options): ListenOptions {
+  const address = parseAddress(options.listen);
+  if (address === undefined) throw new UsageError(`--listen must be HOST:PORT, such as 127.0.0.1:8083, not "${options.listen}"`);
+  const { 'listen-cert': cert, 'listen-key': key, 'advertised-host': advertisedHost } = options;
+  if (cert === undefined && key !== undefined) throw new UsageError('--listen-key needs --listen-cert');
+  if (cert === undefined) return { ...address, advertisedHost };
+  return {
+    ...address,
+    advertisedHost,
+    tls: { cert: readFileOfOption('--listen-cert', cert), key: readFileOfOption('--listen-key', key ?? cert) },
+  };
+}
+
+function limitsOf(options: Options): WorkerOptions['limits'] {
+  const { MILLRACE_SSL_KEY, MILLRACE_SSL_CERT } = process.env;
+  const clientKey = options['ssl-key'] ?? MILLRACE_SSL_KEY ?? options['ssl-cert'] ?? MILLRACE_SSL_CERT;
+  const credentials = [
+    options['password-file'],
+    options['token-file'],
+    clientKey,
+    options['listen-key'] ?? options['listen-cert'],
+  ];
+  const privateFiles = credentials.flatMap((path) => (path && existsSync(path) && statSync(path).isFile() ? [path] : []));
+  return { paths: options['allow-path'], variables: options['allow-env'], hosts: options['allow-host'], privateFiles };
+}
+
+/** Writes text to a terminal, and JSON lines to anything else. */
+function loggerOf(terminal: Terminal): Logger {
+  const write = (level: string, msg: string) => {
+    const time = new Date().toISOString();
+    terminal.error(`${terminal.isStderrTty ? `${time} ${level} ${printable(msg)}` : JSON.stringify({ level, time, msg })}\n`);
+  };
+  return { info: (message) => write('info', message), warn: (message) => write('warn', message) };
+}

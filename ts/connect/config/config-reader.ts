@@ -1,0 +1,81 @@
+import { suggestion } from '../../model/nearest.js';
+import type { ConfigOf, Field, Fields, RawConfig } from '../api/config.js';
+import type { FieldError } from '../control/status.js';
+import { messageOf } from '../errors.js';
+import { HIDDEN, type Secrets, shownValue } from './secrets.js';
+
+export interface DeclaredSetting {
+  readonly field: Field<unknown>;
+  /** The heading under which a form shows the setting. */
+  readonly group: string;
+}
+
+/** Parses a configuration section by section, and collects every error instead of stopping at the first. */
+export class ConfigReader {
+  readonly declared = new Map<string, DeclaredSetting>();
+  readonly secrets: Secrets;
+  readonly #given: ReadonlyMap<string, string>;
+  readonly #defaults = new Map<string, string>();
+  readonly #errors = new Map<string, string>();
+  readonly #ignoredPrefixes: string[] = [];
+
+  constructor(config: RawConfig, secrets: Secrets) {
+    this.#given = new Map(Object.entries(config));
+    this.secrets = secrets;
+  }
+
+  get errors(): readonly FieldError[] {
+    return [...this.#errors].map(([name, message]) => ({ name, message: this.secrets.redact(message) }));
+  }
+
+  /** The given settings without their secrets. An unknown setting may be a misspelled password. */
+  get shown(): RawConfig {
+    const isSecret = (name: string) => (this.declared.get(name)?.field.type ?? 'PASSWORD') === 'PASSWORD';
+    return Object.fromEntries([...this.#given].map(([name, text]) => [name, shownValue(text, isSecret(name))]));
+  }
+
+  addDefaults(defaults: RawConfig = {}): void {
+    for (const [name, text] of Object.entries(defaults)) this.#defaults.set(name, text);
+  }
+
+  /** An invalid setting has its default in the result, or is undefined despite its type. Check `errors` before relying on it. */
+  async read<Declared extends Fields>(fields: Declared, group: string, prefix = ''): Promise<ConfigOf<Declared>> {
+    const values: Record<string, unknown> = {};
+    for (const [key, field] of Object.entries(fields)) {
+      const name = prefix + key;
+      this.declared.set(name, { field, group });
+      try {
+        values[key] = await this.#parse(name, field);
+      } catch (error) {
+        values[key] = field.default;
+        this.reject(name, messageOf(error));
+      }
+    }
+    return values as ConfigOf<Declared>;
+  }
+
+  /** Only the first error of each setting is kept. */
+  reject(name: string, message: string): void {
+    if (!this.#errors.has(name)) this.#errors.set(name, message);
+  }
+
+  /** Keeps `rejectUndeclared` from reporting settings that start with `prefix`. */
+  ignore(prefix: string): void {
+    this.#ignoredPrefixes.push(prefix);
+  }
+
+  rejectUndeclared(): void {
+    for (const name of this.#given.keys()) {
+      if (this.declared.has(name) || this.#ignoredPrefixes.some((prefix) => name.startsWith(prefix))) continue;
+      this.reject(name, `is not a setting of this connector${suggestion(name, [...this.declared.keys()])}`);
+    }
+  }
+
+  async #parse(name: string, field: Field<unknown>): Promise<unknown> {
+    const text = this.#given.get(name) ?? this.#defaults.get(name);
+    if (field.isRequired && !text) throw new Error('is required');
+    if (text === undefined) return field.default;
+    if (text === HIDDEN) throw new Error('is a placeholder from a response; give the secret or a reference to it');
+    return field.parse(await this.secrets.resolve(text, field.type === 'PASSWORD'));
+  }
+}

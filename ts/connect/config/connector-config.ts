@@ -1,0 +1,167 @@
+// Turns the strings of a connector's configuration into what its tasks run. Validation and task startup use the same code.
+
+import { type ConfigOf, type Fields, field, type RawConfig } from '../api/config.js';
+import type { SinkConnector } from '../api/sink.js';
+import type { SourceConnector } from '../api/source.js';
+import type { Predicate, Transform } from '../api/transform.js';
+import type { ClusterAddress, Converter } from '../converters/converter.js';
+import { messageOf } from '../errors.js';
+import { chainOf, type TransformStep } from '../transforms/chain.js';
+import type { AccessPolicy } from './access.js';
+import { COMMON_SETTINGS, SINK_SETTINGS, SOURCE_SETTINGS } from './common-settings.js';
+import { ConfigReader } from './config-reader.js';
+import type { PluginKind, PluginOf, Plugins } from './plugins.js';
+import { Secrets } from './secrets.js';
+
+export interface ConfigEnvironment {
+  readonly plugins: Plugins;
+  readonly access: AccessPolicy;
+  readonly cluster: ClusterAddress;
+}
+
+interface SharedConfig {
+  readonly common: ConfigOf<typeof COMMON_SETTINGS>;
+  /** The settings that the connector itself declares. */
+  readonly own: ConfigOf<Fields>;
+  readonly keyConverter: Converter;
+  readonly valueConverter: Converter;
+  readonly transform: Transform;
+  /** Undefined if a bad record fails the task. */
+  readonly deadLetterTopic: string | undefined;
+  readonly secrets: Secrets;
+}
+
+interface SourcePart {
+  readonly connector: SourceConnector;
+  readonly source: ConfigOf<typeof SOURCE_SETTINGS>;
+}
+
+interface SinkPart {
+  readonly connector: SinkConnector;
+  readonly sink: ConfigOf<typeof SINK_SETTINGS>;
+}
+
+export type SourceConfig = SharedConfig & SourcePart;
+export type SinkConfig = SharedConfig & SinkPart;
+export type ConnectorConfig = SourceConfig | SinkConfig;
+
+const CONDITION_SETTINGS = {
+  predicate: field.optional(field.string('The predicate that selects the records for this transform.')),
+  negate: field.boolean('Whether the transform applies to the other records instead.', { default: false }),
+};
+
+export class ConnectorConfigParser {
+  readonly reader: ConfigReader;
+  readonly #environment: ConfigEnvironment;
+
+  constructor(raw: RawConfig, environment: ConfigEnvironment) {
+    this.reader = new ConfigReader(raw, new Secrets(environment.access));
+    this.reader.addDefaults({ 'key.converter': 'json', 'value.converter': 'json' });
+    this.#environment = environment;
+  }
+
+  /** Returns undefined if `reader` has errors. */
+  async parse(): Promise<ConnectorConfig | undefined> {
+    const { reader } = this;
+    const connector = await this.#plugin('connector.class', ['source', 'sink'], '');
+    if (connector === undefined) return undefined;
+    reader.addDefaults(connector.defaults);
+    const own = await reader.read(connector.config, 'Connector');
+    const common = await reader.read(COMMON_SETTINGS, 'Common');
+    const deadLetterTopic = deadLetterTopicOf(common);
+    const part =
+      connector.kind === 'source' ? await this.#sourcePart(connector) : await this.#sinkPart(connector, deadLetterTopic);
+    const keyConverter = await this.#converter('key.converter');
+    const valueConverter = await this.#converter('value.converter');
+    const transform = await this.#transforms(common.transforms, await this.#predicates(common.predicates));
+    reader.rejectUndeclared();
+    if (keyConverter === undefined || valueConverter === undefined || reader.errors.length > 0) return undefined;
+    return { ...part, common, own, keyConverter, valueConverter, transform, deadLetterTopic, secrets: reader.secrets };
+  }
+
+  async #sourcePart(connector: SourceConnector): Promise<SourcePart> {
+    return { connector, source: await this.reader.read(SOURCE_SETTINGS, 'Common') };
+  }
+
+  async #sinkPart(connector: SinkConnector, deadLetterTopic: string | undefined): Promise<SinkPart> {
+    const sink = await this.reader.read(SINK_SETTINGS, 'Common');
+    const { topics, 'topics.regex': regex } = sink;
+    if (topics.length === 0 && regex === undefined) this.reader.reject('topics', 'is required, unless topics.regex is set');
+    if (topics.length > 0 && regex !== undefined) this.reader.reject('topics', 'cannot be combined with topics.regex');
+    if (deadLetterTopic !== undefined && (topics.includes(deadLetterTopic) || regex?.test(deadLetterTopic)))
+      this.reader.reject('errors.deadletterqueue.topic.name', `the connector reads ${deadLetterTopic}; name another topic`);
+    return { connector, sink };
+  }
+
+  async #converter(setting: 'key.converter' | 'value.converter'): Promise<Converter | undefined> {
+    const plugin = await this.#plugin(setting, ['converter'], `${setting}.`);
+    // Configurations for Kafka Connect often set this whatever the converter is.
+    this.reader.ignore(`${setting}.schemas.enable`);
+    if (plugin === undefined) return undefined;
+    const context = { ...this.#environment, isKey: setting === 'key.converter' };
+    return this.#create(setting, `${setting}.`, plugin.config, (config) => plugin.create(config, context));
+  }
+
+  async #predicates(names: readonly string[]): Promise<ReadonlyMap<string, Predicate | undefined>> {
+    const predicates = new Map<string, Predicate | undefined>();
+    for (const name of names) {
+      const prefix = `predicates.${name}.`;
+      const plugin = await this.#plugin(`${prefix}type`, ['predicate'], prefix);
+      predicates.set(
+        name,
+        plugin && (await this.#create(`${prefix}type`, prefix, plugin.config, (config) => plugin.create(config))),
+      );
+    }
+    return predicates;
+  }
+
+  async #transforms(names: readonly string[], predicates: ReadonlyMap<string, Predicate | undefined>): Promise<Transform> {
+    const steps: TransformStep[] = [];
+    for (const name of names) {
+      const prefix = `transforms.${name}.`;
+      const plugin = await this.#plugin(`${prefix}type`, ['transformation'], prefix);
+      if (plugin === undefined) continue;
+      const { predicate = '', negate } = await this.reader.read(CONDITION_SETTINGS, `transforms.${name}`, prefix);
+      if (predicate !== '' && !predicates.has(predicate)) this.reader.reject(`${prefix}predicate`, 'is not listed in predicates');
+      const apply = await this.#create(`${prefix}type`, prefix, plugin.config, (config) => plugin.create(config));
+      if (apply !== undefined)
+        steps.push({ name, apply, negate, predicate: predicates.get(predicate), needsData: !plugin.ignoresData });
+    }
+    return chainOf(steps);
+  }
+
+  /** Reads a setting that names a plugin. If there is no such plugin, its settings under `prefix` cannot be judged. */
+  async #plugin<Kind extends PluginKind>(
+    setting: string,
+    kinds: readonly Kind[],
+    prefix: string,
+  ): Promise<PluginOf<Kind> | undefined> {
+    const parse = (name: string) => this.#environment.plugins.require(name.trim(), kinds);
+    const declared = { ...field.string(`The name of the ${kinds.join(' or ')}.`), default: undefined, parse };
+    const { [setting]: plugin } = await this.reader.read({ [setting]: declared }, 'Common');
+    if (plugin === undefined) this.reader.ignore(prefix);
+    return plugin;
+  }
+
+  async #create<Instance>(
+    setting: string,
+    prefix: string,
+    fields: Fields,
+    create: (config: ConfigOf<Fields>) => Instance | Promise<Instance>,
+  ): Promise<Instance | undefined> {
+    const config = await this.reader.read(fields, prefix.slice(0, -1), prefix);
+    if (this.reader.errors.some(({ name }) => name.startsWith(prefix))) return undefined;
+    try {
+      return await create(config);
+    } catch (error) {
+      this.reader.reject(setting, messageOf(error));
+      return undefined;
+    }
+  }
+}
+
+function deadLetterTopicOf(common: SharedConfig['common']): string | undefined {
+  const { name, 'errors.tolerance': tolerance, 'errors.deadletterqueue.topic.name': topic } = common;
+  if (tolerance === undefined) return topic;
+  return tolerance === 'all' ? (topic ?? `${name}-dead-letters`) : undefined;
+}

@@ -1,0 +1,70 @@
+// References to secrets in settings, and their removal from everything that the worker shows.
+
+import { readFile, stat } from 'node:fs/promises';
+import type { AccessPolicy } from './access.js';
+import { escapeRegExp } from './patterns.js';
+
+/** What Kafka shows in place of a password. */
+export const HIDDEN = '[hidden]';
+
+const REFERENCE = /\$\{(env|file):([^}]+)\}/g;
+const URL_PASSWORD = /(?<=:\/\/[^\s/:@]{0,256}:)[^\s/]+(?=@)|(?<=[?&](?:password|token|secret|api_?key)=)[^&\s]+/gi;
+const FILE_SIZE_MAX = 1024 * 1024;
+
+/** A setting as responses show it. References stay visible, because they say only where a secret is. */
+export function shownValue(text: string, isSecret: boolean): string {
+  const hide = (secret: string) => (secret.replace(REFERENCE, '') === '' ? secret : HIDDEN);
+  return isSecret ? hide(text) : text.replace(URL_PASSWORD, hide);
+}
+
+/** The secrets of one configuration. */
+export class Secrets {
+  readonly #access: AccessPolicy;
+  readonly #values = new Set<string>();
+
+  constructor(access: AccessPolicy) {
+    this.#access = access;
+  }
+
+  /** Replaces the references in a setting. Every referenced value counts as a secret. */
+  async resolve(text: string, isSecret: boolean): Promise<string> {
+    const values: string[] = [];
+    for (const [, provider, location = ''] of text.matchAll(REFERENCE)) {
+      values.push(provider === 'env' ? this.#access.variable(location) : await this.#readFile(location));
+    }
+    for (const value of values) this.#add(value);
+    const resolved = text.replace(REFERENCE, () => values.shift() ?? '');
+    for (const [password] of resolved.matchAll(URL_PASSWORD)) this.#add(password);
+    if (isSecret) this.#add(resolved);
+    return resolved;
+  }
+
+  redact(text: string): string {
+    if (this.#values.size === 0) return text;
+    const longestFirst = [HIDDEN, ...this.#values].filter((value) => text.includes(value)).sort((a, b) => b.length - a.length);
+    if (longestFirst.length === 0) return text;
+    return text.replace(new RegExp(longestFirst.map(escapeRegExp).join('|'), 'g'), HIDDEN);
+  }
+
+  /** Errors may quote a secret in an escaped form, or only a part of it, such as the token of "Bearer TOKEN". */
+  #add(secret: string): void {
+    const parts = secret.split(/[\s,:]+/).filter((part) => part.length >= 8);
+    const escaped = [JSON.stringify(secret).slice(1, -1), encodeURIComponent(secret)];
+    for (const form of [secret, secret.trim(), ...escaped, ...parts]) {
+      if (form !== '') this.#values.add(form);
+    }
+  }
+
+  /** `PATH` is a whole file, and `PATH:KEY` is the line `KEY=value` in it. */
+  async #readFile(location: string): Promise<string> {
+    const [path = '', key] = location.split(':');
+    const real = await this.#access.path(path);
+    const stats = await stat(real);
+    if (!stats.isFile() || stats.size > FILE_SIZE_MAX) throw new Error(`${path} must be a regular file of at most 1 MiB`);
+    const content = await readFile(real, 'utf8');
+    if (key === undefined) return content.replace(/\r?\n$/, '');
+    const value = new RegExp(`^[ \\t]*${escapeRegExp(key)}[ \\t]*=[ \\t]*(.*)$`, 'm').exec(content)?.[1];
+    if (value === undefined) throw new Error(`${path} has no line that starts with ${key}=`);
+    return value;
+  }
+}

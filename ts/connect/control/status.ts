@@ -1,0 +1,123 @@
+// The names and records that workers share with the CLI and the console. This file also runs in a browser.
+
+import type { GroupMemberStatus } from '../../sdk/core/index.js';
+
+export const DEFAULT_GROUP = 'millrace-connect';
+
+/** A request in the control topic that is older than this is not executed, because its sender may have given up. */
+export const REQUEST_LIFETIME_MS = 30_000;
+
+export function topicsOf(group: string) {
+  return { configs: `${group}-configs`, offsets: `${group}-offsets`, status: `${group}-status`, control: `${group}-control` };
+}
+
+/** The keys of the status topic. */
+export const statusKeys = {
+  plugins: 'plugins',
+  connector: (name: string) => `connector/${name}`,
+  task: (name: string, id: number) => `task/${name}/${id}`,
+  topic: (name: string, topic: string) => `topic/${name}/${topic}`,
+  response: (requestId: string) => `response/${requestId}`,
+};
+
+export type TargetState = 'RUNNING' | 'PAUSED' | 'STOPPED';
+/** Kafka Connect's states, and STALLED. */
+export const TASK_STATES = ['UNASSIGNED', 'RUNNING', 'PAUSED', 'RESTARTING', 'FAILED', 'STALLED'] as const;
+export type TaskState = (typeof TASK_STATES)[number];
+
+export interface FieldError {
+  readonly name: string;
+  readonly message: string;
+}
+
+export interface ApiRequest {
+  readonly method: string;
+  /** The path and the query. */
+  readonly url: string;
+  readonly body?: unknown;
+}
+
+export interface ApiResponse {
+  readonly status: number;
+  readonly body?: unknown;
+}
+
+export interface PluginSummary {
+  readonly name: string;
+  readonly type: 'source' | 'sink';
+  readonly description: string;
+  readonly settings: readonly {
+    readonly name: string;
+    readonly description: string;
+    readonly isRequired: boolean;
+    readonly isSecret: boolean;
+    readonly default: string | null;
+  }[];
+}
+
+/** A connector without its secrets. */
+export interface ConnectorSummary {
+  readonly name: string;
+  readonly type: 'source' | 'sink';
+  readonly state: TargetState;
+  readonly config: Readonly<Record<string, string>>;
+  /** Changes whenever the tasks are replaced: with each new configuration, and when the connector is stopped. */
+  readonly generation: string;
+  readonly tasks: readonly TaskPlacement[];
+}
+
+export interface TaskPlacement {
+  /** The task runs on the worker that owns this partition of the control topic. */
+  readonly partition: number;
+  /** How many times a user has asked for a restart. */
+  readonly restartCount: number;
+}
+
+/** A task as the REST API shows it. The counts start at zero when the task moves, resumes or is restarted by a user. */
+export interface TaskStatus {
+  readonly id: number;
+  readonly state: TaskState;
+  readonly worker_id: string;
+  readonly trace?: string | undefined;
+  readonly activity?: string | undefined;
+  readonly records: number;
+  readonly dead_letters: number;
+  readonly failures: number;
+  readonly gauges: Readonly<Record<string, number>>;
+}
+
+/** A task's status as its worker publishes it. */
+export interface TaskReport {
+  readonly memberId: string | undefined;
+  readonly generation: string;
+  readonly restartCount: number;
+  readonly status: TaskStatus;
+}
+
+/** The latest record of each key of the status topic. */
+export interface StatusRecords {
+  get(key: string): unknown;
+  keys(): Iterable<string>;
+}
+
+/** A report counts only while its author owns the task. A dead worker's last report would otherwise say RUNNING forever. */
+export function taskStatusesOf(
+  connector: ConnectorSummary,
+  records: StatusRecords,
+  workers: readonly GroupMemberStatus[],
+): readonly TaskStatus[] {
+  if (connector.state === 'STOPPED') return [];
+  return connector.tasks.map(({ partition, restartCount }, id) => {
+    const report = records.get(statusKeys.task(connector.name, id)) as TaskReport | undefined;
+    const owner = workers.find(({ assignment }) => assignment.some(({ partitions }) => partitions.includes(partition)));
+    if (owner === undefined || report?.memberId !== owner.memberId || report.generation !== connector.generation)
+      return { id, state: 'UNASSIGNED', worker_id: '', records: 0, dead_letters: 0, failures: 0, gauges: {} };
+    return report.restartCount < restartCount ? { ...report.status, state: 'RESTARTING' } : report.status;
+  });
+}
+
+/** The rest of each key that starts with `prefix`, sorted. */
+export function namesUnder(records: StatusRecords, prefix: string): readonly string[] {
+  const keys = [...records.keys()].filter((key) => key.startsWith(prefix));
+  return keys.map((key) => key.slice(prefix.length)).sort();
+}

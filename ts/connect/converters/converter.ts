@@ -1,0 +1,37 @@
+import type { ConnectOptions } from '../../sdk/node/index.js';
+import type { ConfigOf, Fields } from '../api/config.js';
+import type { Access } from '../api/connector.js';
+import type { Schema } from '../api/records.js';
+import type { Data } from '../data/values.js';
+
+/** Converts keys or values to and from bytes. It never sees null, and returns a promise only when it has to wait. */
+export interface Converter {
+  /** The result does not share memory with `value`, which the connector may reuse. */
+  encode(topic: string, value: unknown, schema: Schema | undefined): Uint8Array | Promise<Uint8Array>;
+  decode(bytes: Uint8Array): Data | Promise<Data>;
+}
+
+/** How the worker reaches its cluster. */
+export interface ClusterAddress extends Pick<ConnectOptions, 'ssl' | 'auth'> {
+  readonly gateways: readonly string[];
+}
+
+export interface ConverterContext {
+  readonly isKey: boolean;
+  readonly cluster: ClusterAddress;
+  readonly access: Access;
+}
+
+export interface ConverterPlugin<Declared extends Fields = Fields> {
+  readonly kind: 'converter';
+  readonly name: string;
+  readonly aliases: readonly string[];
+  readonly config: Declared;
+  create(config: ConfigOf<Declared>, context: ConverterContext): Converter | Promise<Converter>;
+}
+
+export function defineConverter<Declared extends Fields>(
+  definition: Omit<ConverterPlugin<Declared>, 'kind'>,
+): ConverterPlugin<Declared> {
+  return { ...definition, kind: 'converter' };
+}

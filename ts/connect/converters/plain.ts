@@ -1,0 +1,79 @@
+// The converters that need no schema registry.
+
+import { field } from '../api/config.js';
+import { isRawJson, RAW_JSON, type Schema, type SchemaField } from '../api/records.js';
+import { displayText, parseJson, plainValue, restoreTypes, stringifyJson } from '../data/json.js';
+import { BoundedCache, isStruct, perSchema, textOf, typeNameOf } from '../data/values.js';
+import { type Converter, defineConverter } from './converter.js';
+
+const BYTES: Schema = { type: 'bytes', optional: true };
+const STRING: Schema = { type: 'string', optional: true };
+
+const bytesConverter = defineConverter({
+  name: 'bytes',
+  aliases: ['org.apache.kafka.connect.converters.ByteArrayConverter'],
+  config: {},
+  create: () => ({
+    encode(_topic, value, schema) {
+      const plain = plainValue(value, schema);
+      if (plain instanceof Uint8Array || typeof plain === 'string') return Buffer.from(plain);
+      throw new Error(`the bytes converter needs bytes or a string, but got ${typeNameOf(plain)}; use the json converter`);
+    },
+    decode: (value) => ({ value, schema: BYTES }),
+  }),
+});
+
+const stringConverter = defineConverter({
+  name: 'string',
+  aliases: ['org.apache.kafka.connect.storage.StringConverter'],
+  config: {},
+  create: () => ({
+    encode: (_topic, value, schema) => Buffer.from(value instanceof Uint8Array ? value : displayText(plainValue(value, schema))),
+    decode: (bytes) => ({ value: textOf(bytes), schema: STRING }),
+  }),
+});
+
+const jsonConverter = defineConverter({
+  name: 'json',
+  aliases: ['org.apache.kafka.connect.json.JsonConverter'],
+  config: {
+    'schemas.enable': field.boolean('Whether each record is wrapped as {"schema": …, "payload": …}.', { default: false }),
+  },
+  create: (config) => (config['schemas.enable'] ? jsonWithSchemas() : jsonWithoutSchemas),
+});
+
+const jsonWithoutSchemas: Converter = {
+  encode: (_topic, value) => Buffer.from(isRawJson(value) ? value[RAW_JSON] : stringifyJson(value)),
+  decode: (bytes) => ({ value: parseJson(textOf(bytes)) }),
+};
+
+/** A schema that a transform took out of a struct still has its field name. */
+const schemaText = perSchema((schema) => {
+  const { field: _name, ...withoutName } = schema as SchemaField;
+  return JSON.stringify(withoutName);
+});
+
+function jsonWithSchemas(): Converter {
+  // Equal schemas become one object, so that the caches of transforms and sinks work.
+  const schemas = new BoundedCache<string, Schema>();
+  const intern = (schema: unknown) => {
+    const text = stringifyJson(schema);
+    if (!schemas.has(text)) schemas.set(text, schema as Schema);
+    return schemas.get(text);
+  };
+  return {
+    encode: (_topic, value, schema) =>
+      Buffer.from(`{"schema":${schema ? schemaText(schema) : 'null'},"payload":${stringifyJson(value)}}`),
+    decode(bytes) {
+      const envelope = parseJson(textOf(bytes));
+      if (!isStruct(envelope) || !('schema' in envelope && 'payload' in envelope))
+        throw new Error(
+          'with schemas.enable=true, a record needs "schema" and "payload" fields; for plain JSON, set it to false',
+        );
+      const schema = isStruct(envelope['schema']) ? intern(envelope['schema']) : undefined;
+      return { value: restoreTypes(envelope['payload'], schema), schema };
+    },
+  };
+}
+
+export const PLAIN_CONVERTERS = [bytesConverter, stringConverter, jsonConverter];

@@ -1,0 +1,65 @@
+// JSON that keeps 64-bit integers exact and writes bytes as base64, as Kafka's JsonConverter does.
+
+import { randomUUID } from 'node:crypto';
+import { isRawJson, RAW_JSON, type Schema } from '../api/records.js';
+import { bufferOf, isStruct, textOf } from './values.js';
+
+const LONG_NUMBER = /\d{16}/;
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+/** Marks an integer that is passed through JSON.parse as a string. Input cannot imitate it, because it is random. */
+const INTEGER_MARK = randomUUID();
+
+/** Integers that a number cannot hold exactly become bigints. */
+export function parseJson(text: string): unknown {
+  const value: unknown = JSON.parse(text);
+  if (!LONG_NUMBER.test(text)) return value;
+  const marked = text.replace(STRING_OR_NUMBER, (token) => (isLargeInteger(token) ? `"${INTEGER_MARK}${token}"` : token));
+  if (marked.length === text.length) return value;
+  return JSON.parse(marked, (_name, each: unknown) =>
+    typeof each === 'string' && each.startsWith(INTEGER_MARK) ? BigInt(each.slice(INTEGER_MARK.length)) : each,
+  );
+}
+
+function isLargeInteger(token: string): boolean {
+  return /^-?\d{16,1000}$/.test(token) && !Number.isSafeInteger(Number(token));
+}
+
+export function stringifyJson(value: unknown): string {
+  if (typeof value === 'bigint') return String(value);
+  if (typeof value === 'number' && !Number.isFinite(value)) return `"${value}"`;
+  if (typeof value !== 'object' || value === null || value instanceof Date) return JSON.stringify(value) ?? 'null';
+  if (isRawJson(value)) return textOf(value[RAW_JSON]);
+  if (value instanceof Uint8Array) return `"${bufferOf(value).toString('base64')}"`;
+  if (Array.isArray(value)) return `[${value.map(stringifyJson).join(',')}]`;
+  const members: string[] = [];
+  for (const [name, member] of Object.entries(value)) {
+    if (member !== undefined) members.push(`${JSON.stringify(name)}:${stringifyJson(member)}`);
+  }
+  return `{${members.join(',')}}`;
+}
+
+/** A string as it is, and any other value as JSON. */
+export function displayText(value: unknown): string {
+  return typeof value === 'string' ? value : stringifyJson(value);
+}
+
+/** Restores what JSON has no type for in a freshly parsed value, in place: bytes, NaN and the infinities. */
+export function restoreTypes(value: unknown, schema: Schema | undefined): unknown {
+  if (schema === undefined || value === null) return value;
+  if (schema.type === 'bytes' && typeof value === 'string') return Buffer.from(value, 'base64');
+  if (schema.type === 'float' || schema.type === 'double') return Number(value);
+  if (Array.isArray(value)) return value.map((item) => restoreTypes(item, schema.items));
+  if (!isStruct(value)) return value;
+  if (schema.type === 'map') {
+    for (const name of Object.keys(value)) value[name] = restoreTypes(value[name], schema.values);
+  }
+  for (const member of schema.fields ?? []) {
+    if (Object.hasOwn(value, member.field)) value[member.field] = restoreTypes(value[member.field], member);
+  }
+  return value;
+}
+
+/** Parses raw JSON, and returns any other value as it is. */
+export function plainValue(value: unknown, schema: Schema | undefined): unknown {
+  return isRawJson(value) ? restoreTypes(parseJson(textOf(value[RAW_JSON])), schema) : (value ?? null);
+}

@@ -1,0 +1,59 @@
+import type { Schema, SchemaField } from '../api/records.js';
+
+export type Struct = Record<string, unknown>;
+
+/** A key or a value, with its schema if it has one. */
+export interface Data {
+  readonly value: unknown;
+  readonly schema?: Schema | undefined;
+}
+
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+export function isStruct(value: unknown): value is Struct {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
+}
+
+export function requireStruct(value: unknown): Struct {
+  if (isStruct(value)) return value;
+  throw new Error(`expected an object with fields, but got ${typeNameOf(value)}`);
+}
+
+export function typeNameOf(value: unknown): string {
+  if (value === null) return 'null';
+  if (value instanceof Uint8Array) return 'bytes';
+  return Array.isArray(value) ? 'array' : typeof value;
+}
+
+/** A view of the same memory. */
+export function bufferOf(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+/** Throws if the bytes are not UTF-8. */
+export function textOf(content: string | Uint8Array): string {
+  return typeof content === 'string' ? content : utf8.decode(content);
+}
+
+export function fieldOf(schema: Schema | undefined, name: string): SchemaField | undefined {
+  return schema?.fields?.find((member) => member.field === name);
+}
+
+/** Caches what is derived from a schema for as long as that schema object lives. */
+export function perSchema<Result>(derive: (schema: Schema) => Result): (schema: Schema) => Result {
+  const results = new WeakMap<Schema, Result>();
+  return (schema) => {
+    if (!results.has(schema)) results.set(schema, derive(schema));
+    return results.get(schema) as Result;
+  };
+}
+
+/** A cache that drops its oldest entry when it is full. */
+export class BoundedCache<Key, Value> extends Map<Key, Value> {
+  static readonly CAPACITY = 1_000;
+
+  override set(key: Key, value: Value): this {
+    if (this.size >= BoundedCache.CAPACITY) this.delete(this.keys().next().value as Key);
+    return super.set(key, value);
+  }
+}

@@ -1,0 +1,152 @@
+import { type GroupMemberStatus, version } from '../../sdk/node/index.js';
+import {
+  type ApiResponse,
+  type ConnectorSummary,
+  namesUnder,
+  statusKeys,
+  type TargetState,
+  type TaskStatus,
+  taskStatusesOf,
+} from '../control/status.js';
+import { RequestError } from '../errors.js';
+import type { WorkerContext } from '../tasks/context.js';
+import { Connectors } from './connectors.js';
+import { configIn, objectIn, ok, type Route, type RouteRequest, route } from './router.js';
+
+const TARGET_STATES: readonly TargetState[] = ['RUNNING', 'PAUSED', 'STOPPED'];
+
+export function connectorRoutes(worker: WorkerContext): readonly Route[] {
+  const handlers = new ConnectorHandlers(worker);
+  const read = (path: string, view: (connector: ConnectorSummary) => unknown) =>
+    route('GET', `/connectors/:name${path}`, async (request) => ok(await view(await handlers.get(request))));
+  return [
+    route('GET', '/', () => ok({ version, commit: 'millrace', kafka_cluster_id: worker.client.clusterId })),
+    route('GET', '/connectors', (request) => handlers.list(request)),
+    route('POST', '/connectors', (request) => handlers.create(request)),
+    read('', infoOf),
+    read('/config', ({ config }) => config),
+    read('/status', (connector) => handlers.status(connector)),
+    read('/tasks', (connector) => infoOf(connector).tasks.map((id) => ({ id, config: connector.config }))),
+    read('/topics', ({ name }) => ({ [name]: { topics: handlers.topics(name) } })),
+    route('DELETE', '/connectors/:name', (request) => handlers.delete(request)),
+    route('PUT', '/connectors/:name/config', (request) => handlers.put(request)),
+    route('PATCH', '/connectors/:name/config', (request) => handlers.patch(request)),
+    route('PUT', '/connectors/:name/pause', (request) => handlers.setState(request, 'PAUSED')),
+    route('PUT', '/connectors/:name/resume', (request) => handlers.setState(request, 'RUNNING')),
+    route('PUT', '/connectors/:name/stop', (request) => handlers.setState(request, 'STOPPED')),
+    route('POST', '/connectors/:name/restart', (request) => handlers.restart(request)),
+    route('GET', '/connectors/:name/tasks/:task/status', async (request) => ok(await handlers.task(request))),
+    route('POST', '/connectors/:name/tasks/:task/restart', (request) => handlers.restartTask(request)),
+    route('PUT', '/connectors/:name/topics/reset', (request) => handlers.resetTopics(request)),
+  ];
+}
+
+function infoOf({ name, config, tasks, type, state }: ConnectorSummary) {
+  return { name, config, tasks: state === 'STOPPED' ? [] : tasks.map((_placement, task) => ({ connector: name, task })), type };
+}
+
+class ConnectorHandlers {
+  readonly #worker: WorkerContext;
+  readonly #connectors: Connectors;
+
+  constructor(worker: WorkerContext) {
+    this.#worker = worker;
+    this.#connectors = new Connectors(worker);
+  }
+
+  get({ name, signal }: RouteRequest): Promise<ConnectorSummary> {
+    return this.#connectors.get(name, signal);
+  }
+
+  async list({ query, signal }: RouteRequest): Promise<ApiResponse> {
+    await this.#worker.configs.readToEnd(signal);
+    const connectors = this.#worker.configs.all();
+    const expand = query.getAll('expand');
+    if (expand.length === 0) return ok(connectors.map(({ name }) => name));
+    const members = await this.#members();
+    const expanded = (connector: ConnectorSummary) => ({
+      ...(expand.includes('info') && { info: infoOf(connector) }),
+      ...(expand.includes('status') && { status: this.#statusOf(connector, members) }),
+    });
+    return ok(Object.fromEntries(connectors.map((connector) => [connector.name, expanded(connector)])));
+  }
+
+  async create({ body, signal }: RouteRequest): Promise<ApiResponse> {
+    const { name, config, initial_state: requested } = objectIn(body, 'the request');
+    if (typeof name !== 'string') throw new RequestError(400, 'the request needs a "name" and a "config"');
+    const state = TARGET_STATES.find((each) => each === String(requested ?? 'RUNNING').toUpperCase());
+    if (state === undefined) throw new RequestError(400, `initial_state must be one of ${TARGET_STATES.join(', ')}`);
+    if (await this.#connectors.find(name, signal)) throw new RequestError(409, `Connector ${name} already exists`);
+    return { status: 201, body: infoOf(await this.#connectors.save(name, configIn(config), undefined, signal, state)) };
+  }
+
+  async put({ name, body, signal }: RouteRequest): Promise<ApiResponse> {
+    const current = await this.#connectors.find(name, signal);
+    return { status: current ? 200 : 201, body: infoOf(await this.#connectors.save(name, configIn(body), current, signal)) };
+  }
+
+  async patch({ name, body, signal }: RouteRequest): Promise<ApiResponse> {
+    const current = await this.#connectors.get(name, signal);
+    const config = configIn({ ...current.rawConfig, ...objectIn(body, 'the request') });
+    return ok(infoOf(await this.#connectors.save(name, config, current, signal)));
+  }
+
+  async delete({ name, signal }: RouteRequest): Promise<ApiResponse> {
+    await this.#connectors.delete(name, signal);
+    return { status: 204 };
+  }
+
+  async setState({ name, signal }: RouteRequest, state: TargetState): Promise<ApiResponse> {
+    await this.#connectors.setState(name, state, signal);
+    return { status: state === 'STOPPED' ? 204 : 202 };
+  }
+
+  /** A connector consists only of its tasks, so they restart with or without `includeTasks`. */
+  async restart(request: RouteRequest): Promise<ApiResponse> {
+    const { name, query, signal } = request;
+    const onlyFailed = query.get('onlyFailed') === 'true';
+    const { tasks } = await this.status(await this.get(request));
+    const chosen = tasks.filter(({ state }) => !onlyFailed || state === 'FAILED' || state === 'STALLED').map(({ id }) => id);
+    const restarted = await this.#connectors.restart(name, chosen, signal);
+    return onlyFailed || query.get('includeTasks') === 'true'
+      ? { status: 202, body: await this.status(restarted) }
+      : { status: 204 };
+  }
+
+  async restartTask(request: RouteRequest): Promise<ApiResponse> {
+    const { id } = await this.task(request);
+    await this.#connectors.restart(request.name, [id], request.signal);
+    return { status: 204 };
+  }
+
+  async task(request: RouteRequest): Promise<TaskStatus> {
+    const { tasks } = await this.status(await this.get(request));
+    const task = tasks.find(({ id }) => String(id) === request.task);
+    if (task === undefined) throw new RequestError(404, `Task ${request.name}-${request.task} not found`);
+    return task;
+  }
+
+  async status(connector: ConnectorSummary) {
+    return this.#statusOf(connector, await this.#members());
+  }
+
+  topics(name: string): readonly string[] {
+    return namesUnder(this.#worker.statuses.records, statusKeys.topic(name, ''));
+  }
+
+  async resetTopics(request: RouteRequest): Promise<ApiResponse> {
+    const { name } = await this.get(request);
+    await Promise.all(this.topics(name).map((topic) => this.#worker.statuses.set(statusKeys.topic(name, topic), null)));
+    return { status: 202 };
+  }
+
+  #statusOf(connector: ConnectorSummary, members: readonly GroupMemberStatus[]) {
+    const { name, state, type } = connector;
+    const tasks = taskStatusesOf(connector, this.#worker.statuses.records, members);
+    return { name, connector: { state, worker_id: tasks[0]?.worker_id || this.#worker.workerId }, tasks, type };
+  }
+
+  async #members(): Promise<readonly GroupMemberStatus[]> {
+    return (await this.#worker.client.admin.describeGroup(this.#worker.group)).members;
+  }
+}

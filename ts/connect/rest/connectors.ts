@@ -1,0 +1,125 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { RawConfig } from '../api/config.js';
+import { connectorNameError } from '../config/common-settings.js';
+import { validateConfig } from '../config/validation.js';
+import { type TargetState, type TaskPlacement, topicsOf } from '../control/status.js';
+import { InvalidConfigError, RequestError } from '../errors.js';
+import type { StoredConnector } from '../storage/config-store.js';
+import { nextGeneration, placeTasks } from '../storage/generations.js';
+import type { WorkerContext } from '../tasks/context.js';
+
+const GROUP_TASK_COUNT_MAX = 1_024;
+
+export function requireConnector(name: string, connector: StoredConnector | undefined): StoredConnector {
+  if (connector === undefined) throw new RequestError(404, `Connector ${name} not found`);
+  return connector;
+}
+
+/** A client may send back a configuration that it has read. The hidden values in it then stand for the stored ones. */
+export function withStoredSecrets(config: RawConfig, stored: StoredConnector | undefined): RawConfig {
+  const restore = (name: string, value: string) => (value === stored?.config[name] ? (stored.rawConfig[name] ?? value) : value);
+  return Object.fromEntries(Object.entries(config).map(([name, value]) => [name, restore(name, value)]));
+}
+
+function changedMeanwhile(name: string): RequestError {
+  return new RequestError(409, `Connector ${name} was changed by another request; try again`);
+}
+
+/** The operations that create, change and delete connectors. */
+export class Connectors {
+  readonly #worker: WorkerContext;
+
+  constructor(worker: WorkerContext) {
+    this.#worker = worker;
+  }
+
+  /** Sees every change that any worker has acknowledged. */
+  async find(name: string, signal: AbortSignal): Promise<StoredConnector | undefined> {
+    await this.#worker.configs.readToEnd(signal);
+    return this.#worker.configs.get(name);
+  }
+
+  async get(name: string, signal: AbortSignal): Promise<StoredConnector> {
+    return requireConnector(name, await this.find(name, signal));
+  }
+
+  /** Validates and stores a configuration, provided that the stored one is still that of `expected`. */
+  async save(
+    name: string,
+    given: RawConfig,
+    expected: StoredConnector | undefined,
+    signal: AbortSignal,
+    initialState: TargetState = 'RUNNING',
+  ): Promise<StoredConnector> {
+    const { configs, group, log } = this.#worker;
+    const { taskCount, ...validated } = await this.#validate(name, withStoredSecrets(given, expected));
+    const saved = await configs.update(name, signal, async (current): Promise<StoredConnector> => {
+      if (!isDeepStrictEqual(current?.rawConfig, expected?.rawConfig)) throw changedMeanwhile(name);
+      if (current !== undefined && isDeepStrictEqual(current.rawConfig, validated.rawConfig)) return current;
+      const tasks = placeTasks(taskCount, current?.tasks ?? [], configs.all());
+      await this.#addControlPartitions(tasks);
+      return { name, state: current?.state ?? initialState, tasks, ...validated, ...nextGeneration(group, current) };
+    });
+    log.info(`${name}: ${expected === undefined ? 'created' : 'configured'}`);
+    return saved;
+  }
+
+  /** Once a source is STOPPED, none of its tasks can commit. */
+  async setState(name: string, state: TargetState, signal: AbortSignal): Promise<StoredConnector> {
+    const { configs, group } = this.#worker;
+    const updated = await configs.update(name, signal, (found) => {
+      const current = requireConnector(name, found);
+      if (current.state === state) return current;
+      return { ...current, state, ...(state === 'STOPPED' && nextGeneration(group, current)) };
+    });
+    if (state === 'STOPPED') await configs.fenceEarlierGenerations(updated, signal);
+    return updated;
+  }
+
+  restart(name: string, taskIds: readonly number[], signal: AbortSignal): Promise<StoredConnector> {
+    return this.#worker.configs.update(name, signal, (found) => {
+      const current = requireConnector(name, found);
+      const tasks = current.tasks.map((task, id) =>
+        taskIds.includes(id) ? { ...task, restartCount: task.restartCount + 1 } : task,
+      );
+      return { ...current, tasks };
+    });
+  }
+
+  /** The offsets stay. The tasks are fenced first, because a new connector of this name would not know their transactional ids. */
+  async delete(name: string, signal: AbortSignal): Promise<void> {
+    await this.setState(name, 'STOPPED', signal);
+    await this.#worker.configs.update(name, signal, (current) => {
+      if (current !== undefined && (current.state !== 'STOPPED' || current.unfencedIds.length > 0)) throw changedMeanwhile(name);
+      return undefined;
+    });
+    this.#worker.log.info(`${name}: deleted`);
+  }
+
+  async #validate(name: string, given: RawConfig) {
+    const nameError = (given['name'] ?? name) === name ? connectorNameError(name) : `must be ${name}, as in the request`;
+    if (nameError !== undefined) throw new InvalidConfigError([{ name: 'name', message: nameError }]);
+    const rawConfig = { ...given, name };
+    const { config, reader } = await validateConfig(rawConfig, this.#worker);
+    if (config === undefined) throw new InvalidConfigError(reader.errors);
+    const { kind, maxTasks = kind === 'source' ? 1 : Number.POSITIVE_INFINITY } = config.connector;
+    return { type: kind, rawConfig, config: reader.shown, taskCount: Math.min(config.common['tasks.max'], maxTasks) };
+  }
+
+  async #addControlPartitions(tasks: readonly TaskPlacement[]): Promise<void> {
+    const { admin } = this.#worker.client;
+    const { control } = topicsOf(this.#worker.group);
+    const needed = Math.max(...tasks.map(({ partition }) => partition)) + 1;
+    if (needed > GROUP_TASK_COUNT_MAX)
+      throw new RequestError(
+        400,
+        `a group of workers runs at most ${GROUP_TASK_COUNT_MAX} tasks; start workers with another --group`,
+      );
+    const hasEnough = async () => ((await admin.listTopics([control]))[0]?.partitions.length ?? 0) >= needed;
+    if (await hasEnough()) return;
+    await admin.createPartitions(control, needed).catch(async (error: unknown) => {
+      // Another worker may have added them.
+      if (!(await hasEnough())) throw error;
+    });
+  }
+}

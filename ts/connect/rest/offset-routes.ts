@@ -1,0 +1,125 @@
+// Reads, changes and resets a connector's offsets (KIP-875).
+
+import { setTimeout } from 'node:timers/promises';
+import { MillraceError } from '../../sdk/node/index.js';
+import type { JsonObject, PartitionOffset } from '../api/records.js';
+import type { SourceOffset } from '../api/source.js';
+import { RequestError } from '../errors.js';
+import type { StoredConnector } from '../storage/config-store.js';
+import { sinkGroupOf } from '../storage/generations.js';
+import type { WorkerContext } from '../tasks/context.js';
+import { Connectors, requireConnector } from './connectors.js';
+import { objectIn, ok, type Route, type RouteRequest, route } from './router.js';
+
+const PATH = '/connectors/:name/offsets';
+
+/** The new offsets, or `reset` to delete all. */
+type OffsetChange = readonly SourceOffset[] | 'reset';
+
+export function offsetRoutes(worker: WorkerContext): readonly Route[] {
+  const connectors = new Connectors(worker);
+  const apply = async ({ name, signal }: RouteRequest, change: OffsetChange) => {
+    const connector = await connectors.get(name, signal);
+    if (connector.state !== 'STOPPED') throw notStopped(name);
+    await (connector.type === 'source' ? changeSourceOffsets : changeSinkOffsets)(worker, connector, change, signal);
+    const outcome = change === 'reset' ? 'reset' : 'altered';
+    return ok({
+      message: `The offsets of ${name} have been ${outcome}. Any that it keeps in an external system must be changed there.`,
+    });
+  };
+  return [
+    route('GET', PATH, async ({ name, signal }) => {
+      const { type } = await connectors.get(name, signal);
+      return ok({ offsets: type === 'source' ? await worker.offsets.read(name, signal) : await readSinkOffsets(worker, name) });
+    }),
+    route('PATCH', PATH, (request) => apply(request, offsetsIn(request.body))),
+    route('DELETE', PATH, (request) => apply(request, 'reset')),
+  ];
+}
+
+function notStopped(name: string): RequestError {
+  return new RequestError(
+    400,
+    `Connector ${name} must be in the STOPPED state before its offsets can be modified; stop it first`,
+  );
+}
+
+function offsetsIn(body: unknown): readonly SourceOffset[] {
+  const { offsets } = objectIn(body, 'the request');
+  if (!Array.isArray(offsets) || offsets.length === 0)
+    throw new RequestError(400, '"offsets" must be an array that is not empty');
+  return offsets.map((entry) => {
+    const { partition, offset } = objectIn(entry, 'each element of "offsets"');
+    return {
+      partition: objectIn(partition, '"partition"') as JsonObject,
+      offset: offset === null ? null : (objectIn(offset, '"offset"') as JsonObject),
+    };
+  });
+}
+
+/** The offsets are written as a change of the configuration, so they cannot commit after another request has resumed the connector. */
+async function changeSourceOffsets(
+  { configs, offsets }: WorkerContext,
+  connector: StoredConnector,
+  change: OffsetChange,
+  signal: AbortSignal,
+): Promise<void> {
+  const { name } = connector;
+  await configs.fenceEarlierGenerations(connector, signal);
+  const changed =
+    change === 'reset' ? (await offsets.read(name, signal)).map(({ partition }) => ({ partition, offset: null })) : change;
+  await configs.update(name, signal, async (found, transaction) => {
+    const current = requireConnector(name, found);
+    if (current.state !== 'STOPPED' || current.generation !== connector.generation) throw notStopped(name);
+    await offsets.write(transaction, name, changed);
+    return current;
+  });
+}
+
+async function readSinkOffsets({ client, group }: WorkerContext, name: string): Promise<readonly SourceOffset[]> {
+  const positions = await client.admin.fetchOffsets(sinkGroupOf(group, name));
+  return [...positions].flatMap(([topic, partitions]) =>
+    [...partitions].map(([partition, { offset }]) => ({
+      partition: { kafka_topic: topic, kafka_partition: partition },
+      offset: { kafka_offset: offset },
+    })),
+  );
+}
+
+async function changeSinkOffsets(
+  { client, group }: WorkerContext,
+  { name }: StoredConnector,
+  change: OffsetChange,
+  signal: AbortSignal,
+): Promise<void> {
+  const sinkGroup = sinkGroupOf(group, name);
+  if (change === 'reset') return onceGroupIsEmpty(() => client.admin.deleteGroup(sinkGroup), signal);
+  for (const { topic, partition, offset } of change.map(sinkOffsetIn)) {
+    const reset = { topics: [{ topic, partitions: [partition] }], to: offset === 0 ? ('earliest' as const) : { offset } };
+    await onceGroupIsEmpty(() => client.admin.resetGroupOffsets(sinkGroup, reset), signal);
+  }
+}
+
+function sinkOffsetIn(given: SourceOffset): PartitionOffset {
+  const topic = given.partition['kafka_topic'];
+  const partition = given.partition['kafka_partition'];
+  const offset = given.offset === null ? 0 : given.offset['kafka_offset'];
+  if (typeof topic !== 'string' || ![partition, offset].every((number) => /^\d{1,15}$/.test(String(number))))
+    throw new RequestError(400, "a sink's partition needs kafka_topic and kafka_partition, and its offset needs kafka_offset");
+  return { topic, partition: Number(partition), offset: Number(offset) };
+}
+
+/** The tasks of a connector that has just been stopped may still be leaving their group. */
+async function onceGroupIsEmpty(change: () => Promise<unknown>, signal: AbortSignal): Promise<void> {
+  for (;;) {
+    try {
+      await change();
+      return;
+    } catch (error) {
+      const code = error instanceof MillraceError ? error.code : undefined;
+      if (code === 'group-id-not-found') return;
+      if (code !== 'non-empty-group') throw error;
+    }
+    await setTimeout(100, undefined, { signal });
+  }
+}

@@ -1,0 +1,86 @@
+import type { TaskState, TaskStatus } from '../control/status.js';
+
+const GAUGE_COUNT_MAX = 32;
+const TEXT_LENGTH_MAX = 4_000;
+
+/** Derives a task's state from its progress. A task that has failed stays FAILED through its restarts until it makes progress. */
+export class TaskHealth {
+  stallTimeoutMs = Number.POSITIVE_INFINITY;
+  readonly #nowMs: () => number;
+  readonly #onStateChange: () => void;
+  readonly #gauges = new Map<string, number>();
+  #state: TaskState = 'UNASSIGNED';
+  #progressAtMs: number;
+  #trace: string | undefined;
+  #activity: string | undefined;
+  #recordCount = 0;
+  #deadLetterCount = 0;
+  #failureCount = 0;
+
+  constructor(nowMs: () => number, onStateChange: () => void) {
+    this.#nowMs = nowMs;
+    this.#onStateChange = onStateChange;
+    this.#progressAtMs = nowMs();
+  }
+
+  get status(): Omit<TaskStatus, 'id' | 'worker_id'> {
+    const isStalled = this.#state !== 'FAILED' && this.#nowMs() - this.#progressAtMs > this.stallTimeoutMs;
+    return {
+      state: isStalled ? 'STALLED' : this.#state,
+      trace: isStalled ? `the task has made no progress for more than ${this.stallTimeoutMs} ms (stall.timeout.ms)` : this.#trace,
+      activity: this.#activity,
+      records: this.#recordCount,
+      dead_letters: this.#deadLetterCount,
+      failures: this.#failureCount,
+      gauges: Object.fromEntries(this.#gauges),
+    };
+  }
+
+  started(): void {
+    if (this.#state === 'UNASSIGNED') this.progressed();
+  }
+
+  progressed(recordCount = 0, deadLetterCount = 0): void {
+    this.#recordCount += recordCount;
+    this.#deadLetterCount += deadLetterCount;
+    this.#progressAtMs = this.#nowMs();
+    this.#trace = undefined;
+    this.#enter('RUNNING');
+  }
+
+  failed(trace: string): void {
+    this.#failureCount++;
+    this.#trace = trace.slice(0, TEXT_LENGTH_MAX);
+    this.#activity = undefined;
+    this.#enter('FAILED');
+  }
+
+  paused(): void {
+    this.#enter('PAUSED');
+  }
+
+  finished(): void {
+    this.stallTimeoutMs = Number.POSITIVE_INFINITY;
+    this.#activity = 'finished';
+    this.progressed();
+  }
+
+  setActivity(activity: string | undefined): void {
+    this.#activity = activity?.slice(0, TEXT_LENGTH_MAX);
+  }
+
+  setGauge(name: string, value: number): void {
+    if (!this.#gauges.has(name)) {
+      if (!/^[a-z][a-z0-9_]{0,63}$/.test(name) || /^state$|_total$/.test(name))
+        throw new Error(`the gauge name ${name} is invalid or reserved; use snake_case, such as lag_bytes`);
+      if (this.#gauges.size >= GAUGE_COUNT_MAX) throw new Error(`a task can have at most ${GAUGE_COUNT_MAX} gauges`);
+    }
+    if (Number.isFinite(value)) this.#gauges.set(name, value);
+  }
+
+  #enter(state: TaskState): void {
+    if (state === this.#state) return;
+    this.#state = state;
+    this.#onStateChange();
+  }
+}

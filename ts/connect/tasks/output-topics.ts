@@ -1,0 +1,46 @@
+import { type Admin, AuthorizationError } from '../../sdk/node/index.js';
+
+const DEFAULT_BATCH_SIZE_MAX = 1024 * 1024;
+/** The batch header and the record's own framing. */
+const FRAMING_SIZE = 128;
+
+export interface TopicSettings {
+  /** Below 1, the cluster's default applies. */
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  readonly cleanupPolicy?: string | undefined;
+}
+
+/** Creates the topic if it does not exist, and returns the size of the largest record that it accepts. */
+export async function prepareTopic(
+  admin: Admin,
+  topic: string,
+  { partitions, replicationFactor, cleanupPolicy }: TopicSettings,
+): Promise<number> {
+  await admin.ensureTopic(topic, {
+    ...(partitions > 0 && { partitions }),
+    ...(replicationFactor > 0 && { replicationFactor }),
+    ...(cleanupPolicy !== undefined && { configs: { 'cleanup.policy': cleanupPolicy } }),
+  });
+  const details = await admin.describeTopic(topic).catch((error: unknown) => {
+    if (!(error instanceof AuthorizationError)) throw error;
+  });
+  const limit = details?.configs.find(({ name }) => name === 'max.message.bytes')?.value;
+  return Number(limit ?? DEFAULT_BATCH_SIZE_MAX) - FRAMING_SIZE;
+}
+
+export interface EncodedRecord {
+  topic: string;
+  key: Uint8Array | null;
+  value: Uint8Array | null;
+  partition?: number;
+  timestamp?: number;
+  headers?: readonly (readonly [string, Uint8Array | null])[];
+}
+
+export function sizeOf({ key, value, headers }: EncodedRecord): number {
+  let size = (key?.length ?? 0) + (value?.length ?? 0);
+  if (headers === undefined) return size;
+  for (const [name, content] of headers) size += 10 + Buffer.byteLength(name) + (content?.length ?? 0);
+  return size;
+}

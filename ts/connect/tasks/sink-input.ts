@@ -1,0 +1,125 @@
+import type { ConsumerEvent, ConsumerRecord, GroupConsumer } from '../../sdk/node/index.js';
+import type { PartitionOffset, TopicPartition } from '../api/records.js';
+import type { SinkConfig } from '../config/connector-config.js';
+import { messageOf } from '../errors.js';
+import { sinkGroupOf } from '../storage/generations.js';
+import { BatchQueue } from './batch-queue.js';
+import type { Attempt } from './context.js';
+
+/** One period of owning a partition. Records that were read in an earlier period are never written. */
+export interface Assignment extends TopicPartition {
+  isOwned: boolean;
+  /** The offset after the records that the sink has written. */
+  writtenOffset?: number;
+  committedOffset?: number;
+}
+
+export interface InputBatch {
+  readonly assignment: Assignment;
+  readonly records: readonly ConsumerRecord[];
+  readonly nextOffset: number;
+  readonly size: number;
+}
+
+interface RebalanceHooks {
+  /** Returns the offsets that the sink has stored. */
+  assign(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]>;
+  /** Resolves when the current write has ended. */
+  idle(): Promise<unknown>;
+}
+
+const RECORD_OVERHEAD = 200;
+const keyOf = ({ topic, partition }: TopicPartition) => `${topic}/${partition}`;
+
+/** A sink task's membership in its consumer group. It reads ahead into `queue`, and commits only what the sink has written. */
+export class SinkInput {
+  readonly queue: BatchQueue<InputBatch>;
+  readonly consumer: GroupConsumer;
+  readonly #attempt: Attempt<SinkConfig>;
+  readonly #assignments = new Map<string, Assignment>();
+
+  constructor(attempt: Attempt<SinkConfig>, topics: readonly (string | RegExp)[], hooks: RebalanceHooks) {
+    const { worker, context } = attempt;
+    this.#attempt = attempt;
+    this.queue = new BatchQueue(context.signal);
+    this.consumer = worker.client.consumer({
+      group: sinkGroupOf(worker.group, context.name),
+      topics,
+      from: 'beginning',
+      autoCommit: false,
+      signal: context.signal,
+      onPartitionsAssigned: (partitions) => this.#assign(partitions, hooks),
+      onPartitionsRevoked: async (partitions) => {
+        const released = this.#release(partitions);
+        await hooks.idle();
+        await this.commit(released);
+      },
+      onPartitionsLost: (partitions) => this.#release(partitions),
+      onSkip: (skip) => this.#enqueue(skip, []),
+      onEvent: (event) => this.#report(event),
+    });
+  }
+
+  async read(): Promise<void> {
+    for await (const batch of this.consumer.batches()) {
+      this.#enqueue(batch, [...batch.records]);
+      await this.queue.waitForSpace();
+    }
+  }
+
+  /** A failure is only logged: the next commit covers it, or else the records are delivered again. */
+  async commit(assignments: readonly Assignment[] = [...this.#assignments.values()]): Promise<void> {
+    const due = assignments.flatMap((assignment) => {
+      const { writtenOffset: offset, committedOffset } = assignment;
+      return offset === undefined || offset === committedOffset ? [] : [{ assignment, offset }];
+    });
+    if (due.length === 0) return;
+    try {
+      await this.consumer.commit(due.map(({ assignment: { topic, partition }, offset }) => ({ topic, partition, offset })));
+      for (const { assignment, offset } of due) assignment.committedOffset = offset;
+    } catch (error) {
+      this.#attempt.context.log.warn(`cannot commit offsets: ${messageOf(error)}`);
+    }
+  }
+
+  async #assign(partitions: readonly TopicPartition[], hooks: RebalanceHooks): Promise<void> {
+    const added = new Map(
+      partitions.map((partition): [string, Assignment] => [keyOf(partition), { ...partition, isOwned: true }]),
+    );
+    for (const [key, assignment] of added) this.#assignments.set(key, assignment);
+    for (const stored of await hooks.assign(partitions)) {
+      const assignment = added.get(keyOf(stored));
+      if (!assignment?.isOwned) continue;
+      this.consumer.seek(stored.topic, stored.partition, { offset: stored.offset });
+      assignment.writtenOffset = stored.offset;
+    }
+  }
+
+  #release(partitions: readonly TopicPartition[]): readonly Assignment[] {
+    const released = partitions.flatMap((partition) => this.#assignments.get(keyOf(partition)) ?? []);
+    for (const assignment of released) {
+      assignment.isOwned = false;
+      this.#assignments.delete(keyOf(assignment));
+    }
+    return released;
+  }
+
+  #enqueue(position: TopicPartition & { readonly nextOffset: number }, records: readonly ConsumerRecord[]): void {
+    const assignment = this.#assignments.get(keyOf(position));
+    if (assignment === undefined) return;
+    let size = 0;
+    for (const { key, value, headers } of records) {
+      size += RECORD_OVERHEAD + (key?.length ?? 0) + (value?.length ?? 0);
+      for (const header of headers) size += header.name.length + (header.value?.length ?? 0);
+    }
+    this.queue.add({ assignment, records, nextOffset: position.nextOffset, size });
+  }
+
+  #report(event: ConsumerEvent): void {
+    if (event.type !== 'offset-out-of-range' && event.type !== 'truncated') return;
+    const { topic, partition, requestedOffset, offset } = event;
+    this.#attempt.context.log.warn(
+      `${topic}-${partition} no longer has offset ${requestedOffset}; the sink continues at ${offset}`,
+    );
+  }
+}

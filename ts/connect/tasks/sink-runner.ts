@@ -1,0 +1,103 @@
+// Runs a sink task. What arrives during one write is combined into the next, so a slow external system gets larger batches.
+
+import type { SinkTask } from '../api/sink.js';
+import type { SinkConfig } from '../config/connector-config.js';
+import { escapeRegExp } from '../config/patterns.js';
+import { topicsOf } from '../control/status.js';
+import { Mutex, sleep, unlessAborted } from '../waiting.js';
+import type { Attempt, TaskRunner } from './context.js';
+import { SinkDelivery } from './sink-delivery.js';
+import { type Assignment, type InputBatch, SinkInput } from './sink-input.js';
+
+const COMMIT_INTERVAL_MS = 1_000;
+
+export class SinkRunner implements TaskRunner {
+  readonly #attempt: Attempt<SinkConfig>;
+  readonly #delivery: SinkDelivery;
+  /** Serializes the calls of the sink's methods. */
+  readonly #calls = new Mutex();
+  #isWriting = false;
+
+  constructor(attempt: Attempt<SinkConfig>) {
+    this.#attempt = attempt;
+    this.#delivery = new SinkDelivery(attempt);
+  }
+
+  async run(): Promise<void> {
+    const { config, context, fail } = this.#attempt;
+    const topics = await this.#subscription();
+    const task = await config.connector.open({ ...context, reject: (record, reason) => this.#delivery.reject(record, reason) });
+    try {
+      const input = new SinkInput(this.#attempt, topics, {
+        assign: (partitions) => this.#calls.run(() => task.assign?.(partitions) ?? []),
+        idle: () => this.#calls.run(() => undefined),
+      });
+      await Promise.all([input.read(), this.#write(input, task), this.#monitor(input)].map((loop) => loop.catch(fail)));
+      await input.consumer.close();
+    } finally {
+      await this.#calls.run(() => task.close?.());
+    }
+  }
+
+  destroy(): void {
+    this.#delivery.destroy();
+  }
+
+  /** A topic that does not exist yet is subscribed to by a pattern, so that a sink can be created before its source. */
+  async #subscription(): Promise<readonly (string | RegExp)[]> {
+    const { worker, config, context } = this.#attempt;
+    const { topics, 'topics.regex': regex } = config.sink;
+    if (regex !== undefined) return [regex];
+    const existing = (await worker.client.admin.listTopics(topics)).map(({ name }) => name);
+    const missing = topics.filter((topic) => !existing.includes(topic));
+    if (missing.length > 0)
+      context.log.warn(`waiting for topics that do not exist or that the worker may not read: ${missing.join(', ')}`);
+    return [...existing, ...missing.map((topic) => new RegExp(`^${escapeRegExp(topic)}$`))];
+  }
+
+  async #write({ queue }: SinkInput, task: SinkTask): Promise<void> {
+    while (await queue.waitForBatches()) {
+      this.#isWriting = true;
+      const batches = queue.takeAll();
+      for (const assignment of new Set(batches.map((batch) => batch.assignment))) {
+        const own = batches.filter((batch) => batch.assignment === assignment);
+        await this.#calls.run(() => this.#writePartition(task, assignment, own));
+      }
+      this.#isWriting = false;
+    }
+  }
+
+  async #writePartition(task: SinkTask, assignment: Assignment, batches: readonly InputBatch[]): Promise<void> {
+    const { worker, context } = this.#attempt;
+    if (!assignment.isOwned || context.signal.aborted) return;
+    const records = batches.flatMap((batch) => batch.records);
+    const { nextOffset } = batches.at(-1) as InputBatch;
+    // A broad topics.regex must not export the workers' own topics, which may hold passwords.
+    const isInternal = Object.values(topicsOf(worker.group)).includes(assignment.topic);
+    if (records.length > 0 && !isInternal) await this.#delivery.deliver(task, assignment, records, nextOffset);
+    assignment.writtenOffset = nextOffset;
+  }
+
+  /** Commits offsets, and tells an idle task from a stalled one. */
+  async #monitor(input: SinkInput): Promise<void> {
+    const { context, health } = this.#attempt;
+    const { signal } = context;
+    await input.consumer.ready();
+    health.started();
+    while (!signal.aborted) {
+      await unlessAborted(input.commit(), signal);
+      // Without a response there is no heartbeat, so a lasting failure shows as a stall.
+      await unlessAborted(this.#checkLag(input), signal).catch(() => undefined);
+      await sleep(Math.min(COMMIT_INTERVAL_MS, health.stallTimeoutMs / 4), signal);
+    }
+  }
+
+  async #checkLag({ consumer, queue }: SinkInput): Promise<void> {
+    const { context } = this.#attempt;
+    const partitions = await consumer.lag();
+    const lag = partitions.reduce((sum, partition) => sum + partition.lag, 0);
+    context.gauge('assigned_partitions', partitions.length);
+    context.gauge('unread_offsets', lag);
+    if (lag === 0 && queue.isEmpty && !this.#isWriting && consumer.memberId !== undefined) context.heartbeat();
+  }
+}

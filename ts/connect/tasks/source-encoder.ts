@@ -1,0 +1,109 @@
+import { topicNameError } from '../../model/topic-name.js';
+import type { SourceRecord } from '../api/records.js';
+import type { SourceBatch, SourceOffset } from '../api/source.js';
+import type { SourceConfig } from '../config/connector-config.js';
+import { topicsOf } from '../control/status.js';
+import { displayText } from '../data/json.js';
+import { BoundedCache } from '../data/values.js';
+import { DependencyError, messageOf } from '../errors.js';
+import type { Attempt } from './context.js';
+import { DeadLetters, type Stage } from './dead-letters.js';
+import { type EncodedRecord, prepareTopic, sizeOf } from './output-topics.js';
+
+export interface EncodedBatch {
+  readonly records: EncodedRecord[];
+  readonly offsets: readonly SourceOffset[];
+  /** The estimated memory of the records. */
+  size: number;
+  deadLetterCount: number;
+}
+
+const RECORD_OVERHEAD = 200;
+
+/** Transforms and converts a source's records. It waits only for a new topic, a new schema or a bad record. */
+export class SourceEncoder {
+  readonly #attempt: Attempt<SourceConfig>;
+  readonly #deadLetters: DeadLetters;
+  readonly #recordSizeMaxByTopic = new BoundedCache<string, number>();
+
+  constructor(attempt: Attempt<SourceConfig>) {
+    this.#attempt = attempt;
+    this.#deadLetters = new DeadLetters(attempt);
+  }
+
+  async encode({ records, offsets }: SourceBatch): Promise<EncodedBatch> {
+    const { transform, keyConverter, valueConverter } = this.#attempt.config;
+    const batch: EncodedBatch = { records: [], offsets, size: 0, deadLetterCount: 0 };
+    const topics = new Set<string>();
+    for (const original of records) {
+      let stage: Stage = 'TRANSFORMATION';
+      try {
+        const record = transform(original);
+        if (record === null) continue;
+        const { topic, key = null, value = null } = record;
+        stage = 'KEY_CONVERTER';
+        let keyBytes = key === null ? null : keyConverter.encode(topic, key, record.keySchema);
+        if (keyBytes instanceof Promise) keyBytes = await keyBytes;
+        stage = 'VALUE_CONVERTER';
+        let valueBytes = value === null ? null : valueConverter.encode(topic, value, record.valueSchema);
+        if (valueBytes instanceof Promise) valueBytes = await valueBytes;
+        stage = 'KAFKA_PRODUCE';
+        const sizeMax = this.#recordSizeMaxByTopic.get(topic) ?? (await this.#prepareTopic(topic));
+        append(batch, encodedRecord(record, keyBytes, valueBytes), sizeMax);
+        topics.add(topic);
+      } catch (error) {
+        const record = encodedRecord(original, readableBytes(original.key), readableBytes(original.value));
+        append(batch, await this.#deadLetters.letterFor({ record, stage, error }), Number.POSITIVE_INFINITY);
+        batch.deadLetterCount++;
+      }
+    }
+    for (const topic of topics) this.#attempt.useTopic(topic);
+    return batch;
+  }
+
+  async #prepareTopic(topic: string): Promise<number> {
+    const { worker, config, batching } = this.#attempt;
+    const problem = topicNameError(topic);
+    if (problem !== undefined) throw new Error(problem);
+    if (Object.values(topicsOf(worker.group)).includes(topic)) throw new Error(`the topic ${topic} belongs to the workers`);
+    const sizeMax = await prepareTopic(worker.client.admin, topic, {
+      partitions: config.source['topic.creation.default.partitions'],
+      replicationFactor: config.source['topic.creation.default.replication.factor'],
+      cleanupPolicy: config.source['topic.creation.default.cleanup.policy'],
+    }).catch((error: unknown) => {
+      throw new DependencyError(`cannot create or describe the topic ${topic}: ${messageOf(error)}`);
+    });
+    if (sizeMax < batching.sizeMax) {
+      batching.sizeMax = sizeMax;
+      throw new DependencyError(`the topic ${topic} has a low max.message.bytes; the task continues with smaller batches`);
+    }
+    this.#recordSizeMaxByTopic.set(topic, sizeMax);
+    return sizeMax;
+  }
+}
+
+function append(batch: EncodedBatch, record: EncodedRecord, sizeMax: number): void {
+  const size = sizeOf(record);
+  if (size > sizeMax)
+    throw new Error(`it has ${size} bytes, and the topic accepts ${sizeMax}; raise the topic's max.message.bytes`);
+  batch.records.push(record);
+  batch.size += size + RECORD_OVERHEAD;
+}
+
+function encodedRecord(
+  { topic, partition, timestamp, headers }: SourceRecord,
+  key: Uint8Array | null,
+  value: Uint8Array | null,
+): EncodedRecord {
+  const record: EncodedRecord = { topic, key, value };
+  if (partition !== undefined) record.partition = partition;
+  if (timestamp !== undefined) record.timestamp = timestamp;
+  if (headers !== undefined) record.headers = headers.map((header) => [header.key, readableBytes(header.value)]);
+  return record;
+}
+
+/** Encodes a value without a converter. */
+function readableBytes(value: unknown): Uint8Array | null {
+  if (value === null || value === undefined) return null;
+  return Buffer.from(value instanceof Uint8Array ? value : displayText(value));
+}

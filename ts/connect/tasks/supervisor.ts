@@ -1,0 +1,137 @@
+import { setMaxListeners } from 'node:events';
+import { backoffMs } from '../../sdk/core/backoff.js';
+import type { Logger } from '../api/connector.js';
+import { type ConnectorConfig, ConnectorConfigParser } from '../config/connector-config.js';
+import { redactingLogger } from '../config/validation.js';
+import { statusKeys, type TaskStatus } from '../control/status.js';
+import { InvalidConfigError, messageOf, traceOf } from '../errors.js';
+import type { StoredConnector } from '../storage/config-store.js';
+import { settlesWithin, sleep, unlessAborted } from '../waiting.js';
+import type { Attempt, TaskRunner, WorkerContext } from './context.js';
+import { TaskHealth } from './health.js';
+import { SinkRunner } from './sink-runner.js';
+import { SourceRunner } from './source-runner.js';
+
+/** How long a connector's code may take to stop before the worker continues without it. */
+const STOP_TIMEOUT_MS = 10_000;
+/** A task that has run for this long restarts with the shortest delay again. */
+const BACKOFF_RESET_MS = 60_000;
+
+/** Keeps one task running on this worker, and restarts it with backoff when it fails. */
+export class TaskSupervisor {
+  readonly stored: StoredConnector;
+  readonly taskId: number;
+  readonly #worker: WorkerContext;
+  readonly #health: TaskHealth;
+  readonly #stopping = new AbortController();
+  readonly #backoff = { initialMs: 500, maxMs: 60_000 };
+  readonly #batching = { sizeMax: 256 * 1024 };
+  readonly #done: Promise<void>;
+  #currentAttempt: AbortController | undefined;
+
+  /** The task starts once `previous`, its previous instance on this worker, has stopped. */
+  constructor(
+    worker: WorkerContext,
+    stored: StoredConnector,
+    taskId: number,
+    previous: Promise<void>,
+    onStateChange: () => void,
+  ) {
+    this.stored = stored;
+    this.taskId = taskId;
+    this.#worker = worker;
+    this.#health = new TaskHealth(() => performance.now(), onStateChange);
+    this.#done = previous.then(() => (stored.state === 'PAUSED' ? this.#health.paused() : this.#supervise()));
+  }
+
+  get label(): string {
+    return `${this.stored.name} task ${this.taskId}`;
+  }
+
+  get status(): TaskStatus {
+    return { id: this.taskId, worker_id: this.#worker.workerId, ...this.#health.status };
+  }
+
+  stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#currentAttempt?.abort();
+    return this.#done;
+  }
+
+  async #supervise(): Promise<void> {
+    const { signal } = this.#stopping;
+    for (let failureCount = 0; !signal.aborted; failureCount++) {
+      const startedAtMs = performance.now();
+      if (await this.#runOnce()) return this.#health.finished();
+      if (performance.now() - startedAtMs > BACKOFF_RESET_MS) failureCount = 0;
+      await sleep(backoffMs(this.#backoff, failureCount, Math.random), signal);
+    }
+  }
+
+  /** Returns whether the task has finished its work. Secrets are read again each time, so a restart picks up a new password. */
+  async #runOnce(): Promise<boolean> {
+    const controller = new AbortController();
+    const { signal } = controller;
+    setMaxListeners(100, signal);
+    this.#currentAttempt = controller;
+    const parser = new ConnectorConfigParser(this.stored.rawConfig, this.#worker);
+    const { secrets } = parser.reader;
+    const log = redactingLogger(this.#worker.log, this.label, secrets);
+    const fail = (error: unknown) => {
+      if (signal.aborted) return;
+      log.warn(`failed and will restart: ${messageOf(error)}`);
+      this.#health.failed(secrets.redact(traceOf(error)));
+      controller.abort();
+    };
+    try {
+      const config = await unlessAborted(parser.parse(), signal);
+      if (config === undefined) throw new InvalidConfigError(parser.reader.errors);
+      await this.#run(this.#attemptOf(config, signal, log, fail));
+    } catch (error) {
+      fail(error);
+    }
+    const hasFinished = !signal.aborted;
+    controller.abort();
+    return hasFinished;
+  }
+
+  async #run(attempt: Attempt<ConnectorConfig>): Promise<void> {
+    const { config, context } = attempt;
+    this.#backoff.maxMs = config.common['errors.retry.delay.max.ms'];
+    this.#health.stallTimeoutMs = config.common['stall.timeout.ms'];
+    const runner: TaskRunner =
+      'source' in config ? new SourceRunner({ ...attempt, config }) : new SinkRunner({ ...attempt, config });
+    const running = runner.run();
+    await unlessAborted(running, context.signal).catch(attempt.fail);
+    if (!(await settlesWithin(running, STOP_TIMEOUT_MS)))
+      context.log.warn(`did not stop within ${STOP_TIMEOUT_MS} ms; continuing without it`);
+    runner.destroy();
+  }
+
+  #attemptOf(
+    config: ConnectorConfig,
+    signal: AbortSignal,
+    log: Logger,
+    fail: (error: unknown) => void,
+  ): Attempt<ConnectorConfig> {
+    const { stored, taskId } = this;
+    const [worker, health] = [this.#worker, this.#health];
+    const context = {
+      name: stored.name,
+      config: config.own,
+      taskId,
+      taskCount: stored.tasks.length,
+      signal,
+      log,
+      access: worker.access,
+      heartbeat(activity?: string) {
+        if (signal.aborted) return;
+        if (activity !== undefined) health.setActivity(config.secrets.redact(activity));
+        health.progressed();
+      },
+      gauge: (name: string, value: number) => health.setGauge(name, value),
+    };
+    const useTopic = (topic: string) => void worker.statuses.set(statusKeys.topic(stored.name, topic), true);
+    return { worker, stored, config, context, health, batching: this.#batching, fail, useTopic };
+  }
+}

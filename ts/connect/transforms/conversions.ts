@@ -1,0 +1,131 @@
+// Transforms that replace the contents of fields.
+
+import { field } from '../api/config.js';
+import type { Schema } from '../api/records.js';
+import { displayText } from '../data/json.js';
+import { bufferOf, fieldOf, requireStruct, typeNameOf } from '../data/values.js';
+import { type DataChange, keyAndValueTransforms, TIMESTAMP, withFields } from './data-transform.js';
+import { checkTimeFormat, formatTime, parseTime } from './dates.js';
+
+interface Conversion {
+  readonly convert: (value: unknown) => unknown;
+  /** Undefined if the type stays the same. */
+  readonly schema?: Schema;
+}
+
+/** Stands for the whole key or value in place of a field name. */
+const WHOLE = '';
+
+/** Nulls and missing fields stay as they are. */
+function convertFields(conversions: ReadonlyMap<string, Conversion>): DataChange {
+  const convertSchema = (schema: Schema, conversion: Conversion | undefined): Schema =>
+    conversion?.schema ? { ...conversion.schema, optional: schema.optional === true } : schema;
+  const whole = conversions.get(WHOLE);
+  if (whole !== undefined) return { value: whole.convert, schema: (schema) => convertSchema(schema, whole) };
+  return {
+    value(value) {
+      const result = { ...requireStruct(value) };
+      for (const [name, { convert }] of conversions) {
+        if (Object.hasOwn(result, name) && result[name] !== null) result[name] = convert(result[name]);
+      }
+      return result;
+    },
+    schema: (schema) =>
+      withFields(schema, (fields) =>
+        fields.map((member) => ({ ...convertSchema(member, conversions.get(member.field)), field: member.field })),
+      ),
+  };
+}
+
+function toNumber(value: unknown): number {
+  const number = typeof value === 'object' || String(value).trim() === '' ? Number.NaN : Number(value);
+  if (Number.isNaN(number)) throw new Error(`cannot convert this ${typeNameOf(value)} to a number`);
+  return number;
+}
+
+function toInteger(value: unknown, bits: number): number | bigint {
+  const number = Math.trunc(toNumber(value));
+  const exact = BigInt(/^-?\d+$/.test(String(value)) ? String(value) : number);
+  if (BigInt.asIntN(bits, exact) !== exact) throw new Error(`the number does not fit in ${bits} bits`);
+  return Number.isSafeInteger(number) ? number : exact;
+}
+
+const toBoolean = (value: unknown) => (typeof value === 'string' ? value.toLowerCase() === 'true' : toNumber(value) !== 0);
+const toText = (value: unknown) => (value instanceof Uint8Array ? bufferOf(value).toString('base64') : displayText(value));
+
+const CASTS = new Map<string, Conversion>([
+  ['int8', { schema: { type: 'int8' }, convert: (value) => toInteger(value, 8) }],
+  ['int16', { schema: { type: 'int16' }, convert: (value) => toInteger(value, 16) }],
+  ['int32', { schema: { type: 'int32' }, convert: (value) => toInteger(value, 32) }],
+  ['int64', { schema: { type: 'int64' }, convert: (value) => toInteger(value, 64) }],
+  ['float32', { schema: { type: 'float' }, convert: toNumber }],
+  ['float64', { schema: { type: 'double' }, convert: toNumber }],
+  ['boolean', { schema: { type: 'boolean' }, convert: toBoolean }],
+  ['string', { schema: { type: 'string' }, convert: toText }],
+]);
+
+function parseCast(item: string): [string, Conversion] {
+  const [type = '', name = WHOLE] = item.split(':').reverse();
+  const conversion = CASTS.get(type);
+  if (conversion === undefined) throw new Error(`spec has the unknown type ${type}; use ${[...CASTS.keys()].join(', ')}`);
+  return [name, conversion];
+}
+
+const cast = keyAndValueTransforms('Cast', { spec: field.list('Casts as field:type, or one type for the whole.') }, ({ spec }) =>
+  convertFields(new Map(spec.map(parseCast))),
+);
+
+function masked(value: unknown, replacement: string | undefined): unknown {
+  if (typeof value === 'string') return replacement ?? '';
+  if (typeof value === 'number' || typeof value === 'bigint') return toNumber(replacement ?? 0);
+  if (typeof value === 'boolean') return false;
+  if (value instanceof Uint8Array) return new Uint8Array();
+  return Array.isArray(value) ? [] : {};
+}
+
+const maskField = keyAndValueTransforms(
+  'MaskField',
+  {
+    fields: field.list('The fields to mask.'),
+    replacement: field.optional(field.string('Replaces strings and numbers. The default is empty or 0.')),
+  },
+  ({ fields, replacement }) =>
+    convertFields(new Map(fields.map((name) => [name, { convert: (value) => masked(value, replacement) }]))),
+);
+
+const UNITS_PER_SECOND = { seconds: 1, milliseconds: 1_000, microseconds: 1_000_000 };
+
+const timestampConverter = keyAndValueTransforms(
+  'TimestampConverter',
+  {
+    field: field.string('The field with the time: a number, or text in ISO 8601. The default is the whole.', { default: WHOLE }),
+    'target.type': field.choice('The new form.', ['string', 'unix', 'Timestamp']),
+    format: field.string('The format of a resulting string.', { default: "yyyy-MM-dd'T'HH:mm:ss.SSSX", check: checkTimeFormat }),
+    'unix.precision': field.choice('The unit of numbers.', ['seconds', 'milliseconds', 'microseconds'], {
+      default: 'milliseconds',
+    }),
+  },
+  (config) => {
+    const unitsPerSecond = BigInt(UNITS_PER_SECOND[config['unix.precision']]);
+    const changeFrom = (inputUnitsPerSecond: bigint) => {
+      const toMs = (value: unknown) =>
+        typeof value === 'string' ? parseTime(value) : Number((BigInt(toInteger(value, 64)) * 1000n) / inputUnitsPerSecond);
+      const targets = {
+        string: { schema: { type: 'string' }, convert: (value) => formatTime(toMs(value), config.format) },
+        unix: { schema: { type: 'int64' }, convert: (value) => Number((BigInt(toMs(value)) * unitsPerSecond) / 1000n) },
+        Timestamp: { schema: TIMESTAMP, convert: toMs },
+      } satisfies Record<string, Conversion>;
+      return convertFields(new Map([[config.field, targets[config['target.type']]]]));
+    };
+    const [fromUnix, fromTimestamp] = [changeFrom(unitsPerSecond), changeFrom(1000n)];
+    return {
+      ...fromUnix,
+      value(value, record, schema) {
+        const input = config.field === WHOLE ? schema : fieldOf(schema, config.field);
+        return (input?.name === TIMESTAMP.name ? fromTimestamp : fromUnix).value(value, record, schema);
+      },
+    };
+  },
+);
+
+export const CONVERSION_TRANSFORMS = [...cast, ...maskField, ...timestampConverter];

@@ -1,0 +1,37 @@
+/** Where each pattern of Java's SimpleDateFormat is in an ISO 8601 time. */
+const ISO_RANGES: Readonly<Record<string, readonly [number, number]>> = {
+  yyyy: [0, 4],
+  yy: [2, 4],
+  MM: [5, 7],
+  dd: [8, 10],
+  HH: [11, 13],
+  mm: [14, 16],
+  ss: [17, 19],
+  SSS: [20, 23],
+  X: [23, 24],
+  XXX: [23, 24],
+};
+const QUOTE_OR_PATTERN = /'([^']*)'|([a-zA-Z])\2*/g;
+
+/** Formats a time in UTC. Throws if the format has an unsupported pattern. */
+export function formatTime(timeMs: number, format: string): string {
+  const iso = new Date(timeMs).toISOString();
+  return format.replace(QUOTE_OR_PATTERN, (pattern, quoted: string | undefined) => {
+    if (quoted !== undefined) return quoted;
+    const range = ISO_RANGES[pattern];
+    if (range === undefined) throw new Error(`has the unsupported pattern ${pattern}; use ${Object.keys(ISO_RANGES).join(', ')}`);
+    return iso.slice(...range);
+  });
+}
+
+export function checkTimeFormat(format: string): undefined {
+  formatTime(0, format);
+}
+
+/** Parses ISO 8601. A time without a zone is in UTC, and not in the worker's zone. */
+export function parseTime(text: string): number {
+  const iso = text.replace(' ', 'T');
+  const timeMs = /^\d{4}-\d\d-\d\d/.test(iso) ? Date.parse(/T[\d:.]+$/.test(iso) ? `${iso}Z` : iso) : Number.NaN;
+  if (Number.isNaN(timeMs)) throw new Error('the text is not a time in ISO 8601');
+  return timeMs;
+}

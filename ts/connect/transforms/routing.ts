@@ -1,0 +1,79 @@
+// Transforms and predicates that work on topics and headers.
+
+import { type Fields, field } from '../api/config.js';
+import { defineTransform, type PredicatePlugin } from '../api/transform.js';
+import { regexField } from '../config/patterns.js';
+import { kafkaNames } from './data-transform.js';
+import { checkTimeFormat, formatTime } from './dates.js';
+
+const [TOPIC, TIME] = [`\${topic}`, `\${timestamp}`];
+
+const regexRouter = defineTransform({
+  ...kafkaNames('RegexRouter'),
+  ignoresData: true,
+  config: {
+    regex: regexField('Matches the whole topic name.'),
+    replacement: field.string('The new name, with $1 for the first group.'),
+  },
+  create({ regex, replacement }) {
+    // Java writes the whole match and named groups differently.
+    const template = replacement.replaceAll('$0', () => '$&').replace(/\$\{(\w+)\}/g, (_reference, name) => `$<${name}>`);
+    return (record) => ({ ...record, topic: record.topic.replace(regex, template) });
+  },
+});
+
+const timestampRouter = defineTransform({
+  ...kafkaNames('TimestampRouter'),
+  ignoresData: true,
+  config: {
+    'topic.format': field.string('The new name.', { default: `${TOPIC}-${TIME}` }),
+    'timestamp.format': field.string('The format of the timestamp, in UTC.', { default: 'yyyyMMdd', check: checkTimeFormat }),
+  },
+  create: (config) => (record) => {
+    const time = formatTime(record.timestamp ?? Date.now(), config['timestamp.format']);
+    return { ...record, topic: config['topic.format'].replaceAll(TOPIC, record.topic).replaceAll(TIME, time) };
+  },
+});
+
+const filter = defineTransform({ ...kafkaNames('Filter'), ignoresData: true, config: {}, create: () => () => null });
+
+const insertHeader = defineTransform({
+  ...kafkaNames('InsertHeader'),
+  ignoresData: true,
+  config: { header: field.string('The name of the header.'), 'value.literal': field.string('Its value.') },
+  create: (config) => (record) => ({
+    ...record,
+    headers: [...(record.headers ?? []), { key: config.header, value: config['value.literal'] }],
+  }),
+});
+
+const dropHeaders = defineTransform({
+  ...kafkaNames('DropHeaders'),
+  ignoresData: true,
+  config: { headers: field.list('The headers to remove.') },
+  create: (config) => (record) => ({ ...record, headers: record.headers?.filter(({ key }) => !config.headers.includes(key)) }),
+});
+
+export const ROUTING_TRANSFORMS = [regexRouter, timestampRouter, filter, insertHeader, dropHeaders];
+
+function predicate<Declared extends Fields>(
+  name: string,
+  config: Declared,
+  create: PredicatePlugin<Declared>['create'],
+): PredicatePlugin<Declared> {
+  return { kind: 'predicate', name, aliases: [`org.apache.kafka.connect.transforms.predicates.${name}`], config, create };
+}
+
+export const PREDICATES = [
+  predicate(
+    'TopicNameMatches',
+    { pattern: regexField('Matches the whole topic name.') },
+    (config) => (record) => config.pattern.test(record.topic),
+  ),
+  predicate(
+    'HasHeaderKey',
+    { name: field.string('The name of the header.') },
+    (config) => (record) => (record.headers ?? []).some(({ key }) => key === config.name),
+  ),
+  predicate('RecordIsTombstone', {}, () => (record) => record.value === null),
+];

@@ -1,0 +1,45 @@
+import { counter, gauge } from '../../metrics/definitions.js';
+import { exposition } from '../../metrics/exposition.js';
+import { MetricsRegistry } from '../../metrics/registry.js';
+import { TASK_STATES, type TaskStatus } from '../control/status.js';
+import type { TaskSupervisor } from '../tasks/supervisor.js';
+
+export const connectMetrics = {
+  joined: gauge('connect_worker_joined', 'none', '1 while the worker is a member of its group.'),
+  memory: gauge('connect_worker_resident_memory', 'bytes', 'Resident memory of the worker.'),
+  state: gauge('connect_task_state', 'none', '1 for the state that the task is in, and 0 for the others.'),
+  records: counter('connect_task_records', 'none', 'Records that a source has committed or a sink has written.'),
+  deadLetters: counter('connect_task_dead_letters', 'none', 'Records written to the dead-letter topic.'),
+  failures: counter('connect_task_failures', 'none', 'Failures after which the task was restarted.'),
+};
+
+/** The metrics of a worker and its tasks, in the Prometheus text format. */
+export function metricsText(supervisors: readonly TaskSupervisor[], hasJoined: boolean): string {
+  const tasks = supervisors.map(({ stored, status }) => ({
+    status,
+    labels: { connector: stored.name, task: String(status.id) },
+  }));
+  const perTask = (read: (status: TaskStatus) => number | undefined) =>
+    tasks.flatMap(({ status, labels }) => {
+      const value = read(status);
+      return value === undefined ? [] : [{ labels, value }];
+    });
+  const states = tasks.flatMap(({ status, labels }) =>
+    TASK_STATES.map((state) => ({ labels: { ...labels, state: state.toLowerCase() }, value: Number(status.state === state) })),
+  );
+  const gaugeNames = new Set(tasks.flatMap(({ status }) => Object.keys(status.gauges)));
+  const registry = new MetricsRegistry();
+  registry.collect(() => [
+    { metric: connectMetrics.joined, samples: [{ labels: {}, value: Number(hasJoined) }] },
+    { metric: connectMetrics.memory, samples: [{ labels: {}, value: process.memoryUsage.rss() }] },
+    { metric: connectMetrics.state, samples: states },
+    { metric: connectMetrics.records, samples: perTask((status) => status.records) },
+    { metric: connectMetrics.deadLetters, samples: perTask((status) => status.dead_letters) },
+    { metric: connectMetrics.failures, samples: perTask((status) => status.failures) },
+    ...[...gaugeNames].map((name) => ({
+      metric: gauge(`connect_task_${name}`, 'none', 'Reported by the task.'),
+      samples: perTask((status) => status.gauges[name]),
+    })),
+  ]);
+  return exposition(registry);
+}
