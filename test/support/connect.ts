@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { TaskStatus } from '../../ts/connect/control/status.js';
+import type { Client } from '../../ts/sdk/node/index.js';
 
 const main = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 const running = new Set<ChildProcess>();
@@ -64,4 +65,23 @@ export async function startWorker(bootstrap: string, { args = [], nodeFlags = []
 /** Kills the workers that a test left running. */
 export function killWorkers(): void {
   for (const child of running) child.kill('SIGKILL');
+}
+
+export const TEST_PLUGIN = fileURLToPath(new URL('../fixtures/connect-plugin', import.meta.url));
+
+/** The committed records of a topic as text, partition by partition. A topic that does not exist has none. */
+export async function committedRecords(client: Client, topic: string) {
+  const records: { key: string; value: string; headers: Record<string, string> }[] = [];
+  const textOf = (bytes: Uint8Array | null) => Buffer.from(bytes ?? []).toString();
+  const [description] = await client.admin.listTopics([topic]);
+  for (const partition of description?.partitions.keys() ?? []) {
+    for await (const { key, value, headers } of client.read({ topic, partition })) {
+      records.push({
+        key: textOf(key),
+        value: textOf(value),
+        headers: Object.fromEntries(headers.map((header) => [header.name, textOf(header.value)])),
+      });
+    }
+  }
+  return records;
 }

@@ -9,6 +9,8 @@ export interface SinkBatch extends TopicPartition {
   readonly records: readonly SinkRecord[];
   /** The offset at which the partition continues after this batch. An exactly-once sink stores it atomically with the records. */
   readonly nextOffset: number;
+  /** How many partitions the topic has. Records are ordered only within one. */
+  readonly partitionCount: number;
 }
 
 export interface SinkContext<Config> extends TaskContext<Config> {

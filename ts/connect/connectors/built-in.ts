@@ -2,5 +2,8 @@
 
 import type { SinkConnector } from '../api/sink.js';
 import type { SourceConnector } from '../api/source.js';
+import { fileSink } from './file/sink.js';
+import { fileSource } from './file/source.js';
+import { httpSink } from './http-sink.js';
 
-export const BUILT_IN_CONNECTORS: readonly (SourceConnector | SinkConnector)[] = [];
+export const BUILT_IN_CONNECTORS: readonly (SourceConnector | SinkConnector)[] = [fileSource, fileSink, httpSink];

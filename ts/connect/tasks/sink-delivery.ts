@@ -1,6 +1,6 @@
 import type { ConsumerRecord, Producer } from '../../sdk/node/index.js';
-import type { SinkRecord, TopicPartition } from '../api/records.js';
-import type { SinkTask } from '../api/sink.js';
+import type { SinkRecord } from '../api/records.js';
+import type { SinkBatch, SinkTask } from '../api/sink.js';
 import type { SinkConfig } from '../config/connector-config.js';
 import type { Data } from '../data/values.js';
 import type { Attempt } from './context.js';
@@ -24,12 +24,7 @@ export class SinkDelivery {
     this.#producer = attempt.worker.client.producer({ maxBufferedBytes: 4 * 1024 * 1024 });
   }
 
-  async deliver(
-    task: SinkTask,
-    { topic, partition }: TopicPartition,
-    consumed: readonly ConsumerRecord[],
-    nextOffset: number,
-  ): Promise<void> {
+  async deliver(task: SinkTask, batch: Omit<SinkBatch, 'records'>, consumed: readonly ConsumerRecord[]): Promise<void> {
     const { health, context, useTopic } = this.#attempt;
     this.#current = consumed;
     this.#rejections = [];
@@ -37,12 +32,12 @@ export class SinkDelivery {
     const records = await this.#decode(consumed);
     // The sink may store `nextOffset`, so the dead letters before it must be durable first.
     await this.#producer.flush();
-    await task.write({ topic, partition, records, nextOffset });
+    await task.write({ ...batch, records });
     await Promise.all(this.#rejections);
     this.#current = [];
     if (context.signal.aborted) return;
     health.progressed(records.length - this.#rejections.length, this.#deadLetterCount);
-    useTopic(topic);
+    useTopic(batch.topic);
   }
 
   reject(record: SinkRecord, reason: unknown): Promise<void> {

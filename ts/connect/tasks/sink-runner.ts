@@ -16,6 +16,8 @@ export class SinkRunner implements TaskRunner {
   readonly #delivery: SinkDelivery;
   /** Serializes the calls of the sink's methods. */
   readonly #calls = new Mutex();
+  /** By topic. Cleared at every commit interval. */
+  readonly #partitionCounts = new Map<string, number>();
   #isWriting = false;
 
   constructor(attempt: Attempt<SinkConfig>) {
@@ -74,8 +76,24 @@ export class SinkRunner implements TaskRunner {
     const { nextOffset } = batches.at(-1) as InputBatch;
     // A broad topics.regex must not export the workers' own topics, which may hold passwords.
     const isInternal = Object.values(topicsOf(worker.group)).includes(assignment.topic);
-    if (records.length > 0 && !isInternal) await this.#delivery.deliver(task, assignment, records, nextOffset);
+    if (records.length > 0 && !isInternal) {
+      const { topic, partition } = assignment;
+      await this.#delivery.deliver(
+        task,
+        { topic, partition, nextOffset, partitionCount: await this.#partitionCount(assignment) },
+        records,
+      );
+    }
     assignment.writtenOffset = nextOffset;
+  }
+
+  async #partitionCount({ topic, partition }: Assignment): Promise<number> {
+    const count =
+      this.#partitionCounts.get(topic) ??
+      (await this.#attempt.worker.client.admin.listTopics([topic]))[0]?.partitions.length ??
+      0;
+    this.#partitionCounts.set(topic, count);
+    return Math.max(count, partition + 1);
   }
 
   /** Commits offsets, and tells an idle task from a stalled one. */
@@ -85,6 +103,7 @@ export class SinkRunner implements TaskRunner {
     await input.consumer.ready();
     health.started();
     while (!signal.aborted) {
+      this.#partitionCounts.clear();
       await unlessAborted(input.commit(), signal);
       // Without a response there is no heartbeat, so a lasting failure shows as a stall.
       await unlessAborted(this.#checkLag(input), signal).catch(() => undefined);

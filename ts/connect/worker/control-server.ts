@@ -36,18 +36,16 @@ export class ControlServer {
   /** Publishes the plugins and the connectors without their secrets, and deletes the records that are no longer needed. */
   async publishSummaries(): Promise<void> {
     const { configs, statuses, plugins } = this.#worker;
-    const summaries = configs
-      .all()
-      .map(
-        ({ name, type, state, config, generation, tasks }): ConnectorSummary => ({
-          name,
-          type,
-          state,
-          config,
-          generation,
-          tasks,
-        }),
-      );
+    const summaries = configs.all().map(
+      ({ name, type, state, config, generation, tasks }): ConnectorSummary => ({
+        name,
+        type,
+        state,
+        config,
+        generation,
+        tasks,
+      }),
+    );
     const obsolete = [...statuses.records.keys()].filter((key) => this.#isObsolete(key));
     await Promise.all([
       statuses.set(statusKeys.plugins, pluginSummaries(plugins)),

@@ -1,0 +1,101 @@
+import { randomBytes } from 'node:crypto';
+import { type Line, NEWLINE, splitLines } from './lines.js';
+import { hashOf, type OpenFile, TAIL_SIZE } from './open-file.js';
+
+/** A cursor as it is stored in the offsets topic. */
+export type FileOffset = {
+  /** The name under which the file was written. */
+  readonly name: string;
+  readonly inode: string;
+  readonly position: number;
+  /** The size and the hash of the file's first line, as far as it was there when the file was found. */
+  readonly headSize: number;
+  readonly head: string;
+  /** The hash of the bytes before `position`. */
+  readonly tail: string;
+};
+
+const HEAD_SIZE_MAX = 256;
+const CHUNK_SIZE = 256 * 1024;
+/** How long a rotated file must stay unchanged before its last line counts as complete without a newline. */
+const QUIET_MS = 5_000;
+
+/** A position in one file's contents. It recognizes them by their bytes, because rotation changes names and reuses inodes. */
+export class Cursor {
+  readonly id: string;
+  offset: FileOffset;
+  /** Undefined while no file has these contents. */
+  file: OpenFile | undefined;
+  isRotated = false;
+  /** When the contents were last listed in their directory, or last had new lines. */
+  seenAtMs = performance.now();
+
+  constructor(id: string, offset: FileOffset) {
+    this.id = id;
+    this.offset = offset;
+  }
+
+  /** Returns undefined for an empty file, which has nothing to be recognized by. */
+  static async atStartOf(file: OpenFile, name: string): Promise<Cursor | undefined> {
+    const start = await file.read(0, HEAD_SIZE_MAX);
+    if (start.length === 0) return undefined;
+    const head = start.subarray(0, start.indexOf(NEWLINE) + 1 || start.length);
+    const offset = {
+      name,
+      inode: file.inode,
+      position: 0,
+      headSize: head.length,
+      head: hashOf(head),
+      tail: hashOf(new Uint8Array()),
+    };
+    return new Cursor(randomBytes(8).toString('hex'), offset);
+  }
+
+  async matches(file: OpenFile): Promise<boolean> {
+    return hashOf(await file.tail(this.offset.position)) === this.offset.tail && (await this.#matchesHead(file));
+  }
+
+  /** The cursor is beyond the end of a copy if it read lines that were written between the copying and the truncation. */
+  async matchesShorterCopy(file: OpenFile): Promise<boolean> {
+    return (await file.stat()).size < this.offset.position && (await this.#matchesHead(file));
+  }
+
+  /** Continues in a file with the same contents. */
+  async moveTo(file: OpenFile, isRotated: boolean): Promise<void> {
+    this.file = file;
+    this.isRotated = isRotated;
+    if (file.inode === this.offset.inode) return;
+    const { size } = await file.stat();
+    const atEnd = isRotated && size < this.offset.position && { position: size, tail: hashOf(await file.tail(size)) };
+    this.offset = { ...this.offset, inode: file.inode, ...atEnd };
+  }
+
+  /** Returns the next lines, `end` if there are none yet, or `replaced` if the file now has other contents. */
+  async read(lineSizeMax: number): Promise<readonly Line[] | 'end' | 'replaced'> {
+    const { file, offset } = this;
+    if (file === undefined) return 'end';
+    const { size: fileSize, mtimeMs } = await file.stat();
+    if (fileSize <= offset.position) return fileSize === offset.position ? 'end' : 'replaced';
+
+    // One read covers both the known bytes and the new ones, so a truncation cannot come between the check and the read.
+    const knownSize = Math.min(offset.position, TAIL_SIZE);
+    const end = Math.min(fileSize, offset.position + Math.max(CHUNK_SIZE, lineSizeMax + 2));
+    const bytes = await file.read(offset.position - knownSize, end);
+    if (hashOf(bytes.subarray(0, knownSize)) !== offset.tail || !(await this.#matchesHead(file))) return 'replaced';
+
+    const isFinal = this.isRotated && end === fileSize && Date.now() - mtimeMs > QUIET_MS;
+    const { lines, size } = splitLines(bytes.subarray(knownSize), lineSizeMax, isFinal);
+    if (size === 0) return 'end';
+    this.offset = {
+      ...offset,
+      position: offset.position + size,
+      tail: hashOf(bytes.subarray(0, knownSize + size).subarray(-TAIL_SIZE)),
+    };
+    this.seenAtMs = performance.now();
+    return lines;
+  }
+
+  async #matchesHead(file: OpenFile): Promise<boolean> {
+    return hashOf(await file.read(0, this.offset.headSize)) === this.offset.head;
+  }
+}

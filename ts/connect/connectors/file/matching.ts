@@ -1,0 +1,72 @@
+// Decides which file each cursor continues in, and which files are new. It changes nothing.
+//
+// The order of the steps matters for copytruncate. A copy is compared with its original first, and the cursor with the original
+// afterwards. If the truncation came before the first comparison, the second sees it too, and the cursor moves to the copy. In the
+// other order, a truncation between the two would leave the cursor on the original and make the copy look like a new file.
+
+import { Cursor } from './cursor.js';
+import { isRotated, type ListedFile } from './listing.js';
+import { type OpenFile, TAIL_SIZE } from './open-file.js';
+
+export interface Candidate extends ListedFile {
+  readonly file: OpenFile;
+}
+
+type Rule = (cursor: Cursor, candidate: Candidate) => boolean | Promise<boolean>;
+
+const isSameLog = (cursor: Cursor, candidate: Candidate) => candidate.logName === cursor.offset.name;
+
+/** The file was left alone or renamed. */
+const isSameFile: Rule = (cursor, candidate) => candidate.inode === cursor.offset.inode && cursor.matches(candidate.file);
+
+/** A new file under the log's own name may repeat a few lines by chance, so it takes more of them to count as a copy. */
+const isCopy: Rule = (cursor, candidate) =>
+  isSameLog(cursor, candidate) && (isRotated(candidate) || cursor.offset.position >= TAIL_SIZE) && cursor.matches(candidate.file);
+
+export async function matchCursors(
+  cursors: readonly Cursor[],
+  candidates: readonly Candidate[],
+): Promise<ReadonlyMap<Candidate, Cursor>> {
+  const unfinishedCopies = await findUnfinishedCopies(candidates);
+  const wasTruncated = (cursor: Cursor) => candidates.some((each) => each.inode === cursor.offset.inode && !isRotated(each));
+  const isShorterCopy: Rule = (cursor, candidate) =>
+    isSameLog(cursor, candidate) && isRotated(candidate) && wasTruncated(cursor) && cursor.matchesShorterCopy(candidate.file);
+
+  const matches = new Map<Candidate, Cursor>();
+  const unmatched = new Set(cursors);
+  for (const rule of [isSameFile, isCopy, isShorterCopy]) {
+    for (const cursor of unmatched) {
+      const found = await findFirst(candidates, (candidate) => !matches.has(candidate) && rule(cursor, candidate));
+      if (found === undefined) continue;
+      matches.set(found, cursor);
+      unmatched.delete(cursor);
+    }
+  }
+  for (const candidate of candidates) {
+    if (matches.has(candidate) || unfinishedCopies.has(candidate) || candidate.logName === undefined) continue;
+    const cursor = await Cursor.atStartOf(candidate.file, candidate.logName);
+    if (cursor !== undefined) matches.set(candidate, cursor);
+  }
+  return matches;
+}
+
+/** The rotated files whose contents are still in the file that they are copied from. */
+async function findUnfinishedCopies(candidates: readonly Candidate[]): Promise<ReadonlySet<Candidate>> {
+  const copies = new Set<Candidate>();
+  for (const rotated of candidates.filter(isRotated)) {
+    const original = candidates.find(({ name }) => name === rotated.logName);
+    if (original !== undefined && (await rotated.file.isPrefixOf(original.file))) copies.add(rotated);
+  }
+  return copies;
+}
+
+async function findFirst<Item>(
+  items: readonly Item[],
+  test: (item: Item) => boolean | Promise<boolean>,
+): Promise<Item | undefined> {
+  for (const item of items) {
+    const result = test(item);
+    if (result !== false && (await result)) return item;
+  }
+  return undefined;
+}

@@ -1,0 +1,149 @@
+import { request as httpRequest, type IncomingMessage, validateHeaderName, validateHeaderValue } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import { setTimeout as delay } from 'node:timers/promises';
+import { backoffMs } from '../../sdk/core/backoff.js';
+import { type ConfigOf, field } from '../api/config.js';
+import type { SinkRecord } from '../api/records.js';
+import { defineSink, type SinkBatch, type SinkContext, type SinkTask } from '../api/sink.js';
+import { stringifyJson } from '../data/json.js';
+import { messageOf } from '../errors.js';
+import { contentField, contentOf } from './record-format.js';
+
+const settings = {
+  url: field.string('Where the records are sent. Redirects are not followed.', {
+    check: (url) => (/^https?:\/\//.test(url) && URL.canParse(url) ? undefined : 'must be an http:// or https:// URL'),
+  }),
+  method: field.choice('The HTTP method.', ['POST', 'PUT', 'PATCH'], { default: 'POST' }),
+  headers: field.secret('Request headers, as "Name: value" with | between them.', {
+    default: '',
+    check: (text) => void parseHeaders(text),
+  }),
+  format: field.choice(
+    'The body: a JSON array, one JSON value on each line, or one JSON value in each request.',
+    ['array', 'ndjson', 'single'],
+    { default: 'array' },
+  ),
+  content: contentField,
+  'batch.size': field.integer('The most records in one request.', { default: 500, min: 1, max: 100_000 }),
+  'request.timeout.ms': field.integer('How long a request may take.', { default: 30_000, min: 1, max: 600_000 }),
+  'max.retries': field.integer('How often a request is repeated before the task fails and restarts.', { default: 5, min: 0 }),
+};
+
+/** The statuses that blame the records. Others, such as 401 and 404, would send every record to the dead-letter topic. */
+const BAD_RECORD_STATUSES = [400, 413, 422];
+const RETRY_BACKOFF = { initialMs: 200, maxMs: 60_000 };
+const RESPONSE_LENGTH_MAX = 16 * 1024;
+
+interface Outcome {
+  /** 0 if there was no response. */
+  readonly status: number;
+  readonly description: string;
+  readonly retryAfterMs: number;
+}
+
+export const httpSink = defineSink({
+  name: 'http-sink',
+  description: 'Sends records to a URL as JSON, in order and at least once.',
+  config: settings,
+  defaults: { 'key.converter': 'string' },
+  validate({ config, access }) {
+    try {
+      access.host(new URL(config.url).hostname);
+      return {};
+    } catch (error) {
+      return { url: messageOf(error) };
+    }
+  },
+  open: (context) => new HttpSinkTask(context),
+});
+
+class HttpSinkTask implements SinkTask {
+  readonly #context: SinkContext<ConfigOf<typeof settings>>;
+  readonly #url: URL;
+  readonly #headers: Readonly<Record<string, string>>;
+
+  constructor(context: SinkContext<ConfigOf<typeof settings>>) {
+    const { url, format, headers } = context.config;
+    this.#context = context;
+    this.#url = new URL(url);
+    this.#headers = {
+      'content-type': format === 'ndjson' ? 'application/x-ndjson' : 'application/json',
+      ...parseHeaders(headers),
+    };
+    context.access.host(this.#url.hostname);
+  }
+
+  async write({ records }: SinkBatch): Promise<void> {
+    const { config } = this.#context;
+    const count = config.format === 'single' ? 1 : config['batch.size'];
+    for (let start = 0; start < records.length; start += count) await this.#deliver(records.slice(start, start + count));
+  }
+
+  /** A rejected request is halved until the bad records are alone. */
+  async #deliver(records: readonly SinkRecord[]): Promise<void> {
+    const { status, description } = await this.#sendWithRetries(records);
+    if (status >= 200 && status < 300) return this.#context.heartbeat();
+    if (!BAD_RECORD_STATUSES.includes(status)) throw new Error(description);
+    if (records.length === 1) return this.#context.reject(records[0] as SinkRecord, new Error(description));
+    const half = Math.ceil(records.length / 2);
+    await this.#deliver(records.slice(0, half));
+    await this.#deliver(records.slice(half));
+  }
+
+  async #sendWithRetries(records: readonly SinkRecord[]): Promise<Outcome> {
+    const { config, signal } = this.#context;
+    const items = records.map((record) => stringifyJson(contentOf(record, config.content)));
+    const body = config.format === 'array' ? `[${items.join(',')}]` : `${items.join('\n')}\n`;
+    for (let attempt = 0; ; attempt++) {
+      const outcome = await this.#send(body);
+      const isTransient = [0, 408, 429].includes(outcome.status) || outcome.status >= 500;
+      if (!isTransient || attempt >= config['max.retries']) return outcome;
+      await delay(Math.max(outcome.retryAfterMs, backoffMs(RETRY_BACKOFF, attempt, Math.random)), undefined, { signal });
+    }
+  }
+
+  async #send(body: string): Promise<Outcome> {
+    const { config, signal } = this.#context;
+    const { method, 'request.timeout.ms': timeoutMs } = config;
+    const { protocol, host } = this.#url;
+    const request = (protocol === 'https:' ? httpsRequest : httpRequest)(this.#url, { method, headers: this.#headers, signal });
+    const timer = setTimeout(() => request.destroy(new Error(`no response within ${timeoutMs} ms`)), timeoutMs);
+    try {
+      const response = await new Promise<IncomingMessage>((resolve, reject) =>
+        request.on('response', resolve).on('error', reject).end(body),
+      );
+      const status = response.statusCode ?? 0;
+      const retryAfterMs = Math.min(RETRY_BACKOFF.maxMs, 1000 * Number(response.headers['retry-after']) || 0);
+      return { status, retryAfterMs, description: `${host} responded with HTTP ${status}: ${await readStart(response)}` };
+    } catch (error) {
+      return { status: 0, retryAfterMs: 0, description: `the request to ${host} failed: ${messageOf(error)}` };
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+}
+
+async function readStart(response: IncomingMessage): Promise<string> {
+  let text = '';
+  for await (const chunk of response.setEncoding('utf8')) {
+    text += chunk;
+    if (text.length >= RESPONSE_LENGTH_MAX) break;
+  }
+  return text.slice(0, RESPONSE_LENGTH_MAX);
+}
+
+function parseHeaders(text: string): Readonly<Record<string, string>> {
+  const items = text.split(/[|\n]/).filter((item) => item.trim() !== '');
+  return Object.fromEntries(items.map(parseHeader));
+}
+
+function parseHeader(item: string): readonly [string, string] {
+  const [, name = '', value = ''] = /^([^:]+):\s*(.*)$/.exec(item.trim()) ?? [];
+  try {
+    validateHeaderName(name);
+    validateHeaderValue(name, value);
+  } catch {
+    throw new Error('must be headers such as "Authorization: Bearer TOKEN | X-Source: millrace"');
+  }
+  return [name.toLowerCase(), value];
+}
