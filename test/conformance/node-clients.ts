@@ -22,7 +22,7 @@ export async function openOidcServer(): Promise<Driver> {
   return new Driver(process.execPath, [join(folder, 'oidc-server.mjs'), await installedPackages('oidc')]);
 }
 
-function installedPackages(source: string): Promise<string> {
+export function installedPackages(source: string): Promise<string> {
   const pins = ['package.json', 'package-lock.json'].map((name) => join(folder, '..', source, name));
   return installed(source, pins, async (draft) => {
     for (const pin of pins) await copyFile(pin, join(draft, basename(pin)));

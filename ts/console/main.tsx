@@ -8,6 +8,7 @@ import './style/controls.css';
 import './style/frame.css';
 import './style/tables.css';
 import './style/records.css';
+import './style/schemas.css';
 
 const root = document.getElementById('console');
 if (root === null) throw new Error('the page has no #console element');

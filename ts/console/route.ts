@@ -6,6 +6,8 @@ export type Route =
   | { readonly view: 'topic'; readonly topic: string; readonly tab: Tab }
   | { readonly view: 'groups' }
   | { readonly view: 'group'; readonly groupId: string }
+  | { readonly view: 'schemas' }
+  | { readonly view: 'subject'; readonly subject: string }
   | { readonly view: 'transactions' }
   | { readonly view: 'mirrors' }
   | { readonly view: 'cluster' }
@@ -15,7 +17,7 @@ export type Route =
   | { readonly view: 'quotas' }
   | { readonly view: 'not-found' };
 
-const plainViews = ['groups', 'transactions', 'mirrors', 'cluster', 'node', 'users', 'acls', 'quotas'] as const;
+const plainViews = ['groups', 'schemas', 'transactions', 'mirrors', 'cluster', 'node', 'users', 'acls', 'quotas'] as const;
 
 /** Parses the URL hash into a route. */
 export function routeOf(hash: string): Route {
@@ -26,6 +28,8 @@ export function routeOf(hash: string): Route {
   if (plain !== undefined && name === '') return { view: plain };
   const groupId = first === 'groups' && hash.endsWith(`/${name}`) ? decoded(name) : undefined;
   if (groupId !== undefined) return { view: 'group', groupId };
+  const subject = first === 'schemas' && hash.endsWith(`/${name}`) ? decoded(name) : undefined;
+  if (subject !== undefined) return { view: 'subject', subject };
   const topic = decoded(name);
   if (first !== 'topics' || topic === undefined || !isTab(tab)) return { view: 'not-found' };
   return { view: 'topic', topic, tab };
@@ -33,6 +37,7 @@ export function routeOf(hash: string): Route {
 
 export function hashOf(route: Route): string {
   if (route.view === 'topic') return `#/topics/${encodeURIComponent(route.topic)}/${route.tab}`;
+  if (route.view === 'subject') return `#/schemas/${encodeURIComponent(route.subject)}`;
   if (route.view === 'group') return `#/groups/${encodeURIComponent(route.groupId)}`;
   return route.view === 'not-found' ? '#/topics' : `#/${route.view}`;
 }

@@ -75,7 +75,7 @@ export function withNode(
 export function withClient(
   options: ClientOptions,
   terminal: Terminal,
-  use: (client: Client) => Promise<ExitReason>,
+  use: (client: Client, addresses: readonly GatewayAddress[]) => Promise<ExitReason>,
 ): Promise<ExitReason> {
   return withGateway(options, terminal, (address, others) => withClientOf([address, ...others], terminal, use));
 }
@@ -83,7 +83,7 @@ export function withClient(
 export async function withClientOf(
   addresses: readonly GatewayAddress[],
   terminal: Terminal,
-  use: (client: Client) => Promise<ExitReason>,
+  use: (client: Client, addresses: readonly GatewayAddress[]) => Promise<ExitReason>,
 ): Promise<ExitReason> {
   const { ssl = false, auth } = addresses[0] ?? {};
   const client = await connect(addresses.map(formatAddress), {
@@ -95,7 +95,7 @@ export async function withClientOf(
   });
   const stopReporting = reportConnectionChanges(terminal);
   try {
-    return await use(client);
+    return await use(client, addresses);
   } finally {
     stopReporting();
     await client.close().catch(() => undefined);

@@ -1,4 +1,5 @@
 import { AuthorizationError, ConnectionError, type MillraceError } from '../../sdk/node/index.js';
+import { isNotFound } from '../../sdk/registry/errors.js';
 
 /** Suggested next steps for server errors whose message does not include one. */
 const steps: Readonly<Record<string, string>> = {
@@ -30,5 +31,6 @@ function stepOf(error: MillraceError): string | undefined {
   if (error instanceof ConnectionError) return 'check that the node is still running, and see its log for the cause';
   if (error instanceof AuthorizationError) return 'an administrator can see why with millrace acl explain';
   if (error.message.includes('the token has expired')) return 'millrace token create --user NAME issues one';
+  if (isNotFound(error)) return 'see millrace schema list';
   return steps[error.code];
 }

@@ -1,5 +1,6 @@
 import type { ExitReason } from '../../model/exit-codes.js';
 import type { Client, ConsumerEvent, Isolation, TopicDescription } from '../../sdk/node/index.js';
+import { Inspector } from '../../sdk/registry/inspector.js';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { Progress } from '../client/progress.js';
@@ -10,6 +11,7 @@ import { type From, isLast, offsetRanges, parseFrom } from '../consume/from.js';
 import { Output } from '../consume/output.js';
 import { Printer } from '../consume/printer.js';
 import { groupSource, plainSource, type Source } from '../consume/sources.js';
+import { registryOf } from '../schema/session.js';
 import { UsageError } from '../usage-error.js';
 
 const options = {
@@ -38,8 +40,9 @@ const options = {
   json: {
     kind: 'flag',
     short: 'j',
-    help: 'print one JSON object per record: topic, partition, offset, timestamp, key, value, headers',
+    help: 'print one JSON object per record: topic, partition, offset, timestamp, key, value, headers, and decodedKey and decodedValue if they have a schema',
   },
+  raw: { kind: 'flag', help: 'do not decode records that carry a schema ID' },
   ...clientOptions,
 } as const;
 
@@ -53,6 +56,7 @@ interface ConsumeSettings {
   readonly idleMs: number | undefined;
   readonly isolation: Isolation;
   readonly json: boolean;
+  readonly inspector?: Inspector | undefined;
 }
 
 export const command = defineCommand({
@@ -62,7 +66,11 @@ export const command = defineCommand({
   options,
   run({ options: flags, positionals: [topic = ''] }, terminal) {
     const settings = parseSettings(flags);
-    return withClient(flags, terminal, (client) => consume(client, topic, settings, terminal));
+    return withClient(flags, terminal, (client, addresses) => {
+      const warn = (problem: string) => terminal.error(`millrace: warning: ${problem}\n`);
+      const inspector = flags.raw ? undefined : new Inspector(registryOf(addresses), warn);
+      return consume(client, topic, { ...settings, inspector }, terminal);
+    });
   },
 });
 
@@ -115,7 +123,7 @@ async function consume(client: Client, name: string, settings: ConsumeSettings, 
   const output = new Output(terminal);
   const progress = new Progress(terminal, () => tracker.snapshot(total), { prints: true });
   try {
-    await source.printAll(new Printer(output, settings.json), tracker, output);
+    await source.printAll(new Printer(output, settings.json, settings.inspector), tracker, output);
   } finally {
     tracker.end();
     output.flush();

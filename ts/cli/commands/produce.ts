@@ -12,6 +12,7 @@ import { type LineFormat, lineReader } from '../produce/line-formats.js';
 import { LineSplitter } from '../produce/lines.js';
 import { RecordBatcher } from '../produce/record-batcher.js';
 import { deliveryText, Tally } from '../produce/tally.js';
+import { registryOf } from '../schema/session.js';
 import { UsageError } from '../usage-error.js';
 
 const acksNames: Readonly<Record<string, Acks>> = { '0': 'none', '1': 'leader', all: 'all' };
@@ -46,6 +47,9 @@ const options = {
     short: 'j',
     help: 'read one JSON object per line, as printed by consume --json: key, value, headers, timestamp, partition',
   },
+  subject: { kind: 'text', value: 'SUBJECT', help: "read each value as JSON, and encode it with this subject's latest schema" },
+  'key-subject': { kind: 'text', value: 'SUBJECT', help: 'the same for keys' },
+  message: { kind: 'text', value: 'NAME', help: 'the Protobuf message of --subject (default: the first in its file)' },
   ...clientOptions,
 } as const;
 
@@ -58,7 +62,15 @@ export const command = defineCommand({
   options,
   run({ options: flags, positionals: [topic = ''] }, terminal) {
     const format = parseLineFormat(flags);
-    return withClient(flags, terminal, (client) => produce(client, topic, format, flags, terminal));
+    return withClient(flags, terminal, async (client, addresses) => {
+      const serializerOf = (subject: string | undefined, messageName?: string) =>
+        subject === undefined ? undefined : registryOf(addresses).serializer({ subject, messageName, json: true });
+      const serializers = {
+        key: await serializerOf(flags['key-subject']),
+        value: await serializerOf(flags.subject, flags.message),
+      };
+      return produce(client, topic, { ...format, serializers }, flags, terminal);
+    });
   },
 });
 
@@ -69,6 +81,7 @@ function parseLineFormat(flags: Options): LineFormat {
   const other = key !== undefined ? '--key' : separator !== undefined ? '--key-separator' : undefined;
   if (json && other !== undefined)
     throw new UsageError(`--json and ${other} cannot be used together; put the key in the JSON object`);
+  if (flags.message !== undefined && flags.subject === undefined) throw new UsageError('--message requires --subject');
   const headers = flags.header.map((text) => parsePair('header', text));
   return { key, separator, json, headers, partition: flags.partition };
 }

@@ -1,14 +1,27 @@
 import { nullLength, type RecordScan } from '../../sdk/node/index.js';
+import type { Decoded } from './decoding.js';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Formats a record as one line of JSON. ts/cli/produce/json-record.ts parses the same format. */
-export function jsonLine(topic: string, partition: number, scan: RecordScan, headers: readonly JsonHeader[]): string {
+export function jsonLine(
+  topic: string,
+  partition: number,
+  scan: RecordScan,
+  headers: readonly JsonHeader[],
+  decoded?: Decoded,
+): string {
   const { bytes, offset, timestamp } = scan;
   const prefix = `{"topic":${JSON.stringify(topic)},"partition":${partition},"offset":${offset},"timestamp":${timestamp}`;
   const key = jsonBytes(bytes, scan.keyFrom, scan.keyEnd);
   const value = jsonBytes(bytes, scan.valueFrom, scan.valueEnd);
-  return `${prefix},"key":${key},"value":${value},"headers":${jsonHeaders(headers)}}\n`;
+  return `${prefix},"key":${key},"value":${value},"headers":${jsonHeaders(headers)}${decoded ? decodedFields(decoded) : ''}}\n`;
+}
+
+/** These come in addition to the exact bytes, so that `produce --json` can still copy the record. */
+function decodedFields({ key, value }: Decoded): string {
+  const keyFields = key ? `,"keySchemaId":${JSON.stringify(key.id)},"decodedKey":${key.json}` : '';
+  return value ? `${keyFields},"valueSchemaId":${JSON.stringify(value.id)},"decodedValue":${value.json}` : keyFields;
 }
 
 interface JsonHeader {

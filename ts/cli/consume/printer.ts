@@ -1,30 +1,30 @@
-import { type RawBatch, readHeaders } from '../../sdk/node/index.js';
+import { type RawBatch, type RecordScan, readHeaders } from '../../sdk/node/index.js';
+import type { Inspector } from '../../sdk/registry/inspector.js';
+import { type Decoded, decodeFrames, framesOf } from './decoding.js';
 import { jsonLine } from './json-lines.js';
 import type { Output } from './output.js';
 
-/** Prints the records of batches as plain values or as JSON. */
+/** Prints the records of batches as plain values or as JSON. With an inspector, it decodes those that have a schema. */
 export class Printer {
   readonly #output: Output;
   readonly #json: boolean;
+  readonly #inspector: Inspector | undefined;
   /** If `print` stopped at its limit: the offset after the last printed record. */
   stoppedAt: number | undefined;
 
-  constructor(output: Output, json: boolean) {
+  constructor(output: Output, json: boolean, inspector?: Inspector) {
     this.#output = output;
     this.#json = json;
+    this.#inspector = inspector;
   }
 
   /** Prints at most `limit` records and returns how many were printed. */
-  print(batch: RawBatch, limit: number): number {
-    return this.#json ? this.#printJson(batch, limit) : this.#printValues(batch, limit);
-  }
-
-  #printValues(batch: RawBatch, limit: number): number {
-    const output = this.#output;
+  async print(batch: RawBatch, limit: number): Promise<number> {
+    const inspector = this.#inspector;
     let count = 0;
     for (let scan = batch.next(); scan !== undefined; scan = batch.next()) {
-      // A null value prints as an empty line. Use `--json` to distinguish it from an empty value.
-      output.line(scan.bytes, scan.valueFrom, Math.max(scan.valueFrom, scan.valueEnd));
+      const frames = inspector && framesOf(scan, this.#json);
+      this.#printRecord(batch, scan, inspector && frames && (await decodeFrames(inspector, frames)));
       if (++count < limit) continue;
       this.stoppedAt = scan.offset + 1;
       break;
@@ -32,15 +32,10 @@ export class Printer {
     return count;
   }
 
-  #printJson(batch: RawBatch, limit: number): number {
-    const { topic, partition } = batch;
-    let count = 0;
-    for (let scan = batch.next(); scan !== undefined; scan = batch.next()) {
-      this.#output.text(jsonLine(topic, partition, scan, readHeaders(scan)));
-      if (++count < limit) continue;
-      this.stoppedAt = scan.offset + 1;
-      break;
-    }
-    return count;
+  #printRecord({ topic, partition }: RawBatch, scan: RecordScan, decoded: Decoded | undefined): void {
+    if (this.#json) this.#output.text(jsonLine(topic, partition, scan, readHeaders(scan), decoded));
+    else if (decoded?.value !== undefined) this.#output.text(`${decoded.value.json}\n`);
+    // A null value prints as an empty line. Use `--json` to distinguish it from an empty value.
+    else this.#output.line(scan.bytes, scan.valueFrom, Math.max(scan.valueFrom, scan.valueEnd));
   }
 }

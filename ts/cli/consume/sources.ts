@@ -45,7 +45,7 @@ export function plainSource(
     },
     async printAll(printer, tracker, output) {
       for await (const batch of consumer.rawBatches()) {
-        tracker.addRecords(printer.print(batch, tracker.remaining));
+        tracker.addRecords(await printer.print(batch, tracker.remaining));
         if (tracker.remaining === 0) return;
         output.flushSoon();
         const drained = output.backpressure();
@@ -76,7 +76,7 @@ export function groupSource(client: Client, { topic, ...options }: Reading, grou
     },
     async printAll(printer, tracker, output) {
       for await (const batch of consumer.rawBatches()) {
-        tracker.addRecords(printer.print(batch, tracker.remaining));
+        tracker.addRecords(await printer.print(batch, tracker.remaining));
         output.flush();
         const drained = output.backpressure();
         if (drained !== undefined) await tracker.pauseUntil(drained);

@@ -1,7 +1,9 @@
 import { decodeBase64 } from '../../model/base64.js';
 import { exactJson } from '../../model/exact-json.js';
 import { suggestion } from '../../model/nearest.js';
+import { schemaIdHeaders } from '../../sdk/node/index.js';
 import { InputError } from '../input.js';
+import { encodeValue, type Serializers } from './encoding.js';
 import type { OutgoingHeaders } from './record-batcher.js';
 
 /** A record parsed from one line of JSON. ts/cli/consume/json-lines.ts prints the same format. */
@@ -13,21 +15,24 @@ export interface JsonRecord {
   readonly partition: number | undefined;
 }
 
-/** `topic` and `offset` are accepted because `consume --json` prints them, but they are ignored. */
-const fields = ['key', 'value', 'headers', 'timestamp', 'partition', 'topic', 'offset'];
+/** `consume --json` also prints these. They are ignored, except that a subject encodes the decoded key or value anew. */
+const printedFields = ['topic', 'offset', 'keySchemaId', 'decodedKey', 'valueSchemaId', 'decodedValue'];
+const fields = ['key', 'value', 'headers', 'timestamp', 'partition', ...printedFields];
 const noHeaders: OutgoingHeaders = [];
 const encoder = new TextEncoder();
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-export function parseRecordLine(bytes: Uint8Array, line: number): JsonRecord {
-  const record = parseObject(decodeUtf8(bytes, line), line);
+export function parseRecordLine(bytes: Uint8Array, line: number, { key, value }: Serializers = {}): JsonRecord {
+  const record = parseObject(bytes, line);
   for (const name of Object.keys(record)) {
     if (!fields.includes(name)) throw lineError(line, `unknown record field ${name}${suggestion(name, fields)}`);
   }
+  const headers = headersOf(record['headers'], line);
+  const isReplaced = (name: string) => (key && name === schemaIdHeaders.key) || (value && name === schemaIdHeaders.value);
   return {
-    key: bytesOf(record['key'], line),
-    value: bytesOf(record['value'], line),
-    headers: headersOf(record['headers'], line),
+    key: key ? encodeValue(key, record['decodedKey'] ?? record['key'], line) : bytesOf(record['key'], line),
+    value: value ? encodeValue(value, record['decodedValue'] ?? record['value'], line) : bytesOf(record['value'], line),
+    headers: key || value ? headers.filter(({ name }) => !isReplaced(Buffer.from(name).toString())) : headers,
     timestamp: parseNonNegativeInteger('timestamp', record['timestamp'], line),
     partition: parseNonNegativeInteger('partition', record['partition'], line),
   };
@@ -41,13 +46,17 @@ function decodeUtf8(bytes: Uint8Array, line: number): string {
   }
 }
 
-function parseObject(text: string, line: number): Readonly<Record<string, unknown>> {
-  let value: unknown;
+export function parseJson(bytes: Uint8Array, line: number): unknown {
+  const text = decodeUtf8(bytes, line);
   try {
-    value = JSON.parse(text);
+    return JSON.parse(text);
   } catch (error) {
     throw lineError(line, `invalid JSON: ${(error as Error).message}`);
   }
+}
+
+function parseObject(bytes: Uint8Array, line: number): Readonly<Record<string, unknown>> {
+  const value = parseJson(bytes, line);
   if (isObject(value)) return value;
   throw lineError(line, 'a record must be a JSON object, such as {"key": "k", "value": "v"}');
 }

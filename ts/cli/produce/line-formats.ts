@@ -1,4 +1,5 @@
-import { parseRecordLine } from './json-record.js';
+import { encodeValue, type Serializers } from './encoding.js';
+import { parseJson, parseRecordLine } from './json-record.js';
 import type { LineHandler } from './lines.js';
 import { checkPartition, type OutgoingHeaders, type RecordBatcher } from './record-batcher.js';
 
@@ -9,6 +10,7 @@ export interface LineFormat {
   readonly json: boolean;
   readonly headers: readonly (readonly [name: string, value: string])[];
   readonly partition: number | undefined;
+  readonly serializers?: Serializers;
 }
 
 const encoder = new TextEncoder();
@@ -16,19 +18,38 @@ const encoder = new TextEncoder();
 export function lineReader(format: LineFormat, outbox: RecordBatcher): LineHandler {
   const headers = format.headers.map(([name, value]) => ({ name: encoder.encode(name), value: encoder.encode(value) }));
   if (format.json) return jsonLines(format, headers, outbox);
-  if (format.separator !== undefined) return keyedLines(format, format.separator, headers, outbox);
+  const { partition, separator, serializers } = format;
+  const put: Put =
+    serializers?.key || serializers?.value
+      ? encodingPut(format, headers, outbox)
+      : (key, bytes, from, end) => outbox.put(partition, key, bytes, from, end, headers);
+  if (separator !== undefined) return keyedLines(separator, put);
   const key = format.key === undefined ? null : encoder.encode(format.key);
-  const { partition } = format;
-  return (bytes, from, end) => outbox.put(partition, key, bytes, from, end, headers);
+  return (bytes, from, end, lineNumber) => put(key, bytes, from, end, lineNumber);
 }
 
-function keyedLines({ partition }: LineFormat, text: string, headers: OutgoingHeaders, outbox: RecordBatcher): LineHandler {
+/** Sends a record whose value is a range of `bytes`. */
+type Put = (key: Uint8Array | null, bytes: Uint8Array, from: number, end: number, lineNumber: number) => void;
+
+function encodingPut({ partition, serializers = {} }: LineFormat, headers: OutgoingHeaders, outbox: RecordBatcher): Put {
+  return (keyText, bytes, from, end, lineNumber) => {
+    // An empty line, such as the one that editors leave at the end of a file, is no record.
+    if (keyText === null && from === end) return;
+    const encode = (text: Uint8Array | null, serialize: Serializers['key']) =>
+      text && serialize ? encodeValue(serialize, parseJson(text, lineNumber), lineNumber) : text;
+    const [key, value] = [encode(keyText, serializers.key), encode(bytes.subarray(from, end), serializers.value)];
+    if (value === null) outbox.putTombstone(partition, key, headers, undefined);
+    else outbox.put(partition, key, value, 0, value.length, headers);
+  };
+}
+
+function keyedLines(text: string, put: Put): LineHandler {
   const separator = Buffer.from(text);
-  return (bytes, from, end) => {
+  return (bytes, from, end, lineNumber) => {
     const line = Buffer.from(bytes.buffer, bytes.byteOffset + from, end - from);
     const at = line.indexOf(separator);
-    if (at < 0) outbox.put(partition, null, bytes, from, end, headers);
-    else outbox.put(partition, line.subarray(0, at), bytes, from + at + separator.length, end, headers);
+    if (at < 0) put(null, bytes, from, end, lineNumber);
+    else put(line.subarray(0, at), bytes, from + at + separator.length, end, lineNumber);
   };
 }
 
@@ -40,7 +61,7 @@ function jsonLines(format: LineFormat, headers: OutgoingHeaders, outbox: RecordB
     while (first < end && (bytes[first] as number) <= space) first++;
     // Skip blank lines, such as the one that editors leave at the end of a file.
     if (first === end) return;
-    const record = parseRecordLine(bytes.subarray(from, end), lineNumber);
+    const record = parseRecordLine(bytes.subarray(from, end), lineNumber, format.serializers);
     // `--partition` overrides the partition in the JSON, which `consume --json` always includes.
     const requested = format.partition ?? record.partition;
     const partition = requested === undefined ? undefined : checkPartition(requested, outbox.partitions, lineNumber);

@@ -1,4 +1,4 @@
-import { indentJson } from './indent-json.js';
+import { indentJson } from '../../model/indent-json.js';
 
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -48,8 +48,10 @@ export function hex(bytes: Uint8Array, linesMax = 1024): string {
   return rest > 0 ? `${lines.join('\n')}\n… ${rest} more bytes` : lines.join('\n');
 }
 
+export const previewSizeMax = 400;
+
 /** A one-line preview of the start of the bytes, with control characters made visible. */
-export function preview(bytes: Uint8Array, sizeMax = 400): string {
+export function preview(bytes: Uint8Array, sizeMax = previewSizeMax): string {
   // Decode a few extra bytes so that a character at the cut is not shown as invalid.
   const part = lenient.decode(bytes.subarray(0, sizeMax + 4)).slice(0, sizeMax);
   return part.replace(/\s+/g, ' ').replace(/\p{Cc}/gu, pictureOf);

@@ -11,6 +11,7 @@ import { nextRecord } from '../tail/scanned-records.js';
 import { codeOf, messageOf } from './loaded.js';
 import { readNewestRows } from './newest-rows.js';
 import { nextFrame } from './polling.js';
+import { RecordDecoder } from './schemas.js';
 import { resolveStartPositions } from './start-positions.js';
 
 export interface TailCounts {
@@ -41,6 +42,7 @@ const noCounts: TailCounts = { received: 0, matched: 0, shown: 0, behind: 0 };
 export class Tail {
   readonly topic: string;
   readonly rows = new RowBuffer(rowLimits);
+  readonly decoder = new RecordDecoder();
   readonly #client: Client;
   #sampler = new Sampler(sampling);
   readonly #reading = signal<ReadState>(initialState);
@@ -115,7 +117,7 @@ export class Tail {
 
   /** Applies a filter to the current rows and to future records. Records that an earlier filter excluded are not restored. */
   setFilter(query: string): void {
-    this.#filter = parseFilter(query);
+    this.#filter = parseFilter(query, this.decoder.textOf);
     const received = this.rows.count;
     this.rows.retain((row) => this.#passesFilter(row));
     this.#pendingCounts = { ...noCounts, received, matched: this.rows.count, shown: this.rows.count };
@@ -175,12 +177,19 @@ export class Tail {
     this.#newestRead = new AbortController();
     const { signal } = this.#newestRead;
     const rows = await readNewestRows(this.#client, this.topic, consumer.positions().get(this.topic) ?? new Map(), signal);
-    if (signal.aborted) return;
     const records = rows.filter((row) => row.kind === 'record');
+    await this.#loadSchemas(records.map(sourceOf));
+    if (signal.aborted) return;
     const kept = rows.filter((row) => this.#passesFilter(row));
     for (const row of kept) this.rows.push(row);
     const matched = kept.length - (rows.length - records.length);
     this.#pendingCounts = { ...noCounts, received: records.length, matched, shown: matched };
+  }
+
+  /** A filter needs the schemas before it tests the records. Without one, the list does not wait for the registry. */
+  async #loadSchemas(records: readonly SourceRecord[]): Promise<void> {
+    const loading = this.decoder.load(records);
+    if (!this.#filter.isEmpty) await loading;
   }
 
   #passesFilter(row: Row): boolean {
@@ -210,6 +219,7 @@ export class Tail {
     for (let next = nextRecord(raw); next !== undefined && generation === this.#generation; ) {
       const records: SourceRecord[] = [];
       for (; next !== undefined && records.length < chunkMax; next = nextRecord(raw)) records.push(next);
+      await this.#loadSchemas(records);
       await this.#processChunk(generation, raw, records, next?.offset ?? raw.nextOffset);
     }
   }

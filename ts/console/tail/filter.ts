@@ -19,13 +19,16 @@ export interface Filter {
 
 const decoder = new TextDecoder();
 
-export function parseFilter(query: string): Filter {
+/** Returns the text of a key or value that is encoded with a schema, and otherwise undefined. */
+type DecodedText = (record: Pick<SourceRecord, 'key' | 'value' | 'headers'>, part: 'key' | 'value') => string | undefined;
+
+export function parseFilter(query: string, decodedText: DecodedText = () => undefined): Filter {
   const terms = parseTerms(query);
   if (terms.length === 0) return { isEmpty: true, matches: () => true };
   return {
     isEmpty: false,
     matches: (record) => {
-      const texts = new RecordText(record);
+      const texts = new RecordText(record, decodedText);
       return terms.every(({ place, text, isExcluded }) => texts.includes(place, text) !== isExcluded);
     },
   };
@@ -45,11 +48,13 @@ export function parseTerms(query: string): readonly Term[] {
 /** A record's searchable text, decoded lazily. */
 class RecordText {
   readonly #record: Pick<SourceRecord, 'key' | 'value' | 'headers'>;
+  readonly #decodedText: DecodedText;
   #key: string | undefined;
   #value: string | undefined;
 
-  constructor(record: Pick<SourceRecord, 'key' | 'value' | 'headers'>) {
+  constructor(record: Pick<SourceRecord, 'key' | 'value' | 'headers'>, decodedText: DecodedText) {
     this.#record = record;
+    this.#decodedText = decodedText;
   }
 
   includes(place: SearchField, text: string): boolean {
@@ -60,12 +65,12 @@ class RecordText {
   }
 
   #keyText(): string {
-    this.#key ??= textOf(this.#record.key);
+    this.#key ??= this.#decodedText(this.#record, 'key')?.toLowerCase() ?? textOf(this.#record.key);
     return this.#key;
   }
 
   #valueText(): string {
-    this.#value ??= textOf(this.#record.value);
+    this.#value ??= this.#decodedText(this.#record, 'value')?.toLowerCase() ?? textOf(this.#record.value);
     return this.#value;
   }
 

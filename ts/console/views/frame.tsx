@@ -14,7 +14,9 @@ import { LoginView } from './login-view.js';
 import { MirrorsView } from './mirrors-view.js';
 import { NodeView } from './node-view.js';
 import { QuotasView } from './quotas-view.js';
+import { SchemasView } from './schemas-view.js';
 import { Shortcuts } from './shortcuts-list.js';
+import { SubjectView } from './subject-view.js';
 import { TopicView } from './topic-view.js';
 import { TopicsView } from './topics-view.js';
 import { TransactionsView } from './transactions-view.js';
@@ -73,6 +75,10 @@ function View() {
       return <GroupsView />;
     case 'group':
       return <GroupView key={route.groupId} groupId={route.groupId} />;
+    case 'schemas':
+      return <SchemasView />;
+    case 'subject':
+      return <SubjectView key={route.subject} subject={route.subject} />;
     case 'transactions':
       return <TransactionsView />;
     case 'mirrors':

@@ -30,6 +30,9 @@ export function Header() {
         <a href="#/groups" aria-current={ariaCurrent(view === 'groups' || view === 'group')}>
           Groups
         </a>
+        <a href="#/schemas" aria-current={ariaCurrent(view === 'schemas' || view === 'subject')}>
+          Schemas
+        </a>
         <a href="#/transactions" aria-current={ariaCurrent(view === 'transactions')}>
           Transactions
         </a>

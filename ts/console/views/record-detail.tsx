@@ -1,18 +1,23 @@
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
+import { indentJson } from '../../model/indent-json.js';
+import { formatNames } from '../../sdk/registry/display.js';
+import type { Inspected } from '../../sdk/registry/inspector.js';
 import { hex, json, text, utf8 } from '../format/bytes.js';
 import { size } from '../format/numbers.js';
 import { dateTime, utc } from '../format/times.js';
+import type { RecordDecoder } from '../live/schemas.js';
 import { Json } from '../parts/json.js';
 import type { RecordRow, TruncatedBytes } from '../tail/row.js';
 import { useConsole } from './context.js';
 
 interface RecordDetailProps {
   readonly row: RecordRow;
+  readonly decoder: RecordDecoder;
   readonly onClose: () => void;
 }
 
-export function RecordDetail({ row, onClose }: RecordDetailProps) {
+export function RecordDetail({ row, decoder, onClose }: RecordDetailProps) {
   useEffect(() => {
     const onKey = (event: KeyboardEvent) => {
       if (event.key === 'Escape' && document.querySelector('dialog[open]') === null) onClose();
@@ -34,8 +39,8 @@ export function RecordDetail({ row, onClose }: RecordDetailProps) {
         <Fact name="Timestamp" value={dateTime(row.timestamp)} />
         <Fact name="UTC" value={utc(row.timestamp)} />
       </dl>
-      <Bytes name="Key" kept={row.key} />
-      <Bytes name="Value" kept={row.value} />
+      <Bytes name="Key" kept={row.key} decoded={decoder.shown(row, 'key')} />
+      <Bytes name="Value" kept={row.value} decoded={decoder.shown(row, 'value')} />
       <h3>Headers</h3>
       {row.headersCount > row.headers.length && (
         <p class="muted">
@@ -85,7 +90,21 @@ function detectFormat(bytes: Uint8Array): DisplayFormat {
   return json(bytes) === undefined ? 'text' : 'json';
 }
 
-function Bytes({ name, kept }: { readonly name: string; readonly kept: TruncatedBytes }) {
+/** A larger decoded value is cut, as large bytes are. */
+const decodedLengthMax = 512 * 1024;
+
+function jsonOf(bytes: Uint8Array, decoded: Inspected | undefined): string | undefined {
+  if (decoded === undefined) return json(bytes);
+  return decoded.json.length > decodedLengthMax ? `${decoded.json.slice(0, decodedLengthMax)}…` : indentJson(decoded.json);
+}
+
+interface BytesProps {
+  readonly name: string;
+  readonly kept: TruncatedBytes;
+  readonly decoded: Inspected | undefined;
+}
+
+function Bytes({ name, kept, decoded }: BytesProps) {
   const app = useConsole();
   const selectedFormat = useSignal<DisplayFormat | undefined>(undefined);
   const { bytes } = kept;
@@ -97,8 +116,8 @@ function Bytes({ name, kept }: { readonly name: string; readonly kept: Truncated
       </section>
     );
   }
-  const format = selectedFormat.value ?? detectFormat(bytes);
-  const indented = format === 'json' ? json(bytes) : undefined;
+  const format = selectedFormat.value ?? (decoded ? 'json' : detectFormat(bytes));
+  const indented = format === 'json' ? jsonOf(bytes, decoded) : undefined;
   const shown = format === 'hex' ? hex(bytes) : format === 'json' ? (indented ?? 'Not valid JSON.') : text(bytes);
   const copy = () =>
     navigator.clipboard.writeText(shown).then(
@@ -123,6 +142,7 @@ function Bytes({ name, kept }: { readonly name: string; readonly kept: Truncated
           Copy
         </button>
       </div>
+      {decoded && <p class="muted">{`${formatNames[decoded.type]}, schema ID ${decoded.id}`}</p>}
       {kept.size > bytes.length && (
         <p class="muted">
           Showing the first {size(bytes.length)} of {size(kept.size)}.

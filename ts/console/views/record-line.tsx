@@ -1,10 +1,13 @@
 // biome-ignore-all lint/a11y/useSemanticElements: a table element would announce the rendered row count, not the total
 // biome-ignore-all lint/a11y/useFocusableInteractive: the grid is a single tab stop and identifies the selected row
+
 import { memo } from 'preact/compat';
-import { preview } from '../format/bytes.js';
+import type { RecordPart } from '../../sdk/browser/index.js';
+import { preview, previewSizeMax } from '../format/bytes.js';
 import { clock, dateTime } from '../format/times.js';
+import type { RecordDecoder } from '../live/schemas.js';
 import { Json } from '../parts/json.js';
-import type { Row, TruncatedBytes } from '../tail/row.js';
+import type { RecordRow, Row } from '../tail/row.js';
 
 /** In CSS pixels. Must match --row-height in the style sheet. */
 export const rowHeight = 24;
@@ -19,13 +22,14 @@ interface RecordLineProps {
   /** The row's 1-based index in the grid, counting the header. */
   readonly index: number;
   readonly row: Row | undefined;
+  readonly decoder: RecordDecoder;
   readonly isSelected: boolean;
   readonly select: (number: number) => void;
 }
 
 /** One row of the record list. Rows are immutable, so it is memoized. */
 export const RecordLine = memo(
-  ({ number, index, row, isSelected, select }: RecordLineProps) => {
+  ({ number, index, row, decoder, isSelected, select }: RecordLineProps) => {
     if (row === undefined) return null;
     if (row.kind === 'event') {
       return (
@@ -56,10 +60,10 @@ export const RecordLine = memo(
           {row.offset}
         </span>
         <span class="cell key" role="gridcell">
-          <Bytes kept={row.key} />
+          <Bytes row={row} part="key" decoder={decoder} />
         </span>
         <span class="cell value" role="gridcell">
-          <Bytes kept={row.value} />
+          <Bytes row={row} part="value" decoder={decoder} />
         </span>
       </div>
     );
@@ -67,7 +71,10 @@ export const RecordLine = memo(
   (before, after) => before.row === after.row && before.isSelected === after.isSelected && before.number === after.number,
 );
 
-function Bytes({ kept }: { readonly kept: TruncatedBytes }) {
+function Bytes({ row, part, decoder }: { readonly row: RecordRow; readonly part: RecordPart; readonly decoder: RecordDecoder }) {
+  const kept = row[part];
+  const decoded = decoder.shown(row, part);
+  if (decoded !== undefined) return <Json source={decoded.json.slice(0, previewSizeMax)} />;
   if (kept.bytes === null) return <i class="none">none</i>;
   if (kept.size === 0) return <i class="none">empty</i>;
   const text = preview(kept.bytes);

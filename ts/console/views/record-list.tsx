@@ -120,6 +120,7 @@ export function RecordList({ tail, filter, selected, isFollowing }: RecordListPr
             <div style={{ transform: `translateY(${range.top}px)` }} role="presentation">
               {numbers.map((number) => (
                 <RecordLine
+                  decoder={tail.decoder}
                   key={number}
                   number={number}
                   index={number - first + 2}

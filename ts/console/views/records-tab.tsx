@@ -59,9 +59,16 @@ export function RecordsTab({ client, watch }: { readonly client: Client; readonl
         <JumpForm tail={tail} partitions={partitions} jump={jump} />
       </div>
       <TailState tail={tail} watch={watch} filter={filter.value} isFollowing={isFollowing} />
+      {tail.decoder.problem.value && (
+        <div class="banner" role="alert">
+          Some {tail.decoder.problem.value}
+        </div>
+      )}
       <div class="panes">
         <RecordList tail={tail} filter={filter.value} selected={selected} isFollowing={isFollowing} />
-        {selected.value !== undefined && <RecordDetail row={selected.value.row} onClose={() => (selected.value = undefined)} />}
+        {selected.value !== undefined && (
+          <RecordDetail decoder={tail.decoder} row={selected.value.row} onClose={() => (selected.value = undefined)} />
+        )}
       </div>
     </div>
   );

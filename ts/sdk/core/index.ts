@@ -93,6 +93,7 @@ export {
   type RecordPart,
   type SerializedRecord,
   type Serializer,
+  schemaIdHeaders,
   text,
 } from './serde.js';
 export type { FetchBatchesOptions, ImportOptions, OpenTransaction, StoredBatches } from './stored-batches.js';

@@ -109,3 +109,6 @@ function parseJson(value: string): unknown {
     throw new CorruptDataError('corrupt-data', 'key or value is not valid JSON', false, 'read it as bytes');
   }
 }
+
+/** The headers in which Confluent's serializers can put a schema's ID. Remove them from a record that is encoded anew. */
+export const schemaIdHeaders = { key: '__key_schema_id', value: '__value_schema_id' } as const;

@@ -48,7 +48,7 @@ export function createDeserializer<T>(decoders: Decoders): SchemaDeserializer<T>
 }
 
 /** The IDs in the records for which there is no decoder yet. */
-export function missingIds(decoders: Decoders, records: Parameters<Prepare>[0], part: RecordPart): Set<SchemaId> {
+function missingIds(decoders: Decoders, records: Parameters<Prepare>[0], part: RecordPart): Set<SchemaId> {
   const missing = new Set<SchemaId>();
   for (const record of records) {
     const bytes = record[part];

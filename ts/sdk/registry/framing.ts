@@ -1,4 +1,4 @@
-import type { ConsumerHeader, RecordPart } from '../core/index.js';
+import { type ConsumerHeader, type RecordPart, schemaIdHeaders } from '../core/serde.js';
 import { ByteWriter } from './formats/binary.js';
 import type { SchemaId } from './schema.js';
 
@@ -10,7 +10,6 @@ import type { SchemaId } from './schema.js';
 
 const idPrefixSize = 5;
 const guidPrefixSize = 17;
-const headerNames = { key: '__key_schema_id', value: '__value_schema_id' };
 
 export interface Frame {
   readonly id: SchemaId;
@@ -24,9 +23,13 @@ export function startFrame(id: number): ByteWriter {
   return writer;
 }
 
+/** A quick test of a range of bytes, for callers that scan many records. */
+export const mayHavePrefix = (bytes: Uint8Array, from: number, end: number) =>
+  end - from >= idPrefixSize && (bytes[from] as number) <= 1;
+
 /** Returns undefined if the key or value names no schema. A header takes precedence, as in Confluent's deserializers. */
 export function readFrame(bytes: Uint8Array, headers: readonly ConsumerHeader[], part: RecordPart): Frame | undefined {
-  const header = headers.findLast(({ name }) => name === headerNames[part])?.value;
+  const header = headers.findLast(({ name }) => name === schemaIdHeaders[part])?.value;
   const frame = readPrefix(header ?? bytes);
   if (frame === undefined || !header) return frame;
   const payload = new Uint8Array(frame.payload.length + bytes.length);

@@ -57,7 +57,9 @@ export async function createSerializer<T>(api: RegistryApi, options: SerializerO
   const encoder = await encoderOf(api, schema, options);
   const subject = subjectOf(options, encoder.recordName);
   const id = options.autoRegister === false ? (await api.lookup(subject, schema)).id : await api.register(subject, schema);
-  return serializerOf(encoder, subject, id, schema);
+  if (schema.type !== 'PROTOBUF') return serializerOf(encoder, subject, id, schema);
+  // Readers look message indexes up in the registry's text, which may also declare the entries of maps.
+  return serializerOf(await encoderOf(api, await api.getSchema(id), options), subject, id, schema);
 }
 
 async function encoderOf(api: RegistryApi, schema: Schema, options: SerializerOptions): Promise<Encoder> {

@@ -1,3 +1,4 @@
+import { type RecordPart, schemaIdHeaders } from '../../sdk/node/index.js';
 import type { DecodedRecord, InputRecord, Task, TaskHost } from '../contract.js';
 import { checkTimestamp } from '../errors.js';
 import { type Compiled, TaskContext } from './context.js';
@@ -52,8 +53,8 @@ export class GraphTask implements Task {
 
   process({ input, timestamp, key, value, failure }: DecodedRecord): void {
     const context = this.#context;
-    const { name, handler } = this.#entries.get(input.topic) as Entry;
-    context.setRecord(input);
+    const { name, handler, source } = this.#entries.get(input.topic) as Entry;
+    context.setRecord(input, forwardedHeaders(input, source));
     if (failure !== undefined) {
       context.fail(name, failure.cause, 'deserialize');
       return;
@@ -139,4 +140,12 @@ function withErrorPolicy(context: TaskContext, name: string, handler: Handler): 
       context.fail(name, error);
     }
   };
+}
+
+/** A schema ID in a header describes the input's bytes. It would be wrong for a key or value that is serialized anew. */
+function forwardedHeaders({ headers }: InputRecord, source: Entry['source']): InputRecord['headers'] {
+  if (headers.length === 0) return headers;
+  const isStale = (name: string, part: RecordPart) =>
+    name === schemaIdHeaders[part] && source[part].deserialize.prepare !== undefined;
+  return headers.filter(({ name }) => !isStale(name, 'key') && !isStale(name, 'value'));
 }

@@ -97,6 +97,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('tls', ['tls', 'init'], 'jvmAndKcat'),
   conformanceStage('testssl', ['testssl'], 'testssl'),
   conformanceStage('kafka-python', ['confluent-kafka', 'aiokafka', 'kafka-python'], 'python311'),
+  conformanceStage('serializers', ['serializers'], 'python311'),
   conformanceStage('kafka-go', ['franz-go', 'sarama', 'kafka-go', 'kafka-exporter'], 'go'),
   conformanceStage(
     'kafka-tools',

@@ -1,4 +1,5 @@
 import library, { type Enum, type Field, type Namespace, type Root, type Type } from 'protobufjs';
+import { commonProtoFiles } from '../../../../model/protobuf-imports.js';
 import type { SchemaSource } from '../format.js';
 import { enumOf, type ProtoEnum, type Scalar, scalars } from './scalars.js';
 
@@ -54,7 +55,7 @@ function parseInto(root: Root, text: string) {
 
 /** Adds a file and returns its imports. A missing file is an error only if one of its types is used. */
 function addImport(root: Root, name: string, references: SchemaSource['references']): readonly string[] {
-  const text = references.get(name);
+  const text = references.get(name) ?? commonProtoFiles.get(name);
   if (text !== undefined) return parseInto(root, text).imports;
   root.addJSON(library.common.get(name)?.nested ?? {});
   return [];

@@ -1,0 +1,33 @@
+import { nullLength, type RecordScan, readHeaders } from '../../sdk/node/index.js';
+import { type Frame, mayHavePrefix, readFrame } from '../../sdk/registry/framing.js';
+import type { Inspected, Inspector } from '../../sdk/registry/inspector.js';
+
+export interface Frames {
+  readonly key: Frame | undefined;
+  readonly value: Frame | undefined;
+}
+
+export type Decoded = { readonly [Part in keyof Frames]: Inspected | undefined };
+
+const headersMax = 1_000;
+const underscore = 0x5f;
+const nameDecoder = new TextDecoder();
+
+/** Returns undefined if the record names no schema. For text without headers, it allocates nothing. */
+export function framesOf(scan: RecordScan, includesKey: boolean): Frames | undefined {
+  const { bytes, keyFrom, keyEnd, valueFrom, valueEnd } = scan;
+  if (scan.headersCount === 0 && !mayHavePrefix(bytes, valueFrom, valueEnd) && !mayHavePrefix(bytes, keyFrom, keyEnd))
+    return undefined;
+  const headers = readHeaders(scan, headersMax)
+    .filter(({ name }) => name[0] === underscore)
+    .map(({ name, value }) => ({ name: nameDecoder.decode(name), value }));
+  const key = includesKey && keyEnd !== nullLength ? readFrame(bytes.subarray(keyFrom, keyEnd), headers, 'key') : undefined;
+  const value = valueEnd !== nullLength ? readFrame(bytes.subarray(valueFrom, valueEnd), headers, 'value') : undefined;
+  return (key ?? value) && { key, value };
+}
+
+export async function decodeFrames(inspector: Inspector, { key, value }: Frames): Promise<Decoded> {
+  if (key !== undefined) await inspector.load(key);
+  if (value !== undefined) await inspector.load(value);
+  return { key: key && inspector.inspect(key), value: value && inspector.inspect(value) };
+}
