@@ -55,6 +55,7 @@ import type { Operations } from './operations/operations.js';
 import { Produce } from './operations/produce.js';
 import { ProducerOwners } from './operations/producer-owners.js';
 import { Quotas } from './operations/quotas.js';
+import { SchemaValidator } from './operations/schema-validator.js';
 import { Transactions } from './operations/transactions.js';
 import { VerificationQueues } from './operations/verification-queues.js';
 import { ProxyClient, type ProxyClientPorts } from './proxy/client.js';
@@ -440,7 +441,7 @@ export class Gateway implements Deadline {
   }
 
   #createOperations(routing: Routing): Operations {
-    const { commands, nodeCommands, node, clock, coordinators, recordWork } = this.#ports;
+    const { commands, nodeCommands, node, clock, coordinators, recordWork, services = noServices } = this.#ports;
     const { limits } = this.#settings;
     const missing = new MissingTopics(routing, commands, this.#settings.waitingSizeMax / 4);
     const count = this.#metrics.produce;
@@ -450,7 +451,10 @@ export class Gateway implements Deadline {
     const owners = this.#settings.authorization === undefined ? undefined : new ProducerOwners();
     const transactions = new Transactions({ leaders, commands, coordinators: this.#ports.transactionCoordinators }, owners);
     const verifications = new VerificationQueues(transactions.verifier, this.#settings.waitingSizeMax);
-    const produce = new Produce({ leaders, verifications, missing, node, deadlines, batchSizeMax, clock, recordWork, count });
+    const common = { deadlines, clock, recordWork };
+    const schemaPorts = { ...common, services, count: this.#metrics.schemaValidated };
+    const schemas = new SchemaValidator(schemaPorts, this.#settings.waitingSizeMax);
+    const produce = new Produce({ ...common, leaders, verifications, schemas, missing, node, batchSizeMax, count });
     const groups = new Groups({ routing, commands, coordinators });
     const groupRouting = new GroupRouting(leaders, groups);
     const hosts = [...this.#ports.shareHosts];
@@ -473,7 +477,7 @@ export class Gateway implements Deadline {
       followerReads: this.#followerReads,
       commands,
       nodeCommands,
-      services: this.#ports.services ?? noServices,
+      services,
       missing,
       produce,
       fetch: this.#fetch,

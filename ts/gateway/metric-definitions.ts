@@ -58,6 +58,8 @@ export const rejectionErrors = [
   'other',
 ] as const satisfies readonly (ErrorName | 'other')[];
 
+export const schemaVerdicts = ['accepted', 'invalid', 'unavailable'] as const;
+
 /** Definitions of the metrics that each gateway thread records. */
 export const gatewayMetricDefinitions = {
   connections: gauge('gateway_websocket_connections', 'none', 'Open WebSocket connections.'),
@@ -90,6 +92,12 @@ export const gatewayMetricDefinitions = {
     'none',
     'Batches rejected over any protocol, by error. Batches that failed with timed-out or unconfirmed may still have been stored. docs/generated/error-codes.md explains each error.',
     valuesOf('error', rejectionErrors),
+  ),
+  schemaValidations: counter(
+    'gateway_schema_validations',
+    'none',
+    'Batches checked for registered schema IDs, by result. With unavailable, the schema registry did not respond and the producer retries.',
+    valuesOf('result', schemaVerdicts),
   ),
   authorizationDenials: counter(
     'gateway_authorization_denials',

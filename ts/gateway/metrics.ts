@@ -19,7 +19,7 @@ import {
   proxyRoles,
   redirectTargets,
   rejectionErrors,
-} from './metric-definitions.js';
+schemaVerdicts, } from './metric-definitions.js';
 import type { ProduceCounts } from './operations/produce.js';
 import type { ProxyCounts } from './proxy/channel.js';
 import { type QuotaCounts, rateQuotas } from './quotas/client-meter.js';
@@ -54,6 +54,7 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly opened;
   readonly rejected: (by: Rejection['by']) => void;
   readonly denied: (resourceType: ResourceType) => void;
+  readonly schemaValidated: (verdict: (typeof schemaVerdicts)[number]) => void;
   readonly produce: ProduceCounts;
   readonly #produceTime;
   readonly kafka: KafkaServerMetrics;
@@ -80,6 +81,7 @@ export class GatewayMetrics implements ConnectionCounts {
     this.opened = writer.counter('connectionsOpened');
     this.rejected = labeledCounter(writer, 'connectionsRejected', rejectionKinds);
     this.denied = labeledCounter<ResourceType>(writer, 'authorizationDenials', deniedResourceTypes);
+    this.schemaValidated = labeledCounter(writer, 'schemaValidations', schemaVerdicts);
     this.#produceTime = writer.histogram('produceTime');
     this.produce = { recordLatency: (ms) => this.#produceTime.observe(ms / 1000), rejected: rejectionCounter(writer) };
     this.kafka = kafkaServerMetrics(writer);

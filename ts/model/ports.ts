@@ -12,6 +12,7 @@ import type { ProduceRules, TopicCompression } from './produce-rules.js';
 import type { Reassignment, ReassignmentRequest, ReassignmentResult, ReplicationFactorChange } from './reassignment.js';
 import type { RebalanceLimits, RebalancePreview, RebalanceStatus } from './rebalance.js';
 import type { Result } from './result.js';
+import type { FindSchemaUses } from './schema-ids.js';
 import type { NodeScrubStatus } from './scrub.js';
 import type { Acl, AclFilter } from './security/acl.js';
 import type { QuotaChange } from './security/quotas.js';
@@ -228,6 +229,7 @@ export interface RecordProcessor {
   findWithoutKey(batch: Uint8Array): FoundRecord;
   /** Finds the first record older than the timestamp. Records without a timestamp never match. */
   findOlderThan(batch: Uint8Array, timestampMs: number): FoundRecord;
+  readonly findSchemaUses: FindSchemaUses;
   /** Returns the same records with the given compression, or the batch itself if it already uses that compression. */
   recompress(batch: Uint8Array, compression: TopicCompression): Result<Uint8Array, { readonly message: string }>;
 }

@@ -13,8 +13,15 @@ export interface ProduceRules {
    * identified or removed.
    */
   readonly needsKeys: boolean;
+  /** Absent if neither keys nor values must carry a registered schema ID. */
+  readonly schemaIds?: SchemaIdRule;
   /** If absent, batches keep the producer's compression. */
   readonly compression?: TopicCompression;
+}
+
+export interface SchemaIdRule {
+  readonly ofKeys: boolean;
+  readonly ofValues: boolean;
 }
 
 export interface TopicCompression {
@@ -36,7 +43,14 @@ export function produceRulesOf(configs: TopicConfigs, defaults: TopicDefaults): 
     timestampAfterMaxMs: limit('message.timestamp.after.max.ms'),
     needsKeys: listOf(text('cleanup.policy')).includes('compact'),
     ...compressionOf(text),
+    ...schemaIdsOf(text),
   };
+}
+
+function schemaIdsOf(text: (key: TopicConfigKey) => string): Pick<ProduceRules, 'schemaIds'> {
+  const ofKeys = text('confluent.key.schema.validation') === 'true';
+  const ofValues = text('confluent.value.schema.validation') === 'true';
+  return ofKeys || ofValues ? { schemaIds: { ofKeys, ofValues } } : {};
 }
 
 function compressionOf(text: (key: TopicConfigKey) => string): Pick<ProduceRules, 'compression'> {

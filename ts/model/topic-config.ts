@@ -1,6 +1,6 @@
 // The table of Kafka topic configs. Each row has the key, type, default, bounds and description, the component that uses the
 // config, and the broker setting that supplies its default. Names, types and bounds match Kafka 4.3, except that
-// record.validation exists only in Millrace.
+// record.validation and read.only exist only in Millrace, and confluent.* come from Confluent Server.
 // docs/generated/topic-configs.md, the config descriptions sent to clients and the broker-level topic defaults
 // (topic-defaults.ts) are all derived from this table.
 //
@@ -113,6 +113,18 @@ export const topicConfigs = {
     reader: 'produce',
     synonym: 'compression.zstd.level',
     doc: 'Compression level used when compression.type is zstd.',
+  },
+  'confluent.key.schema.validation': {
+    type: 'boolean',
+    default: 'false',
+    reader: 'produce',
+    doc: 'Whether every key that is not null must carry the ID of a schema that is registered under the subject TOPIC-key. This makes the broker decode every batch. Apache Kafka does not have this config.',
+  },
+  'confluent.value.schema.validation': {
+    type: 'boolean',
+    default: 'false',
+    reader: 'produce',
+    doc: 'Whether every value that is not null must carry the ID of a schema that is registered under the subject TOPIC-value. This makes the broker decode every batch. Apache Kafka does not have this config.',
   },
   'delete.retention.ms': {
     type: 'long',

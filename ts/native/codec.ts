@@ -11,6 +11,8 @@ export function crc32c(bytes: Uint8Array): number {
 export const recordWork: RecordProcessor = {
   findWithoutKey: (batch) => foundOf(loadAddon().firstRecordWithoutKey(batch)),
   findOlderThan: (batch, timestampMs) => foundOf(loadAddon().firstRecordOlderThan(batch, timestampMs)),
+  findSchemaUses: (batch, { ofKeys, ofValues }, countMax) =>
+    resultOf(loadAddon().findSchemaUses(batch, ofKeys, ofValues, countMax)),
   recompress: (batch, { id, level }) => {
     const result = loadAddon().recompressBatch(batch, id, level);
     return result === null ? ok(batch) : resultOf(result);

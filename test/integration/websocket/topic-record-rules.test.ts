@@ -72,6 +72,11 @@ test('does not read records for topics that need no validation', () => {
   const mustNotBeCalled = () => {
     throw new Error('records were read');
   };
-  const work = { findWithoutKey: mustNotBeCalled, findOlderThan: mustNotBeCalled, recompress: mustNotBeCalled };
+  const work = {
+    findWithoutKey: mustNotBeCalled,
+    findOlderThan: mustNotBeCalled,
+    findSchemaUses: mustNotBeCalled,
+    recompress: mustNotBeCalled,
+  };
   expect(errorOf(batchOf(null), produceRulesOf({}, {}), work)).toBeUndefined();
 });

@@ -1,11 +1,13 @@
 import { Produce, type ProduceOptions } from '../../../ts/gateway/operations/produce.js';
+import { SchemaValidator } from '../../../ts/gateway/operations/schema-validator.js';
 import { VerificationQueues } from '../../../ts/gateway/operations/verification-queues.js';
 import type { Routing } from '../../../ts/gateway/routing.js';
 import { failed } from '../../../ts/model/result.js';
+import { noServices } from '../../../ts/model/services.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import { localLeaders } from './local-leaders.js';
 
-type Options = Omit<ProduceOptions, 'leaders' | 'verifications' | 'batchSizeMax' | 'recordWork' | 'count'> & {
+type Options = Omit<ProduceOptions, 'leaders' | 'verifications' | 'schemas' | 'batchSizeMax' | 'recordWork' | 'count'> & {
   readonly routing: Routing;
 };
 
@@ -18,6 +20,7 @@ export function newProduce(options: Options, batchSizeMax = 1000): Produce {
       { verify: (_routed, _claim, _sequence, done) => done(failed({ error: 'no-transaction' })) },
       1 << 20,
     ),
+    schemas: new SchemaValidator({ ...options, services: noServices, recordWork, count: () => undefined }, 1 << 20),
     batchSizeMax,
     recordWork,
     count: { recordLatency: () => undefined, rejected: () => undefined },

@@ -1,5 +1,6 @@
 import type { Failure } from '../../model/errors.js';
 import { checkFeature } from '../../model/metadata-features.js';
+import { produceRulesOf } from '../../model/produce-rules.js';
 import { isReadOnlyTopic, leaderEpochFrom } from '../../model/read-only.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 import { epochMax } from '../metadata/partition-state.js';
@@ -8,7 +9,9 @@ type Topic = Pick<TopicImage, 'name' | 'configs' | 'partitions'>;
 
 /** Returns an error if the cluster cannot provide what the topic's configs ask for. */
 export function checkTopicFeatures(image: Image, topic: Topic): Failure | undefined {
-  return isReadOnlyTopic(topic) ? (checkFeature(image, 'importing batches') ?? checkEpochsLeft(topic)) : undefined;
+  if (isReadOnlyTopic(topic)) return checkFeature(image, 'importing batches') ?? checkEpochsLeft(topic);
+  const { schemaIds } = produceRulesOf(topic.configs, image.topicDefaults);
+  return schemaIds && checkFeature(image, 'schema ID validation');
 }
 
 /** A read-only topic must be able to become writable again. */

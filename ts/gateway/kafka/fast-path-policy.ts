@@ -28,7 +28,7 @@ function producePolicyOf(topic: TopicRoute, nodeMax: number): ProducePolicy | un
   if (partitions.some(({ produceRejection, leaderEpoch }) => produceRejection !== undefined || isReadOnlyEpoch(leaderEpoch)))
     return undefined;
   const { needsKeys, timestampBeforeMaxMs, timestampAfterMaxMs, compression } = rules;
-  const inspectsRecords = needsKeys || timestampBeforeMaxMs !== Number.POSITIVE_INFINITY;
+  const inspectsRecords = needsKeys || rules.schemaIds !== undefined || timestampBeforeMaxMs !== Number.POSITIVE_INFINITY;
   if (inspectsRecords || isInternalTopic(name)) return undefined;
   const isReplicated = partitions.some(({ replicas }) => replicas.length > 1);
   const policy = { batchSizeMax: Math.min(batchSizeMax, nodeMax), timestampAfterMaxMs, isLogAppendTime, isReplicated };

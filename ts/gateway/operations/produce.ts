@@ -20,6 +20,7 @@ import type { RoutedPartition } from '../routing.js';
 import { checkImportable, checkWritable, type ImportTerms } from './import-rules.js';
 import type { MissingTopics } from './missing-topics.js';
 import { recompressed } from './recompressed.js';
+import type { SchemaValidator } from './schema-validator.js';
 import type { SequenceCheck } from './sequence-guard.js';
 import { validateTimestamp } from './timestamps.js';
 import { validateRecords } from './topic-record-rules.js';
@@ -77,6 +78,7 @@ export type ProduceResult = Result<StoredBatch | undefined, Failure>;
 export interface ProduceOptions {
   readonly leaders: Leaders;
   readonly verifications: VerificationQueues;
+  readonly schemas: SchemaValidator;
   readonly missing: MissingTopics;
   readonly node: Pick<NodeView, 'produceRejection'>;
   readonly deadlines: Deadlines;
@@ -100,6 +102,7 @@ export interface ProduceCounts {
 export class Produce {
   readonly leaders: Leaders;
   readonly verifications: VerificationQueues;
+  readonly schemas: SchemaValidator;
   readonly missing: MissingTopics;
   readonly node: ProduceOptions['node'];
   readonly deadlines: Deadlines;
@@ -111,6 +114,7 @@ export class Produce {
   constructor(options: ProduceOptions) {
     this.leaders = options.leaders;
     this.verifications = options.verifications;
+    this.schemas = options.schemas;
     this.missing = options.missing;
     this.node = options.node;
     this.deadlines = options.deadlines;
@@ -147,7 +151,7 @@ class PendingProduce implements Deadline {
   readonly #request: ProduceRequest;
   readonly #done: (results: readonly ProduceResult[]) => void;
   readonly #results: (ProduceResult | undefined)[];
-  /** Cancel handles for the entries that are waiting for a leader, a verification or ring space. */
+  /** Cancel handles for the entries that are waiting for a leader, the schema registry, a verification or ring space. */
   #cancelHandles: (CancelHandle | undefined)[] | undefined;
   #pendingCount: number;
   readonly #startedMs: number;
@@ -271,10 +275,40 @@ class PendingProduce implements Deadline {
       this.#complete(index, failed(rejection));
       return;
     }
-    const stored = this.#compressed(found.value, batch);
+    if (this.#needsSchemaCheck(found.value)) this.#checkSchemas(index, found.value, batch);
+    else this.#store(index, found.value, batch);
+  }
+
+  /** A leader on another node checks for itself. */
+  #needsSchemaCheck({ topic, route }: RoutedPartition): boolean {
+    return (
+      route.shard !== remoteShard &&
+      this.#request.asImport === undefined &&
+      this.#operation.schemas.appliesTo(topic, route.partition)
+    );
+  }
+
+  #checkSchemas(index: number, routed: RoutedPartition, batch: Uint8Array): void {
+    const handle = this.#operation.schemas.check(routed.topic, routed.route.partition, batch, (failure, checked) => {
+      if (this.#endWait(index, failure)) this.#store(index, routed, checked);
+    });
+    if (handle !== undefined) this.#setCancelHandle(index, handle);
+  }
+
+  /** Completes the entry and returns false if it has failed the check that it waited for. */
+  #endWait(index: number, failure: Failure | undefined): boolean {
+    this.#setCancelHandle(index, undefined);
+    // An earlier batch of the same producer may have been rejected meanwhile.
+    const rejection = failure ?? this.#request.entries[index]?.sequenceCheck?.rejection();
+    if (rejection !== undefined) this.#complete(index, failed(rejection));
+    return rejection === undefined;
+  }
+
+  #store(index: number, routed: RoutedPartition, batch: Uint8Array): void {
+    const stored = this.#compressed(routed, batch);
     if (!stored.ok) this.#complete(index, stored);
-    else if (this.#mustQueue(found.value)) this.#verify(index, found.value, stored.value);
-    else this.#send(index, found.value, stored.value);
+    else if (this.#mustQueue(routed)) this.#verify(index, routed, stored.value);
+    else this.#send(index, routed, stored.value);
   }
 
   /** A leader on another node verifies for itself. */
@@ -284,14 +318,10 @@ class PendingProduce implements Deadline {
   }
 
   #verify(index: number, routed: RoutedPartition, batch: Uint8Array): void {
-    const { transaction, connection, entries } = this.#request;
+    const { transaction, connection } = this.#request;
     const { producer, baseSequence } = transactionalFieldsOf(batch);
     const release = (failure: Failure | undefined, copy: Uint8Array) => {
-      this.#setCancelHandle(index, undefined);
-      // An earlier batch of the same producer may have been rejected meanwhile.
-      const rejection = failure ?? entries[index]?.sequenceCheck?.rejection();
-      if (rejection === undefined) this.#send(index, routed, copy);
-      else this.#complete(index, failed(rejection));
+      if (this.#endWait(index, failure)) this.#send(index, routed, copy);
     };
     const claim = transaction && producer && { ...transaction, ...producer };
     const source = connection ?? producer?.producerId ?? this;

@@ -43,7 +43,7 @@ pub fn heal_and_audit(world: &mut World) -> Result<(), String> {
     })
 }
 
-fn heal(world: &mut World) -> Result<(), String> {
+pub fn heal(world: &mut World) -> Result<(), String> {
     world.network.heal(0.2);
     world.response_loss = 0.0;
     let now_ms = world.now_ms;
@@ -101,7 +101,7 @@ fn settle(world: &mut World, when: &str) -> Result<(), String> {
 }
 
 /// The batches in a replica's segment files that hold records from `from` on.
-fn stored_batches(node: &Node, partition: usize, from: Offset) -> Result<Vec<(BatchHeader, Vec<u8>)>, String> {
+pub fn stored_batches(node: &Node, partition: usize, from: Offset) -> Result<Vec<(BatchHeader, Vec<u8>)>, String> {
     let (paths, mut batches) = (DataPaths::new(&node.harness.data), Vec::new());
     for segment in node.log(partition).into_iter().flat_map(|log| &log.segments).filter(|segment| segment.size > 0) {
         let file = node.disk.file(&paths.log(&partition_id(partition), segment.name())).ok_or("a segment file is missing")?;

@@ -4,6 +4,7 @@ mod compaction;
 mod damage;
 mod follower_terms;
 mod hostile_peers;
+mod imports;
 mod scenarios;
 mod streaming;
 mod throttling;

@@ -14,6 +14,7 @@ mod faults;
 pub(crate) mod fixture;
 mod followers;
 mod full_disk;
+mod imports;
 mod journal;
 mod journal_locations;
 mod leaders;

@@ -48,7 +48,7 @@ impl Fixture {
     }
 
     /// Returns the batch's base offset.
-    fn send(&mut self, batch: &[u8], origin: AppendOrigin) -> Result<u64, AppendError> {
+    pub fn send(&mut self, batch: &[u8], origin: AppendOrigin) -> Result<u64, AppendError> {
         let request_id = self.try_submit(id(1), batch, origin).expect("free space in the ring");
         match self.await_response(request_id) {
             Response::Appended(ack) => Ok(ack.base.0),
