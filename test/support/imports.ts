@@ -1,16 +1,28 @@
 import { offset } from '../../ts/model/offset.js';
 import { type Client, type Isolation, text } from '../../ts/sdk/node/index.js';
 import { concatBytes } from '../../ts/wire/concat.js';
+import { produce } from '../../ts/wire/kafka/schema/00-produce.js';
 import { type BatchOptions, BatchPlan } from '../../ts/wire/records/build.js';
 import { crc32c } from '../../ts/wire/records/crc32c.js';
 import { layout } from '../../ts/wire/records/layout.js';
+import type { KafkaSocket } from './kafka/socket.js';
 
 /** A batch of one record. */
-export function batchAt(baseOffset: number, value: string, options: BatchOptions = {}): Uint8Array {
-  const plan = new BatchPlan([{ timestamp: Date.now() - 1000, key: null, value: Buffer.from(value) }]);
+export function batchAt(
+  baseOffset: number,
+  value: string,
+  options: BatchOptions & { readonly key?: Uint8Array } = {},
+): Uint8Array {
+  const plan = new BatchPlan([{ timestamp: Date.now() - 1000, key: options.key ?? null, value: Buffer.from(value) }]);
   const batch = new Uint8Array(plan.size);
   plan.write(batch, crc32c, { baseOffset: offset(baseOffset), ...options });
   return batch;
+}
+
+/** Produces a batch to partition 0, and returns the partition's response. */
+export async function produceByKafka(socket: KafkaSocket, name: string, records: Uint8Array) {
+  const topicData = [{ name, partitionData: [{ index: 0, records }] }];
+  return (await socket.request(produce, 9, { acks: -1, timeoutMs: 30_000, topicData })).responses[0]?.partitionResponses[0];
 }
 
 /** The batches without their leader epochs, as text that is quick to compare. */

@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, text } from '../../../ts/sdk/node/index.js';
 import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
 import { attributeBits } from '../../../ts/wire/records/header.js';
 import { abortMarkerAt, emptyBatchAt } from '../../../ts/wire/records/import-batches.js';
+import { eagerCleaner, eagerCompaction, patience } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { batchAt, comparable, ImportedLog } from '../../support/imports.js';
+import { batchAt, comparable, ImportedLog, produceByKafka } from '../../support/imports.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { smallInternalTopics } from '../../support/transactions.js';
@@ -16,7 +16,7 @@ const far = 2 ** 45;
 
 removeDirectoriesAfterwards();
 beforeAll(async () => {
-  const node = await startNode(await newDirectory(), smallInternalTopics);
+  const node = await startNode(await newDirectory(), [...smallInternalTopics, ...eagerCleaner]);
   client = await connect(node.url);
   kafka = await KafkaSocket.open(node.kafka);
 });
@@ -29,11 +29,6 @@ afterAll(async () => {
 async function readOnlyLog(topic: string, configs = {}): Promise<ImportedLog> {
   await client.admin.createTopic(topic, { partitions: 1, configs: { 'read.only': 'true', ...configs } });
   return new ImportedLog(client, topic);
-}
-
-async function produceByKafka(name: string, records: Uint8Array) {
-  const topicData = [{ name, partitionData: [{ index: 0, records }] }];
-  return (await kafka.request(produce, 9, { acks: -1, timeoutMs: 30_000, topicData })).responses[0]?.partitionResponses[0];
 }
 
 test("imported batches keep their offsets and bytes, whatever the topic's rules", async () => {
@@ -89,10 +84,10 @@ test('read.only switches between producers and imports, and an imported producer
   await expect(client.producer().send({ topic: 'switch', value: 'no' })).rejects.toMatchObject({ code: 'read-only-topic' });
   await client.admin.alterTopicConfigs('switch', { 'read.only': null });
   await expect(log.import(1, [batchAt(1, 'no')])).rejects.toMatchObject({ code: 'policy-violation' });
-  expect(await produceByKafka('switch', first)).toMatchObject({ errorCode: 0, baseOffset: 1 });
-  expect(await produceByKafka('switch', first)).toMatchObject({ errorCode: 0, baseOffset: 1 });
+  expect(await produceByKafka(kafka, 'switch', first)).toMatchObject({ errorCode: 0, baseOffset: 1 });
+  expect(await produceByKafka(kafka, 'switch', first)).toMatchObject({ errorCode: 0, baseOffset: 1 });
   await client.admin.alterTopicConfigs('switch', { 'read.only': 'true' });
-  expect(await produceByKafka('switch', batchAt(0, 'no'))).toMatchObject({ errorCode: kafkaErrors.POLICY_VIOLATION.code });
+  expect(await produceByKafka(kafka, 'switch', batchAt(0, 'no'))).toMatchObject({ errorCode: kafkaErrors.POLICY_VIOLATION.code });
   expect(await log.import(2, [batchAt(2, 'b')])).toBe(3);
 });
 
@@ -123,5 +118,26 @@ test('a local transaction that wrote before the topic became read-only still com
     await transaction.send({ topic: 'frozen', value: 'a' });
     await client.admin.alterTopicConfigs('frozen', { 'read.only': 'true' });
   });
-  await expect.poll(() => new ImportedLog(client, 'frozen').records('read_committed'), { timeout: 30_000 }).toEqual(['0:a']);
+  await expect.poll(() => new ImportedLog(client, 'frozen').records('read_committed'), patience).toEqual(['0:a']);
+});
+
+test('compaction of an imported log removes aborted and superseded records, across any gap', async () => {
+  const log = await readOnlyLog('compacted', { ...eagerCompaction, 'max.compaction.lag.ms': '50' });
+  const key = Buffer.from('k');
+  const inTransaction = { key, producerId: 1n, producerEpoch: 0, baseSequence: 0, attributes: attributeBits.transactional };
+  await log.import(0, [emptyBatchAt(2), batchAt(5, 'old', { key }), batchAt(far, 'new', { key })]);
+  await log.import(far + 1, [batchAt(far + 3, 'aborted', inTransaction), abortMarkerAt(2 * far, 1, 0), emptyBatchAt(3 * far)]);
+  await expect.poll(() => log.records('read_uncommitted'), patience).toEqual([`${far}:new`]);
+});
+
+test('a search by time and a queue pass gaps and empty batches', async () => {
+  const log = await readOnlyLog('queued');
+  await log.import(0, [emptyBatchAt(7), batchAt(far, 'a'), emptyBatchAt(far + 9), batchAt(2 * far, 'b')]);
+  expect(await client.admin.listOffsets('queued', { time: 1 })).toMatchObject([{ offset: far }]);
+  const offsets: number[] = [];
+  for await (const record of client.queue({ group: 'queued', topics: ['queued'], from: 'beginning' })) {
+    await record.ack();
+    if (offsets.push(record.offset) === 2) break;
+  }
+  expect(offsets).toEqual([far, 2 * far]);
 });

@@ -133,3 +133,13 @@ test('an explanation names the rule or the ACL that decided', () => {
   expect(messageOf(actions.produce('abc'), { ...alice, name: 'User:root' })).toMatch(/has write .*super.users/);
   expect(messageOf(actions.consume('ab'), { ...alice, scope: [] })).toMatch(/lacks read .*scope/);
 });
+
+test('no ACL gives more than a description of a service topic', () => {
+  const onCluster = aclOf({ resourceType: 'cluster', resourceName: 'kafka-cluster', operation: 'all' });
+  const policy = policyOf([aclOf({ resourceName: '*', operation: 'all' }), onCluster], true);
+  for (const action of [actions.consume, actions.produce, actions.alterTopicConfigs, actions.deleteTopic]) {
+    expect(evaluate(policy, alice, action('__mirrors'))).toEqual({ isAllowed: false, reason: 'service-topic' });
+    expect(evaluate(policy, { ...alice, name: 'User:root' }, action('__mirrors')).isAllowed).toBe(true);
+  }
+  expect(evaluate(policy, alice, actions.describeTopic('__mirrors')).isAllowed).toBe(true);
+});

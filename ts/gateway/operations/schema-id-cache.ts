@@ -1,5 +1,6 @@
 import type { Clock } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
+import type { RegistryApi } from '../../model/schema-registry.js';
 import { type RemoteService, remoteService, type ServiceCaller } from '../../model/services.js';
 
 export interface SubjectId {
@@ -10,10 +11,6 @@ export interface SubjectId {
 
 /** Whether the ID is registered under the subject, or why the registry cannot say. */
 export type LookupResult = Result<boolean, { readonly message?: string }>;
-
-interface Registry {
-  hasSchemaId(wanted: SubjectId): Promise<LookupResult>;
-}
 
 /** An entry that is used after this time is confirmed in the background, so that steady producers never wait. */
 export const refreshMs = 5000;
@@ -29,7 +26,7 @@ interface Entry {
 
 /** The schema IDs that the registry has recently confirmed. Unknown IDs are not kept, so that a new schema works at once. */
 export class SchemaIdCache {
-  readonly #registry: RemoteService<Registry>;
+  readonly #registry: RemoteService<RegistryApi>;
   readonly #clock: Clock;
   /** In the order in which they were confirmed. */
   readonly #entries = new Map<string, Entry>();

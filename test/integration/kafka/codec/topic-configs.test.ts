@@ -25,8 +25,9 @@ const typeNames = { int: 'INT', long: 'LONG', double: 'DOUBLE', boolean: 'BOOLEA
 const otherDefaults: Readonly<Record<string, string>> = { 'flush.messages': '1', 'min.insync.replicas': '2' };
 const otherMinima: Readonly<Record<string, string>> = { 'segment.bytes': '14' };
 
-test('defines the same topic configs as Kafka, plus record.validation', () => {
-  expect(Object.keys(definitions).sort()).toEqual([...kafkaConfigs.map(({ name }) => name), 'record.validation'].sort());
+test('defines the same topic configs as Kafka, plus those that Kafka lacks', () => {
+  const added = ['record.validation', 'read.only', 'confluent.key.schema.validation', 'confluent.value.schema.validation'];
+  expect(Object.keys(definitions).sort()).toEqual([...kafkaConfigs.map(({ name }) => name), ...added].sort());
 });
 
 test.each(kafkaConfigs)('$name has Kafka’s type, default and synonym', ({ name, type, default: fallback, synonym }) => {
