@@ -136,7 +136,7 @@ test('a search by time and a queue pass gaps and empty batches', async () => {
   expect(await client.admin.listOffsets('queued', { time: 1 })).toMatchObject([{ offset: far }]);
   const offsets: number[] = [];
   for await (const record of client.queue({ group: 'queued', topics: ['queued'], from: 'beginning' })) {
-    await record.ack();
+    await record.acknowledge();
     if (offsets.push(record.offset) === 2) break;
   }
   expect(offsets).toEqual([far, 2 * far]);
