@@ -21,8 +21,8 @@ export const statusKeys = {
 };
 
 export type TargetState = 'RUNNING' | 'PAUSED' | 'STOPPED';
-/** Kafka Connect's states, and STALLED. */
-export const TASK_STATES = ['UNASSIGNED', 'RUNNING', 'PAUSED', 'RESTARTING', 'FAILED', 'STALLED'] as const;
+/** Kafka Connect's states, and STALLED. The most severe comes last. */
+export const TASK_STATES = ['UNASSIGNED', 'RUNNING', 'PAUSED', 'RESTARTING', 'STALLED', 'FAILED'] as const;
 export type TaskState = (typeof TASK_STATES)[number];
 
 export interface FieldError {

@@ -1,0 +1,65 @@
+import { type ConnectorAction, ConnectorRequestError, ControlClient, type GroupOverview } from '../../connect/control/control-client.js';
+import { DEFAULT_GROUP } from '../../connect/control/status.js';
+import type { ExitReason } from '../../model/exit-codes.js';
+import { UnknownTopicError } from '../../sdk/node/index.js';
+import { clientOptions } from '../client/bootstrap.js';
+import { withClient } from '../client/client-session.js';
+import { printable } from '../client/columns.js';
+import { type Command, defineCommand, type Terminal } from '../command.js';
+import type { OptionTable, OptionValues } from '../options.js';
+
+export const controlOptions = {
+  group: { kind: 'text', value: 'NAME', default: DEFAULT_GROUP, help: 'the group of the workers' },
+  ...clientOptions,
+} as const satisfies OptionTable;
+
+export const connectorArgument = [{ name: 'NAME', help: 'connector name' }];
+
+const WAITING_NOTICE_MS = 3_000;
+
+/** Runs `use`, and prints the text that it returns. */
+export function withControl(options: OptionValues<typeof controlOptions>, terminal: Terminal, use: (control: ControlClient) => Promise<string>): Promise<ExitReason> {
+  return withClient(options, terminal, async (client) => {
+    const notice = setTimeout(() => terminal.error('millrace: waiting for the workers…\n'), WAITING_NOTICE_MS);
+    try {
+      terminal.out(await use(new ControlClient(client, options.group)));
+      return 'done';
+    } catch (error) {
+      return report(error, terminal);
+    } finally {
+      clearTimeout(notice);
+    }
+  });
+}
+
+function report(error: unknown, terminal: Terminal): ExitReason {
+  if (error instanceof UnknownTopicError) {
+    terminal.error(`millrace: ${error.reason}; start a worker with millrace connect\n`);
+    return 'failed';
+  }
+  if (!(error instanceof ConnectorRequestError) || error.errors.length === 0) throw error;
+  const lines = error.errors.map(({ name, message }) => `  ${printable(`${name}: ${message}`)}\n`);
+  terminal.error(`millrace: the configuration is invalid:\n${lines.join('')}`);
+  return 'wrongUsage';
+}
+
+export async function readOverview(control: ControlClient, terminal: Terminal): Promise<GroupOverview> {
+  const overview = await control.overview();
+  if (overview.workerCount === 0) terminal.error('millrace: warning: no worker is running; start one with millrace connect\n');
+  return overview;
+}
+
+/** A command that only names a connector. `outcome` is printed before that name. */
+export function actionCommand(action: ConnectorAction, summary: string, outcome: string): Command {
+  return defineCommand({
+    summary,
+    example: `millrace connector ${action} logs`,
+    positionals: connectorArgument,
+    options: controlOptions,
+    run: ({ options, positionals: [name = ''] }, terminal) =>
+      withControl(options, terminal, async (control) => {
+        await control.perform(action, name);
+        return `${outcome} ${name}\n`;
+      }),
+  });
+}

@@ -1,0 +1,88 @@
+import protobuf, { type Field, type NamespaceBase, type Type } from 'protobufjs';
+import type { Schema, SchemaField, SchemaType } from '../api/records.js';
+import { annotated, annotationsOf, elementOf, mapOf, noEquivalent, type SchemaMapping, StructNames } from './schema-mapping.js';
+
+const PROTOBUF_TYPES: Partial<Record<SchemaType, string>> = { boolean: 'bool', int8: 'int32', int16: 'int32' };
+const CONNECT_TYPES = new Map<string, SchemaType>([
+  ['bool', 'boolean'], ['float', 'float'], ['double', 'double'], ['string', 'string'], ['bytes', 'bytes'],
+  ...['int32', 'sint32', 'sfixed32'].map((name) => [name, 'int32'] as const),
+  ...['uint32', 'fixed32', 'int64', 'sint64', 'sfixed64', 'uint64', 'fixed64'].map((name) => [name, 'int64'] as const),
+]);
+
+/** A field's annotations are kept as JSON in a parameter of Confluent's field option. */
+const OPTION = '(confluent.field_meta)';
+const PARAMETER = 'connect.annotations';
+
+export const mapping: SchemaMapping = {
+  write(schema) {
+    if (schema.type !== 'struct') throw new Error(`Protobuf needs a struct, not ${schema.type}; wrap it with the HoistField transform`);
+    return new FileWriter().write(schema);
+  },
+  /** Describes the file's first message. */
+  read: (text) => fromMessage(firstMessageIn(protobuf.parse(text, { keepCase: true }).root), new Map()),
+};
+
+class FileWriter {
+  readonly #names = new StructNames();
+  readonly #messages: string[] = [];
+
+  write(root: Schema): string {
+    this.#message(root);
+    // A message is complete only after those of its fields, and the root must come first.
+    const body = this.#messages.toReversed().join('\n');
+    return `syntax = "proto3";\n\n${body.includes(OPTION) ? 'import "confluent/meta.proto";\n\n' : ''}${body}`;
+  }
+
+  #message({ name: fullName = 'ConnectDefault', fields = [] }: Schema): string {
+    const { name, isNew } = this.#names.assign(fullName.slice(fullName.lastIndexOf('.') + 1), fields);
+    if (!isNew) return name;
+    const lines = fields.map((member, index) => `  ${this.#field(member, index + 1)};\n`);
+    this.#messages.push(`message ${name} {\n${lines.join('')}}\n`);
+    return name;
+  }
+
+  #field(member: SchemaField, number: number): string {
+    if (!/^[a-z_]\w*$/i.test(member.field)) throw new Error(`${member.field} is not a valid field name; rename it with ReplaceField`);
+    const element = isCollection(member) ? elementOf(member) : member;
+    if (isCollection(element)) throw new Error(`Protobuf cannot hold the nested collections of the field ${member.field}`);
+    const type = element.type === 'struct' ? this.#message(element) : (PROTOBUF_TYPES[element.type] ?? element.type);
+    const annotations = JSON.stringify(annotationsOf(element));
+    const option = annotations === '{}' ? '' : ` [${OPTION} = { params: [{ key: "${PARAMETER}", value: "${encodeURI(annotations)}" }] }]`;
+    return `${withLabel(type, member)} ${member.field} = ${number}${option}`;
+  }
+}
+
+function isCollection({ type }: Schema): boolean {
+  return type === 'array' || type === 'map';
+}
+
+function withLabel(type: string, member: Schema): string {
+  if (member.type === 'map') return `map<string, ${type}>`;
+  if (member.type === 'array') return `repeated ${type}`;
+  return member.optional && member.type !== 'struct' ? `optional ${type}` : type;
+}
+
+function firstMessageIn({ nestedArray }: NamespaceBase): Type {
+  const message = nestedArray.find((each) => each instanceof protobuf.Type);
+  return message ?? firstMessageIn(nestedArray.find((each) => each instanceof protobuf.Namespace) ?? noEquivalent());
+}
+
+/** A message that is still being converted is undefined in `converted`. */
+function fromMessage(message: Type, converted: Map<Type, Schema | undefined>): Schema {
+  if (!converted.has(message)) {
+    converted.set(message, undefined);
+    converted.set(message, { type: 'struct', name: message.name, fields: message.fieldsArray.map((member) => fromField(member, converted)) });
+  }
+  return converted.get(message) ?? noEquivalent();
+}
+
+function fromField(member: Field, converted: Map<Type, Schema | undefined>): SchemaField {
+  const { resolvedType, name: field } = member.resolve();
+  // Any other type is an enum.
+  const plain = resolvedType instanceof protobuf.Type ? fromMessage(resolvedType, converted) : { type: CONNECT_TYPES.get(member.type) ?? 'string' };
+  const parameters = (member.parsedOptions ?? []).flatMap((option) => option[OPTION]?.params ?? []);
+  const element = annotated(plain, JSON.parse(decodeURI(parameters.find(({ key }) => key === PARAMETER)?.value ?? '{}')));
+  if (member.map) return { ...mapOf(element), field };
+  if (member.repeated) return { type: 'array', items: element, field };
+  return { ...element, field, ...((member.hasPresence || element.type === 'struct') && { optional: true }) };
+}

@@ -1,0 +1,112 @@
+import type { SchemaDeserializer, SchemaRegistry, SchemaSerializer, SchemaType, SerializerOptions } from '../../sdk/registry/node.js';
+import type { Schema } from '../api/records.js';
+import { parseJson, plainValue, restoreTypes, stringifyJson } from '../data/json.js';
+import { BoundedCache, bufferOf, type Data, isStruct, perSchema, textOf } from '../data/values.js';
+import { DependencyError, messageOf } from '../errors.js';
+import type { Converter } from './converter.js';
+import type { SchemaMapping } from './schema-mapping.js';
+
+interface RegistryConverterOptions {
+  readonly registry: SchemaRegistry;
+  readonly type: SchemaType;
+  readonly mapping: SchemaMapping;
+  readonly usesLatestVersion: boolean;
+  readonly serializer: SerializerOptions;
+}
+
+interface WriterSchema {
+  readonly type: SchemaType;
+  readonly schema: Schema | undefined;
+}
+
+/** A zero byte and the schema's ID. */
+const PREFIX_SIZE = 5;
+const SCHEMA_NOT_FOUND = 40403;
+
+/** Converts through the schema registry. It waits only the first time that it meets a schema. */
+export class RegistryConverter implements Converter {
+  readonly #options: RegistryConverterOptions;
+  readonly #deserialize: SchemaDeserializer<unknown>;
+  readonly #textOf: (schema: Schema) => string;
+  /** By the schema's text, and then by topic. Undefined stands for the subject's latest version. */
+  readonly #serializers = new BoundedCache<string | undefined, BoundedCache<string, SchemaSerializer<unknown>>>();
+  readonly #writerSchemas = new BoundedCache<number, WriterSchema>();
+
+  constructor(options: RegistryConverterOptions) {
+    this.#options = options;
+    this.#deserialize = options.registry.deserializer();
+    this.#textOf = perSchema(options.mapping.write);
+  }
+
+  encode(topic: string, value: unknown, schema: Schema | undefined): Uint8Array | Promise<Uint8Array> {
+    const text = schema === undefined || this.#options.usesLatestVersion ? undefined : this.#textOf(schema);
+    const serialize = this.#serializers.get(text)?.get(topic);
+    if (serialize === undefined) return this.#addSerializer(topic, text).then(() => this.encode(topic, value, schema));
+    if (serialize.schema.type !== 'JSON') return requireBytes(serialize(plainValue(value, schema)));
+    // The serializer validates the value, but would round integers beyond 2^53.
+    const json = stringifyJson(value);
+    return Buffer.concat([requireBytes(serialize(JSON.parse(json))).subarray(0, PREFIX_SIZE), Buffer.from(json)]);
+  }
+
+  decode(bytes: Uint8Array): Data | Promise<Data> {
+    if (bytes.length < PREFIX_SIZE || bytes[0] !== 0 || bufferOf(bytes).readInt32BE(1) < 0)
+      throw new Error('it does not start with a schema ID, so it was not written by a schema registry serializer');
+    const id = bufferOf(bytes).readInt32BE(1);
+    const writer = this.#writerSchemas.get(id);
+    if (writer === undefined) return this.#addWriterSchema(id, bytes).then(() => this.decode(bytes));
+    // In Protobuf, a zero after the prefix selects the first message, which is the one that the mapping describes.
+    const schema = writer.type === 'PROTOBUF' && bytes[PREFIX_SIZE] !== 0 ? undefined : writer.schema;
+    if (writer.type === 'JSON') return { value: restoreTypes(parseJson(textOf(bytes.subarray(PREFIX_SIZE))), schema), schema };
+    return { value: normalize(this.#deserialize(bytes), schema), schema };
+  }
+
+  /** A rejected schema fails the task, because all later records would be dead-lettered too. */
+  async #addSerializer(topic: string, text: string | undefined): Promise<void> {
+    const { registry, type, serializer } = this.#options;
+    const schema = text === undefined ? undefined : { type, schema: text };
+    const serialize = await registry.serializer({ ...serializer, topic, schema }).catch((error: unknown) => {
+      const action = schema ? 'register the schema' : 'find a registered schema for the records';
+      throw new DependencyError(`cannot ${action} of the topic ${topic}: ${messageOf(error)}`);
+    });
+    const byTopic = this.#serializers.get(text) ?? new BoundedCache<string, SchemaSerializer<unknown>>();
+    this.#serializers.set(text, byTopic.set(topic, serialize));
+  }
+
+  async #addWriterSchema(id: number, bytes: Uint8Array): Promise<void> {
+    try {
+      const { type, schema: text } = await this.#options.registry.getSchema(id);
+      await this.#deserialize.prepare([{ key: null, value: bytes, headers: [] }], 'value');
+      this.#writerSchemas.set(id, { type, schema: type === this.#options.type ? this.#connectSchemaOf(text) : undefined });
+    } catch (error) {
+      if (Object(error).errorCode === SCHEMA_NOT_FOUND) throw error;
+      throw new DependencyError(`cannot fetch schema ${id}: ${messageOf(error)}`);
+    }
+  }
+
+  /** Values of a type that Connect cannot describe are passed on without a schema. */
+  #connectSchemaOf(text: string): Schema | undefined {
+    try {
+      return this.#options.mapping.read(text);
+    } catch {
+      return undefined;
+    }
+  }
+}
+
+function requireBytes(bytes: Uint8Array | null): Uint8Array {
+  if (bytes === null) throw new Error('raw JSON cannot be null; use null itself for a tombstone');
+  return bytes;
+}
+
+/** Gives a freshly decoded value Connect's form: small integers are numbers, and absent fields are null. */
+function normalize(value: unknown, schema: Schema | undefined): unknown {
+  if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : value;
+  if (Array.isArray(value)) return value.map((item) => normalize(item, schema?.items));
+  if (!isStruct(value)) return value ?? null;
+  if (schema?.fields === undefined) {
+    for (const name of Object.keys(value)) value[name] = normalize(value[name], schema?.values);
+    return value;
+  }
+  const read = (name: string) => (Object.hasOwn(value, name) ? value[name] : null);
+  return Object.fromEntries(schema.fields.map((member) => [member.field, normalize(read(member.field), member)]));
+}

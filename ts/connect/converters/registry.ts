@@ -1,0 +1,52 @@
+// The converters for the schema registry's formats. Their code is loaded when a connector first uses one.
+
+import type { SchemaRegistry, SchemaType } from '../../sdk/registry/node.js';
+import { type ConfigOf, field } from '../api/config.js';
+import { type ConverterContext, defineConverter } from './converter.js';
+import { RegistryConverter } from './registry-converter.js';
+import type { SchemaMapping } from './schema-mapping.js';
+
+const settings = {
+  'schema.registry.url': field.list("The URLs of another registry. The default is the cluster's own, with the worker's login.", {
+    default: [],
+    check: (urls) => (urls.every((url) => /^https?:\/\//.test(url) && URL.canParse(url)) ? undefined : 'must be http:// or https:// URLs'),
+  }),
+  'basic.auth.user.info': field.optional(field.secret('USER:PASSWORD for that registry.')),
+  'basic.auth.credentials.source': field.choice('Has no effect.', ['USER_INFO'], { default: 'USER_INFO' }),
+  'auto.register.schemas': field.boolean("Whether a source's schemas are registered. Otherwise they must exist.", { default: true }),
+  'use.latest.version': field.boolean("Whether to write with the subject's latest version, as for records without a schema.", { default: false }),
+  'subject.name.strategy': field.choice("What a subject is named after.", ['topic', 'record', 'topic-record'], { default: 'topic' }),
+};
+
+/** The worker's credentials never go to a URL from a configuration. */
+async function registryOf(config: ConfigOf<typeof settings>, { cluster, access }: ConverterContext): Promise<SchemaRegistry> {
+  const { schemaRegistry } = await import('../../sdk/registry/node.js');
+  const { gateways, ...security } = cluster;
+  const urls = config['schema.registry.url'];
+  if (urls.length === 0) return schemaRegistry(gateways, security);
+  for (const url of urls) access.host(new URL(url).hostname);
+  const [username, ...password] = config['basic.auth.user.info']?.split(':') ?? [];
+  return schemaRegistry(urls, username === undefined ? {} : { auth: { username, password: password.join(':') } });
+}
+
+function registryConverter(name: string, javaClass: string, type: SchemaType, load: () => Promise<{ readonly mapping: SchemaMapping }>) {
+  return defineConverter({
+    name,
+    aliases: [`io.confluent.connect.${javaClass}`],
+    config: settings,
+    create: async (config, context) =>
+      new RegistryConverter({
+        registry: await registryOf(config, context),
+        type,
+        mapping: (await load()).mapping,
+        usesLatestVersion: config['use.latest.version'],
+        serializer: { isKey: context.isKey, autoRegister: config['auto.register.schemas'], subjectNameStrategy: config['subject.name.strategy'] },
+      }),
+  });
+}
+
+export const REGISTRY_CONVERTERS = [
+  registryConverter('avro', 'avro.AvroConverter', 'AVRO', () => import('./avro-mapping.js')),
+  registryConverter('protobuf', 'protobuf.ProtobufConverter', 'PROTOBUF', () => import('./protobuf-mapping.js')),
+  registryConverter('json-schema', 'json.JsonSchemaConverter', 'JSON', () => import('./json-schema-mapping.js')),
+];

@@ -1,0 +1,61 @@
+// What the mappings between Connect schemas and the registry's formats have in common.
+
+import type { Schema, SchemaField } from '../api/records.js';
+
+export interface SchemaMapping {
+  /** Returns the text of the registry's schema. */
+  write(schema: Schema): string;
+  /** Throws if Connect has no equivalent, as for a union or a recursive type. */
+  read(text: string): Schema;
+}
+
+/** The properties in which Confluent's converters keep what a format cannot express. */
+export interface Annotations {
+  readonly 'connect.type'?: Schema['type'] | undefined;
+  readonly 'connect.name'?: string | undefined;
+  readonly 'connect.version'?: number | undefined;
+  readonly 'connect.parameters'?: Schema['parameters'] | undefined;
+}
+
+export function annotationsOf({ type, name, version, parameters }: Schema): Annotations {
+  return {
+    ...((type === 'int8' || type === 'int16') && { 'connect.type': type }),
+    ...(name !== undefined && { 'connect.name': name }),
+    ...(version !== undefined && { 'connect.version': version }),
+    ...(parameters !== undefined && { 'connect.parameters': parameters }),
+  };
+}
+
+export function annotated(schema: Schema, annotations: Annotations): Schema {
+  const { 'connect.type': type, 'connect.name': name, 'connect.version': version, 'connect.parameters': parameters } = annotations;
+  return { ...schema, ...((type === 'int8' || type === 'int16') && { type }), ...(name && { name }), ...(version && { version }), ...(parameters && { parameters }) };
+}
+
+export function elementOf(schema: Schema): Schema {
+  const element = schema.type === 'array' ? schema.items : schema.values;
+  if (element === undefined) throw new Error(`the schema of this ${schema.type} does not describe its elements`);
+  return element;
+}
+
+export function mapOf(values: Schema): Schema {
+  return { type: 'map', keys: { type: 'string' }, values };
+}
+
+export function noEquivalent(): never {
+  throw new Error('the schema has no equivalent in Connect');
+}
+
+/** Gives each distinct struct of one schema a valid name of its own. */
+export class StructNames {
+  readonly #contentsByName = new Map<string, string>();
+
+  assign(wanted: string, fields: readonly SchemaField[] = []): { readonly name: string; readonly isNew: boolean } {
+    const base = wanted.replace(/[^\w.]/g, '_').replace(/(^|\.)(?=\d)/g, '$1_');
+    const contents = JSON.stringify(fields);
+    let name = base;
+    for (let number = 2; (this.#contentsByName.get(name) ?? contents) !== contents; number++) name = `${base}${number}`;
+    const isNew = !this.#contentsByName.has(name);
+    this.#contentsByName.set(name, contents);
+    return { name, isNew };
+  }
+}

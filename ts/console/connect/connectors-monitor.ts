@@ -1,0 +1,45 @@
+import { signal } from '@preact/signals';
+import { ControlClient, type GroupOverview } from '../../connect/control/control-client.js';
+import { DEFAULT_GROUP, topicsOf } from '../../connect/control/status.js';
+import type { Client } from '../../sdk/browser/index.js';
+import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
+import { startPolling } from '../live/polling.js';
+
+const POLL_INTERVAL_MS = 1_000;
+
+/** Polls the connectors of one group of workers. */
+export class ConnectorsMonitor {
+  readonly group: string;
+  readonly control: ControlClient;
+  readonly overview = signal<Loaded<GroupOverview>>(loading);
+  /** The groups of workers in the cluster, and this one. */
+  readonly groups = signal<readonly string[]>([]);
+  readonly #client: Client;
+
+  constructor(client: Client, group = DEFAULT_GROUP) {
+    this.group = group;
+    this.control = new ControlClient(client, group);
+    this.#client = client;
+  }
+
+  start(): () => void {
+    const stopPolling = startPolling(POLL_INTERVAL_MS, () => this.refresh());
+    // Without the list, the page only lacks its selector.
+    this.#findGroups().catch(() => undefined);
+    return () => {
+      stopPolling();
+      this.control.close();
+    };
+  }
+
+  async refresh(): Promise<void> {
+    this.overview.value = await this.control.overview().then(ready, loadFailure);
+  }
+
+  async #findGroups(): Promise<void> {
+    const topics = new Set((await this.#client.admin.listTopics()).map(({ name }) => name));
+    const prefixes = new Set([...topics].map((topic) => topic.slice(0, topic.lastIndexOf('-'))));
+    const groups = [...prefixes].filter((prefix) => topics.has(topicsOf(prefix).status) && topics.has(topicsOf(prefix).control));
+    this.groups.value = [...new Set([this.group, ...groups])].sort();
+  }
+}
