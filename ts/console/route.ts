@@ -10,6 +10,7 @@ export type Route =
   | { readonly view: 'subject'; readonly subject: string }
   | { readonly view: 'transactions' }
   | { readonly view: 'mirrors' }
+  | { readonly view: 'connectors'; readonly group?: string | undefined; readonly name?: string | undefined }
   | { readonly view: 'cluster' }
   | { readonly view: 'node' }
   | { readonly view: 'users' }
@@ -24,6 +25,7 @@ export function routeOf(hash: string): Route {
   const [first = '', name = '', tab = 'records', ...more] = hash.replace(/^#?\/?/, '').split('/');
   if (more.length > 0) return { view: 'not-found' };
   if (first === '' || (first === 'topics' && name === '')) return { view: 'topics' };
+  if (first === 'connectors') return connectorsRoute(hash);
   const plain = plainViews.find((view) => view === first);
   if (plain !== undefined && name === '') return { view: plain };
   const groupId = first === 'groups' && hash.endsWith(`/${name}`) ? decoded(name) : undefined;
@@ -38,8 +40,15 @@ export function routeOf(hash: string): Route {
 export function hashOf(route: Route): string {
   if (route.view === 'topic') return `#/topics/${encodeURIComponent(route.topic)}/${route.tab}`;
   if (route.view === 'subject') return `#/schemas/${encodeURIComponent(route.subject)}`;
+  if (route.view === 'connectors') return ['#/connectors', route.group, route.name].filter(Boolean).join('/');
   if (route.view === 'group') return `#/groups/${encodeURIComponent(route.groupId)}`;
   return route.view === 'not-found' ? '#/topics' : `#/${route.view}`;
+}
+
+/** The names of groups and connectors have no characters that need escaping. */
+function connectorsRoute(hash: string): Route {
+  const [, group, name] = /connectors\/([\w.-]+)(?:\/([\w.-]+))?$/.exec(hash) ?? [];
+  return { view: 'connectors', group, name };
 }
 
 function isTab(text: string): text is Tab {

@@ -1,8 +1,9 @@
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { type Client, connect } from '../../../ts/sdk/node/index.js';
+import { commandsAt } from '../../support/cli/command.js';
 import { committedRecords, killWorkers, type RunningWorker, startWorker, TEST_PLUGIN } from '../../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
@@ -21,6 +22,9 @@ beforeAll(async () => {
   client = await connect(gateway);
   const args = ['--plugin', TEST_PLUGIN, '--allow-path', directory, '--allow-env', 'DB_*', '--allow-host', '127.0.0.1'];
   worker = await startWorker(gateway, { args, env: { DB_PASSWORD: SECRET } });
+});
+afterEach(({ task }) => {
+  if (task.result?.state === 'fail') console.log(worker.log.slice(-8).join('\n'));
 });
 afterAll(async () => {
   await client.destroy();
@@ -209,7 +213,61 @@ test('a sink resumes at the offset that it has stored, and is stalled while it i
     { state: 'STALLED' },
   ]);
   writeFileSync(pathOf('unstuck'), '');
-  await eventually(() => writesOf('stuck')).toEqual([{ offset: 2 }, { offset: 3 }]);
+  await eventually(() => writesOf('stuck')).toMatchObject([{ offset: 2 }, { offset: 3 }]);
+});
+
+const ROW_FIELDS = [
+  { field: 'id', type: 'int64' },
+  { field: 'rank', type: 'int16' },
+  { field: 'note', type: 'string', optional: true },
+  { field: 'price', type: 'bytes', name: 'org.apache.kafka.connect.data.Decimal', version: 1, parameters: { scale: '2' } },
+  { field: 'tags', type: 'array', items: { type: 'string' } },
+  { field: 'sizes', type: 'map', keys: { type: 'string' }, values: { type: 'double' } },
+];
+const EVENT_FIELDS = ['before', 'after'].map((field) => ({
+  field,
+  type: 'struct',
+  name: 'my-shop.items.Value',
+  optional: true,
+  fields: ROW_FIELDS,
+}));
+const EVENT =
+  '{"before":null,"after":{"id":9007199254740993,"rank":0,"note":null,"price":"BNI=","tags":["a"],"sizes":{"x":1.5}}}';
+
+test.each(['avro', 'protobuf', 'json-schema', 'json'])(
+  'the %s converter carries values and their schemas from a source to a sink',
+  async (name) => {
+    const converter = { 'value.converter': name, 'value.converter.schemas.enable': true };
+    const schema = JSON.stringify({ type: 'struct', name: 'my-shop.items.Envelope', fields: EVENT_FIELDS });
+    await produce(name, ['\0\0\0zz has an unknown schema ID']);
+    await worker.put(`to-${name}`, {
+      ...converter,
+      'connector.class': 'list-source',
+      topic: name,
+      schema,
+      values: JSON.stringify([EVENT]),
+    });
+    await worker.put(`from-${name}`, { ...converter, 'connector.class': 'log-sink', topics: name, 'errors.tolerance': 'all' });
+    await eventually(() => writesOf(`from-${name}`)).toMatchObject([{ json: EVENT, valueSchema: { fields: EVENT_FIELDS } }]);
+    expect(await valuesOf(`from-${name}-dead-letters`)).toHaveLength(1);
+  },
+);
+
+test('a registry that does not work fails the task, and no record is dead-lettered', async () => {
+  await produce('framed', ['\0\0\0\0z']);
+  const converter = { 'value.converter': 'avro', 'value.converter.schema.registry.url': worker.url };
+  await worker.put('framed', { ...converter, 'connector.class': 'log-sink', topics: 'framed', 'errors.tolerance': 'all' });
+  await eventually(() => taskOf('framed')).toMatchObject({
+    state: 'FAILED',
+    trace: expect.stringContaining('cannot fetch schema 122'),
+  });
+  expect(await valuesOf('framed-dead-letters')).toEqual([]);
+});
+
+test('the CLI creates and lists connectors through the topics', async () => {
+  const { out } = commandsAt(gateway);
+  await out(['connector', 'create', 'from-cli', '--class', 'list-source', '-c', 'topic=t']);
+  expect(await out(['connector', 'list'])).toMatch(/^from-cli +list-source /m);
 });
 
 test('requests from web pages, under foreign host names or with bad bodies are rejected', async () => {

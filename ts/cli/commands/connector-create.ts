@@ -10,8 +10,18 @@ export const command = defineCommand({
   positionals: connectorArgument,
   options: {
     class: { kind: 'text', value: 'PLUGIN', help: 'the connector.class; millrace connector plugins lists them' },
-    config: { kind: 'list', short: 'c', value: 'KEY=VALUE', help: `a setting; give secrets as '\${env:NAME}' or '\${file:PATH}'` },
-    file: { kind: 'text', short: 'f', value: 'FILE', help: 'JSON file with the settings, alone or under "config" as for Kafka Connect' },
+    config: {
+      kind: 'list',
+      short: 'c',
+      value: 'KEY=VALUE',
+      help: `a setting; give secrets as '\${env:NAME}' or '\${file:PATH}'`,
+    },
+    file: {
+      kind: 'text',
+      short: 'f',
+      value: 'FILE',
+      help: 'JSON file with the settings, alone or under "config" as for Kafka Connect',
+    },
     ...controlOptions,
   },
   run({ options, positionals: [name = ''] }, terminal) {

@@ -1,3 +1,3 @@
 import { actionCommand } from '../connect/control.js';
 
-export const command = actionCommand('delete', "Delete a connector, and keep its offsets and topics", 'deleted connector');
+export const command = actionCommand('delete', 'Delete a connector, and keep its offsets and topics', 'deleted connector');

@@ -13,15 +13,26 @@ export const command = defineCommand({
   run: ({ options, positionals: [name = ''] }, terminal) =>
     withControl(options, terminal, async (control) => {
       const connector = (await readOverview(control, terminal)).connectors.find((each) => each.name === name);
-      if (connector === undefined) throw new ServerError('invalid-request', `there is no connector ${name}; see millrace connector list`);
+      if (connector === undefined)
+        throw new ServerError('invalid-request', `there is no connector ${name}; see millrace connector list`);
       return options.json ? `${JSON.stringify(connector)}\n` : format(connector);
     }),
 });
 
 function format(connector: ConnectorOverview): string {
   const { name, type, tasks, topics, config } = connector;
-  const rows = tasks.map((task) => [task.id, task.state, task.worker_id || '-', task.records, task.dead_letters, task.failures, activityOf(task)]);
-  const errors = tasks.flatMap(({ id, trace }) => (trace ? [`task ${id}: ${printable(trace.replace(/\n\s+at .*/g, ''))}\n`] : []));
+  const rows = tasks.map((task) => [
+    task.id,
+    task.state,
+    task.worker_id || '-',
+    task.records,
+    task.dead_letters,
+    task.failures,
+    activityOf(task),
+  ]);
+  const errors = tasks.flatMap(({ id, trace }) =>
+    trace ? [`task ${id}: ${printable(trace.replace(/\n\s+at .*/g, ''))}\n`] : [],
+  );
   return [
     `${type} ${name} is ${overallState(connector)}; topics: ${topics.join(', ') || 'none yet'}\n`,
     ...(rows.length > 0 ? [columns(['task', 'state', 'worker', 'records', 'dead letters', 'failures', 'activity'], rows)] : []),

@@ -12,7 +12,14 @@ export const command = defineCommand({
     checkTableOptions(options);
     return withControl(options, terminal, async (control) => {
       const { connectors } = await readOverview(control, terminal);
-      const rows = connectors.map((each) => [each.name, each.config['connector.class'] ?? '-', overallState(each), each.tasks.length, totalOf(each, 'records'), totalOf(each, 'dead_letters')]);
+      const rows = connectors.map((each) => [
+        each.name,
+        each.config['connector.class'] ?? '-',
+        overallState(each),
+        each.tasks.length,
+        totalOf(each, 'records'),
+        totalOf(each, 'dead_letters'),
+      ]);
       if (options.json) return `${JSON.stringify(connectors)}\n`;
       if (options.tsv) return plainRows(rows);
       if (rows.length === 0) return 'no connectors; add one with millrace connector create\n';

@@ -16,8 +16,16 @@ export const command = defineCommand({
       if (name !== undefined && plugin === undefined)
         throw new UsageError(`the workers have no plugin ${name}; they have ${plugins.map((each) => each.name).join(', ')}`);
       if (options.json) return `${JSON.stringify(plugin ?? plugins)}\n`;
-      if (plugin === undefined) return columns(['plugin', 'type', 'description'], plugins.map((each) => [each.name, each.type, each.description]));
-      const rows = plugin.settings.map((each) => [each.name, each.isRequired ? '(required)' : each.default || '-', each.description]);
+      if (plugin === undefined)
+        return columns(
+          ['plugin', 'type', 'description'],
+          plugins.map((each) => [each.name, each.type, each.description]),
+        );
+      const rows = plugin.settings.map((each) => [
+        each.name,
+        each.isRequired ? '(required)' : each.default || '-',
+        each.description,
+      ]);
       return columns(['setting', 'default', 'description'], rows);
     }),
 });

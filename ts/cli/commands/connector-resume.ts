@@ -1,3 +1,3 @@
 import { actionCommand } from '../connect/control.js';
 
-export const command = actionCommand('resume', "Resume a paused or stopped connector", 'resumed connector');
+export const command = actionCommand('resume', 'Resume a paused or stopped connector', 'resumed connector');

@@ -1,4 +1,9 @@
-import { type ConnectorAction, ConnectorRequestError, ControlClient, type GroupOverview } from '../../connect/control/control-client.js';
+import {
+  type ConnectorAction,
+  ConnectorRequestError,
+  ControlClient,
+  type GroupOverview,
+} from '../../connect/control/control-client.js';
 import { DEFAULT_GROUP } from '../../connect/control/status.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { UnknownTopicError } from '../../sdk/node/index.js';
@@ -18,7 +23,11 @@ export const connectorArgument = [{ name: 'NAME', help: 'connector name' }];
 const WAITING_NOTICE_MS = 3_000;
 
 /** Runs `use`, and prints the text that it returns. */
-export function withControl(options: OptionValues<typeof controlOptions>, terminal: Terminal, use: (control: ControlClient) => Promise<string>): Promise<ExitReason> {
+export function withControl(
+  options: OptionValues<typeof controlOptions>,
+  terminal: Terminal,
+  use: (control: ControlClient) => Promise<string>,
+): Promise<ExitReason> {
   return withClient(options, terminal, async (client) => {
     const notice = setTimeout(() => terminal.error('millrace: waiting for the workers…\n'), WAITING_NOTICE_MS);
     try {
@@ -44,8 +53,13 @@ function report(error: unknown, terminal: Terminal): ExitReason {
 }
 
 export async function readOverview(control: ControlClient, terminal: Terminal): Promise<GroupOverview> {
-  const overview = await control.overview();
-  if (overview.workerCount === 0) terminal.error('millrace: warning: no worker is running; start one with millrace connect\n');
+  let problem = 'no worker is running';
+  const overview = await control.overview().catch((error: unknown) => {
+    if (!(error instanceof UnknownTopicError)) throw error;
+    problem = error.reason;
+    return { workerCount: 0, plugins: [], connectors: [] };
+  });
+  if (overview.workerCount === 0) terminal.error(`millrace: warning: ${problem}; start a worker with millrace connect\n`);
   return overview;
 }
 

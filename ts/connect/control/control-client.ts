@@ -1,7 +1,29 @@
 // Manages connectors through the workers' topics, so that it needs only the cluster's address and login. It also runs in a browser.
 
-import { type Client, type GroupMemberStatus, json, MillraceError, ServerError, type Table, TimeoutError, UnknownTopicError } from '../../sdk/core/index.js';
-import { type ApiRequest, type ApiResponse, type ConnectorSummary, type FieldError, namesUnder, type PluginSummary, REQUEST_LIFETIME_MS, statusKeys, TASK_STATES, type TaskStatus, taskStatusesOf, topicsOf } from './status.js';
+import {
+  type Client,
+  type GroupMemberStatus,
+  json,
+  MillraceError,
+  ServerError,
+  type Table,
+  TimeoutError,
+  UnknownTopicError,
+} from '../../sdk/core/index.js';
+import {
+  type ApiRequest,
+  type ApiResponse,
+  type ConnectorSummary,
+  type FieldError,
+  namesUnder,
+  type PluginSummary,
+  REQUEST_LIFETIME_MS,
+  statusKeys,
+  TASK_STATES,
+  type TaskStatus,
+  taskStatusesOf,
+  topicsOf,
+} from './status.js';
 
 export interface ConnectorOverview extends Pick<ConnectorSummary, 'name' | 'type' | 'state' | 'config'> {
   readonly tasks: readonly TaskStatus[];
@@ -57,7 +79,14 @@ export class ControlClient {
     const connectors = namesUnder(records, statusKeys.connector('')).map((name) => {
       const summary = records.get(statusKeys.connector(name)) as ConnectorSummary;
       const { type, state, config } = summary;
-      return { name, type, state, config, tasks: taskStatusesOf(summary, records, workers), topics: namesUnder(records, statusKeys.topic(name, '')) };
+      return {
+        name,
+        type,
+        state,
+        config,
+        tasks: taskStatusesOf(summary, records, workers),
+        topics: namesUnder(records, statusKeys.topic(name, '')),
+      };
     });
     return { workerCount: workers.length, plugins: (records.get(statusKeys.plugins) ?? []) as PluginSummary[], connectors };
   }
@@ -78,10 +107,15 @@ export class ControlClient {
   async #request(request: ApiRequest): Promise<void> {
     const table = await this.#statusTable();
     if ((await this.#workers()).length === 0)
-      throw new ServerError('invalid-request', `no worker of the group ${this.#group} is running; start one with millrace connect`);
+      throw new ServerError(
+        'invalid-request',
+        `no worker of the group ${this.#group} is running; start one with millrace connect`,
+      );
     const id = crypto.getRandomValues(new Uint32Array(4)).join('-');
     const producer = this.#client.producer({ deliveryTimeoutMs: REQUEST_LIFETIME_MS });
-    await producer.send({ topic: topicsOf(this.#group).control, partition: 0, key: id, value: JSON.stringify(request) }).finally(() => producer.destroy());
+    await producer
+      .send({ topic: topicsOf(this.#group).control, partition: 0, key: id, value: JSON.stringify(request) })
+      .finally(() => producer.destroy());
     const { status, body } = await responseIn(table, statusKeys.response(id));
     if (status >= 300) throw new ConnectorRequestError(body);
   }
@@ -90,7 +124,10 @@ export class ControlClient {
     if (this.#table === undefined || this.#table.status === 'closed') {
       const { status } = topicsOf(this.#group);
       if ((await this.#client.admin.listTopics([status])).length === 0)
-        throw new UnknownTopicError('unknown-topic', `no worker of the group ${this.#group} has run yet, or you may not read the topic ${status}`);
+        throw new UnknownTopicError(
+          'unknown-topic',
+          `no worker of the group ${this.#group} has run yet, or you may not read the topic ${status}`,
+        );
       this.#table = this.#client.table(status, { valueDeserializer: json.deserialize, signal: this.#closing.signal });
       // A failure closes the table, and `ready` reports it.
       this.#table.on('error', () => undefined);
@@ -115,7 +152,13 @@ function responseIn(table: Table<string, unknown>, key: string): Promise<ApiResp
       clearTimeout(timer);
       stopListening();
       if (table.has(key)) resolve(table.get(key) as ApiResponse);
-      else reject(new TimeoutError('timed-out', `no worker responded within ${RESPONSE_TIMEOUT_MS} ms; check whether the change was made`));
+      else
+        reject(
+          new TimeoutError(
+            'timed-out',
+            `no worker responded within ${RESPONSE_TIMEOUT_MS} ms; check whether the change was made`,
+          ),
+        );
     };
     const timer = setTimeout(finish, RESPONSE_TIMEOUT_MS);
     const stopListening = table.on('change', (change) => change.key === key && finish());

@@ -1,5 +1,14 @@
 import type { Schema, SchemaType } from '../api/records.js';
-import { type Annotations, annotated, annotationsOf, elementOf, mapOf, noEquivalent, type SchemaMapping, StructNames } from './schema-mapping.js';
+import {
+  type Annotations,
+  annotated,
+  annotationsOf,
+  elementOf,
+  mapOf,
+  noEquivalent,
+  type SchemaMapping,
+  StructNames,
+} from './schema-mapping.js';
 
 type Avro = string | Avro[] | AvroObject;
 
@@ -17,8 +26,15 @@ interface AvroObject extends Annotations {
 
 const AVRO_TYPES: Partial<Record<SchemaType, string>> = { int8: 'int', int16: 'int', int32: 'int', int64: 'long' };
 const CONNECT_TYPES = new Map<string, SchemaType>([
-  ['boolean', 'boolean'], ['int', 'int32'], ['long', 'int64'], ['float', 'float'], ['double', 'double'],
-  ['string', 'string'], ['enum', 'string'], ['bytes', 'bytes'], ['fixed', 'bytes'],
+  ['boolean', 'boolean'],
+  ['int', 'int32'],
+  ['long', 'int64'],
+  ['float', 'float'],
+  ['double', 'double'],
+  ['string', 'string'],
+  ['enum', 'string'],
+  ['bytes', 'bytes'],
+  ['fixed', 'bytes'],
 ]);
 const LOGICAL_TYPES = [
   { avro: 'decimal', connect: 'org.apache.kafka.connect.data.Decimal' },
@@ -48,7 +64,11 @@ function toRecord(schema: Schema, names: StructNames): Avro {
   const wanted = schema.name?.includes('.') ? schema.name : `io.confluent.connect.avro.${schema.name ?? 'ConnectDefault'}`;
   const { name, isNew } = names.assign(wanted, schema.fields);
   if (!isNew) return name;
-  const fields = (schema.fields ?? []).map((member) => ({ name: member.field, type: toAvro(member, names), ...(member.optional && { default: null }) }));
+  const fields = (schema.fields ?? []).map((member) => ({
+    name: member.field,
+    type: toAvro(member, names),
+    ...(member.optional && { default: null }),
+  }));
   return { type: 'record', name, fields, ...annotationsOf(schema) };
 }
 
@@ -56,11 +76,16 @@ function logicalTypeOf({ name, parameters = {} }: Schema): Omit<AvroObject, 'typ
   const logicalType = LOGICAL_TYPES.find(({ connect }) => connect === name)?.avro;
   if (logicalType === undefined) return {};
   if (logicalType !== 'decimal') return { logicalType };
-  return { logicalType, scale: Number(parameters['scale'] ?? 0), precision: Number(parameters['connect.decimal.precision'] ?? DEFAULT_PRECISION) };
+  return {
+    logicalType,
+    scale: Number(parameters['scale'] ?? 0),
+    precision: Number(parameters['connect.decimal.precision'] ?? DEFAULT_PRECISION),
+  };
 }
 
 function fromAvro(avro: Avro, named: Map<string, Schema>, outerNamespace: string): Schema {
-  if (typeof avro === 'string') return named.get(fullName(avro, outerNamespace)) ?? { type: CONNECT_TYPES.get(avro) ?? noEquivalent() };
+  if (typeof avro === 'string')
+    return named.get(fullName(avro, outerNamespace)) ?? { type: CONNECT_TYPES.get(avro) ?? noEquivalent() };
   if (Array.isArray(avro)) {
     const [only = noEquivalent(), other] = avro.filter((branch) => branch !== 'null');
     return other === undefined ? { ...fromAvro(only, named, outerNamespace), optional: avro.length > 1 } : noEquivalent();
@@ -72,7 +97,10 @@ function fromAvro(avro: Avro, named: Map<string, Schema>, outerNamespace: string
   return schema;
 }
 
-function fromObject({ type, fields, items, values, logicalType, scale = 0 }: AvroObject, convert: (inner: Avro) => Schema): Schema {
+function fromObject(
+  { type, fields, items, values, logicalType, scale = 0 }: AvroObject,
+  convert: (inner: Avro) => Schema,
+): Schema {
   if (fields) return { type: 'struct', fields: fields.map((member) => ({ ...convert(member.type), field: member.name })) };
   if (items) return { type: 'array', items: convert(items) };
   if (values) return mapOf(convert(values));

@@ -1,5 +1,13 @@
 import type { Schema, SchemaType } from '../api/records.js';
-import { type Annotations, annotated, annotationsOf, elementOf, mapOf, noEquivalent, type SchemaMapping } from './schema-mapping.js';
+import {
+  type Annotations,
+  annotated,
+  annotationsOf,
+  elementOf,
+  mapOf,
+  noEquivalent,
+  type SchemaMapping,
+} from './schema-mapping.js';
 
 interface JsonSchema extends Omit<Annotations, 'connect.type'> {
   readonly type?: string | readonly string[];
@@ -38,7 +46,8 @@ function structureOf(schema: Schema): JsonSchema {
   const scalar = SCALARS.find(({ connect }) => connect === schema.type);
   if (scalar !== undefined) return { type: scalar.json, 'connect.type': scalar.label };
   if (schema.type === 'array') return { type: 'array', items: toJsonSchema(elementOf(schema)) };
-  if (schema.type === 'map') return { type: 'object', 'connect.type': 'map', additionalProperties: toJsonSchema(elementOf(schema)) };
+  if (schema.type === 'map')
+    return { type: 'object', 'connect.type': 'map', additionalProperties: toJsonSchema(elementOf(schema)) };
   const properties = Object.fromEntries((schema.fields ?? []).map((member) => [member.field, toJsonSchema(member)]));
   // Adding a property is backward compatible only if others were forbidden before.
   return { type: 'object', properties, additionalProperties: false };
@@ -53,7 +62,11 @@ function fromJsonSchema(json: JsonSchema): Schema {
 
 function fromStructure({ type, 'connect.type': label, properties, additionalProperties, items }: JsonSchema): Schema {
   if (items) return { type: 'array', items: fromJsonSchema(items) };
-  if (properties) return { type: 'struct', fields: Object.entries(properties).map(([field, member]) => ({ ...fromJsonSchema(member), field })) };
+  if (properties)
+    return {
+      type: 'struct',
+      fields: Object.entries(properties).map(([field, member]) => ({ ...fromJsonSchema(member), field })),
+    };
   if (additionalProperties) return mapOf(fromJsonSchema(additionalProperties));
   const scalar = SCALARS.find((each) => each.json === type && (label === undefined || each.label === label));
   return { type: scalar?.connect ?? noEquivalent() };

@@ -4,7 +4,11 @@ import { annotated, annotationsOf, elementOf, mapOf, noEquivalent, type SchemaMa
 
 const PROTOBUF_TYPES: Partial<Record<SchemaType, string>> = { boolean: 'bool', int8: 'int32', int16: 'int32' };
 const CONNECT_TYPES = new Map<string, SchemaType>([
-  ['bool', 'boolean'], ['float', 'float'], ['double', 'double'], ['string', 'string'], ['bytes', 'bytes'],
+  ['bool', 'boolean'],
+  ['float', 'float'],
+  ['double', 'double'],
+  ['string', 'string'],
+  ['bytes', 'bytes'],
   ...['int32', 'sint32', 'sfixed32'].map((name) => [name, 'int32'] as const),
   ...['uint32', 'fixed32', 'int64', 'sint64', 'sfixed64', 'uint64', 'fixed64'].map((name) => [name, 'int64'] as const),
 ]);
@@ -15,7 +19,8 @@ const PARAMETER = 'connect.annotations';
 
 export const mapping: SchemaMapping = {
   write(schema) {
-    if (schema.type !== 'struct') throw new Error(`Protobuf needs a struct, not ${schema.type}; wrap it with the HoistField transform`);
+    if (schema.type !== 'struct')
+      throw new Error(`Protobuf needs a struct, not ${schema.type}; wrap it with the HoistField transform`);
     return new FileWriter().write(schema);
   },
   /** Describes the file's first message. */
@@ -42,12 +47,14 @@ class FileWriter {
   }
 
   #field(member: SchemaField, number: number): string {
-    if (!/^[a-z_]\w*$/i.test(member.field)) throw new Error(`${member.field} is not a valid field name; rename it with ReplaceField`);
+    if (!/^[a-z_]\w*$/i.test(member.field))
+      throw new Error(`${member.field} is not a valid field name; rename it with ReplaceField`);
     const element = isCollection(member) ? elementOf(member) : member;
     if (isCollection(element)) throw new Error(`Protobuf cannot hold the nested collections of the field ${member.field}`);
     const type = element.type === 'struct' ? this.#message(element) : (PROTOBUF_TYPES[element.type] ?? element.type);
     const annotations = JSON.stringify(annotationsOf(element));
-    const option = annotations === '{}' ? '' : ` [${OPTION} = { params: [{ key: "${PARAMETER}", value: "${encodeURI(annotations)}" }] }]`;
+    const option =
+      annotations === '{}' ? '' : ` [${OPTION} = { params: [{ key: "${PARAMETER}", value: "${encodeURI(annotations)}" }] }]`;
     return `${withLabel(type, member)} ${member.field} = ${number}${option}`;
   }
 }
@@ -71,7 +78,11 @@ function firstMessageIn({ nestedArray }: NamespaceBase): Type {
 function fromMessage(message: Type, converted: Map<Type, Schema | undefined>): Schema {
   if (!converted.has(message)) {
     converted.set(message, undefined);
-    converted.set(message, { type: 'struct', name: message.name, fields: message.fieldsArray.map((member) => fromField(member, converted)) });
+    converted.set(message, {
+      type: 'struct',
+      name: message.name,
+      fields: message.fieldsArray.map((member) => fromField(member, converted)),
+    });
   }
   return converted.get(message) ?? noEquivalent();
 }
@@ -79,7 +90,10 @@ function fromMessage(message: Type, converted: Map<Type, Schema | undefined>): S
 function fromField(member: Field, converted: Map<Type, Schema | undefined>): SchemaField {
   const { resolvedType, name: field } = member.resolve();
   // Any other type is an enum.
-  const plain = resolvedType instanceof protobuf.Type ? fromMessage(resolvedType, converted) : { type: CONNECT_TYPES.get(member.type) ?? 'string' };
+  const plain =
+    resolvedType instanceof protobuf.Type
+      ? fromMessage(resolvedType, converted)
+      : { type: CONNECT_TYPES.get(member.type) ?? 'string' };
   const parameters = (member.parsedOptions ?? []).flatMap((option) => option[OPTION]?.params ?? []);
   const element = annotated(plain, JSON.parse(decodeURI(parameters.find(({ key }) => key === PARAMETER)?.value ?? '{}')));
   if (member.map) return { ...mapOf(element), field };

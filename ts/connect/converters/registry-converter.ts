@@ -1,4 +1,10 @@
-import type { SchemaDeserializer, SchemaRegistry, SchemaSerializer, SchemaType, SerializerOptions } from '../../sdk/registry/node.js';
+import type {
+  SchemaDeserializer,
+  SchemaRegistry,
+  SchemaSerializer,
+  SchemaType,
+  SerializerOptions,
+} from '../../sdk/registry/node.js';
 import type { Schema } from '../api/records.js';
 import { parseJson, plainValue, restoreTypes, stringifyJson } from '../data/json.js';
 import { BoundedCache, bufferOf, type Data, isStruct, perSchema, textOf } from '../data/values.js';
@@ -75,7 +81,7 @@ export class RegistryConverter implements Converter {
   async #addWriterSchema(id: number, bytes: Uint8Array): Promise<void> {
     try {
       const { type, schema: text } = await this.#options.registry.getSchema(id);
-      await this.#deserialize.prepare([{ key: null, value: bytes, headers: [] }], 'value');
+      await this.#deserialize.prepare([{ topic: '', key: null, value: bytes, headers: [] }], 'value');
       this.#writerSchemas.set(id, { type, schema: type === this.#options.type ? this.#connectSchemaOf(text) : undefined });
     } catch (error) {
       if (Object(error).errorCode === SCHEMA_NOT_FOUND) throw error;

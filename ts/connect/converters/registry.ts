@@ -9,13 +9,20 @@ import type { SchemaMapping } from './schema-mapping.js';
 const settings = {
   'schema.registry.url': field.list("The URLs of another registry. The default is the cluster's own, with the worker's login.", {
     default: [],
-    check: (urls) => (urls.every((url) => /^https?:\/\//.test(url) && URL.canParse(url)) ? undefined : 'must be http:// or https:// URLs'),
+    check: (urls) =>
+      urls.every((url) => /^https?:\/\//.test(url) && URL.canParse(url)) ? undefined : 'must be http:// or https:// URLs',
   }),
   'basic.auth.user.info': field.optional(field.secret('USER:PASSWORD for that registry.')),
   'basic.auth.credentials.source': field.choice('Has no effect.', ['USER_INFO'], { default: 'USER_INFO' }),
-  'auto.register.schemas': field.boolean("Whether a source's schemas are registered. Otherwise they must exist.", { default: true }),
-  'use.latest.version': field.boolean("Whether to write with the subject's latest version, as for records without a schema.", { default: false }),
-  'subject.name.strategy': field.choice("What a subject is named after.", ['topic', 'record', 'topic-record'], { default: 'topic' }),
+  'auto.register.schemas': field.boolean("Whether a source's schemas are registered. Otherwise they must exist.", {
+    default: true,
+  }),
+  'use.latest.version': field.boolean("Whether to write with the subject's latest version, as for records without a schema.", {
+    default: false,
+  }),
+  'subject.name.strategy': field.choice('What a subject is named after.', ['topic', 'record', 'topic-record'], {
+    default: 'topic',
+  }),
 };
 
 /** The worker's credentials never go to a URL from a configuration. */
@@ -29,7 +36,12 @@ async function registryOf(config: ConfigOf<typeof settings>, { cluster, access }
   return schemaRegistry(urls, username === undefined ? {} : { auth: { username, password: password.join(':') } });
 }
 
-function registryConverter(name: string, javaClass: string, type: SchemaType, load: () => Promise<{ readonly mapping: SchemaMapping }>) {
+function registryConverter(
+  name: string,
+  javaClass: string,
+  type: SchemaType,
+  load: () => Promise<{ readonly mapping: SchemaMapping }>,
+) {
   return defineConverter({
     name,
     aliases: [`io.confluent.connect.${javaClass}`],
@@ -40,7 +52,11 @@ function registryConverter(name: string, javaClass: string, type: SchemaType, lo
         type,
         mapping: (await load()).mapping,
         usesLatestVersion: config['use.latest.version'],
-        serializer: { isKey: context.isKey, autoRegister: config['auto.register.schemas'], subjectNameStrategy: config['subject.name.strategy'] },
+        serializer: {
+          isKey: context.isKey,
+          autoRegister: config['auto.register.schemas'],
+          subjectNameStrategy: config['subject.name.strategy'],
+        },
       }),
   });
 }

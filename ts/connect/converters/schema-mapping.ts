@@ -27,8 +27,19 @@ export function annotationsOf({ type, name, version, parameters }: Schema): Anno
 }
 
 export function annotated(schema: Schema, annotations: Annotations): Schema {
-  const { 'connect.type': type, 'connect.name': name, 'connect.version': version, 'connect.parameters': parameters } = annotations;
-  return { ...schema, ...((type === 'int8' || type === 'int16') && { type }), ...(name && { name }), ...(version && { version }), ...(parameters && { parameters }) };
+  const {
+    'connect.type': type,
+    'connect.name': name,
+    'connect.version': version,
+    'connect.parameters': parameters,
+  } = annotations;
+  return {
+    ...schema,
+    ...((type === 'int8' || type === 'int16') && { type }),
+    ...(name && { name }),
+    ...(version && { version }),
+    ...(parameters && { parameters }),
+  };
 }
 
 export function elementOf(schema: Schema): Schema {

@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import { type Plugin, Plugins } from '../config/plugins.js';
 import { BUILT_IN_CONNECTORS } from '../connectors/built-in.js';
 import { PLAIN_CONVERTERS } from '../converters/plain.js';
+import { REGISTRY_CONVERTERS } from '../converters/registry.js';
 import { messageOf } from '../errors.js';
 import { CONVERSION_TRANSFORMS } from '../transforms/conversions.js';
 import { FIELD_TRANSFORMS } from '../transforms/fields.js';
@@ -16,6 +17,7 @@ import { PREDICATES, ROUTING_TRANSFORMS } from '../transforms/routing.js';
 const BUILT_IN: readonly Plugin[] = [
   ...BUILT_IN_CONNECTORS,
   ...PLAIN_CONVERTERS,
+  ...REGISTRY_CONVERTERS,
   ...FIELD_TRANSFORMS,
   ...CONVERSION_TRANSFORMS,
   ...ROUTING_TRANSFORMS,

@@ -28,7 +28,10 @@ export function ConnectorDetails({ monitor, connector }: DetailsProps) {
   };
   const isRunning = state === 'RUNNING';
   const topicLinks = topics.map((topic, index) => (
-    <span key={topic}>{index > 0 && ', '}<a href={hashOf({ view: 'topic', topic, tab: 'records' })}>{topic}</a></span>
+    <span key={topic}>
+      {index > 0 && ', '}
+      <a href={hashOf({ view: 'topic', topic, tab: 'records' })}>{topic}</a>
+    </span>
   ));
   return (
     <>
@@ -36,13 +39,21 @@ export function ConnectorDetails({ monitor, connector }: DetailsProps) {
         <h1 id="connectors-title">{name}</h1>
         <ConnectorState state={overallState(connector)} />
         <span class="grow" />
-        <button type="button" onClick={() => app.open('delete')}>Delete connector</button>
-        <button type="button" disabled={isBusy.value || !isRunning} onClick={() => perform('restart')}>Restart</button>
+        <button type="button" onClick={() => app.open('delete')}>
+          Delete connector
+        </button>
+        <button type="button" disabled={isBusy.value || !isRunning} onClick={() => perform('restart')}>
+          Restart
+        </button>
         <button type="button" class="main" disabled={isBusy.value} onClick={() => perform(isRunning ? 'pause' : 'resume')}>
           {isRunning ? 'Pause' : 'Resume'}
         </button>
       </div>
-      {failure.value !== '' && <p class="failure" role="alert">{failure.value}</p>}
+      {failure.value !== '' && (
+        <p class="failure" role="alert">
+          {failure.value}
+        </p>
+      )}
       <dl class="facts">
         <Fact name="Type" value={type} />
         <Fact name="Topics" value={topics.length > 0 ? topicLinks : '–'} />
@@ -71,7 +82,9 @@ function Tasks({ tasks }: Pick<ConnectorOverview, 'tasks'>) {
             {tasks.map((task) => (
               <tr key={task.id}>
                 <th scope="row">{task.id}</th>
-                <td><ConnectorState state={task.state} /></td>
+                <td>
+                  <ConnectorState state={task.state} />
+                </td>
                 <td>{task.worker_id || '–'}</td>
                 <td class="number">{count(task.records)}</td>
                 <td class="number">{count(task.dead_letters)}</td>
@@ -82,12 +95,14 @@ function Tasks({ tasks }: Pick<ConnectorOverview, 'tasks'>) {
           </tbody>
         </table>
       </div>
-      {tasks.filter((task) => task.trace).map(({ id, trace }) => (
-        <details key={id}>
-          <summary class="failure">{`Task ${id}: ${trace?.split('\n')[0]}`}</summary>
-          <pre class="scroll">{trace}</pre>
-        </details>
-      ))}
+      {tasks
+        .filter((task) => task.trace)
+        .map(({ id, trace }) => (
+          <details key={id}>
+            <summary class="failure">{`Task ${id}: ${trace?.split('\n')[0]}`}</summary>
+            <pre class="scroll">{trace}</pre>
+          </details>
+        ))}
     </>
   );
 }
@@ -98,10 +113,19 @@ function Settings({ config }: Pick<ConnectorOverview, 'config'>) {
       <h2>Settings</h2>
       <div class="scroll">
         <table aria-label="Settings">
-          <thead><tr><Headings names={['Setting', 'Value']} /></tr></thead>
+          <thead>
+            <tr>
+              <Headings names={['Setting', 'Value']} />
+            </tr>
+          </thead>
           <tbody>
             {Object.entries(config).map(([name, value]) => (
-              <tr key={name}><th scope="row">{name}</th><td><code>{value}</code></td></tr>
+              <tr key={name}>
+                <th scope="row">{name}</th>
+                <td>
+                  <code>{value}</code>
+                </td>
+              </tr>
             ))}
           </tbody>
         </table>
@@ -121,7 +145,10 @@ function DeleteConnector({ monitor, connector: { name } }: DetailsProps) {
   };
   return (
     <ActionDialog title={`Delete ${name}`} action="Delete" busyAction="Deleting…" isDangerous onSubmit={remove}>
-      <p>This deletes the connector and its settings. Its topics, its offsets and anything that it created in another system remain.</p>
+      <p>
+        This deletes the connector and its settings. Its topics, its offsets and anything that it created in another system
+        remain.
+      </p>
     </ActionDialog>
   );
 }

@@ -41,8 +41,14 @@ function Title({ monitor }: { readonly monitor: ConnectorsMonitor }) {
       <div class="bar">
         <h1 id="connectors-title">Connectors</h1>
         {monitor.groups.value.length > 1 && (
-          <select aria-label="Group of workers" value={monitor.group} onChange={(event) => app.navigate({ view: 'connectors', group: event.currentTarget.value })}>
-            {monitor.groups.value.map((group) => <option key={group}>{group}</option>)}
+          <select
+            aria-label="Group of workers"
+            value={monitor.group}
+            onChange={(event) => app.navigate({ view: 'connectors', group: event.currentTarget.value })}
+          >
+            {monitor.groups.value.map((group) => (
+              <option key={group}>{group}</option>
+            ))}
           </select>
         )}
         <span class="muted">{workerCount === 1 ? '1 worker' : `${workerCount} workers`}</span>
@@ -59,7 +65,10 @@ function Title({ monitor }: { readonly monitor: ConnectorsMonitor }) {
 function Failure({ code, why }: { readonly code: string; readonly why: string }) {
   return code === 'unknown-topic' ? (
     <Empty title="No workers yet">
-      <p>Connectors copy data between topics and other systems. They run in a worker, whose status topic you must be allowed to read.</p>
+      <p>
+        Connectors copy data between topics and other systems. They run in a worker, whose status topic you must be allowed to
+        read.
+      </p>
       <pre>millrace connect</pre>
     </Empty>
   ) : (
@@ -84,9 +93,13 @@ function ConnectorList({ group, connectors }: { readonly group: string; readonly
         <tbody>
           {connectors.map((connector) => (
             <tr key={connector.name}>
-              <th scope="row"><a href={hashOf({ view: 'connectors', group, name: connector.name })}>{connector.name}</a></th>
+              <th scope="row">
+                <a href={hashOf({ view: 'connectors', group, name: connector.name })}>{connector.name}</a>
+              </th>
               <td>{connector.config['connector.class']}</td>
-              <td><ConnectorState state={overallState(connector)} /></td>
+              <td>
+                <ConnectorState state={overallState(connector)} />
+              </td>
               <td class="number">{count(connector.tasks.length)}</td>
               <td class="number">{count(totalOf(connector, 'records'))}</td>
               <td class="number">{count(totalOf(connector, 'dead_letters'))}</td>

@@ -10,21 +10,35 @@ const OTHER_SETTINGS = 'other settings';
 const SECRET_HINT = ` Refer to it as \${env:NAME} or \${file:PATH}.`;
 
 /** A form with the settings that the chosen plugin declares. A worker validates them. */
-export function CreateConnector({ monitor, plugins }: { readonly monitor: ConnectorsMonitor; readonly plugins: readonly PluginSummary[] }) {
+export function CreateConnector({
+  monitor,
+  plugins,
+}: {
+  readonly monitor: ConnectorsMonitor;
+  readonly plugins: readonly PluginSummary[];
+}) {
   const app = useConsole();
   const chosen = useSignal('');
   const errors = useSignal<readonly FieldError[]>([]);
-  const { name: pluginName = '', description = '', settings = [] } = plugins.find(({ name }) => name === chosen.value) ?? plugins[0] ?? {};
+  const {
+    name: pluginName = '',
+    description = '',
+    settings = [],
+  } = plugins.find(({ name }) => name === chosen.value) ?? plugins[0] ?? {};
   const problemOf = (setting: string) => errors.value.find(({ name }) => name === setting)?.message;
   const controlNames = ['name', 'connector.class', ...settings.map(({ name }) => name)];
-  const otherProblems = errors.value.filter(({ name }) => !controlNames.includes(name)).map(({ name, message }) => `${name}: ${message}`);
+  const otherProblems = errors.value
+    .filter(({ name }) => !controlNames.includes(name))
+    .map(({ name, message }) => `${name}: ${message}`);
 
   const create = async (field: (name: string) => string) => {
     const filled = controlNames.filter((name) => field(name) !== '').map((name) => [name, field(name)]);
     const config = Object.fromEntries([...filled, ...parseLines(field(OTHER_SETTINGS))]);
     await monitor.control.create(field('name'), config).catch((error: unknown) => {
       errors.value = error instanceof ConnectorRequestError ? error.errors : [];
-      throw errors.value.length > 0 ? new Error(`Correct these settings: ${errors.value.map(({ name }) => name).join(', ')}`) : error;
+      throw errors.value.length > 0
+        ? new Error(`Correct these settings: ${errors.value.map(({ name }) => name).join(', ')}`)
+        : error;
     });
     await monitor.refresh();
     app.close();
@@ -37,22 +51,39 @@ export function CreateConnector({ monitor, plugins }: { readonly monitor: Connec
 
   return (
     <ActionDialog title="Create connector" action="Create" busyAction="Validating…" onSubmit={create}>
-      <Field label="Name" problem={problemOf('name')}><input name="name" required autocomplete="off" /></Field>
+      <Field label="Name" problem={problemOf('name')}>
+        <input name="name" required autocomplete="off" />
+      </Field>
       <Field label="Class" hint={description} problem={problemOf('connector.class')}>
         <select name="connector.class" value={pluginName} onChange={(event) => choose(event.currentTarget.value)}>
-          {plugins.map(({ name }) => <option key={name}>{name}</option>)}
+          {plugins.map(({ name }) => (
+            <option key={name}>{name}</option>
+          ))}
         </select>
       </Field>
       {settings.map((setting) => (
-        <Field key={`${pluginName} ${setting.name}`} label={setting.name} hint={setting.description + (setting.isSecret ? SECRET_HINT : '')} problem={problemOf(setting.name)}>
+        <Field
+          key={`${pluginName} ${setting.name}`}
+          label={setting.name}
+          hint={setting.description + (setting.isSecret ? SECRET_HINT : '')}
+          problem={problemOf(setting.name)}
+        >
           {setting.isSecret ? (
             <input name={setting.name} type="password" autocomplete="new-password" />
           ) : (
-            <input name={setting.name} placeholder={setting.isRequired ? 'required' : (setting.default ?? '')} autocomplete="off" />
+            <input
+              name={setting.name}
+              placeholder={setting.isRequired ? 'required' : (setting.default ?? '')}
+              autocomplete="off"
+            />
           )}
         </Field>
       ))}
-      <Field label="Other settings" hint="One name=value on each line, such as tasks.max=2." problem={otherProblems.join('; ') || undefined}>
+      <Field
+        label="Other settings"
+        hint="One name=value on each line, such as tasks.max=2."
+        problem={otherProblems.join('; ') || undefined}
+      >
         <textarea name={OTHER_SETTINGS} rows={3} />
       </Field>
     </ActionDialog>

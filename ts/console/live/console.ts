@@ -8,6 +8,7 @@ import { Session } from './session.js';
 import { ThemePreference } from './theme.js';
 
 export type DialogName =
+  | 'create-connector'
   | 'abort'
   | 'add'
   | 'cancel'

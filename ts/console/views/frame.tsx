@@ -1,4 +1,5 @@
 import { useEffect } from 'preact/hooks';
+import { ConnectorsView } from '../connect/connectors-view.js';
 import { isDenied } from '../live/loaded.js';
 import { Empty } from '../parts/empty.js';
 import { actionOf } from '../shortcuts.js';
@@ -83,6 +84,8 @@ function View() {
       return <TransactionsView />;
     case 'mirrors':
       return <MirrorsView />;
+    case 'connectors':
+      return <ConnectorsView group={route.group} name={route.name} />;
     case 'cluster':
       return isDenied(app.cluster.status.value) ? <ClusterDenied /> : <ClusterView />;
     case 'node':

@@ -39,6 +39,9 @@ export function Header() {
         <a href="#/mirrors" aria-current={ariaCurrent(view === 'mirrors')}>
           Mirrors
         </a>
+        <a href="#/connectors" aria-current={ariaCurrent(view === 'connectors')}>
+          Connectors
+        </a>
         <a href="#/cluster" aria-current={ariaCurrent(view === 'cluster')}>
           Cluster
         </a>

@@ -1,0 +1,12 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { parseJson, stringifyJson } from './json.js';
+
+test('JSON survives parsing and writing unchanged, beside integers beyond 2^53 and strings of digits', () => {
+  fc.assert(
+    fc.property(fc.json(), fc.bigInt(), (json, integer) => {
+      const text = `[${json},${integer},"\\"${integer}"]`;
+      expect(stringifyJson(parseJson(text))).toBe(text);
+    }),
+  );
+});
