@@ -131,13 +131,22 @@ describe.each(schemaTypes)('%s with a reference', (type) => {
 
 describe.each([
   ['Shipment', { labels: { to: 'Ada' } }],
-  ['Shipment.Parcel', { carrier: 'post' }],
+  ['Shipment.Address', { city: 'Oslo' }],
 ])('the Protobuf message %s', (message, value) => {
   test.each(all)('%s writes its indexes, and all libraries find it', async (_, library) => {
     const { topic, definition } = await newTopic('PROTOBUF');
     await library.produce({ topic, definition, value, message });
     await expectAllToRead({ topic, type: 'PROTOBUF', offset: 0, message }, value);
   });
+});
+
+// Confluent's two libraries number such a message differently, and the JavaScript one cannot read what the Python one writes.
+test.each(all)('%s writes a nested message that follows a map, and Python and Millrace read it', async (_, library) => {
+  const { topic, definition } = await newTopic('PROTOBUF');
+  const [message, value] = ['Shipment.Parcel', { carrier: 'post' }];
+  await library.produce({ topic, definition, value, message });
+  for (const reader of [libraries.Python, libraries.Millrace])
+    expect(await reader.consume({ topic, type: 'PROTOBUF', offset: 0, message })).toEqual(value);
 });
 
 test.each(['AVRO', 'PROTOBUF'] as const)('%s: Python and Millrace write the same bytes for a long beyond 2^53', async (type) => {

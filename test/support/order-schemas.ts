@@ -15,7 +15,7 @@ export const order = {
   price: { cents: -1250 },
   status: 'PAID',
   counts: { cups: 2 },
-  weights: [0.5, 1e100],
+  weights: [0.5, 1e-100],
   gift_note: 'enjoy',
 };
 

@@ -21,7 +21,9 @@ export const protobuf: Format = {
   },
 
   decoder(writer, reader, options) {
-    const written = new Map(parseProtobuf(writer).map(({ indexes, message }) => [indexes.join(), message]));
+    const declared = parseProtobuf(writer);
+    const written = new Map(declared.map(({ indexesWithoutEntries, message }) => [indexesWithoutEntries.join(), message]));
+    for (const { indexes, message } of declared) written.set(indexes.join(), message);
     const wanted = reader && new Map(parseProtobuf(reader).map(({ message }) => [message.name, message]));
     return (payload) => {
       const input = new ByteReader(payload);

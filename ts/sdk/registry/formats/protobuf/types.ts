@@ -30,6 +30,8 @@ export interface ProtoMessage {
 /** A message of the schema's own file. Its indexes are its position among the file's messages, then among the nested ones. */
 export interface DeclaredMessage {
   readonly indexes: readonly number[];
+  /** Confluent's JavaScript serializer, unlike its Python one, does not count the entries of maps as nested messages. */
+  readonly indexesWithoutEntries: readonly number[];
   readonly message: ProtoMessage;
 }
 
@@ -37,7 +39,7 @@ export function parseProtobuf({ text, references }: SchemaSource): DeclaredMessa
   const root = new library.Root();
   const file = parseInto(root, text);
   // Imports may add to the same package, so the file's own messages are listed first.
-  const declared = listMessages(file.package ? root.define(file.package) : root, []);
+  const declared = listMessages(file.package ? root.define(file.package) : root);
   const imports = new Set(file.imports);
   // The loop also visits the imports that it adds.
   for (const name of imports) for (const next of addImport(root, name, references)) imports.add(next);
@@ -45,7 +47,7 @@ export function parseProtobuf({ text, references }: SchemaSource): DeclaredMessa
   root.deferred = [];
   root.resolveAll();
   const converter = new Converter();
-  return declared.map(({ indexes, type }) => ({ indexes, message: converter.message(type) }));
+  return declared.map(({ type, ...positions }) => ({ ...positions, message: converter.message(type) }));
 }
 
 function parseInto(root: Root, text: string) {
@@ -61,9 +63,18 @@ function addImport(root: Root, name: string, references: SchemaSource['reference
   return [];
 }
 
-function listMessages(parent: Namespace, path: readonly number[]): { indexes: number[]; type: Type }[] {
-  const types = parent.nestedArray.filter((nested) => nested instanceof library.Type);
-  return types.flatMap((type, index) => [{ indexes: [...path, index], type }, ...listMessages(type, [...path, index])]);
+const isMapEntry = (type: Type) => type.getOption('map_entry') === true;
+
+type Listed = Omit<DeclaredMessage, 'message'> & { readonly type: Type };
+
+function listMessages(namespace: Namespace, parent?: Listed): Listed[] {
+  const types = namespace.nestedArray.filter((nested) => nested instanceof library.Type);
+  const messages = [...types.entries()].filter(([, type]) => !isMapEntry(type));
+  return messages.flatMap(([index, type], indexWithoutEntries) => {
+    const indexes = [...(parent?.indexes ?? []), index];
+    const listed = { type, indexes, indexesWithoutEntries: [...(parent?.indexesWithoutEntries ?? []), indexWithoutEntries] };
+    return [listed, ...listMessages(type, listed)];
+  });
 }
 
 const newMessage = (name: string): ProtoMessage => ({ kind: 'message', name, fields: new Map(), byNumber: new Map() });
@@ -122,7 +133,7 @@ class Converter {
   #mapEntryOf(field: Field): ProtoMessage | undefined {
     const { resolvedType: entry, repeated } = field;
     if ('keyType' in field) return mapEntry(scalars[field.keyType as string] as Scalar, this.#typeOf(field));
-    if (!repeated || !(entry instanceof library.Type) || entry.getOption('map_entry') !== true) return undefined;
+    if (!repeated || !(entry instanceof library.Type) || !isMapEntry(entry)) return undefined;
     const { 1: key, 2: value } = entry.fieldsById;
     return key && value && mapEntry(this.#typeOf(key), this.#typeOf(value));
   }
