@@ -279,6 +279,9 @@ const hintByError: Readonly<Partial<Record<ErrorName, string>>> = {
   unconfirmed: 'after the node restarts, check whether the records were stored before resending them',
 };
 
+/** sdk.js is built without the table's messages. */
+const defaultMessage = (name: ErrorName): string => errors[name].text ?? name;
+
 function hintFor(name: ErrorName, retry: Retry): string {
   return hintByError[name] ?? hintByRetry[retry];
 }
@@ -290,7 +293,7 @@ function hintFor(name: ErrorName, retry: Retry): string {
 export function fromWireError(wire: WireError, resource?: string): MillraceError {
   const name = errorNameOf(wire.code);
   const retry = retryNameOf(wire.retry) ?? 'never';
-  const serverMessage = wire.text || (name === undefined ? `error ${wire.code}` : errors[name].text);
+  const serverMessage = wire.text || (name === undefined ? `error ${wire.code}` : defaultMessage(name));
   const text = resource === undefined ? serverMessage : `${resource}: ${serverMessage}`;
   if (name === undefined)
     return new ServerError('unknown-error', text, retry !== 'never', 'unrecognized error code; upgrade the client');
@@ -299,7 +302,7 @@ export function fromWireError(wire: WireError, resource?: string): MillraceError
   return error;
 }
 
-export function errorForName(name: ErrorName, message: string = errors[name].text): MillraceError {
+export function errorForName(name: ErrorName, message = defaultMessage(name)): MillraceError {
   const { retry } = errors[name];
   return new errorClasses[name](name, message, retry !== 'never', hintFor(name, retry));
 }

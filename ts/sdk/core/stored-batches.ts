@@ -77,7 +77,7 @@ export function fetchBatchesRequest(options: FetchBatchesOptions) {
 
 export function storedBatchesOf(reply: FetchResponse, { topic, partition, offset }: FetchBatchesOptions): StoredBatches {
   const { batches, nextOffset, logStartOffset, highWatermark, lastStableOffset, diverged } = reply;
-  if (diverged === 'recreated') throw errorForName('stale-topic-id');
+  if (diverged === 'recreated') throw errorForName('stale-topic-id', `topic '${topic}' was recreated`);
   if (diverged === 'offsetOutOfRange')
     throw errorForName('offset-out-of-range', `${topic}-${partition} starts at offset ${logStartOffset}, after ${offset}`);
   return { batches, nextOffset, logStartOffset, highWatermark, lastStableOffset };

@@ -44,14 +44,14 @@ const schemaCodec = {
 };
 
 /**
- * Removes Kafka's error codes from the table of errors. Only the broker reads them.
+ * Removes Kafka's error codes and the default messages from the table of errors. The broker sends a message with each error.
  * @type {import('esbuild').Plugin}
  */
-const withoutKafkaCodes = {
-  name: 'without-kafka-codes',
+const shortErrorTable = {
+  name: 'short-error-table',
   setup(build) {
     build.onLoad({ filter: /model\/errors\.ts$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replaceAll(/\bkafka: -?\d+,/g, ''),
+      contents: readFileSync(path, 'utf8').replaceAll(/\bkafka: -?\d+,|\btext:\s+('[^'\n]*'|"[^"\n]*"),?/g, ''),
       loader: 'ts',
     }));
   },
@@ -111,7 +111,7 @@ export async function buildBundle() {
   await esbuild.build({
     ...options,
     entryPoints: { sdk: join(root, 'ts', 'sdk', 'browser', 'index.ts') },
-    plugins: [externalCodecs, schemaCodec, withoutKafkaCodes],
+    plugins: [externalCodecs, schemaCodec, shortErrorTable],
   });
   await esbuild.build({
     ...options,
@@ -124,7 +124,7 @@ export async function buildBundle() {
       'sdk-registry': join(registry, 'browser.ts'),
       ...Object.fromEntries(Object.entries(formats).map(([name, path]) => [name, join(registry, path.replace(/js$/, 'ts'))])),
     },
-    plugins: [externalFormats, sharedErrors, schemaCodec],
+    plugins: [externalFormats, sharedErrors, schemaCodec, shortErrorTable],
   });
   // The codec fetches this from its own directory.
   copyFileSync(join(nodeModules, '@bokuweb', 'zstd-wasm', 'dist', 'web', 'zstd.wasm'), join(output, 'zstd.wasm'));

@@ -276,7 +276,20 @@ export class ProduceDispatcher {
     // A transaction cannot continue under another producer id, so a sequence error that a retry cannot fix is final.
     const settled = queue.sender.handleResponse(entry, outcome, retryAt);
     const isStuck = this.#transaction !== undefined && queue.sender.needsIdentity;
-    this.#onSettled(queue, isStuck ? [...settled, ...queue.sender.failAll(errorForName('out-of-order-sequence'))] : settled);
+    this.#onSettled(
+      queue,
+      isStuck
+        ? [
+            ...settled,
+            ...queue.sender.failAll(
+              errorForName(
+                'out-of-order-sequence',
+                'out of order sequence number: an earlier batch from this producer is missing',
+              ),
+            ),
+          ]
+        : settled,
+    );
     this.#updateMembership(queue);
   }
 
