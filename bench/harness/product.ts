@@ -62,5 +62,9 @@ export const { describeQuorum } = (await load(
   `${apis}/55-describe-quorum.js`,
 )) as typeof import('../../ts/wire/kafka/schema/55-describe-quorum.js');
 
+/** Loaded on demand, because it brings the PostgreSQL driver. */
+export const loadTemporaryPostgres = () =>
+  load('tools/temporary-postgres.js') as Promise<typeof import('../../ts/tools/temporary-postgres.js')>;
+
 /** The installed `millrace` command. */
 export const millraceProgram = new URL('cli/main.js', dist);

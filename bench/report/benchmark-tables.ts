@@ -148,6 +148,17 @@ export const streams: Table = {
   },
 };
 
+export const changeDataCapture: Table = {
+  title: 'Connect: change data capture, against Debezium',
+  description:
+    "Both workers drain the same changes from PostgreSQL into the same Millrace node, as JSON without schemas, after a warm-up. Millrace delivers exactly once, and Debezium at least once with enlarged batches. The rate is in thousands of changes per second. CPU and peak memory in MiB are the worker's; the JVM has the heap limit of Kafka's start script, 2 GiB.",
+  columns: {
+    ...{ Rate: 'ours_krecords_per_s', 'Debezium: rate': 'debezium_krecords_per_s', 'Rate ratio': 'rate_ratio' },
+    ...{ 'CPU ratio': 'cpu_ratio', Memory: 'ours_peak_mib', 'Memory ratio': 'memory_ratio' },
+  },
+  rows: { 'cdc/drain': 'One million inserts, updates and deletes, 100 per transaction' },
+};
+
 /** Three nodes of each system on one machine, with three replicas, `min.insync.replicas=2` and `acks=all`. */
 export const clusterTables: readonly Table[] = [
   {

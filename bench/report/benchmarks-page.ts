@@ -8,7 +8,16 @@ import { spreadSuffix } from '../harness/statistics.js';
 import type { Scenario } from '../scenarios/definition.js';
 import { scenarios } from '../scenarios/table.js';
 import type { Baseline, Summary } from './baseline.js';
-import { clusterTables, consume, mirroring, produce, streams, type Table, tables } from './benchmark-tables.js';
+import {
+  changeDataCapture,
+  clusterTables,
+  consume,
+  mirroring,
+  produce,
+  streams,
+  type Table,
+  tables,
+} from './benchmark-tables.js';
 import { formatNumber, nameOf } from './results.js';
 import { readBaseline } from './results-file.js';
 import { describeGoals } from './table.js';
@@ -54,7 +63,7 @@ export function benchmarksPage(
   const [first = [], ...others] = baselines.map((baseline, index) => [
     ...machineHeading(baseline),
     ...(index === 0 ? tables : [produce, consume]).flatMap((table) => sectionOf(table, baseline, index === 0)),
-    ...[...clusterTables, streams, mirroring].flatMap((table) => sectionOf(table, baseline, true)),
+    ...[...clusterTables, streams, changeDataCapture, mirroring].flatMap((table) => sectionOf(table, baseline, true)),
     ...unmetGoals(baseline),
   ]);
   return `${[introduction, ...first, notes.trim(), ...others.flat()].join('\n\n')}\n`;

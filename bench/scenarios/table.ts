@@ -1,4 +1,5 @@
 import { clusterScenarios } from './cluster-scenarios.js';
+import { connectScenarios } from './connect-scenarios.js';
 import type { Scenario } from './definition.js';
 import { kafkaScenarios } from './kafka-scenarios.js';
 import { mirrorScenarios } from './mirror-scenarios.js';
@@ -13,5 +14,6 @@ export const scenarios: readonly Scenario[] = [
   ...kafkaScenarios,
   ...mirrorScenarios,
   ...streamsScenarios,
+  ...connectScenarios,
   ...clusterScenarios,
 ];

@@ -8,7 +8,12 @@ export class Worker {
   readonly address: string;
   readonly #process: Framework;
 
-  static async start(kafka: string, more: Readonly<Record<string, string>> = {}, replicationFactor = 1): Promise<Worker> {
+  static async start(
+    kafka: string,
+    more: Readonly<Record<string, string>> = {},
+    replicationFactor = 1,
+    jars = 'kafka-frameworks',
+  ): Promise<Worker> {
     const address = `127.0.0.1:${await freePort()}`;
     const settings = {
       'bootstrap.servers': kafka,
@@ -29,7 +34,8 @@ export class Worker {
       ),
       ...more,
     };
-    const process = await Framework.start('org.apache.kafka.connect.cli.ConnectDistributed', await propertiesFile(settings));
+    const main = 'org.apache.kafka.connect.cli.ConnectDistributed';
+    const process = await Framework.startWithJars(jars, main, await propertiesFile(settings));
     return new Worker(address, process);
   }
 

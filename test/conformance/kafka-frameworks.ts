@@ -17,8 +17,13 @@ export class Framework {
   #output = '';
 
   /** `args` is a main class and its arguments, or a source file in kafka-frameworks/. */
-  static async start(...args: readonly string[]): Promise<Framework> {
-    return new Framework(['-cp', join(await installedJars('kafka-frameworks'), '*'), ...args]);
+  static start(...args: readonly string[]): Promise<Framework> {
+    return Framework.startWithJars('kafka-frameworks', ...args);
+  }
+
+  /** Uses the jars that another folder pins. */
+  static async startWithJars(folder: string, ...args: readonly string[]): Promise<Framework> {
+    return new Framework(['-cp', join(await installedJars(folder), '*'), ...args]);
   }
 
   private constructor(args: readonly string[]) {

@@ -5,5 +5,13 @@ import type { SourceConnector } from '../api/source.js';
 import { fileSink } from './file/sink.js';
 import { fileSource } from './file/source.js';
 import { httpSink } from './http-sink.js';
+import { postgresSink } from './postgres/sink/connector.js';
+import { postgresSource } from './postgres/source/connector.js';
 
-export const BUILT_IN_CONNECTORS: readonly (SourceConnector | SinkConnector)[] = [fileSource, fileSink, httpSink];
+export const BUILT_IN_CONNECTORS: readonly (SourceConnector | SinkConnector)[] = [
+  fileSource,
+  fileSink,
+  httpSink,
+  postgresSource,
+  postgresSink,
+];

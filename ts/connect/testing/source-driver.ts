@@ -32,17 +32,17 @@ export class SourceTestDriver {
     return [...this.#committed.values()].map((text) => JSON.parse(text));
   }
 
-  /** Reads whole batches until it has at least `count` records or the source ends. It starts the task if that is not running. */
+  /** Reads one batch, and more until it has `count` records or the source ends. It starts the task if that is not running. */
   async read(count = 1): Promise<readonly SourceRecord[]> {
     this.#task ??= await this.#start();
     const { batches, uncommitted } = this.#task;
     const records: SourceRecord[] = [];
-    while (records.length < count) {
+    do {
       const next = await batches.next();
       if (next.done) break;
       for (const record of next.value.records) records.push(withPlainData(record));
       for (const offset of next.value.offsets) uncommitted.set(partitionKey(offset.partition), offset);
-    }
+    } while (records.length < count);
     return records;
   }
 

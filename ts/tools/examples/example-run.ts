@@ -8,6 +8,7 @@ import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
+import { TemporaryPostgres } from '../temporary-postgres.js';
 
 const built = (path: string) => new URL(`../../${path}`, import.meta.url);
 const moduleOf = (code: string) => `data:text/javascript,${encodeURIComponent(code)}`;
@@ -64,6 +65,16 @@ export class ExampleRun {
     ]);
     this.env['GATEWAY'] = new URL(JSON.parse(ready).gateway).host;
     return this.env['GATEWAY'];
+  }
+
+  /** Starts a PostgreSQL server, and adds PGHOST, PGPORT, PGUSER and PGPASSWORD to the environment. */
+  async startPostgres(): Promise<TemporaryPostgres> {
+    console.log('starting PostgreSQL');
+    const starting = TemporaryPostgres.start();
+    this.onStop(async () => (await starting).remove());
+    const postgres = await starting;
+    Object.assign(this.env, postgres.environment);
+    return postgres;
   }
 
   /** Starts a program and returns its first line of output. `echo` shows the later lines. If the program ends, so does the example. */

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { chromiumPath } from './chromium.js';
+import { postgresProgram } from './postgres.js';
 
 const diskProbe = `
 place=$(mktemp -d) && command -v fstrim resizepart >/dev/null && unshare --mount sh -ec '
@@ -73,6 +74,19 @@ export const optionalTools = {
   kcat: { probe: ['kcat', '-V'], install: 'apt-get install kcat' },
   // Installs SeaweedFS, the S3 server of the tests, from conda-forge.
   micromamba: { probe: ['micromamba', '--version'], install: 'micromamba, from the Mamba project' },
+  // The programs of the PostgreSQL server. Each test starts its own server.
+  postgres: {
+    probe: [postgresProgram('initdb'), '--version'],
+    install: 'apt-get install postgresql, version 15 or later, or MILLRACE_POSTGRES_BIN=/path/to/bin',
+  },
+  postgresAndChromium: {
+    probe: ['sh', '-c', '"$0" --version && "$1" --version', postgresProgram('initdb'), chromiumPath()],
+    install: 'apt-get install postgresql chromium',
+  },
+  postgresAndJvm: {
+    probe: ['sh', '-c', '"$0" --version && mvn --version', postgresProgram('initdb')],
+    install: 'apt-get install postgresql maven default-jdk-headless',
+  },
   // The Prometheus server and promtool.
   prometheus: { probe: ['promtool', '--version'], install: 'apt-get install prometheus' },
   // The binary of uWebSockets.js. Without it, HTTP is tested only on node:http and WebSockets only on native sockets.

@@ -110,6 +110,9 @@ const otherClients: readonly Stage[] = [
   conformanceStage('kafka-static-members', ['static-members'], 'jvm'),
   conformanceStage('mirror', ['mirror'], 'jvm'),
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'], 'jvm'),
+  conformanceStage('postgres-faults', ['postgres-server', 'postgres-pipeline', 'postgres-kills'], 'postgres'),
+  conformanceStage('postgres-example', ['postgres-example'], 'postgresAndChromium'),
+  conformanceStage('debezium', ['debezium'], 'postgresAndJvm'),
   conformanceStage('prometheus', ['prometheus'], 'prometheus'),
   conformanceStage('backup', ['s3-client'], 'micromamba'),
   conformanceStage('captures', ['captures'], 'jvm'),
@@ -153,6 +156,7 @@ export const testStages: readonly Stage[] = [
   { name: 'browser', command: vitest('browser'), ...vitestResults, needs: 'chromium', secondsMax: 300 },
   { name: 'network', command: ['unshare', '--net', ...vitest('network')], ...vitestResults, needs: 'tc', secondsMax: 300 },
   ...mainClients,
+  conformanceStage('postgres', ['postgres-source', 'postgres-sink'], 'postgres'),
   // Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline. It runs
   // alone, because a slowed workload also counts more of what the node's timers allocate.
   { name: 'counts', command: [process.execPath, 'dist/bench/counts/counts.js'], count: byRuns, secondsMax: 300 },

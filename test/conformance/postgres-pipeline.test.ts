@@ -1,0 +1,66 @@
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFailed, test } from 'vitest';
+import { type Client, connect } from '../../ts/sdk/node/index.js';
+import { committedRecords, killWorkers, type RunningWorker, startWorker } from '../support/connect.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
+import { killAll, startNode } from '../support/node-process.mjs';
+import { createSamples, insertSamples, largeText } from '../support/postgres/column-samples.js';
+import { useDatabases } from '../support/postgres/database.js';
+
+// The PostgreSQL source and sink in a real worker, with each converter that carries schemas.
+
+removeDirectoriesAfterwards();
+
+const newDatabase = useDatabases();
+const patiently = { timeout: 60_000, interval: 300 };
+let worker: RunningWorker;
+let client: Client;
+
+beforeAll(async () => {
+  const node = await startNode(join(await newDirectory(), 'data'), ['--group-initial-rebalance-delay-ms', '0']);
+  [worker, client] = [await startWorker(node.gateway), await connect(node.gateway)];
+});
+afterAll(async () => {
+  await client?.close();
+  killWorkers();
+  killAll();
+});
+
+test.each([
+  ['JSON with schemas', { 'key.converter.schemas.enable': 'true', 'value.converter.schemas.enable': 'true' }],
+  ['Avro', { 'key.converter': 'avro', 'value.converter': 'avro' }],
+])('%s carries every column type, a new table, a new column and TOAST values to the copy', async (_, converters) => {
+  onTestFailed(() => console.error(worker.log.slice(-10).join('\n')));
+  const origin = await newDatabase(`
+    ${createSamples}; ${insertSamples(1)}; UPDATE samples SET a_numeric = trim_scale(a_numeric);
+    CREATE TABLE notes (id serial PRIMARY KEY, price numeric(5,2), at timestamp, body text);
+    INSERT INTO notes VALUES (1, 1.5, now(), ${largeText('1')})`);
+  const copy = await newDatabase(createSamples);
+  await worker.put(origin.name, { 'connector.class': 'postgres-source', ...origin.sourceConfig, ...converters });
+  await worker.put(copy.name, {
+    ...{ 'connector.class': 'postgres-sink', ...copy.config, ...converters },
+    ...{ 'topics.regex': `${origin.name}\\..*`, 'table.name.format': `\${table}`, 'auto.create': 'true', 'auto.evolve': 'true' },
+  });
+  await expect.poll(() => copy.dump('samples'), patiently).toEqual(await origin.dump('samples'));
+  await origin.query('ALTER TABLE notes ADD day date NOT NULL DEFAULT now(); UPDATE notes SET id = 2');
+  await expect.poll(() => copy.dump('notes'), patiently).toEqual(await origin.dump('notes'));
+  const metrics = async () => (await fetch(`${worker.url}/metrics`)).text();
+  await expect.poll(metrics, patiently).toContain(`millrace_connect_task_postgres_retained_wal_bytes{connector="${origin.name}"`);
+});
+
+test('a row that the database rejects goes to the dead-letter topic with the reason', async () => {
+  const database = await newDatabase('CREATE TABLE stock (id integer PRIMARY KEY CHECK (id > 0))');
+  const producer = client.producer();
+  for (const id of [1, -2, 3]) await producer.send({ topic: 'stock', value: JSON.stringify({ id }) });
+  await worker.put('stock', {
+    'connector.class': 'postgres-sink',
+    ...database.config,
+    topics: 'stock',
+    'errors.tolerance': 'all',
+  });
+  await expect.poll(() => database.dump('stock'), patiently).toEqual(['(1)', '(3)']);
+  const headers = { '__connect.errors.exception.message': expect.stringContaining('stock_id_check') };
+  await expect
+    .poll(() => committedRecords(client, 'stock-dead-letters'), patiently)
+    .toMatchObject([{ value: '{"id":-2}', headers }]);
+});

@@ -1,0 +1,173 @@
+import { describe, expect, onTestFinished, test } from 'vitest';
+import type { RawConfig } from '../../ts/connect/api/config.js';
+import type { SinkRecord, SourceRecord } from '../../ts/connect/api/records.js';
+import { postgresSink } from '../../ts/connect/connectors/postgres/sink/connector.js';
+import { parseJson, stringifyJson } from '../../ts/connect/data/json.js';
+import { parseSettings, TaskObservations, testContext } from '../../ts/connect/testing/context.js';
+import { createSamples, insertSamples, largeText } from '../support/postgres/column-samples.js';
+import { type TestDatabase, useDatabases } from '../support/postgres/database.js';
+import { SteppedSource } from '../support/postgres/stepped-source.js';
+
+// The PostgreSQL sink against a real server, with batches that the test chooses.
+
+const newDatabase = useDatabases();
+
+async function openSink(database: TestDatabase, config: RawConfig = {}, partitionCount = 1) {
+  const settings = await parseSettings(postgresSink.config, { ...database.config, 'table.name.format': `\${table}`, ...config });
+  const context = testContext(settings, {}, new AbortController().signal, new TaskObservations());
+  const rejected: Record<number, string> = {};
+  const reject = async ({ origin }: SinkRecord, reason: unknown) => {
+    rejected[origin.offset] = String(reason);
+  };
+  const task = await postgresSink.open({ ...context, reject });
+  onTestFinished(() => task.close?.());
+  const partition = { topic: 'items', partition: 0 };
+  const startOffset = (await task.assign?.([partition]))?.[0]?.offset;
+  let nextOffset = startOffset ?? 0;
+  const write = (...given: readonly Partial<SourceRecord>[]) => {
+    const records = given.map((record) => ({
+      topic: 'items',
+      key: null,
+      value: null,
+      ...record,
+      origin: { ...partition, offset: nextOffset++ },
+    }));
+    return task.write({ ...partition, partitionCount, records, nextOffset });
+  };
+  return { write, rejected, startOffset, close: () => task.close?.() };
+}
+
+/** Runs `changes` in a new database and returns its change events. */
+async function capture(tables: string, changes: string) {
+  const origin = await newDatabase(tables);
+  const source = new SteppedSource(origin);
+  await source.drain();
+  await origin.query(changes);
+  await source.drain();
+  const { records } = source;
+  const asJson = (data: unknown) => parseJson(stringifyJson(data));
+  const schemaless = records.map(({ topic, key, value, headers }) => ({
+    topic,
+    key: asJson(key),
+    value: asJson(value),
+    headers,
+  }));
+  return { origin, records, schemaless };
+}
+
+describe('change events', () => {
+  test('reproduce every column type without a schema', async () => {
+    // Debezium's encoding drops the trailing zeros of a numeric without a scale.
+    const { origin, schemaless } = await capture(
+      createSamples,
+      `${insertSamples(1)}; UPDATE samples SET a_numeric = trim_scale(a_numeric)`,
+    );
+    const copy = await newDatabase(createSamples);
+    const sink = await openSink(copy);
+    await sink.write(...schemaless);
+    expect(sink.rejected).toEqual({});
+    expect(await copy.dump('samples')).toEqual(await origin.dump('samples'));
+  });
+
+  test('with TOAST values, key changes, truncates and new columns give the same tables in any batches', async () => {
+    const { origin, records } = await capture(
+      `CREATE TABLE items (id bigint, day date, n integer, body text, tree jsonb, data bytea, PRIMARY KEY (id, day));
+       CREATE TABLE keyless (n numeric(4,1), tree jsonb); ALTER TABLE keyless REPLICA IDENTITY FULL`,
+      `INSERT INTO items VALUES (9, now()); TRUNCATE items;
+       INSERT INTO items SELECT i, now(), 0, t, to_jsonb(t), t::bytea FROM generate_series(1, 3) i, LATERAL ${largeText('i')} large(t);
+       UPDATE items SET n = 1; UPDATE items SET id = 9007199254740993, n = 2 WHERE id = 1; UPDATE items SET id = 1 WHERE id = 2;
+       DELETE FROM items WHERE id = 3; INSERT INTO items VALUES (3, now());
+       ALTER TABLE items ADD "odd ""name""" timestamp; UPDATE items SET "odd ""name""" = now() WHERE id = 1;
+       INSERT INTO keyless VALUES (1, '{}'), (1, '{}'), (2, NULL);
+       DELETE FROM keyless WHERE ctid = '(0,1)'; UPDATE keyless SET n = 3 WHERE n = 2`,
+    );
+    for (const size of [1, records.length]) {
+      const copy = await newDatabase();
+      const sink = await openSink(copy, { 'auto.create': 'true', 'auto.evolve': 'true' });
+      for (let start = 0; start < records.length; start += size) await sink.write(...records.slice(start, start + size));
+      expect(sink.rejected).toEqual({});
+      for (const table of ['items', 'keyless']) expect(await copy.dump(table)).toEqual(await origin.dump(table));
+    }
+  });
+
+  test('that swap unique values or delete by a decimal key are applied', async () => {
+    const table = 'CREATE TABLE items (id numeric(5,2) PRIMARY KEY, name text UNIQUE)';
+    const { origin, schemaless } = await capture(
+      `${table}; INSERT INTO items VALUES (1, 'a'), (2, 'b'), (3, 'c')`,
+      `DELETE FROM items WHERE id = 3; UPDATE items SET name = 'c' WHERE id = 1;
+       UPDATE items SET name = 'a' WHERE id = 2; UPDATE items SET name = 'b' WHERE id = 1`,
+    );
+    const copy = await newDatabase(table);
+    const sink = await openSink(copy);
+    await sink.write(...schemaless.slice(0, 3));
+    await sink.write(...schemaless.slice(3));
+    expect(sink.rejected).toEqual({});
+    expect(await copy.dump('items')).toEqual(await origin.dump('items'));
+  });
+
+  test('that cannot be applied correctly fail the task with advice', async () => {
+    const database = await newDatabase('CREATE TABLE items (id integer PRIMARY KEY)');
+    const sink = await openSink(database, { 'auto.create': 'true' }, 2);
+    const create = (after: object) => ({ op: 'c', source: {}, after });
+    await expect(sink.write({ value: { op: 't', source: {} } })).rejects.toThrow('Use a topic with one partition');
+    await expect(sink.write({ value: create({ id: 1, extra: 1 }) })).rejects.toThrow('set auto.evolve');
+    await expect(sink.write({ key: { other: 1 }, value: create({ id: 1 }) })).rejects.toThrow('the same primary key');
+    await expect(sink.write({ topic: 'new', value: create({ id: 1 }) })).rejects.toThrow('have no schema');
+  });
+});
+
+test('bad records are rejected with their reasons, and the others are written', async () => {
+  const database = await newDatabase('CREATE TABLE items (id integer PRIMARY KEY CHECK (id > 0), name varchar(3))');
+  const sink = await openSink(database);
+  const values = [
+    { id: 1 },
+    { id: 'one' },
+    { id: -1 },
+    { id: 2, name: 'long' },
+    'text',
+    { id: 3, extra: 1 },
+    { id: 4, name: '\0' },
+    { id: 5, name: '__debezium_unavailable_value' },
+    { id: 6, name: 'six' },
+  ];
+  await sink.write(...values.map((value) => ({ value })));
+  expect(await database.dump('items')).toEqual(['(1,)', '(6,six)']);
+  const reasons = ['invalid input syntax', 'check constraint', 'too long', 'not an object', 'no column extra', '0x00', 'TOAST'];
+  expect(sink.rejected).toEqual(Object.fromEntries(reasons.map((reason, index) => [index + 1, expect.stringContaining(reason)])));
+});
+
+test('plain records create a table with hostile names, and tombstones delete from it', async () => {
+  const database = await newDatabase();
+  const sink = await openSink(database, { 'auto.create': 'true', 'auto.evolve': 'true', 'primary.key.fields': 'id' });
+  const name = `a" text); DROP TABLE items; --$1'`;
+  await sink.write(
+    { key: 'a', value: { [name]: name, tags: [1] } },
+    { key: 'b', value: { ok: true } },
+    { key: 'c', value: { ['x'.repeat(64)]: 1 } },
+  );
+  await sink.write({ key: 'b', value: null });
+  expect(await database.query('TABLE items')).toEqual([{ id: 'a', [name]: name, tags: [1], ok: null }]);
+  expect(sink.rejected).toEqual({ 2: expect.stringContaining('63 bytes') });
+});
+
+test('a column whose type is changed in the target takes values of the new type', async () => {
+  const database = await newDatabase('CREATE TABLE items (n real)');
+  const sink = await openSink(database);
+  await sink.write({ value: { n: 1 } });
+  await database.query('ALTER TABLE items ALTER n TYPE double precision');
+  await sink.write({ value: { n: 0.123456789012 } });
+  expect(await database.dump('items')).toEqual(['(0.123456789012)', '(1)']);
+});
+
+test('a new task resumes at the stored offset and fences the old one, and a failed batch stores nothing', async () => {
+  const database = await newDatabase('CREATE TABLE items (n integer); CREATE VIEW unwritable AS SELECT 1 AS n');
+  const zombie = await openSink(database);
+  await zombie.write({ value: { n: 0 } });
+  const successor = await openSink(database);
+  await expect(zombie.write({ value: { n: 1 } })).rejects.toThrow('fenced');
+  await successor.write({ value: { n: 1 } });
+  await expect(successor.write({ value: { n: 2 } }, { topic: 'unwritable', value: { n: 3 } })).rejects.toThrow('view');
+  await successor.close();
+  expect([zombie, successor, await openSink(database)].map((sink) => sink.startOffset)).toEqual([undefined, 1, 2]);
+  expect(await database.dump('items')).toEqual(['(0)', '(1)']);
+});

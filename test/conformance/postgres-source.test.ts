@@ -1,0 +1,215 @@
+import { describe, expect, test } from 'vitest';
+import { largeText } from '../support/postgres/column-samples.js';
+import { type TestDatabase, useDatabases } from '../support/postgres/database.js';
+import { canonicalRows } from '../support/postgres/rebuilt-table.js';
+import { SteppedSource, validateSource } from '../support/postgres/stepped-source.js';
+
+// The PostgreSQL source against a real server, with crashes at exact points. postgres-kills.test.ts kills real processes.
+
+const newDatabase = useDatabases();
+const patiently = { timeout: 60_000 };
+
+const items = 'CREATE TABLE items (id integer PRIMARY KEY, version integer, body text)';
+const fill = (count: number) => `INSERT INTO items SELECT n, 0, repeat('x', 200) FROM generate_series(1, ${count}) n`;
+
+async function expectRebuilt(source: SteppedSource, database: TestDatabase, table = 'items'): Promise<void> {
+  await source.drain();
+  expect(source.rebuilt(table)).toEqual(canonicalRows(await database.query(`TABLE ${table}`)));
+}
+
+describe('a snapshot', () => {
+  test('resumes in mid-table, although rows with TOAST values moved between its two parts', async () => {
+    const database = await newDatabase(
+      `${items}; ${fill(3000)}; UPDATE items SET body = ${largeText('id')} WHERE id < 6 OR id > 2990`,
+    );
+    const source = new SteppedSource(database);
+    await source.take(100);
+    expect(source.gauges).toMatchObject({
+      postgres_snapshot_tables_remaining: 1,
+      postgres_snapshot_table_rows_read: source.records.length,
+    });
+    await source.read();
+    await source.stop();
+    const moves = [
+      [3000, -1],
+      [1, 4000],
+      [2, -2],
+      [2999, 4001],
+      [2998, -3],
+      [-3, -4],
+      [3, 4002],
+      [4002, -5],
+      [2997, -6],
+    ];
+    await database.query(moves.map(([from, to]) => `UPDATE items SET id = ${to} WHERE id = ${from}`).join(';'));
+    await database.query(
+      'DELETE FROM items WHERE id IN (-6, 4, 2996); INSERT INTO items VALUES (0), (5000); UPDATE items SET version = 1',
+    );
+    // The second crash interrupts the catch-up.
+    await source.take(1);
+    await source.stop();
+    await database.query('UPDATE items SET id = -7 WHERE id = -1; UPDATE items SET id = -1 WHERE id = 2995');
+    await source.take(1200);
+    expect(source.gauges).toMatchObject({ postgres_snapshot_tables_remaining: 1 });
+    await database.query('UPDATE items SET version = 2; UPDATE items SET id = -8 WHERE id = 2994');
+    await expectRebuilt(source, database);
+    expect(source.events.filter((event) => event.value?.op === 't')).toEqual([]);
+  });
+
+  test('resumes in the order of a composite key with a collation', async () => {
+    const database = await newDatabase(`
+      CREATE TABLE items (n integer, name text COLLATE "en-x-icu", body text, PRIMARY KEY (name, n));
+      INSERT INTO items SELECT n, name, repeat('x', 200) FROM generate_series(1, 600) n, unnest(ARRAY['a''\\', 'B', 'c']) name`);
+    const source = new SteppedSource(database);
+    await source.take(1);
+    await source.stop();
+    await database.query(`UPDATE items SET body = 'new'`);
+    await expectRebuilt(source, database);
+  });
+
+  test('of a table without a key starts over after a truncate event', async () => {
+    const database = await newDatabase(
+      `${items.replace('PRIMARY KEY', '')}; ALTER TABLE items REPLICA IDENTITY FULL; ${fill(2000)}`,
+    );
+    const source = new SteppedSource(database);
+    await source.take(1);
+    await source.stop();
+    await database.query('DELETE FROM items WHERE id = 1');
+    await expectRebuilt(source, database);
+    expect(source.observed.log).toEqual([expect.stringContaining('public.items starts over')]);
+  });
+
+  test('is taken of a new table at the next start, and a table without a replica identity stays writable', async () => {
+    const database = await newDatabase(`${items}; ${fill(2)}`);
+    const source = new SteppedSource(database);
+    await source.drain();
+    await source.stop();
+    await database.query(`
+      CREATE TABLE parts (id integer PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE low PARTITION OF parts FOR VALUES FROM (0) TO (9);
+      INSERT INTO parts VALUES (1), (2); CREATE TABLE keyless AS SELECT 1 AS n; UPDATE items SET version = 1`);
+    await source.drain();
+    await database.query(
+      'CREATE TABLE high PARTITION OF parts DEFAULT; UPDATE parts SET id = 10 WHERE id = 1; UPDATE keyless SET n = 2',
+    );
+    await expectRebuilt(source, database, 'parts');
+    await expectRebuilt(source, database);
+    expect(source.observed.log).toEqual([expect.stringContaining('public.keyless is not captured')]);
+  });
+
+  test('has the same rows and columns as the stream of a publication with filters', async () => {
+    const database = await newDatabase(
+      `${items}; ${fill(2)}; CREATE PUBLICATION dbz_publication FOR TABLE items (id, version) WHERE (id > 1)`,
+    );
+    const source = new SteppedSource(database, { 'column.exclude.list': '.*\\.version' });
+    await source.drain();
+    await database.query('INSERT INTO items VALUES (0), (3)');
+    await source.drain();
+    expect(source.events.map((event) => event.value?.after)).toEqual([{ id: 2 }, { id: 3 }]);
+  });
+});
+
+describe('the stream', () => {
+  test('resumes within a transaction whose rows share LSNs, and delivers each row once', async () => {
+    const database = await newDatabase(items);
+    const source = new SteppedSource(database);
+    await source.drain();
+    // This transaction starts earlier and commits later.
+    const slow = await database.server.connect(database.name);
+    await slow.query('BEGIN; INSERT INTO items VALUES (0)');
+    await database.query(`COPY items (id) FROM PROGRAM 'seq 10000'`);
+    await slow.query('COMMIT').finally(() => slow.end());
+    for (let crashes = 0; crashes < 2; crashes++) {
+      await source.take(1);
+      await expect.poll(() => database.slotLsn('confirmed_flush_lsn'), patiently).toBe(source.committedLsn);
+      await source.read();
+      await source.stop();
+    }
+    expect(source.records.length).toBeLessThan(10_000);
+    await expectRebuilt(source, database);
+  });
+
+  test('confirms a position only after it is committed', async () => {
+    const database = await newDatabase(items);
+    const source = new SteppedSource(database);
+    await source.drain();
+    await database.query(fill(1));
+    await source.read();
+    const readAt = await database.number('extract(epoch FROM now())');
+    const repliedAt = () => database.number('SELECT extract(epoch FROM max(reply_time)) FROM pg_stat_replication');
+    await expect.poll(repliedAt, patiently).toBeGreaterThan(readAt);
+    const confirmed = await database.slotLsn('confirmed_flush_lsn');
+    expect(confirmed).toBe(source.committedLsn);
+    source.commit();
+    await expect.poll(() => database.slotLsn('confirmed_flush_lsn'), patiently).toBeGreaterThan(confirmed);
+  });
+
+  test('releases the WAL that other tables and databases write', async () => {
+    const database = await newDatabase(`${items}; CREATE TABLE other (n integer)`);
+    const source = new SteppedSource(database, { 'table.include.list': 'public.items' });
+    await source.drain();
+    await database.query('INSERT INTO other SELECT generate_series(1, 20000)');
+    await database.server.query(`${items}; ${fill(5000)}`);
+    const retained = () => source.gauges['postgres_retained_wal_bytes'];
+    await expect.poll(retained, patiently).toBeGreaterThan(2_000_000);
+    const end = await database.flushedLsn();
+    // A slot restarts at a record of running transactions, which the server writes every 15 seconds and at checkpoints.
+    for (let rounds = 0; rounds < 1000 && (await database.slotLsn('restart_lsn')) < end; rounds++) {
+      await database.server.query('CHECKPOINT');
+      await source.step();
+    }
+    expect(await database.slotLsn('restart_lsn')).toBeGreaterThanOrEqual(end);
+    await expect.poll(retained, patiently).toBeLessThan(2_000_000);
+    expect(source.records).toEqual([]);
+  });
+
+  test('keeps a null that is older than a NOT NULL constraint, and the changes of a dropped table', async () => {
+    const database = await newDatabase(`${items}; CREATE TABLE gone (id integer PRIMARY KEY)`);
+    const source = new SteppedSource(database);
+    await source.drain();
+    await database.query(`
+      INSERT INTO items VALUES (1); UPDATE items SET version = 5; ALTER TABLE items ALTER version SET NOT NULL;
+      INSERT INTO gone VALUES (2); DROP TABLE gone`);
+    await source.drain();
+    expect(source.events).toMatchObject([
+      { value: { after: { version: null } } },
+      { value: { after: { version: 5 } } },
+      { key: '{"id":2}' },
+    ]);
+  });
+
+  test.each([
+    ['advanced', `SELECT pg_replication_slot_advance(current_database(), pg_current_wal_lsn())`, 'was advanced to'],
+    ['dropped', 'SELECT pg_drop_replication_slot(current_database())', 'no longer exists'],
+  ])('fails if its slot was %s', async (_, sql, message) => {
+    const database = await newDatabase(items);
+    const source = new SteppedSource(database);
+    await source.drain();
+    await source.stop();
+    await database.query(fill(1));
+    await expect.poll(() => database.query('SELECT FROM pg_replication_slots WHERE active'), patiently).toEqual([]);
+    await database.query(sql);
+    await expect(source.read()).rejects.toThrow(message);
+  });
+});
+
+test('validation names each problem, until a role with the fewest privileges can capture', async () => {
+  const database = await newDatabase(
+    `${items}; ${fill(1)}; CREATE TABLE keyless (n integer); CREATE USER reader PASSWORD 'secret'`,
+  );
+  const config = { ...database.sourceConfig, 'database.user': 'reader', 'database.password': 'secret' };
+  for (const name of ['database.password', 'database.dbname'])
+    expect(await validateSource({ ...config, [name]: 'wrong' })).toEqual({ [name]: expect.stringContaining('cannot connect') });
+  expect(await validateSource(config)).toEqual({
+    'database.user': expect.stringContaining('ALTER ROLE "reader" REPLICATION'),
+    'publication.name': expect.stringContaining('may not create'),
+    'table.include.list': expect.stringContaining('publishing public.keyless would make UPDATE and DELETE fail'),
+  });
+  await expect(new SteppedSource(database).read()).rejects.toThrow('public.keyless');
+  expect(await database.query('TABLE pg_publication')).toEqual([]);
+
+  await database.query('ALTER ROLE reader REPLICATION; CREATE PUBLICATION dbz_publication FOR TABLE items');
+  const managed = { ...config, 'publication.autocreate.mode': 'disabled' };
+  expect(await validateSource(managed)).toEqual({ 'database.user': expect.stringContaining('Grant SELECT') });
+  await database.query('GRANT SELECT ON items TO reader');
+  await expectRebuilt(new SteppedSource(database, managed), database);
+});

@@ -1,0 +1,78 @@
+import { onTestFinished } from 'vitest';
+import type { RawConfig } from '../../../ts/connect/api/config.js';
+import type { SourceRecord } from '../../../ts/connect/api/records.js';
+import { postgresSource } from '../../../ts/connect/connectors/postgres/source/connector.js';
+import { stringifyJson } from '../../../ts/connect/data/json.js';
+import { validateSettings } from '../../../ts/connect/testing/context.js';
+import { SourceTestDriver } from '../../../ts/connect/testing/source-driver.js';
+import type { TestDatabase } from './database.js';
+import { type ChangeEvent, RebuiltTable } from './rebuilt-table.js';
+
+export const validateSource = (config: RawConfig) => validateSettings(postgresSource, config);
+
+/** Runs the PostgreSQL source one batch at a time, so that a test decides exactly when it commits and when it crashes. */
+export class SteppedSource extends SourceTestDriver {
+  /** The records that `step` has committed. */
+  readonly records: SourceRecord[] = [];
+  readonly #database: TestDatabase;
+
+  constructor(database: TestDatabase, config: RawConfig = {}) {
+    super(postgresSource, {
+      ...database.sourceConfig,
+      'heartbeat.interval.ms': '0',
+      'status.update.interval.ms': '50',
+      ...config,
+    });
+    this.#database = database;
+    onTestFinished(() => this.stop());
+  }
+
+  get committedLsn(): number {
+    return Number(this.committedOffsets.find(({ offset }) => 'lsn' in offset)?.offset['lsn'] ?? 0);
+  }
+
+  get gauges(): Record<string, number> {
+    return Object.fromEntries(this.observed.gauges);
+  }
+
+  get events(): ChangeEvent[] {
+    return this.records.map(({ topic, key, value, headers = [] }) => ({
+      topic,
+      key: key === null ? null : stringifyJson(key),
+      value: value as ChangeEvent['value'],
+      headers: Object.fromEntries(headers.map((header) => [header.key, String(header.value)])),
+    }));
+  }
+
+  rebuilt(table: string): string[] {
+    const rebuilt = new RebuiltTable();
+    for (const event of this.events) if (event.topic.endsWith(`.${table}`)) rebuilt.apply(event);
+    return rebuilt.rows;
+  }
+
+  /** Reads and commits one batch. */
+  async step(): Promise<void> {
+    this.records.push(...(await this.read(0)));
+    this.commit();
+  }
+
+  /** Commits at least `count` more records. */
+  async take(count: number): Promise<void> {
+    const total = this.records.length + count;
+    while (this.records.length < total) await this.step();
+  }
+
+  /** Commits all snapshots and all earlier transactions, and leaves the task streaming. */
+  async drain(): Promise<void> {
+    // Writing to the WAL ensures that there is a next batch.
+    await this.#database.query(`SELECT pg_logical_emit_message(true, 'drain', '')`);
+    const lsn = await this.#database.flushedLsn();
+    const isInSnapshot = () => this.committedOffsets.length > 1;
+    let wasInSnapshot = false;
+    while (this.committedLsn < lsn || isInSnapshot()) {
+      wasInSnapshot = isInSnapshot();
+      await this.step();
+    }
+    if (wasInSnapshot) await this.drain();
+  }
+}

@@ -1,0 +1,156 @@
+import { readFile } from 'node:fs/promises';
+import type { ConnectionOptions } from 'node:tls';
+import type pg from 'pg';
+import type { ConfigProblems } from '../../api/config.js';
+import type { ConnectorContext } from '../../api/connector.js';
+import type { ConnectionConfig, connectionFields } from './connection-config.js';
+
+type Context = ConnectorContext<ConnectionConfig>;
+
+const connectTimeoutMs = 20_000;
+const keepAliveMs = 30_000;
+
+/** The text formats that types/ expects, whatever the defaults of the server and the role are. */
+const textFormats = `SET DateStyle = ISO; SET TimeZone = UTC; SET IntervalStyle = iso_8601; SET bytea_output = hex;
+  SET extra_float_digits = 3; SET lc_monetary = 'C'`;
+
+export function quoteName(name: string): string {
+  return `"${name.replaceAll('"', '""')}"`;
+}
+
+/** Returns the SQLSTATE of an error from the server, the code of a system error, or an empty string. */
+export function errorCodeOf(error: unknown): string {
+  return error instanceof Error && 'code' in error ? String(error.code) : '';
+}
+
+/** One connection to PostgreSQL. It closes when the context's signal is aborted, which fails the query in flight. */
+export class Database {
+  readonly client: pg.Client;
+  readonly #signal: AbortSignal;
+  #failure: Error | undefined;
+  #previousQuery: Promise<unknown> = Promise.resolve();
+
+  static async connect(context: Context, { isReplication = false } = {}): Promise<Database> {
+    const { config, access, signal } = context;
+    access.host(config['database.hostname']);
+    const options = {
+      host: config['database.hostname'],
+      port: config['database.port'],
+      user: config['database.user'],
+      // With a function, the driver never falls back to the worker's own PGPASSWORD or .pgpass.
+      password: () => config['database.password'] ?? '',
+      database: config['database.dbname'],
+      application_name: `millrace ${context.name}`,
+      connectionTimeoutMillis: connectTimeoutMs,
+      keepAlive: true,
+      keepAliveInitialDelayMillis: keepAliveMs,
+      ...(isReplication && { replication: 'database' }),
+    };
+    try {
+      return await Database.#open({ ...options, ssl: await tlsOptions(context) }, signal);
+    } catch (error) {
+      if (config['database.sslmode'] !== 'prefer' || !String(error).includes('does not support SSL')) throw error;
+      return Database.#open({ ...options, ssl: false }, signal);
+    }
+  }
+
+  static async #open(options: pg.ClientConfig, signal: AbortSignal): Promise<Database> {
+    // A worker without PostgreSQL connectors does not load the driver.
+    const { Client } = (await import('pg')).default;
+    signal.throwIfAborted();
+    const database = new Database(new Client(options), signal);
+    try {
+      await database.client.connect();
+      await database.execute(textFormats);
+      return database;
+    } catch (error) {
+      database.#abort();
+      throw error;
+    }
+  }
+
+  private constructor(client: pg.Client, signal: AbortSignal) {
+    this.client = client;
+    this.#signal = signal;
+    client.on('error', (error) => {
+      this.#failure ??= error;
+    });
+    signal.addEventListener('abort', this.#abort);
+  }
+
+  async rows<Row>(sql: string, parameters: readonly unknown[] = []): Promise<Row[]> {
+    return (await this.#query(sql, parameters)).rows;
+  }
+
+  /** Runs a query that always returns one row. */
+  async row<Row>(sql: string, parameters: readonly unknown[] = []): Promise<Row> {
+    return (await this.#query(sql, parameters)).rows[0];
+  }
+
+  /** Returns the number of affected rows. */
+  async execute(sql: string, parameters: readonly unknown[] = []): Promise<number> {
+    return (await this.#query(sql, parameters)).rowCount ?? 0;
+  }
+
+  assertConnected(): void {
+    if (this.#failure !== undefined) throw new Error(`the connection to PostgreSQL was lost: ${this.#failure.message}`);
+  }
+
+  /** Rolls back any open transaction. It does not wait for the server, which may be unreachable. */
+  close(): void {
+    void this.client.end();
+    this.#abort();
+  }
+
+  readonly #abort = (): void => {
+    this.#signal.removeEventListener('abort', this.#abort);
+    this.client.connection.stream.destroy();
+  };
+
+  /** The driver expects one query at a time. */
+  #query(sql: string, parameters: readonly unknown[]): Promise<pg.QueryResult> {
+    const result = this.#previousQuery.then(() => {
+      this.assertConnected();
+      return this.client.query(sql, [...parameters]);
+    });
+    this.#previousQuery = result.catch(() => undefined);
+    return result;
+  }
+}
+
+async function tlsOptions({ config, access }: Context): Promise<ConnectionOptions | false> {
+  const mode = config['database.sslmode'];
+  if (mode === 'disable') return false;
+  const read = async (path: string | undefined) => (path === undefined ? undefined : readFile(await access.path(path)));
+  const ca = await read(config['database.sslrootcert']);
+  return {
+    ca,
+    cert: await read(config['database.sslcert']),
+    key: await read(config['database.sslkey']),
+    passphrase: config['database.sslpassword'],
+    rejectUnauthorized: mode.startsWith('verify') || ca !== undefined,
+    ...(mode !== 'verify-full' && { checkServerIdentity: () => undefined }),
+  };
+}
+
+/** Runs `check` on a new connection. A failure to connect is reported as a problem of the setting that most likely caused it. */
+export async function validateWithDatabase<Problems>(
+  context: Context,
+  check: (database: Database) => Promise<Problems>,
+): Promise<Problems | ConfigProblems<typeof connectionFields>> {
+  let database: Database;
+  try {
+    database = await Database.connect(context);
+  } catch (error) {
+    const reason = (error as Error).message || errorCodeOf(error);
+    return { [settingAtFault(errorCodeOf(error), reason)]: `cannot connect to PostgreSQL: ${reason}` };
+  }
+  return check(database).finally(() => database.close());
+}
+
+function settingAtFault(code: string, reason: string): keyof ConnectionConfig {
+  if (code === '3D000') return 'database.dbname';
+  if (/password/.test(reason)) return 'database.password';
+  if (code === '28000' || code === '42501') return 'database.user';
+  return /SSL|TLS|certificate|ENOENT/.test(reason) ? 'database.sslmode' : 'database.hostname';
+}

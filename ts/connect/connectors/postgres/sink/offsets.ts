@@ -1,0 +1,57 @@
+import { randomUUID } from 'node:crypto';
+import type { PartitionOffset, TopicPartition } from '../../../api/records.js';
+import type { SinkBatch } from '../../../api/sink.js';
+import type { Database } from '../database.js';
+import { offsetsTableName as table } from './config.js';
+import { define } from './targets.js';
+
+/**
+ * The sink's offsets, in a table of the target database. Each partition's row names the task that claimed it last, and only that
+ * task can advance it. A claim waits for the row lock of a transaction in flight, so it reads the offset after that transaction.
+ */
+export class StoredOffsets {
+  readonly #database: Database;
+  readonly #connector: string;
+  readonly #owner = randomUUID();
+
+  constructor(database: Database, connector: string) {
+    this.#database = database;
+    this.#connector = connector;
+  }
+
+  async isWritable(): Promise<boolean> {
+    const sql = `SELECT WHERE coalesce(has_table_privilege(to_regclass($1), 'UPDATE'), has_schema_privilege(current_schema, 'CREATE'))`;
+    return (await this.#database.execute(sql, [table])) > 0;
+  }
+
+  /** CREATE TABLE needs a privilege even if the table exists, so this checks first. */
+  async createTable(): Promise<void> {
+    if ((await this.#database.execute('SELECT WHERE to_regclass($1) IS NOT NULL', [table])) > 0) return;
+    const columns = 'connector text, topic text, partition integer, next_offset bigint, owner uuid NOT NULL';
+    await define(this.#database, `CREATE TABLE IF NOT EXISTS ${table} (${columns}, PRIMARY KEY (connector, topic, partition))`);
+  }
+
+  /** Fences the previous owners, and returns the offsets of the partitions that have one. */
+  async claim(partitions: readonly TopicPartition[]): Promise<PartitionOffset[]> {
+    const sql = `
+      INSERT INTO ${table} (connector, owner, topic, partition) SELECT $1, $2, * FROM unnest($3::text[], $4::integer[])
+      ON CONFLICT (connector, topic, partition) DO UPDATE SET owner = excluded.owner
+      RETURNING topic, partition, next_offset::float8 AS "offset"`;
+    const columns = [partitions.map(({ topic }) => topic), partitions.map(({ partition }) => partition)];
+    const rows = await this.#database.rows<PartitionOffset | { offset: null }>(sql, [this.#connector, this.#owner, ...columns]);
+    return rows.filter((row) => row.offset !== null);
+  }
+
+  /** Call this in the transaction that writes the batch. */
+  async advance({ topic, partition, records, nextOffset }: SinkBatch): Promise<void> {
+    const sql = `
+      UPDATE ${table} SET next_offset = $5
+      WHERE connector = $1 AND owner = $2 AND topic = $3 AND partition = $4 AND coalesce(next_offset, 0) <= $6`;
+    const first = records[0]?.origin.offset ?? nextOffset;
+    if ((await this.#database.execute(sql, [this.#connector, this.#owner, topic, partition, nextOffset, first])) > 0) return;
+    const advice = `If the topic was recreated, delete its rows from ${table}`;
+    throw new Error(
+      `this task is fenced: another task has claimed ${topic}-${partition}, or offset ${first} is already written. ${advice}`,
+    );
+  }
+}

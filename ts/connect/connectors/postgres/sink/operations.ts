@@ -1,0 +1,113 @@
+// Decides what each event does to its table.
+
+import type { Schema } from '../../../api/records.js';
+import { isStruct, type Struct } from '../../../data/values.js';
+import { isPlaceholder } from '../types/placeholder.js';
+import { BadRecordError } from './bad-record.js';
+import type { SinkConfig } from './config.js';
+import { fieldOf, type SinkEvent } from './event.js';
+import type { Target } from './target.js';
+import { toText } from './values.js';
+
+/** Values in PostgreSQL's text format, by column name. */
+export type Values = ReadonlyMap<string, string | null>;
+
+export interface Operation {
+  /**
+   * - `upsert` inserts a row, or updates the row with its key.
+   * - `patch` updates a row that must exist, because the event lacks some of its values.
+   * - `delete` removes the row with a key.
+   * - `delete-equal` removes one row with exactly these values from a table without a key.
+   * - `move` changes a row's key to `newKey`.
+   */
+  readonly kind: 'upsert' | 'patch' | 'delete' | 'delete-equal' | 'move' | 'truncate';
+  readonly target: Target;
+  readonly values: Values;
+  readonly newKey?: Values;
+}
+
+/** `isOrdered` says that the topic has one partition, so that events with different keys arrive in their original order. */
+export function operationsOf(event: SinkEvent, target: Target, config: SinkConfig, isOrdered: boolean): Operation[] {
+  if (event.kind === 'truncate') return config['truncate.enabled'] ? [truncateOf(event, target, isOrdered)] : [];
+  if (event.isEnvelope) assertSameKey(event, target);
+  if (event.kind === 'write') return writesOf(event, target);
+  if (!config['delete.enabled']) return [];
+  if (event.kind === 'tombstone' && event.record.key === null) return [];
+  const deletion = deletionOf(event, target);
+  if (event.newKey === undefined || !isOrdered) return [deletion];
+  // The create event that follows may lack unchanged TOAST values. Moving the row keeps them.
+  return [{ ...deletion, kind: 'move', newKey: keyValuesOf(event, event.newKey, target) }];
+}
+
+function truncateOf({ record }: SinkEvent, target: Target, isOrdered: boolean): Operation {
+  if (isOrdered) return { kind: 'truncate', target, values: new Map() };
+  const advice = 'Use a topic with one partition, or set truncate.enabled=false';
+  throw new Error(`a truncate event in ${record.topic} cannot be ordered against the topic's other partitions. ${advice}`);
+}
+
+/** With another key, updates and deletes would affect the wrong rows. */
+function assertSameKey({ record: { key, topic } }: SinkEvent, target: Target): void {
+  if (!isStruct(key)) return;
+  const names = Object.keys(key);
+  if (names.length === target.key.length && names.every((name) => target.key.includes(name))) return;
+  throw new Error(
+    `the events in ${topic} have the key (${names}), but ${target.name} has (${target.key}). Give it the same primary key`,
+  );
+}
+
+function writesOf(event: SinkEvent, target: Target): Operation[] {
+  const { after = {}, before, record } = event;
+  const names = Object.keys(after).filter((name) => isWritable(target, name));
+  const known = event.mayHavePlaceholders ? names.filter((name) => !isPlaceholder(after[name])) : names;
+  const values = valuesOf(event, target, after, known);
+  if (!target.key.every((name) => values.has(name)) && record.key !== null)
+    for (const [name, text] of keyValuesOf(event, record.key, target)) values.set(name, text);
+  if (values.size === 0) throw new BadRecordError(`the record has no value for any column of ${target.name}`);
+  const write: Operation = { kind: known.length < names.length ? 'patch' : 'upsert', target, values };
+  if (write.kind === 'patch' && !hasKey(write)) throw new BadRecordError('the record has a TOAST placeholder but no key');
+  // If the source table has no key, an update replaces the old row.
+  return record.key === null && before !== undefined ? [deletionOf(event, target), write] : [write];
+}
+
+export function hasKey({ target, values }: Operation): boolean {
+  return target.key.length > 0 && target.key.every((name) => typeof values.get(name) === 'string');
+}
+
+const isWritable = (target: Target, name: string) => target.columns.get(name)?.isGenerated === false;
+
+function deletionOf(event: SinkEvent, target: Target): Operation {
+  const { before = {}, record } = event;
+  if (target.key.length > 0) return { kind: 'delete', target, values: keyValuesOf(event, record.key ?? before, target) };
+  const names = Object.keys(before).filter((name) => isWritable(target, name));
+  if (names.length === 0) throw new BadRecordError(`cannot delete a row of ${target.name}, which has no primary key`);
+  return { kind: 'delete-equal', target, values: valuesOf(event, target, before, names) };
+}
+
+/** A key that is not an object is the value of the only key column. */
+function keyValuesOf(event: SinkEvent, key: unknown, target: Target): Values {
+  const fields = isStruct(key) ? key : { [target.key[0] ?? '']: key };
+  const missing = target.key.find((name) => !Object.hasOwn(fields, name));
+  if (missing !== undefined) throw new BadRecordError(`the record has no value for the key column ${missing} of ${target.name}`);
+  return valuesOf(event, target, fields, target.key);
+}
+
+function valuesOf(event: SinkEvent, target: Target, fields: Struct, names: readonly string[]): Map<string, string | null> {
+  const values = new Map<string, string | null>();
+  for (const name of names) {
+    const { type, assumedSchema } = target.column(name);
+    try {
+      values.set(name, toText(fields[name], schemaOf(event, name, fields[name], assumedSchema), type));
+    } catch (error) {
+      throw new BadRecordError(`the value of ${name} is invalid for the type ${type.sql}: ${(error as Error).message}`);
+    }
+  }
+  return values;
+}
+
+function schemaOf(event: SinkEvent, name: string, value: unknown, assumed: Schema): Schema | undefined {
+  const declared = fieldOf(event.rowSchema, name) ?? fieldOf(event.record.keySchema, name);
+  if (declared !== undefined) return declared;
+  if (event.kind !== 'tombstone') return event.isEnvelope ? assumed : undefined;
+  // A tombstone may follow a change event or a plain record. Only the latter has decimals and bytes in PostgreSQL's syntax.
+  return typeof value === 'string' && /^(-?[\d.]+$|\\x)/.test(value) ? undefined : assumed;
+}

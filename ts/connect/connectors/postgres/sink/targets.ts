@@ -1,0 +1,118 @@
+import type { ConnectorContext } from '../../../api/connector.js';
+import type { SinkRecord } from '../../../api/records.js';
+import { BoundedCache, isStruct } from '../../../data/values.js';
+import { Catalog } from '../catalog.js';
+import { type Database, quoteName } from '../database.js';
+import { BadRecordError } from './bad-record.js';
+import { type SinkConfig, tableNameOf } from './config.js';
+import { fieldOf, type SinkEvent } from './event.js';
+import { Target } from './target.js';
+import { sqlTypeOf } from './values.js';
+
+const nameSizeMax = 63;
+
+/** Even with IF NOT EXISTS, two tasks that create the same table at once conflict. The lock makes them take turns. */
+export async function define(database: Database, statement: string): Promise<void> {
+  await database.execute(`SELECT pg_advisory_xact_lock(hashtext('millrace connect')); ${statement}`);
+}
+
+/** PostgreSQL would truncate a longer name, so that two names could mean the same table or column. */
+const isValidName = (name: string) => name !== '' && !name.includes('\0') && Buffer.byteLength(name) <= nameSizeMax;
+
+/** Finds the table of each record, and creates tables and columns if the settings allow it. */
+export class Targets {
+  readonly #database: Database;
+  readonly #catalog: Catalog;
+  readonly #context: ConnectorContext<SinkConfig>;
+  readonly #byTopic = new BoundedCache<string, { readonly target: Target; readonly version: string | null }>();
+
+  constructor(database: Database, context: ConnectorContext<SinkConfig>) {
+    this.#database = database;
+    this.#catalog = new Catalog(database);
+    this.#context = context;
+  }
+
+  /** Returns a table with all the event's columns, or undefined if the event only removes rows from a table yet to be created. */
+  async prepare(event: SinkEvent): Promise<Target | undefined> {
+    const { topic } = event.record;
+    const cached = this.#byTopic.get(topic)?.target;
+    if (cached !== undefined && missingColumns(event, cached).length === 0) return cached;
+    const target = (await this.#load(topic)) ?? (await this.#create(event));
+    return target && this.#addColumns(event, target);
+  }
+
+  /** Drops the cached tables of these records whose columns have changed, because a cast to an old type could lose data. */
+  async forgetAltered(records: readonly SinkRecord[]): Promise<void> {
+    for (const topic of new Set(records.map((record) => record.topic))) {
+      const cached = this.#byTopic.get(topic);
+      if (cached !== undefined && cached.version !== (await this.#versionOf(topic))) this.#byTopic.delete(topic);
+    }
+  }
+
+  /** Lists the transactions that last changed each column. */
+  async #versionOf(topic: string): Promise<string | null> {
+    const sql = `SELECT string_agg(xmin::text, ',' ORDER BY attnum) AS version FROM pg_attribute WHERE attrelid = to_regclass($1)`;
+    return (await this.#database.row<{ version: string | null }>(sql, [this.#nameOf(topic)])).version;
+  }
+
+  #nameOf(topic: string): string {
+    const parts = tableNameOf(this.#context.config, topic);
+    if (parts.every(isValidName)) return parts.map(quoteName).join('.');
+    throw new Error(`the table name ${parts.join('.')} does not have 1 to ${nameSizeMax} bytes. Change table.name.format`);
+  }
+
+  async #load(topic: string): Promise<Target | undefined> {
+    const version = await this.#versionOf(topic);
+    const table = await this.#catalog.tableNamed(this.#nameOf(topic));
+    if (table === undefined) return undefined;
+    const target = new Target(table, this.#context.config);
+    this.#byTopic.set(topic, { target, version });
+    return target;
+  }
+
+  async #create(event: SinkEvent): Promise<Target | undefined> {
+    const { config } = this.#context;
+    const { topic, key } = event.record;
+    if (!config['auto.create']) throw new Error(`the table ${this.#nameOf(topic)} does not exist. Create it, or set auto.create`);
+    if (event.kind !== 'write') return undefined;
+    const keyNames = config['primary.key.fields'].length === 0 && isStruct(key) ? Object.keys(key) : config['primary.key.fields'];
+    const parts = [...new Set([...missingColumns(event), ...keyNames])].map((name) => definitionOf(event, name));
+    if (keyNames.length > 0) parts.push(`PRIMARY KEY (${keyNames.map(quoteName).join(', ')})`);
+    return this.#define(topic, `CREATE TABLE IF NOT EXISTS ${this.#nameOf(topic)} (${parts.join(', ')})`);
+  }
+
+  async #addColumns(event: SinkEvent, target: Target): Promise<Target | undefined> {
+    const missing = missingColumns(event, target);
+    if (missing.length === 0) return target;
+    if (!this.#context.config['auto.evolve']) {
+      // All later change events have the column too, so the task waits for it instead of rejecting them all.
+      const message = `${target.name} has no column ${missing.join(', ')}. Add it, or set auto.evolve`;
+      throw event.isEnvelope ? new Error(message) : new BadRecordError(message);
+    }
+    const additions = missing.map((name) => `ADD COLUMN IF NOT EXISTS ${definitionOf(event, name)}`);
+    return this.#define(event.record.topic, `ALTER TABLE ${target.sqlName} ${additions.join(', ')}`);
+  }
+
+  async #define(topic: string, statement: string): Promise<Target | undefined> {
+    await define(this.#database, statement);
+    this.#context.log.info(`ran ${statement}`);
+    return this.#load(topic);
+  }
+}
+
+/** A null without a schema needs no column, and says nothing about its type. */
+function missingColumns({ after = {}, rowSchema }: SinkEvent, target?: Target): string[] {
+  return Object.keys(after).filter((name) => !target?.columns.has(name) && (after[name] !== null || rowSchema !== undefined));
+}
+
+function definitionOf({ record, after = {}, rowSchema, isEnvelope }: SinkEvent, name: string): string {
+  if (!isValidName(name)) throw new BadRecordError(`${JSON.stringify(name)} is not a column name of 1 to ${nameSizeMax} bytes`);
+  // Without a schema, a decimal looks like a string and a timestamp like an integer.
+  if (isEnvelope && rowSchema === undefined) {
+    const advice = 'Create the column by hand, or use value.converter.schemas.enable=true on the source and the sink';
+    throw new Error(`the change events in ${record.topic} have no schema, so the type of ${name} is unknown. ${advice}`);
+  }
+  const { key, keySchema } = record;
+  const keyType = isStruct(key) ? sqlTypeOf(fieldOf(keySchema, name), key[name]) : sqlTypeOf(keySchema, key);
+  return `${quoteName(name)} ${Object.hasOwn(after, name) ? sqlTypeOf(fieldOf(rowSchema, name), after[name]) : keyType}`;
+}

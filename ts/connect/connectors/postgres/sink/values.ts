@@ -1,0 +1,128 @@
+// Converts the values of records to PostgreSQL's text format, and their schemas to column types. types/mapping.ts is the reverse.
+
+import type { Schema, SchemaType } from '../../../api/records.js';
+import { stringifyJson } from '../../../data/json.js';
+import { bufferOf, isStruct, type Struct } from '../../../data/values.js';
+import type { ColumnType } from '../catalog.js';
+import { formatArray, formatHstore } from '../types/collections.js';
+import { logical } from '../types/names.js';
+import { bytesToBits, bytesToDecimal } from '../types/numbers.js';
+import {
+  countToTimestamp,
+  days,
+  isoToZonedTimestamp,
+  microseconds,
+  microsToInterval,
+  microsToTime,
+  milliseconds,
+} from '../types/temporal.js';
+
+const isJson = (type: ColumnType) => type.name === 'json' || type.name === 'jsonb';
+
+/** Throws if the value does not fit its schema. */
+export function toText(value: unknown, schema: Schema | undefined, type: ColumnType): string | null {
+  if (value === null || value === undefined) return null;
+  // In a typed record, a string for a JSON column holds JSON text. Without a schema, it is a JSON string.
+  if (isJson(type)) return typeof value === 'string' && schema !== undefined ? value : stringifyJson(value);
+  if (typeof value === 'number' || typeof value === 'bigint') return numberToText(value, schema);
+  if (typeof value === 'boolean') return type.name === 'bit' || type.name === 'varbit' ? String(Number(value)) : String(value);
+  if (schema?.type === 'bytes' || value instanceof Uint8Array) return bytesToText(bytesOf(value), schema, type);
+  if (typeof value === 'string') return stringToText(value, schema, type);
+  if (isStruct(value)) return structToText(value, schema, type);
+  const { element } = type;
+  if (element === undefined || !Array.isArray(value)) return stringifyJson(value);
+  return formatArray(value.map((item) => toText(item, schema?.items, element)));
+}
+
+/** JSON without a schema holds bytes in base64. */
+function bytesOf(value: unknown): Buffer {
+  if (value instanceof Uint8Array) return bufferOf(value);
+  const bytes = Buffer.from(String(value), 'base64');
+  if (bytes.toString('base64') !== value) throw new Error('expected bytes in base64');
+  return bytes;
+}
+
+function numberToText(value: number | bigint, schema: Schema | undefined): string {
+  switch (schema?.name) {
+    case logical.date:
+    case logical.connectDate:
+      return countToTimestamp(String(value), days);
+    case logical.timestamp:
+    case logical.connectTimestamp:
+      return countToTimestamp(String(value), milliseconds);
+    case logical.microTimestamp:
+      return countToTimestamp(String(value), microseconds);
+    case logical.time:
+    case logical.connectTime:
+      return microsToTime(Number(value) * 1000);
+    case logical.microTime:
+      return microsToTime(Number(value));
+    case logical.microDuration:
+      return microsToInterval(String(value));
+    default:
+      return String(value);
+  }
+}
+
+function bytesToText(bytes: Buffer, schema: Schema | undefined, type: ColumnType): string {
+  if (schema?.name === logical.decimal) return bytesToDecimal(bytes, Number(schema.parameters?.['scale']));
+  if (schema?.name === logical.bits) return bytesToBits(bytes, type.name === 'bit' ? type.modifier : 0);
+  return `\\x${bytes.toString('hex')}`;
+}
+
+function stringToText(value: string, schema: Schema | undefined, type: ColumnType): string {
+  if (schema?.name === logical.zonedTimestamp) return isoToZonedTimestamp(value);
+  return type.name === 'hstore' ? formatHstore(JSON.parse(value)) : value;
+}
+
+function structToText(value: Struct, schema: Schema | undefined, type: ColumnType): string {
+  if (schema?.name === logical.variableDecimal) return bytesToDecimal(bytesOf(value['value']), Number(value['scale']));
+  if (type.name === 'point') return `(${value['x']},${value['y']})`;
+  return type.name === 'hstore' ? formatHstore(value) : stringifyJson(value);
+}
+
+const sqlByLogicalType = new Map<string | undefined, string>([
+  [logical.date, 'date'],
+  [logical.connectDate, 'date'],
+  [logical.time, 'time(3)'],
+  [logical.connectTime, 'time(3)'],
+  [logical.microTime, 'time'],
+  [logical.zonedTime, 'timetz'],
+  [logical.timestamp, 'timestamp(3)'],
+  [logical.connectTimestamp, 'timestamp(3)'],
+  [logical.microTimestamp, 'timestamp'],
+  [logical.zonedTimestamp, 'timestamptz'],
+  [logical.microDuration, 'interval'],
+  [logical.interval, 'interval'],
+  [logical.decimal, 'numeric'],
+  [logical.variableDecimal, 'numeric'],
+  [logical.bits, 'varbit'],
+  [logical.json, 'jsonb'],
+  [logical.point, 'point'],
+  [logical.uuid, 'uuid'],
+  [logical.xml, 'xml'],
+]);
+
+const sqlByType = new Map<SchemaType, string>([
+  ['boolean', 'boolean'],
+  ['int8', 'smallint'],
+  ['int16', 'smallint'],
+  ['int32', 'integer'],
+  ['int64', 'bigint'],
+  ['float', 'real'],
+  ['double', 'double precision'],
+  ['string', 'text'],
+  ['bytes', 'bytea'],
+]);
+
+/** Returns the type of a new column. No part of it is copied from the record, so it is safe in SQL. */
+export function sqlTypeOf(schema: Schema | undefined, value?: unknown): string {
+  if (schema === undefined) {
+    if (typeof value === 'number' || typeof value === 'bigint') return 'numeric';
+    if (typeof value === 'string') return 'text';
+    if (typeof value === 'boolean') return 'boolean';
+    return value instanceof Uint8Array ? 'bytea' : 'jsonb';
+  }
+  if (schema.items !== undefined && schema.items.type !== 'array') return `${sqlTypeOf(schema.items)}[]`;
+  return sqlByLogicalType.get(schema.name) ?? sqlByType.get(schema.type) ?? 'jsonb';
+}

@@ -1,0 +1,93 @@
+import type { ConnectorContext } from '../../../api/connector.js';
+import type { Catalog } from '../catalog.js';
+import { type SourceConfig, selectsTable } from './config.js';
+import type { Change, Transaction } from './events.js';
+import type { Message, Relation, RowMessage } from './pgoutput.js';
+import type { PositionTracker } from './position.js';
+import { TableFormat, type TableLayout } from './table-format.js';
+
+/** Turns the messages of one replication connection into the changes of selected tables that have not been delivered before. */
+export class ChangeReader {
+  readonly #context: ConnectorContext<SourceConfig>;
+  readonly #catalog: Catalog;
+  readonly #tracker: PositionTracker;
+  /** By OID. A table that is not selected has null. */
+  readonly #tables = new Map<number, TableFormat | null>();
+  #transaction: Transaction = { id: null, timeMicros: 0, previousCommitLsn: null, snapshot: 'false' };
+  #previousCommitLsn: number | null = null;
+
+  constructor(context: ConnectorContext<SourceConfig>, catalog: Catalog, tracker: PositionTracker) {
+    this.#context = context;
+    this.#catalog = catalog;
+    this.#tracker = tracker;
+  }
+
+  async read(messages: readonly Message[]): Promise<Change[]> {
+    const changes: Change[] = [];
+    for (const message of messages) {
+      if (this.#tracker.isAtEnd) break;
+      if (message.kind === 'relation') this.#tables.set(message.oid, await this.#formatOf(message));
+      else this.#handle(message, changes);
+    }
+    return changes;
+  }
+
+  #handle(message: Message, changes: Change[]): void {
+    switch (message.kind) {
+      case 'row':
+        if (this.#tracker.countChange()) this.#add(message, changes);
+        break;
+      case 'truncate':
+        if (!this.#tracker.countChange()) break;
+        for (const oid of message.oids)
+          this.#add({ op: 't', oid, lsn: message.lsn, before: undefined, after: undefined }, changes);
+        break;
+      case 'begin':
+        this.#tracker.begin(message.commitLsn);
+        this.#transaction = {
+          id: message.id,
+          timeMicros: message.timeMicros,
+          previousCommitLsn: this.#previousCommitLsn,
+          snapshot: 'false',
+        };
+        break;
+      case 'origin':
+        this.#transaction = { ...this.#transaction, origin: message };
+        break;
+      case 'commit':
+        this.#tracker.commit(message.endLsn);
+        this.#previousCommitLsn = message.endLsn;
+        break;
+      case 'keepalive':
+        this.#tracker.keepalive(message.lsn);
+    }
+  }
+
+  #add({ op, oid, lsn, before, after }: Omit<RowMessage, 'kind' | 'op'> & Pick<Change, 'op'>, changes: Change[]): void {
+    const known = this.#tables.get(oid);
+    if (known === undefined)
+      throw new Error(`PostgreSQL sent a change of the table with OID ${oid} without describing the table`);
+    if (known === null) return;
+    const table = after === undefined ? known : known.allowingNullsOf(after);
+    if (table !== known) this.#tables.set(oid, table);
+    changes.push({ op, table, transaction: this.#transaction, lsn, before, after });
+  }
+
+  /** The message describes the table as of the change. The catalog, which may be newer, adds only what the message lacks. */
+  async #formatOf(relation: Relation): Promise<TableFormat | null> {
+    if (!selectsTable(this.#context.config, relation)) return null;
+    const current = await this.#catalog.table(relation.oid);
+    const columns: TableLayout['columns'][number][] = [];
+    for (const { name, typeOid, modifier } of relation.columns) {
+      const { isNotNull = false, hasDefault = false } = current?.columns.find((column) => column.name === name) ?? {};
+      columns.push({ name, type: await this.#catalog.type(typeOid, modifier), isNotNull, hasDefault });
+    }
+    return new TableFormat({ ...relation, columns, key: keyOf(relation, current?.key ?? []) }, this.#context);
+  }
+}
+
+function keyOf(relation: Relation, currentKey: readonly string[]): readonly string[] {
+  const identity = relation.columns.filter((column) => column.isIdentity).map((column) => column.name);
+  if (relation.hasFullIdentity || identity.length === 0) return currentKey;
+  return identity.sort((a, b) => currentKey.indexOf(a) - currentKey.indexOf(b));
+}

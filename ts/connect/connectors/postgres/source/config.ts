@@ -1,0 +1,86 @@
+import { type ConfigOf, field } from '../../../api/config.js';
+import { displayName, type TableName } from '../catalog.js';
+import { connectionFields } from '../connection-config.js';
+import { offsetsTableName } from '../sink/config.js';
+import { decimalModes } from '../types/mapping.js';
+
+const compile = (pattern: string) => new RegExp(`^(?:${pattern})$`, 'i');
+
+function patterns(description: string) {
+  const check = (list: readonly string[]) => {
+    try {
+      list.forEach(compile);
+      return undefined;
+    } catch (error) {
+      return `must be regular expressions: ${(error as Error).message}`;
+    }
+  };
+  return field.list(description, { default: [], check });
+}
+
+const checkName = (name: string) =>
+  /^[a-z0-9_]{1,63}$/.test(name) ? undefined : 'must be at most 63 lowercase letters, digits and underscores';
+
+export const sourceFields = {
+  ...connectionFields,
+  'topic.prefix': field.string('The changes of a table go to the topic PREFIX.SCHEMA.TABLE.', {
+    check: (prefix) => (/^[\w.-]+$/.test(prefix) ? undefined : 'must contain only letters, digits, ".", "_" and "-"'),
+  }),
+  'plugin.name': field.choice('The logical decoding plugin.', ['pgoutput'], { default: 'pgoutput' }),
+  'slot.name': field.string('The replication slot. Each connector needs its own.', { default: 'debezium', check: checkName }),
+  'publication.name': field.string('The publication to read.', { default: 'dbz_publication', check: checkName }),
+  'publication.autocreate.mode': field.choice(
+    'Whether the connector publishes the selected tables, all tables, or none.',
+    ['filtered', 'all_tables', 'disabled'],
+    { default: 'filtered' },
+  ),
+  'schema.include.list': patterns('Regular expressions for the schemas to capture.'),
+  'schema.exclude.list': patterns('Regular expressions for the schemas to leave out.'),
+  'table.include.list': patterns('Regular expressions for the tables to capture, as SCHEMA.TABLE.'),
+  'table.exclude.list': patterns('Regular expressions for the tables to leave out, as SCHEMA.TABLE.'),
+  'column.include.list': patterns('Regular expressions for the columns in values, as SCHEMA.TABLE.COLUMN.'),
+  'column.exclude.list': patterns('Regular expressions for the columns to leave out of values, as SCHEMA.TABLE.COLUMN.'),
+  'snapshot.mode': field.choice('Whether to read the existing rows first.', ['initial', 'no_data', 'never'], {
+    default: 'initial',
+  }),
+  'tombstones.on.delete': field.boolean('Whether a tombstone follows each delete event.', { default: true }),
+  'skipped.operations': field.list('The operations to leave out: c, u, d, t or none.', {
+    default: ['none'],
+    check: (list) => (list.every((item) => /^([cudt]|none)$/.test(item)) ? undefined : 'must list c, u, d, t or none'),
+  }),
+  'decimal.handling.mode': field.choice('How numeric and money values are written.', decimalModes, { default: 'precise' }),
+  'interval.handling.mode': field.choice('Whether intervals are microseconds or ISO 8601.', ['numeric', 'string'], {
+    default: 'numeric',
+  }),
+  'event.converting.failure.handling.mode': field.choice(
+    'Whether a value that its schema cannot express is replaced with a warning, or fails the task.',
+    ['warn', 'fail'],
+    { default: 'warn' },
+  ),
+  'heartbeat.interval.ms': field.integer('How often the slot advances while no captured table changes.', {
+    default: 5000,
+    min: 0,
+  }),
+  'status.update.interval.ms': field.integer('How often the connector reports to the server. Keep it below wal_sender_timeout.', {
+    default: 1000,
+    min: 10,
+    max: 60_000,
+  }),
+};
+
+export type SourceConfig = ConfigOf<typeof sourceFields>;
+
+function passes(config: SourceConfig, kind: 'schema' | 'table' | 'column', name: string): boolean {
+  const matches = (pattern: string) => compile(pattern).test(name);
+  const included = config[`${kind}.include.list`];
+  return (included.length === 0 || included.some(matches)) && !config[`${kind}.exclude.list`].some(matches);
+}
+
+/** The sink's offsets are never captured, because copying them would change them again without end. */
+export function selectsTable(config: SourceConfig, table: TableName): boolean {
+  return table.name !== offsetsTableName && passes(config, 'schema', table.schema) && passes(config, 'table', displayName(table));
+}
+
+export function selectsColumn(config: SourceConfig, table: TableName, column: string): boolean {
+  return passes(config, 'column', `${displayName(table)}.${column}`);
+}

@@ -1,0 +1,16 @@
+import { defineSource } from '../../../api/source.js';
+import { validateWithDatabase } from '../database.js';
+import { sourceFields } from './config.js';
+import { capture } from './task.js';
+import { findProblems } from './validation.js';
+
+export const postgresSource = defineSource({
+  name: 'postgres-source',
+  aliases: ['io.debezium.connector.postgresql.PostgresConnector'],
+  description: "Captures the rows and changes of PostgreSQL tables, in Debezium's format.",
+  config: sourceFields,
+  // Truncates and key changes are in order with other changes only within one partition.
+  defaults: { 'topic.creation.default.partitions': '1' },
+  validate: (context) => validateWithDatabase(context, (database) => findProblems(database, context.config)),
+  read: capture,
+});

@@ -1,0 +1,100 @@
+import { setTimeout } from 'node:timers/promises';
+import type { TaskContext } from '../../../api/connector.js';
+import type { Database } from '../database.js';
+import type { SourceConfig } from './config.js';
+import { formatLsn, parseLsn } from './pgoutput.js';
+import type { Progress } from './progress.js';
+
+interface SlotState {
+  readonly plugin: string | null;
+  readonly database: string | null;
+  readonly activePid: number | null;
+  readonly isLost: boolean;
+  readonly confirmedLsn: string | null;
+  readonly restartLsn: string | null;
+  readonly currentLsn: string;
+}
+
+const releasePollMs = 100;
+const releasePollsMax = 100;
+
+export const startOverAdvice = 'To start over with a new snapshot, stop the connector, reset its offsets and drop the slot';
+
+export async function readSlot(database: Database, name: string): Promise<SlotState | undefined> {
+  const sql = `
+    SELECT plugin, database, active_pid AS "activePid", wal_status = 'lost' AS "isLost", restart_lsn AS "restartLsn",
+      confirmed_flush_lsn AS "confirmedLsn", pg_current_wal_lsn() AS "currentLsn"
+    FROM pg_replication_slots WHERE slot_name = $1`;
+  return (await database.rows<SlotState>(sql, [name]))[0];
+}
+
+/** The replication slot, which makes PostgreSQL keep the WAL that the connector has not confirmed. */
+export class Slot {
+  readonly #database: Database;
+  readonly #context: TaskContext<SourceConfig>;
+  readonly #name: string;
+
+  constructor(database: Database, context: TaskContext<SourceConfig>) {
+    this.#database = database;
+    this.#context = context;
+    this.#name = context.config['slot.name'];
+  }
+
+  /** Creates the slot unless it exists, and returns the LSN at which it starts. */
+  async ensure(): Promise<number> {
+    await this.waitUntilReleased();
+    const existing = await this.#read();
+    if (existing?.isLost)
+      throw new Error(`the replication slot ${this.#name} has been invalidated. Drop it, or change slot.name`);
+    if (existing?.confirmedLsn) return parseLsn(existing.confirmedLsn);
+    this.#context.heartbeat('creating the replication slot, which waits for open transactions');
+    const sql = `SELECT lsn FROM pg_create_logical_replication_slot($1, 'pgoutput')`;
+    return parseLsn((await this.#database.row<{ lsn: string }>(sql, [this.#name])).lsn);
+  }
+
+  /** The server takes a moment to notice that the previous connection has closed. */
+  async waitUntilReleased(): Promise<void> {
+    for (let polls = 0; ; polls++) {
+      const pid = (await this.#read())?.activePid;
+      if (!pid) return;
+      if (polls === releasePollsMax)
+        throw new Error(
+          `the replication slot ${this.#name} is in use by server process ${pid}. Give each connector its own slot.name`,
+        );
+      await setTimeout(releasePollMs, undefined, { signal: this.#context.signal });
+    }
+  }
+
+  async systemId(): Promise<string> {
+    return (await this.#database.row<{ id: string }>('SELECT system_identifier AS id FROM pg_control_system()')).id;
+  }
+
+  /** Throws unless the slot can deliver every change after the position. PostgreSQL itself would skip ahead silently. */
+  async assertNoGap({ position, systemId }: Progress): Promise<void> {
+    const isSameSystem = systemId === undefined || systemId === (await this.systemId());
+    const problem = isSameSystem ? gapIn(await this.#read(), position.lsn) : 'belonged to another PostgreSQL cluster';
+    if (problem === undefined) return;
+    const consequence = `the changes after ${formatLsn(position.lsn)} cannot be read`;
+    throw new Error(`the replication slot ${this.#name} ${problem}, so ${consequence}. ${startOverAdvice}`);
+  }
+
+  async reportGauges(): Promise<void> {
+    const slot = await this.#read();
+    if (!slot?.restartLsn || !slot.confirmedLsn) return;
+    const current = parseLsn(slot.currentLsn);
+    this.#context.gauge('postgres_retained_wal_bytes', current - parseLsn(slot.restartLsn));
+    this.#context.gauge('postgres_lag_bytes', current - parseLsn(slot.confirmedLsn));
+  }
+
+  #read(): Promise<SlotState | undefined> {
+    return readSlot(this.#database, this.#name);
+  }
+}
+
+function gapIn(slot: SlotState | undefined, lsn: number): string | undefined {
+  if (!slot?.confirmedLsn) return 'no longer exists';
+  if (slot.isLost) return 'was invalidated (see max_slot_wal_keep_size)';
+  if (parseLsn(slot.confirmedLsn) > lsn) return `was advanced to ${slot.confirmedLsn} or recreated by another client`;
+  if (parseLsn(slot.currentLsn) < lsn) return `is on a server whose WAL ends at ${slot.currentLsn}, as after a restore`;
+  return undefined;
+}

@@ -1,0 +1,128 @@
+import type { ConnectorContext } from '../../../api/connector.js';
+import type { Schema, SchemaField } from '../../../api/records.js';
+import { type Column, displayName, type TableName } from '../catalog.js';
+import { type Mapping, mappingOf, zeroValueOf } from '../types/mapping.js';
+import { placeholderOf } from '../types/placeholder.js';
+import { type SourceConfig, selectsColumn } from './config.js';
+import { envelopeSchema } from './envelope-schema.js';
+import type { Row } from './pgoutput.js';
+
+/** A table as of some rows, with its columns in the order of their values. */
+export interface TableLayout extends TableName {
+  readonly oid: number;
+  readonly columns: readonly Pick<Column, 'name' | 'type' | 'isNotNull' | 'hasDefault'>[];
+  readonly key: readonly string[];
+}
+
+interface FieldFormat {
+  /** The index of the value in a row. */
+  readonly index: number;
+  readonly schema: SchemaField;
+  /** The JSON before the value, such as `,"name":`. */
+  readonly prefix: string;
+  readonly toJson: Mapping['toJson'];
+  readonly nullJson: string;
+  readonly placeholderJson: string;
+}
+
+type Context = Pick<ConnectorContext<SourceConfig>, 'config' | 'log'>;
+
+export function topicOf(config: SourceConfig, table: TableName): string {
+  return `${config['topic.prefix']}.${displayName(table)}`.replace(/[^\w.-]/g, '_');
+}
+
+/** Writes the rows of one table as JSON. Everything that does not depend on the values is computed once. */
+export class TableFormat {
+  readonly layout: TableLayout;
+  readonly topic: string;
+  readonly keySchema: Schema | undefined;
+  readonly valueSchema: Schema;
+  /** The `schema` and `table` members of an event's `source`. */
+  readonly nameJson: string;
+  readonly #context: Context;
+  readonly #keyFields: readonly FieldFormat[];
+  readonly #valueFields: readonly FieldFormat[];
+  readonly #warnedColumns = new Set<string>();
+
+  constructor(layout: TableLayout, context: Context) {
+    this.layout = layout;
+    this.#context = context;
+    this.topic = topicOf(context.config, layout);
+    this.nameJson = JSON.stringify({ schema: layout.schema, table: layout.name }).slice(1, -1);
+    const keyColumns = layout.key.flatMap((name) => layout.columns.filter((column) => column.name === name));
+    this.#keyFields = keyColumns.length === layout.key.length ? this.#fieldsOf(keyColumns) : [];
+    this.#valueFields = this.#fieldsOf(layout.columns.filter(({ name }) => selectsColumn(context.config, layout, name)));
+    const fields = this.#keyFields.map((field) => field.schema);
+    this.keySchema = fields.length === 0 ? undefined : { type: 'struct', optional: false, name: `${this.topic}.Key`, fields };
+    this.valueSchema = envelopeSchema(
+      this.topic,
+      this.#valueFields.map((field) => field.schema),
+    );
+  }
+
+  keyOf(row: Row): string[] {
+    return this.#keyFields.map(({ index }) => row[index] ?? '');
+  }
+
+  isKeyChanged(before: Row, after: Row): boolean {
+    return this.#keyFields.some(({ index }) => before[index] !== after[index]);
+  }
+
+  keyJson(row: Row): string {
+    return this.#json(this.#keyFields, row);
+  }
+
+  rowJson(row: Row | undefined): string {
+    return row === undefined ? 'null' : this.#json(this.#valueFields, row);
+  }
+
+  /**
+   * Returns a format whose schema allows the nulls in a row. NOT NULL is read from the current catalog, and a change in the WAL
+   * can be older than the constraint.
+   */
+  allowingNullsOf(row: Row): TableFormat {
+    const { columns } = this.layout;
+    if (!row.includes(null) || !columns.some((column, index) => column.isNotNull && row[index] === null)) return this;
+    const relaxed = columns.map((column, index) => (row[index] === null ? { ...column, isNotNull: false } : column));
+    return new TableFormat({ ...this.layout, columns: relaxed }, this.#context);
+  }
+
+  #fieldsOf(columns: TableLayout['columns']): FieldFormat[] {
+    return columns.map((column, rank) => {
+      const mapping = mappingOf(column.type, this.#context.config);
+      // A column with a default is optional, so that adding one is a compatible change for the schema registry.
+      const isRequired = column.isNotNull && (!column.hasDefault || this.layout.key.includes(column.name));
+      const schema = { ...mapping.schema, optional: !isRequired, field: column.name };
+      return {
+        index: this.layout.columns.indexOf(column),
+        schema,
+        prefix: [rank === 0 ? '' : ',', JSON.stringify(column.name), ':'].join(''),
+        toJson: mapping.toJson,
+        nullJson: JSON.stringify(zeroValueOf(schema)),
+        placeholderJson: JSON.stringify(placeholderOf(schema, column.type)),
+      };
+    });
+  }
+
+  #json(fields: readonly FieldFormat[], row: Row): string {
+    let json = '{';
+    for (const field of fields) {
+      const value = row[field.index];
+      json += field.prefix;
+      if (value === null) json += field.nullJson;
+      else if (value === undefined) json += field.placeholderJson;
+      else json += field.toJson(value) ?? this.#replacementFor(field);
+    }
+    return `${json}}`;
+  }
+
+  #replacementFor({ schema, nullJson }: FieldFormat): string {
+    const column = `${displayName(this.layout)}.${schema.field}`;
+    const problem = `${column} holds NaN, an infinity or a multidimensional array, which its schema cannot express`;
+    const advice = 'Set decimal.handling.mode or interval.handling.mode to string, or exclude the column';
+    if (this.#context.config['event.converting.failure.handling.mode'] === 'fail') throw new Error(`${problem}. ${advice}`);
+    if (!this.#warnedColumns.has(column)) this.#context.log.warn(`${problem}; such values are written as ${nullJson}. ${advice}`);
+    this.#warnedColumns.add(column);
+    return nullJson;
+  }
+}

@@ -1,0 +1,153 @@
+// The change data capture task. Its invariants:
+//
+// 1. After every batch, replaying the topics gives the database as of `progress.position`, without the rows that a pending
+//    snapshot has yet to deliver. catch-up.ts describes the one transient exception.
+// 2. Only a position that the worker has committed is confirmed to PostgreSQL, even when no captured table changes.
+// 3. The slot is therefore never ahead of the stored position. If it is, or if it is gone, the task fails.
+
+import { setTimeout } from 'node:timers/promises';
+import type { SourceBatch, SourceContext } from '../../../api/source.js';
+import { Catalog, displayName } from '../catalog.js';
+import { Database } from '../database.js';
+import { keepDelivered } from './catch-up.js';
+import { ChangeReader } from './change-reader.js';
+import type { SourceConfig } from './config.js';
+import { type Change, EventWriter } from './events.js';
+import { PositionTracker } from './position.js';
+import { notStarted, Progress } from './progress.js';
+import { type ListedTable, planPublication, publish } from './publication.js';
+import { Replication } from './replication.js';
+import { Slot, startOverAdvice } from './slot.js';
+import { openSnapshot } from './snapshot.js';
+import { SnapshotCopier } from './snapshot-copier.js';
+import { findProblems } from './validation.js';
+
+export async function* capture(context: SourceContext<SourceConfig>): AsyncGenerator<SourceBatch> {
+  const database = await Database.connect(context);
+  try {
+    yield* new CaptureTask(context, database).run();
+  } finally {
+    database.close();
+  }
+}
+
+class CaptureTask {
+  readonly #context: SourceContext<SourceConfig>;
+  readonly #database: Database;
+  readonly #progress: Progress;
+  readonly #slot: Slot;
+  readonly #events: EventWriter;
+
+  constructor(context: SourceContext<SourceConfig>, database: Database) {
+    this.#context = context;
+    this.#database = database;
+    this.#progress = new Progress(context);
+    this.#slot = new Slot(database, context);
+    this.#events = new EventWriter(context.config);
+  }
+
+  async *run(): AsyncGenerator<SourceBatch> {
+    // This ends with an error when the connection closes. If that happens early, the task fails too.
+    this.#reportGauges().catch(() => undefined);
+    if (this.#progress.isFirstStart) yield await this.#setUp();
+    else yield* this.#resume();
+    if (this.#progress.pending.size > 0) yield* this.#snapshot();
+    this.#context.gauge('postgres_snapshot_tables_remaining', 0);
+    for await (const changes of this.#changesUntil(Number.POSITIVE_INFINITY, 'streaming changes')) yield this.#batchOf(changes);
+  }
+
+  /** The publication must be older than the slot, because decoding reads the catalog as of each change. */
+  async #setUp(): Promise<SourceBatch> {
+    const { config } = this.#context;
+    const problems = Object.values(await findProblems(this.#database, config));
+    if (problems.length > 0) throw new Error(problems.join('; '));
+    const plan = await planPublication(this.#database, config);
+    await publish(this.#database, config, plan);
+    this.#progress.position = { lsn: await this.#slot.ensure(), changes: 0 };
+    this.#progress.systemId = await this.#slot.systemId();
+    return this.#scheduleSnapshot((await planPublication(this.#database, config)).captured);
+  }
+
+  /** Checks the slot, and publishes the tables that have been created or selected since the last start. */
+  async *#resume(): AsyncGenerator<SourceBatch> {
+    const { config, log } = this.#context;
+    await this.#slot.assertNoGap(this.#progress);
+    const plan = await planPublication(this.#database, config);
+    if (!plan.exists) throw new Error(`the publication ${config['publication.name']} no longer exists. ${startOverAdvice}`);
+    const isUsable = (table: ListedTable) => table.hasIdentity && table.isOwned;
+    for (const table of plan.additions.filter((each) => !isUsable(each)))
+      log.warn(`${displayName(table)} is not captured: publishing it requires a replica identity, and that the role owns it`);
+    const additions = plan.additions.filter(isUsable);
+    if (additions.length === 0) return;
+    // Once a table is published, the next start no longer sees it as new. Its need for a snapshot must be durable before that.
+    const committed = new Promise((resolve) => {
+      this.#context.onCommit(resolve);
+      this.#context.signal.addEventListener('abort', resolve);
+    });
+    yield this.#scheduleSnapshot(additions);
+    await committed;
+    this.#context.signal.throwIfAborted();
+    await publish(this.#database, config, { ...plan, additions });
+  }
+
+  #scheduleSnapshot(tables: readonly ListedTable[]): SourceBatch {
+    if (this.#context.config['snapshot.mode'] === 'initial')
+      for (const { oid } of tables) this.#progress.setTable(oid, notStarted);
+    return this.#batchOf([]);
+  }
+
+  async *#snapshot(): AsyncGenerator<SourceBatch> {
+    this.#context.gauge('postgres_snapshot_tables_remaining', this.#progress.pending.size);
+    this.#context.heartbeat('starting a snapshot, which waits for open transactions');
+    const database = await Database.connect(this.#context);
+    try {
+      const snapshot = await openSnapshot(database, this.#context, this.#progress);
+      for await (const changes of this.#changesUntil(snapshot.lsn, 'catching up with the snapshot'))
+        yield this.#batchOf(await keepDelivered(changes, snapshot, this.#progress));
+      for await (const changes of new SnapshotCopier(this.#context, snapshot, this.#progress).copy())
+        yield this.#batchOf(changes);
+    } finally {
+      database.close();
+    }
+  }
+
+  /** Streams from the current position and advances it. Yields an empty list now and then if only the position has moved. */
+  async *#changesUntil(endLsn: number, activity: string): AsyncGenerator<Change[]> {
+    const progress = this.#progress;
+    const tracker = new PositionTracker(progress.position, endLsn);
+    const reader = new ChangeReader(this.#context, new Catalog(this.#database), tracker);
+    await this.#slot.waitUntilReleased();
+    const replication = await Replication.start(this.#context, progress.position.lsn);
+    try {
+      // After the first message this connection holds the slot, so no other client can advance it after the check.
+      let messages = await replication.next().finally(() => this.#slot.assertNoGap(progress));
+      replication.startConfirming(() => progress.durableLsn);
+      for (let dueMs = 0; ; messages = await replication.next()) {
+        this.#database.assertConnected();
+        this.#context.heartbeat(activity);
+        const changes = await reader.read(messages);
+        const isDue = tracker.position.lsn > progress.position.lsn && performance.now() >= dueMs;
+        if (changes.length === 0 && !isDue && !tracker.isAtEnd) continue;
+        progress.position = tracker.position;
+        dueMs = performance.now() + this.#context.config['heartbeat.interval.ms'];
+        yield changes;
+        if (tracker.isAtEnd) return;
+      }
+    } finally {
+      replication.close();
+    }
+  }
+
+  #batchOf(changes: readonly Change[]): SourceBatch {
+    return this.#progress.batchOf(this.#events.recordsOf(changes, Date.now()));
+  }
+
+  /** Runs beside the task, so that the retained WAL is also reported under back-pressure. */
+  async #reportGauges(): Promise<never> {
+    const { config, signal } = this.#context;
+    while (true) {
+      await this.#slot.reportGauges();
+      await setTimeout(config['status.update.interval.ms'], undefined, { signal });
+    }
+  }
+}
