@@ -43,6 +43,10 @@ export class Python {
     this.#classes = classes;
   }
 
+  async protoc(args: readonly string[]): Promise<void> {
+    await run(this.#executable, ['-m', 'protoc', ...args]);
+  }
+
   /** Runs one scenario and returns its report. `onLine` responds to any lines that the scenario prints before the report. */
   async runScenario(
     address: string,

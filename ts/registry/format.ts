@@ -38,9 +38,19 @@ export interface Format {
 /** A rejection lists at most this many reasons. */
 export const incompatibilitiesMax = 10;
 
-/** Compares each pair of types once. A pair that is met again inside itself counts as compatible, which ends the recursion. */
+interface Comparison {
+  /** Undefined while the comparison runs. */
+  found: readonly Incompatibility[] | undefined;
+  isAssumedCompatible: boolean;
+}
+
+/**
+ * Remembers the result for each pair of types. A pair that is met again inside itself is assumed to be compatible, which ends the
+ * recursion. If that proves wrong, the pairs that were found compatible meanwhile are forgotten.
+ */
 export class ComparedPairs<T> {
-  readonly #results = new Map<T, Map<T, readonly Incompatibility[]>>();
+  readonly #results = new Map<T, Map<T, Comparison>>();
+  readonly #compatible: (readonly [reader: T, writer: T])[] = [];
   readonly #budget: Budget;
 
   constructor(budget: Budget) {
@@ -48,13 +58,21 @@ export class ComparedPairs<T> {
   }
 
   resultOf(reader: T, writer: T, compare: () => readonly Incompatibility[]): readonly Incompatibility[] {
-    const byWriter = this.#results.get(reader) ?? new Map<T, readonly Incompatibility[]>();
+    const byWriter = this.#results.get(reader) ?? new Map<T, Comparison>();
     const known = byWriter.get(writer);
-    this.#budget.spend(known === undefined ? 20 : 2 + known.length);
-    if (known !== undefined) return known;
-    this.#results.set(reader, byWriter.set(writer, []));
+    this.#budget.spend(known === undefined ? 20 : 2 + (known.found?.length ?? 0));
+    if (known !== undefined) {
+      known.isAssumedCompatible = known.found === undefined;
+      return known.found ?? [];
+    }
+    const comparison: Comparison = { found: undefined, isAssumedCompatible: false };
+    this.#results.set(reader, byWriter.set(writer, comparison));
+    const start = this.#compatible.length;
     const found = [...new Set(this.#budget.nested(compare))].slice(0, incompatibilitiesMax);
-    byWriter.set(writer, found);
+    comparison.found = found;
+    if (found.length === 0) this.#compatible.push([reader, writer]);
+    else if (comparison.isAssumedCompatible)
+      for (const [read, written] of this.#compatible.splice(start)) this.#results.get(read)?.delete(written);
     return found;
   }
 }

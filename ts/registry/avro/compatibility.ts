@@ -74,9 +74,9 @@ export class AvroComparison {
 
   #field(field: Field, writer: RecordType, path: string): Found {
     this.#budget.spend(8 + 2 * field.aliases.length);
-    const [written, other] = new Set([field.name, ...field.aliases].flatMap((name) => writer.fields.get(name) ?? []));
+    const [written, other] = [field.name, ...new Set(field.aliases)].flatMap((name) => writer.fields.get(name) ?? []);
     if (written !== undefined && other !== undefined)
-      return [{ rule: 'AMBIGUOUS_ALIAS', path, description: `the field matches both ${written.name} and ${other.name}` }];
+      return [{ rule: 'AMBIGUOUS_ALIAS', path, description: `the alias ${other.name} is a second match; remove it` }];
     if (written !== undefined) return this.compare(field.type, written.type, path);
     if (hasValidDefault(field, this.#budget)) return [];
     const problem = field.attributes.has('default')

@@ -35,7 +35,8 @@ export class ObjectComparison {
     for (const { properties, required, patternProperties } of [this.#reader, this.#writer])
       this.#context.budget.spend(4 * (properties.size + required.size + patternProperties.size));
     const names = new Set([...this.#reader.properties.keys(), ...this.#writer.properties.keys()]);
-    const properties = [...names].flatMap((name) => this.#property(name));
+    const hasNewPatterns = [...this.#reader.patternProperties.keys()].some((each) => !this.#writer.patternProperties.has(each));
+    const properties = [...names].flatMap((name) => this.#property(name, hasNewPatterns));
     return [...this.#required(), ...properties, ...this.#additional(), ...this.#patterns(), ...this.#dependencies()];
   }
 
@@ -48,14 +49,16 @@ export class ObjectComparison {
     return added.map((name) => ({ rule: 'REQUIRED_ATTRIBUTE_ADDED', path: childPath(this.#path, name), description, example }));
   }
 
-  #property(name: string): Found {
+  #property(name: string, hasNewPatterns: boolean): Found {
     const { examples, isLenient } = this.#context;
     const path = childPath(this.#path, name);
     const [read, written] = [this.#reader.properties.get(name), this.#writer.properties.get(name)];
     const isOptional = !this.#writer.required.has(name);
     if (isLenient && isOptional && (read === undefined || written === undefined)) return [];
-    const reader = read ?? this.#undeclared(this.#reader, name);
-    const writer = written ?? this.#undeclared(this.#writer, name);
+    // A pattern that both sides have is compared on its own, so an unchanged schema needs no matching.
+    const isDirect = read !== undefined && written !== undefined && !hasNewPatterns;
+    const reader = isDirect ? read : this.#schemaOf(this.#reader, name);
+    const writer = isDirect ? written : this.#schemaOf(this.#writer, name);
     const found = this.#context.compare(reader, writer, path);
     if (found.length === 0) return [];
     const broken = (rule: string, reason: string, value: string | undefined) => {
@@ -73,10 +76,11 @@ export class ObjectComparison {
     return found.map((each) => ({ ...each, example: examples.objectWith(this.#writer, name, each.example) }));
   }
 
-  /** The schema of a property that is not in `properties`. */
-  #undeclared({ patternProperties, additionalProperties }: Constraints, name: string): Schema {
+  /** Everything that the property's value must match. */
+  #schemaOf({ properties, patternProperties, additionalProperties }: Constraints, name: string): Schema {
     const matching = [...patternProperties].filter(([pattern]) => this.#context.patterns.matches(pattern, name));
-    return matching.length === 0 ? additionalProperties : { kind: 'allOf', parts: matching.map(([, schema]) => schema) };
+    const parts = [properties.get(name), ...matching.map(([, schema]) => schema)].filter((part) => part !== undefined);
+    return parts.length > 1 ? { kind: 'allOf', parts } : (parts[0] ?? additionalProperties);
   }
 
   #additional(): Found {
@@ -85,11 +89,14 @@ export class ObjectComparison {
     return this.#part(rule, additionalProperties, this.#writer.additionalProperties, '*');
   }
 
+  /** A pattern that only the reader has may match names of the writer's patterns that the reader has dropped. */
   #patterns(): Found {
-    const patterns = new Set([...this.#reader.patternProperties.keys(), ...this.#writer.patternProperties.keys()]);
-    return [...patterns].flatMap((pattern) => {
-      const schemaIn = (side: Constraints) => side.patternProperties.get(pattern) ?? side.additionalProperties;
-      return this.#part('PATTERN_PROPERTIES_NARROWED', schemaIn(this.#reader), schemaIn(this.#writer), `/${pattern}/`);
+    const [read, written] = [this.#reader.patternProperties, this.#writer.patternProperties];
+    const dropped = [...written].filter(([pattern]) => !read.has(pattern)).map(([, schema]) => schema);
+    const unmatched: Schema = { kind: 'anyOf', parts: [this.#writer.additionalProperties, ...dropped] };
+    return [...new Set([...read.keys(), ...written.keys()])].flatMap((pattern) => {
+      const reader = read.get(pattern) ?? this.#reader.additionalProperties;
+      return this.#part('PATTERN_PROPERTIES_NARROWED', reader, written.get(pattern) ?? unmatched, `/${pattern}/`);
     });
   }
 

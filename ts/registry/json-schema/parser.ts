@@ -1,7 +1,7 @@
 import type { Budget } from '../budget.js';
 import { invalidSchema } from '../errors.js';
 import type { SchemaSource } from '../format.js';
-import { type Json, JsonNumber, type JsonObject, parseJson } from '../json.js';
+import { type Json, type JsonObject, parseJson, printJson } from '../json.js';
 import { Keywords } from './keywords.js';
 import type { Reference, Schema } from './types.js';
 
@@ -60,7 +60,8 @@ class JsonSchemaParser {
     if (!(json instanceof Map)) throw invalidSchema(`${path} must be a schema, which is an object or a boolean`);
     const known = this.#parsed.get(json);
     if (known !== undefined) return known;
-    this.#budget.spend(20 + this.#valueCount(json.get('enum')) + this.#valueCount(json.get('const')));
+    // References can point into a constant, so the same values may be printed many times.
+    this.#budget.spend(20 + printJson(json.get('const') ?? json.get('enum') ?? null).length);
     const resource = this.#identify(json, outer);
     const parts = new Keywords(json, path, (child, childPath) => this.#schema(child, childPath, resource)).parts();
     const target = json.get('$ref');
@@ -68,12 +69,6 @@ class JsonSchemaParser {
     const schema: Schema = parts.length > 1 ? { kind: 'allOf', parts } : (parts[0] ?? true);
     this.#parsed.set(json, schema);
     return schema;
-  }
-
-  /** References can point into a constant, so the same values may be printed many times. */
-  #valueCount(json: Json | undefined): number {
-    if (typeof json !== 'object' || json === null || json instanceof JsonNumber) return 1;
-    return [...json.values()].reduce<number>((count, each) => count + this.#valueCount(each), 1);
   }
 
   #reference(target: Json, path: string, from: Resource): Reference {

@@ -118,6 +118,8 @@ class ProtoPrinter {
   #members({ field: fields, nestedType, oneofDecl }: Message, scope: string): void {
     const printedCount = nestedType.findLastIndex((nested) => !isMapEntry(nested)) + 1;
     const entries = new Map(nestedType.slice(printedCount).map((entry) => [`${scope}.${entry.name}`, entry]));
+    // These come first, because a map field declares its entry type where it stands.
+    for (const nested of nestedType.slice(0, printedCount)) this.#message(nested, scope);
     for (const group of groupsOf(this.#isNormalized ? fields.toSorted((left, right) => left.number - right.number) : fields)) {
       const [first] = group;
       const oneof = oneofDecl[oneofOf(first) ?? -1];
@@ -126,7 +128,6 @@ class ProtoPrinter {
       else if (entry === undefined) this.#labeledField(first);
       else this.#field(`map<${entry.field.map(typeOf).join(', ')}>`, first);
     }
-    for (const nested of nestedType.slice(0, printedCount)) this.#message(nested, scope);
   }
 
   #oneof(oneof: Declaration | undefined, fields: readonly Field[]): void {

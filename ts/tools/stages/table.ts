@@ -105,6 +105,8 @@ const otherClients: readonly Stage[] = [
     'jvm',
   ),
   conformanceStage('differential', ['differential'], 'jvm'),
+  conformanceStage('avro-compatibility', ['avro-compatibility'], 'jvm'),
+  conformanceStage('protobuf-descriptors', ['protobuf-descriptors'], 'python'),
   conformanceStage('differential-acls', ['differential-acls'], 'jvm'),
   conformanceStage('differential-streams', ['differential-streams'], 'jvm'),
   conformanceStage('kafka-static-members', ['static-members'], 'jvm'),

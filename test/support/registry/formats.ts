@@ -1,0 +1,20 @@
+import { Budget } from '../../../ts/registry/budget.js';
+import type { Format, SchemaSource } from '../../../ts/registry/format.js';
+
+/** A schema's text, or a value whose JSON is the text. */
+export type Given = string | object | boolean;
+
+export function sourceWith(schema: Given, dependencies: Readonly<Record<string, Given>> = {}): SchemaSource {
+  const textOf = (given: Given) => (typeof given === 'string' ? given : JSON.stringify(given));
+  return { text: textOf(schema), dependencies: Object.entries(dependencies).map(([name, each]) => ({ name, text: textOf(each) })) };
+}
+
+export function canonical(format: Format, schema: Given, dependencies?: Readonly<Record<string, Given>>): string {
+  return format.canonicalize(sourceWith(schema, dependencies), new Budget()).text;
+}
+
+/** The rules that are broken, each followed by its field. Empty if the reader can read the writer's data. */
+export function brokenRules(format: Format, reader: Given, writer: Given, isLenient = false): string {
+  const found = format.compare(sourceWith(reader), sourceWith(writer), new Budget(), isLenient);
+  return found.map(({ rule, path }) => `${rule} ${path}`.trim()).join(', ');
+}
