@@ -181,6 +181,13 @@ groups:
         annotations:
           summary: "A compacted partition cannot be compacted and keeps growing. The node's log gives the reason."
           runbook: docs/OPERATING.md#millraceuncleanablepartitions
+      - alert: MillraceSchemaRegistryNearlyFull
+        expr: max by (job) (millrace_registry_used_bytes / (millrace_registry_capacity_bytes > 0)) > 0.8
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The schema registry is over 80 % full. When it is full, it rejects new schemas."
+          runbook: docs/OPERATING.md#millraceschemaregistrynearlyfull
       - alert: MillraceCertificateExpiresSoon
         expr: >-
           millrace_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400

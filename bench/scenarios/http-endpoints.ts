@@ -3,17 +3,14 @@
 // node dist/bench/scenarios/http-endpoints.js --directory DIR --case "produce a record" [--quick]
 // ```
 import { join } from 'node:path';
-import { createHistogram } from 'node:perf_hooks';
-import autocannon, { type Client, type Options } from 'autocannon';
-import { meter } from '../harness/meters/processes.js';
-import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
+import { usageNumbers } from '../harness/meters/usage.js';
 import { createTopic, guarantees, startMillrace } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
+import { connections, type HttpRequest, type HttpRun, runHttpLoad } from '../load/http.js';
 import { startUws } from '../peers/uws.js';
 
 const topic = 'asked';
-const connections = 32;
 const records = `/api/v1/topics/${topic}/records`;
 const produced = {
   path: `${records}?partition=0`,
@@ -22,10 +19,6 @@ const produced = {
   body: 'a'.repeat(100),
 } as const;
 
-interface HttpRequest extends Pick<Options, 'method' | 'headers' | 'body'> {
-  readonly path: string;
-}
-
 const endpoints = new Map<string, HttpRequest>([
   ['readyz', { path: '/readyz' }],
   ['metrics', { path: '/metrics' }],
@@ -33,40 +26,12 @@ const endpoints = new Map<string, HttpRequest>([
   ['read 100 records', { path: `/api/v1/topics/${topic}/partitions/0/records?from=0&limit=100` }],
 ]);
 
-interface Run extends ResourceUsage {
-  readonly requests: number;
-  readonly perSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-}
-
-async function runOnce(pid: number, port: number, { path, ...request }: HttpRequest, seconds: number): Promise<Run> {
-  const [serverMeter, clientMeter] = [meter(pid), meter(process.pid)];
-  // Keep a separate histogram, because autocannon's percentiles are whole milliseconds.
-  const microseconds = createHistogram();
-  const setupClient = (client: Client) =>
-    void client.on('response', (_status, _size, ms) => microseconds.record(Math.ceil(ms * 1000)));
-  const url = `http://127.0.0.1:${port}${path}`;
-  const result = await autocannon({ url, connections, duration: seconds, setupClient, ...request });
-  const { requests, errors, non2xx } = result;
-  const [server, client] = [serverMeter(), clientMeter()];
-  if (errors + non2xx > 0) throw new Error(`${path}: ${errors} requests got no response and ${non2xx} were rejected`);
-  return {
-    server,
-    client,
-    requests: requests.total,
-    perSecond: requests.total / result.duration,
-    p50Ms: microseconds.percentile(50) / 1000,
-    p99Ms: microseconds.percentile(99) / 1000,
-  };
-}
-
 interface Variant {
   readonly name: string;
   readonly pid: number;
   readonly port: number;
   readonly endpoint: HttpRequest;
-  readonly runs: Run[];
+  readonly runs: HttpRun[];
 }
 
 async function measure(context: ScenarioContext, endpoint: HttpRequest): Promise<void> {
@@ -77,9 +42,9 @@ async function measure(context: ScenarioContext, endpoint: HttpRequest): Promise
   const ours: Variant = { name: 'ours', pid: node.pid, port: node.port, endpoint, runs: [] };
   const bare: Variant = { name: 'bare', pid: uws.pid, port: uws.port, endpoint: { path: '/' }, runs: [] };
   // Produce first, so that there are records to read.
-  await runOnce(ours.pid, ours.port, produced, 1);
+  await runHttpLoad(ours.pid, ours.port, produced, 1);
   await interleave([ours, bare], runCountOf(context) + 1, async (variant) => {
-    variant.runs.push(await runOnce(variant.pid, variant.port, variant.endpoint, seconds));
+    variant.runs.push(await runHttpLoad(variant.pid, variant.port, variant.endpoint, seconds));
   });
   // Discard each variant's first run, which was JIT warm-up.
   for (const { runs } of [ours, bare]) runs.shift();

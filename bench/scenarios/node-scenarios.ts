@@ -1,4 +1,4 @@
-import { atMost, cases, hold, type Remark, remark, type Scenario, systemCalls } from './definition.js';
+import { atLeast, atMost, cases, hold, type Remark, remark, type Scenario, systemCalls } from './definition.js';
 
 /** The remarks of the fan-out scenarios: latency, losses and cost for Millrace and its peers. */
 const delivery: readonly Remark[] = [
@@ -293,6 +293,16 @@ export const nodeScenarios: readonly Scenario[] = [
     goals: [],
     remarks: [remark('ours_p50_ms', 'ms p50'), remark('ours_p99_ms', 'p99')],
     secondsMax: 120,
+  },
+  {
+    name: 'registry',
+    program: 'registry.js',
+    cases: cases('lookups'),
+    coresAwake: ['none'],
+    headline: { ours: 'ours_requests_per_s', peer: 'bare_requests_per_s', unit: 'requests/s' },
+    goals: [atLeast('rate_ratio', 0.8), atMost('start_added_ms', 500)],
+    remarks: [remark('subjects', 'subjects'), remark('start_added_ms', 'ms added to a start')],
+    secondsMax: 400,
   },
   {
     name: 'pipes',

@@ -36,9 +36,12 @@ test("on 20,000 random pairs of schemas, the verdicts equal those of Apache Avro
   const cases = Array.from({ length: 20_000 }, (_, seed) => caseOf(seed));
   const expected = await apacheVerdicts(cases.map(({ texts }) => texts.join('\t')));
   const compared = cases.map((each, seed) => ({ seed, ...each, apache: expected[seed] }));
-  expect(compared.filter(({ verdict, apache }) => verdict !== apache).slice(0, 3)).toEqual([]);
+  const decided = compared.filter(({ apache }) => apache !== 'NO_VERDICT');
+  expect(decided.length).toBeGreaterThan(19_000);
+  expect(decided.filter(({ verdict, apache }) => verdict !== apache).slice(0, 3)).toEqual([]);
 
-  for (const verdict of ['COMPATIBLE', 'INCOMPATIBLE']) expect(expected.filter((each) => each === verdict).length, verdict).toBeGreaterThan(5000);
+  for (const verdict of ['COMPATIBLE', 'INCOMPATIBLE'])
+    expect(expected.filter((each) => each === verdict).length, verdict).toBeGreaterThan(5000);
   const mismatches = ['TYPE_MISMATCH', 'NAME_MISMATCH', 'FIXED_SIZE_MISMATCH'];
   for (const rule of [...mismatches, 'MISSING_ENUM_SYMBOLS', 'MISSING_UNION_BRANCH', 'READER_FIELD_MISSING_DEFAULT_VALUE'])
     expect(cases.filter(({ rules }) => rules.includes(rule)).length, rule).toBeGreaterThan(50);

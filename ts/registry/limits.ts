@@ -12,7 +12,7 @@ export const registryLimits = {
   versionsPerSubject: 10_000,
   /** Distinct references of a schema, direct or indirect. */
   dependencies: 1000,
-  listingSize: 16 << 20,
+  listingSize: 32 << 20,
 } as const;
 
 export function checkSubjectName(subject: string): void {

@@ -15,7 +15,7 @@ import { Budget } from './budget.js';
 import { invalidSchema, RegistryError } from './errors.js';
 import type { Dependency, SchemaSource } from './format.js';
 import { registryLimits } from './limits.js';
-import { type SchemaRecord, sizeOf, type VersionRecord } from './records.js';
+import type { SchemaRecord, VersionRecord } from './records.js';
 import type { RegistryState } from './state.js';
 
 export function schemaOf(state: RegistryState, key: SchemaKey): SchemaRecord {
@@ -65,9 +65,9 @@ export function listSchemas(
   const versions = subjects.flatMap((subject) => state.versions(subject, visibility).slice(latestOnly ? -1 : 0));
   let size = 0;
   return versions.slice(start, end).map((version, index) => {
-    const schema = schemaOf(state, version.id);
-    size += sizeOf(schema);
-    if (size <= registryLimits.listingSize) return registered(version, schema);
+    const row = registered(version, schemaOf(state, version.id));
+    size += Buffer.byteLength(JSON.stringify(row)) + 1;
+    if (size <= registryLimits.listingSize) return row;
     throw new RegistryError('badRequest', `The listing is too large; request it in parts, with offset and limit=${index}`);
   });
 }

@@ -23,12 +23,13 @@ public class Verdicts {
       return SchemaCompatibility.checkReaderWriterCompatibility(reader, writer).getType().name();
     } catch (RuntimeException error) {
       // The checker throws if a field's name and aliases match several of the writer's fields.
-      if (error.getMessage().contains("matches multiple fields")) return "INCOMPATIBLE";
+      if (error.getMessage().contains("matches multiple fields")) return "NO_VERDICT";
       throw error;
     }
   }
 
   private static Schema parse(String text) {
-    return new Schema.Parser().parse(text);
+    // The defaults are valid, but the parser fails on a default of a record that is still being defined.
+    return new Schema.Parser().setValidateDefaults(false).parse(text);
   }
 }

@@ -6,7 +6,16 @@ interface Generated {
   readonly value?: unknown;
 }
 
-const primitives = Object.entries({ null: null, boolean: true, int: 1, long: 2, float: 1.5, double: 2.5, bytes: 'b', string: 's' });
+const primitives = Object.entries({
+  null: null,
+  boolean: true,
+  int: 1,
+  long: 2,
+  float: 1.5,
+  double: 2.5,
+  bytes: 'b',
+  string: 's',
+});
 const leaves = ['primitive', 'primitive', 'primitive', 'logical', 'enum', 'fixed', 'reference'] as const;
 const containers = ['record', 'record', 'union', 'union', 'array', 'map'] as const;
 
@@ -36,7 +45,10 @@ export class RandomAvro {
       case 'fixed':
         return { type: { type: 'fixed', ...this.#names(place), size: this.#choose(`${place} size`, [1, 2]) } };
       case 'logical':
-        return { type: { type: 'long', logicalType: this.#choose(`${place} unit`, ['timestamp-millis', 'time-micros']) }, value: 0 };
+        return {
+          type: { type: 'long', logicalType: this.#choose(`${place} unit`, ['timestamp-millis', 'time-micros']) },
+          value: 0,
+        };
       case 'reference':
         return { type: this.#choose(`${place} target`, this.#defined) ?? 'int' };
       case 'primitive': {
@@ -66,7 +78,10 @@ export class RandomAvro {
 
   #enum(place: string): Generated {
     const symbols = ['z', ...this.#some(place)];
-    return { type: { type: 'enum', ...this.#names(place), symbols, default: this.#choose(`${place} default`, ['z', undefined]) }, value: 'z' };
+    return {
+      type: { type: 'enum', ...this.#names(place), symbols, default: this.#choose(`${place} default`, ['z', undefined]) },
+      value: 'z',
+    };
   }
 
   #names(place: string): object {

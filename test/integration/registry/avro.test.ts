@@ -21,7 +21,9 @@ test.each([
 });
 
 test('a default of the wrong type does not make a new field readable', () => {
-  expect(brokenRules(avro, record({ name: 'a', type: 'int', default: null }), record())).toBe('READER_FIELD_MISSING_DEFAULT_VALUE a');
+  expect(brokenRules(avro, record({ name: 'a', type: 'int', default: null }), record())).toBe(
+    'READER_FIELD_MISSING_DEFAULT_VALUE a',
+  );
 });
 
 test('the canonical text keeps 64-bit defaults and custom attributes, and names a referenced type without defining it', () => {

@@ -48,15 +48,21 @@ test.each([
   expect(brokenRules(jsonSchema, reader, writer, true)).toBe(rules);
 });
 
-test.each(['types.json#/$defs/a~1b', 'https://example.com/t#anchor', 't#anchor'])('the $ref %s reaches a referenced schema', ($ref) => {
-  const types = { $id: 'https://example.com/t', $defs: { 'a/b': { ...string, $anchor: 'anchor' } } };
-  const reader = sourceWith({ $id: 'https://example.com/main', $ref }, { 'types.json': types });
-  expect(jsonSchema.compare(reader, sourceWith(integer), new Budget())).toMatchObject([{ description: 'integer cannot be read as string' }]);
-});
+test.each(['types.json#/$defs/a~1b', 'https://example.com/t#anchor', 't#anchor'])(
+  'the $ref %s reaches a referenced schema',
+  ($ref) => {
+    const types = { $id: 'https://example.com/t', $defs: { 'a/b': { ...string, $anchor: 'anchor' } } };
+    const reader = sourceWith({ $id: 'https://example.com/main', $ref }, { 'types.json': types });
+    expect(jsonSchema.compare(reader, sourceWith(integer), new Budget())).toMatchObject([
+      { description: 'integer cannot be read as string' },
+    ]);
+  },
+);
 
 test('a recursive type that is first met in an alternative that fails is still checked where it is used directly', () => {
   const [node, list] = [{ $ref: '#/$defs/node' }, { $ref: '#/$defs/list' }];
-  const withValue = (value: object) => open({ a: { anyOf: [node, true] }, b: list }, { $defs: { node: open({ list, value }), list: { items: node } } });
+  const withValue = (value: object) =>
+    open({ a: { anyOf: [node, true] }, b: list }, { $defs: { node: open({ list, value }), list: { items: node } } });
   expect(brokenRules(jsonSchema, withValue(string), withValue(integer))).toContain('TYPE_CHANGED');
 });
 
@@ -68,7 +74,10 @@ function randomSchema(choose: Choose, place = ''): object {
   const inner = (name: string) => randomSchema(choose, place + name);
   const some = (what: string) => ['a', 'b'].filter((name) => choose(`${place} ${what} ${name}`, [true, false]));
   const leaves = [string, integer, number, {}, { type: ['string', 'null'] }, { enum: [1, 'text'] }, { ...number, maximum: 1 }];
-  const kind = choose(place, place.length < 2 ? ['leaf', 'object', 'object', 'object', 'items', 'not', 'anyOf', 'allOf'] : ['leaf']);
+  const kind = choose(
+    place,
+    place.length < 2 ? ['leaf', 'object', 'object', 'object', 'items', 'not', 'anyOf', 'allOf'] : ['leaf'],
+  );
   if (kind === 'leaf') return choose(`${place} leaf`, leaves);
   if (kind !== 'object') return { [kind]: kind.endsWith('Of') ? [inner('a'), inner('b')] : inner('a') };
   return open(Object.fromEntries(some('has').map((name) => [name, inner(name)])), {
@@ -86,14 +95,17 @@ test('on random pairs, a validator finds no value that disproves a compatible ve
   const ajv = new Ajv({ strict: false, validateSchema: false, code: { optimize: false } });
   const values = valuesAround(valuesAround([1, 2, 1.5, 'text', 'other', null, {}]));
   const counts = { compatible: 0, examples: 0 };
-  for (let seed = 0; seed < Number(process.env['ROUNDS'] ?? 400); seed++) {
+  for (let seed = 0; seed < 400; seed++) {
     const [reader, writer] = similarPair(seed, randomSchema);
     const label = JSON.stringify({ reader, writer });
     const breaks = (value: unknown) => ajv.validate(writer, value) && !ajv.validate(reader, value);
     const found = jsonSchema.compare(sourceWith(reader), sourceWith(writer), new Budget());
     const examples = found.flatMap(({ example }) => example ?? []);
     if (found.length === 0) expect(values.find(breaks), label).toBeUndefined();
-    expect(examples.filter((example) => !breaks(JSON.parse(example))), label).toEqual([]);
+    expect(
+      examples.filter((example) => !breaks(JSON.parse(example))),
+      label,
+    ).toEqual([]);
     expect(brokenRules(jsonSchema, reader, reader), label).toBe('');
     counts.compatible += Number(found.length === 0);
     counts.examples += examples.length;

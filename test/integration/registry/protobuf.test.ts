@@ -52,7 +52,9 @@ test('normalizing sorts fields, but keeps the index of every message', () => {
 
 test('every built-in file can be imported without a reference', () => {
   const imports = [...builtInFiles.keys()].map((name) => `import "${name}";`).join(' ');
-  expect(canonical(protobuf, imports + message('confluent.type.Decimal a = 1; google.type.Month b = 2;'))).toContain('.google.type.Month');
+  expect(canonical(protobuf, imports + message('confluent.type.Decimal a = 1; google.type.Month b = 2;'))).toContain(
+    '.google.type.Month',
+  );
 });
 
 test.each([
@@ -66,18 +68,21 @@ test.each([
   expect(() => canonical(protobuf, schema)).toThrow(reason);
 });
 
-test.each(['utf8', 'base64'] as const)('a damaged schema in %s is rejected, or gives a text that is its own canonical form', (encoding) => {
-  const fixture = readFileSync(new URL('../../fixtures/registry/options.proto', import.meta.url), 'utf8');
-  const bytes = Buffer.from(encoding === 'utf8' ? fixture : serialized(fixture), encoding);
-  const random = new SeededRandom(1);
-  const accepted: string[] = [];
-  for (let round = 0; round < Number(process.env['ROUNDS'] ?? 400); round++) {
-    try {
-      accepted.push(canonical(protobuf, Buffer.from(mutated(Uint8Array.from(bytes), bytes, random)).toString(encoding)));
-    } catch (error) {
-      if (!(error instanceof RegistryError)) throw error;
+test.each(['utf8', 'base64'] as const)(
+  'a damaged schema in %s is rejected, or gives a text that is its own canonical form',
+  (encoding) => {
+    const fixture = readFileSync(new URL('../../fixtures/registry/options.proto', import.meta.url), 'utf8');
+    const bytes = Buffer.from(encoding === 'utf8' ? fixture : serialized(fixture), encoding);
+    const random = new SeededRandom(1);
+    const accepted: string[] = [];
+    for (let round = 0; round < 400; round++) {
+      try {
+        accepted.push(canonical(protobuf, Buffer.from(mutated(Uint8Array.from(bytes), bytes, random)).toString(encoding)));
+      } catch (error) {
+        if (!(error instanceof RegistryError)) throw error;
+      }
     }
-  }
-  expect(accepted.length).toBeGreaterThan(0);
-  for (const text of accepted) expect(canonical(protobuf, text)).toBe(text);
-});
+    expect(accepted.length).toBeGreaterThan(0);
+    for (const text of accepted) expect(canonical(protobuf, text)).toBe(text);
+  },
+);

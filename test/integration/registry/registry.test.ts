@@ -6,14 +6,21 @@ import { avroRecord } from '../../support/registry/rest.js';
 test('of two concurrent schemas that fit version 1 but not each other, only one is registered', async () => {
   const registry = new MemoryRegistry();
   await registry.register('s', avroRecord('R'));
-  const rival = (type: string) => registry.register('s', avroRecord('R', { name: 'a', type: ['null', type], default: null }), type);
-  expect(await Promise.allSettled([rival('int'), rival('string')])).toMatchObject([{ value: { version: 2 } }, { reason: { code: 409 } }]);
+  const rival = (type: string) =>
+    registry.register('s', avroRecord('R', { name: 'a', type: ['null', type], default: null }), type);
+  expect(await Promise.allSettled([rival('int'), rival('string')])).toMatchObject([
+    { value: { version: 2 } },
+    { reason: { code: 409 } },
+  ]);
 });
 
 test('a schema whose reference is deleted while it is checked is rejected', async () => {
   const registry = new MemoryRegistry();
   await registry.register('part', avroRecord('Part'));
-  const registration = registry.register('s', { schema: '["Part"]', references: [{ name: 'Part', subject: 'part', version: 1 }] });
+  const registration = registry.register('s', {
+    schema: '["Part"]',
+    references: [{ name: 'Part', subject: 'part', version: 1 }],
+  });
   await registry.methods.deleteSubject('part', false);
   await expect(registration).rejects.toThrow('is to a deleted version');
 });
@@ -33,7 +40,9 @@ test('a graph of references with 2^40 paths costs work in proportion to its 80 s
 test("a flood from one client is throttled, and delays another's registration by a few jobs and a lookup by none", async () => {
   const registry = new MemoryRegistry();
   const { id } = await registry.register('s', { schema: '"int"' });
-  const flood = Promise.all(Array.from({ length: 300 }, (_, index) => registry.register(`f${index}`, { schema: '[' }, 'flood').catch(({ code }) => code)));
+  const flood = Promise.all(
+    Array.from({ length: 300 }, (_, index) => registry.register(`f${index}`, { schema: '[' }, 'flood').catch(({ code }) => code)),
+  );
   await registry.methods.schema(id, readOptions);
   expect(registry.jobs).toHaveLength(1);
   await registry.register('s', { schema: '"long"' });
@@ -68,7 +77,10 @@ test('a full registry rejects new schemas, and still finds and deletes the other
   const registry = new MemoryRegistry();
   const stored = await registry.register('s', { schema: '"int"' });
   const schema = ' '.repeat(registryLimits.capacity);
-  registry.state.apply({ kind: 'schema', id: 9, guid: '', digest: '', normalizedDigest: '', schemaType: 'AVRO', schema }, undefined);
+  registry.state.apply(
+    { kind: 'schema', id: 9, guid: '', digest: '', normalizedDigest: '', schemaType: 'AVRO', schema },
+    undefined,
+  );
   await expect(registry.register('s', { schema: '"long"' })).rejects.toThrow('The registry is full');
   expect(await registry.register('s', { schema: '"int"' })).toEqual(stored);
   expect(await registry.methods.deleteSubject('s', false)).toEqual([1]);

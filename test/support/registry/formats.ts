@@ -6,7 +6,10 @@ export type Given = string | object | boolean;
 
 export function sourceWith(schema: Given, dependencies: Readonly<Record<string, Given>> = {}): SchemaSource {
   const textOf = (given: Given) => (typeof given === 'string' ? given : JSON.stringify(given));
-  return { text: textOf(schema), dependencies: Object.entries(dependencies).map(([name, each]) => ({ name, text: textOf(each) })) };
+  return {
+    text: textOf(schema),
+    dependencies: Object.entries(dependencies).map(([name, each]) => ({ name, text: textOf(each) })),
+  };
 }
 
 export function canonical(format: Format, schema: Given, dependencies?: Readonly<Record<string, Given>>): string {

@@ -13,7 +13,11 @@ export interface HostileCase {
 
 const times = <T>(length: number, item: (index: number) => T) => Array.from({ length }, (_, index) => item(index));
 const lines = (length: number, line: (index: number) => string) => times(length, line).join(' ');
-const record = (name: string, ...types: readonly unknown[]) => ({ type: 'record', name, fields: types.map((type, index) => ({ name: `f${index}`, type })) });
+const record = (name: string, ...types: readonly unknown[]) => ({
+  type: 'record',
+  name,
+  fields: types.map((type, index) => ({ name: `f${index}`, type })),
+});
 
 const casesOf =
   (type: SchemaType) =>
@@ -43,16 +47,37 @@ export const hostileCases: readonly HostileCase[] = [
   avro('a string of escapes without an end', 'not valid JSON', `"${'\\"'.repeat(200_000)}`),
   avro('recursion', 'accepted', record('R', ['null', 'R'], { type: 'map', values: 'R' })),
   avro('2^60 paths', 'accepted', doublingRecords),
-  avro('a default of 2^60 values', 'too complex', withField({ name: 'x', type: 'R59', default: {} }), withField({ name: 'y', type: 'int' })),
-  avro('a default that contains itself', 'levels deep', { ...record('R'), fields: [{ name: 'a', type: 'R', default: {} }] }, record('R')),
-  avro('a union of records with one name', 'too complex', times(5000, (index) => record(`n${index}.R`))),
-  avro('a long namespace used often', 'too complex', { ...record(`${'n'.repeat(1000)}.R`), aliases: times(30_000, (index) => `a${index}`) }),
+  avro(
+    'a default of 2^60 values',
+    'too complex',
+    withField({ name: 'x', type: 'R59', default: {} }),
+    withField({ name: 'y', type: 'int' }),
+  ),
+  avro(
+    'a default that contains itself',
+    'levels deep',
+    { ...record('R'), fields: [{ name: 'a', type: 'R', default: {} }] },
+    record('R'),
+  ),
+  avro(
+    'a union of records with one name',
+    'too complex',
+    times(5000, (index) => record(`n${index}.R`)),
+  ),
+  avro('a long namespace used often', 'too complex', {
+    ...record(`${'n'.repeat(1000)}.R`),
+    aliases: times(30_000, (index) => `a${index}`),
+  }),
   avro('names from Object.prototype', 'accepted', record('__proto__', record('constructor'), ['null', '__proto__'])),
 
   json('deep nesting', 'levels deep', '{"not":'.repeat(50_000)),
   json('150,000 subschemas', 'too complex', { allOf: times(150_000, () => ({})) }),
   json('a $ref to itself', 'loop of references', { $ref: '#' }),
-  json('a long chain of properties', 'levels deep', chain(2000, (a) => ({ properties: { a } }), {})),
+  json(
+    'a long chain of properties',
+    'levels deep',
+    chain(2000, (a) => ({ properties: { a } }), {}),
+  ),
   json('2^60 alternatives', 'SUM_TYPE_NARROWED', doubling('string'), doubling('null')),
   json('5,000 alternatives that all differ', 'too complex', constants(0), constants(5000)),
   json('a backtracking pattern', 'accepted', matching('^(a+)+$'), named(`${'a'.repeat(5000)}!`)),
@@ -70,8 +95,20 @@ export const hostileCases: readonly HostileCase[] = [
   proto('comments without an end', 'expected a declaration', '/* '.repeat(150_000)),
   proto('a string without an end', 'expected a string', `import "${'a'.repeat(500_000)}`),
   proto('a deep package searched often', 'too complex', `package p${'.p'.repeat(400)}; ${'option (x) = 1;'.repeat(5000)}`),
-  proto('a long option with many values', 'too complex', `option (a) = { ${'n'.repeat(100_000)}: [${times(100_000, () => 1)}] };`),
-  proto('an enum searched often', 'too complex', `${extension} { repeated E e = 1000; } enum E { ${lines(9000, (index) => `V${index} = ${index};`)} } ${'option (e) = V8999;'.repeat(9000)}`),
+  proto(
+    'a long option with many values',
+    'too complex',
+    `option (a) = { ${'n'.repeat(100_000)}: [${times(100_000, () => 1)}] };`,
+  ),
+  proto(
+    'an enum searched often',
+    'too complex',
+    `${extension} { repeated E e = 1000; } enum E { ${lines(9000, (index) => `V${index} = ${index};`)} } ${'option (e) = V8999;'.repeat(9000)}`,
+  ),
   proto('a descriptor of 150,000 messages', 'not a valid name', Buffer.from('\x22\x00'.repeat(150_000)).toString('base64')),
-  proto('names from Object.prototype', 'accepted', 'option (__proto__).polluted = 1; message __proto__ { __proto__ constructor = 1; }'),
+  proto(
+    'names from Object.prototype',
+    'accepted',
+    'option (__proto__).polluted = 1; message __proto__ { __proto__ constructor = 1; }',
+  ),
 ];

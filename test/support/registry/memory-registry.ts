@@ -28,7 +28,13 @@ export class MemoryRegistry implements RegistryLog {
   }
 
   async register(subject: string, content: Partial<SchemaContent>, client = 'test') {
-    const request: SchemaRequest = { ...readOptions, client, subject, normalize: false, content: { schemaType: 'AVRO', schema: '', ...content } };
+    const request: SchemaRequest = {
+      ...readOptions,
+      client,
+      subject,
+      normalize: false,
+      content: { schemaType: 'AVRO', schema: '', ...content },
+    };
     return (await this.methods.register(request)).schema;
   }
 }
