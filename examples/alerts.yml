@@ -174,6 +174,13 @@ groups:
         annotations:
           summary: "Files of deleted topics could not be removed and will use disk space until the next restart."
           runbook: docs/OPERATING.md#millraceorphanedfiles
+      - alert: MillraceBackupOverdue
+        expr: max by (job) (millrace_backup_age_seconds - 2 * millrace_backup_interval_seconds) > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "No scheduled backup has succeeded for two intervals. See millrace backup schedule."
+          runbook: docs/OPERATING.md#millracebackupoverdue
       - alert: MillraceUncleanablePartitions
         expr: millrace_cleaner_uncleanable_partitions > 0
         for: 15m

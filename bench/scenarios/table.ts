@@ -1,3 +1,4 @@
+import { backupScenario } from './backup-scenarios.js';
 import { clusterScenarios } from './cluster-scenarios.js';
 import { connectScenarios } from './connect-scenarios.js';
 import type { Scenario } from './definition.js';
@@ -13,6 +14,7 @@ export const scenarios: readonly Scenario[] = [
   ...produceScenarios,
   ...kafkaScenarios,
   ...mirrorScenarios,
+  backupScenario,
   ...streamsScenarios,
   ...connectScenarios,
   ...clusterScenarios,

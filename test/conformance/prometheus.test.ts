@@ -165,6 +165,23 @@ test('the stall alert fires for a stalled thread or journal write, but not for a
   });
 });
 
+test('the backup alert fires when scheduled backups stop, and not without a schedule', async () => {
+  await expectRulesToPass({
+    interval: '1m',
+    input_series: [
+      series('backup_age_seconds{job="stopped"}', '0+60x40'),
+      series('backup_interval_seconds{job="stopped"}', '600x40'),
+      series('backup_age_seconds{job="working"}', '700x40'),
+      series('backup_interval_seconds{job="working"}', '600x40'),
+      series('backup_age_seconds{job="unscheduled"}', '0x40'),
+      series('backup_interval_seconds{job="unscheduled"}', '0x40'),
+    ],
+    promql_expr_test: [
+      { expr: 'ALERTS', eval_time: '40m', exp_samples: [firing('MillraceBackupOverdue', 'severity="ticket", job="stopped"')] },
+    ],
+  });
+});
+
 test('the security alerts fire for either certificate, lasting login failures and lost audit events, and not for a typo', async () => {
   const alert = (name: string, instance: string) => firing(`Millrace${name}`, `severity="ticket", instance="${instance}"`);
   // The test's clock starts at 0.

@@ -9,7 +9,7 @@ import { BatchHeader, noTimestamp } from '../wire/records/header.js';
 import type { Cancellable, ObjectStore } from './s3/client.js';
 import { S3Error } from './s3/errors.js';
 
-/** A chunk is closed once it has reached this size, so it can be larger by one batch. */
+/** A chunk is closed once it has reached this size, so it can be somewhat larger. */
 export const chunkSizeTarget = 8 * 2 ** 20;
 
 export interface ChunkDescriptor {
@@ -72,7 +72,7 @@ export class ChunkBuilder {
     this.#endOffset = header.lastOffset + 1;
     this.#maxTimestamp = Math.max(this.#maxTimestamp, header.maxTimestamp);
     this.#size += bytes.length;
-    this.#append(bytes);
+    appendPart(this.#parts, bytes);
   }
 
   finish(): Chunk {
@@ -85,18 +85,18 @@ export class ChunkBuilder {
     };
     return { descriptor, parts: this.#parts };
   }
+}
 
-  /** Batches that are adjacent in memory become one part, which is checksummed and written in one call. */
-  #append(bytes: Uint8Array): void {
-    const last = this.#parts.at(-1);
-    if (last?.buffer === bytes.buffer && last.byteOffset + last.length === bytes.byteOffset) {
-      this.#parts[this.#parts.length - 1] = new Uint8Array(last.buffer, last.byteOffset, last.length + bytes.length);
-    } else this.#parts.push(bytes);
-  }
+/** Merges batches that are adjacent in memory into one part, which is then checksummed and written in one call. */
+export function appendPart(parts: Uint8Array[], bytes: Uint8Array): void {
+  const last = parts.at(-1);
+  if (last?.buffer === bytes.buffer && last.byteOffset + last.length === bytes.byteOffset) {
+    parts[parts.length - 1] = new Uint8Array(last.buffer, last.byteOffset, last.length + bytes.length);
+  } else parts.push(bytes);
 }
 
 /** Downloads that must fail their check before the object itself, and not the transfer, counts as damaged. */
-const downloadsMax = 3;
+export const downloadsMax = 3;
 
 /** Downloads a chunk with one GET and checks it. Throws an S3Error of the kind `damaged` if it does not match its descriptor. */
 export async function readChunk(store: ObjectStore, chunk: StoredChunk, { signal }: Cancellable = {}): Promise<Buffer> {

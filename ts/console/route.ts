@@ -12,13 +12,25 @@ export type Route =
   | { readonly view: 'mirrors' }
   | { readonly view: 'connectors'; readonly group?: string | undefined; readonly name?: string | undefined }
   | { readonly view: 'cluster' }
+  | { readonly view: 'backups' }
   | { readonly view: 'node' }
   | { readonly view: 'users' }
   | { readonly view: 'acls' }
   | { readonly view: 'quotas' }
   | { readonly view: 'not-found' };
 
-const plainViews = ['groups', 'schemas', 'transactions', 'mirrors', 'cluster', 'node', 'users', 'acls', 'quotas'] as const;
+const plainViews = [
+  'groups',
+  'schemas',
+  'transactions',
+  'mirrors',
+  'cluster',
+  'backups',
+  'node',
+  'users',
+  'acls',
+  'quotas',
+] as const;
 
 /** Parses the URL hash into a route. */
 export function routeOf(hash: string): Route {

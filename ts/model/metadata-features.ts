@@ -13,6 +13,7 @@ export const metadataFeatures = {
   'changing the voters': 3,
   'draining or removing a node': 3,
   'repairing a replica': 3,
+  'making backups': 4,
   'importing batches': 4,
   mirroring: 4,
   'schema ID validation': 4,

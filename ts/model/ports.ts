@@ -290,6 +290,8 @@ export interface TransactionMarker extends ProducerIdentity {
   readonly isCommit: boolean;
   /** From version 2 on, a marker ends only a transaction of an older producer epoch (KIP-1228). */
   readonly transactionVersion: number;
+  /** When the coordinator decided. It is the timestamp of all the transaction's markers, by which a backup matches them. */
+  readonly decidedMs?: number;
 }
 
 /** A transaction that has written to a partition and has no marker there yet. */

@@ -5,9 +5,9 @@ import { type Offset, offset } from '../model/offset.js';
 import type { ProducerIdentity } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
 import type { FileRead, HotSlice, LogStore, StoreFailure } from '../native/log.js';
+import { recordsFrom } from '../wire/records/internal-records.js';
 import { failureOfStore } from './failures.js';
 import { OpenBatch } from './internal-batches.js';
-import { recordsFrom } from './internal-records.js';
 import type { Partition } from './partition.js';
 
 /** Size of one read during a load, unless a batch is larger. */

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { backupMetrics } from '../backup/service/metrics.js';
 import { cleanerMetrics } from '../broker/cleaner/metrics.js';
 import { balanceMetricDefinitions } from '../broker/health/balance-metrics.js';
 import { limitMetric } from '../broker/health/bottleneck.js';
@@ -73,6 +74,7 @@ const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   'Group coordinators': coordinatorMetrics,
   'Transaction coordinators': transactionMetrics,
   'Log cleaner': cleanerMetrics,
+  Backups: backupMetrics,
   'Scrub and repair': repairMetrics,
   'Schema registry': registryMetrics,
   Services: serviceMetrics,

@@ -151,9 +151,9 @@ export class TransactionTable {
 
   #deliverMarkers(id: string, entry: Entry): void {
     const { coordinatorEpoch, partitions, clock, counters, onCompleted } = this.#options;
-    const { producerId, producerEpoch, transactionVersion, state } = entry.transaction;
+    const { producerId, producerEpoch, transactionVersion, state, updatedMs } = entry.transaction;
     const isCommit = state === 'PrepareCommit';
-    const marker = { producerId, producerEpoch, coordinatorEpoch, isCommit, transactionVersion };
+    const marker = { producerId, producerEpoch, coordinatorEpoch, isCommit, transactionVersion, decidedMs: updatedMs };
     const ports = { partitions, clock, onRetry: () => counters.markerRetries.add() };
     const delivery = new MarkerDelivery(marker, listPartitions(entry.transaction.partitions), ports, () => {
       entry.delivery = undefined;

@@ -137,7 +137,7 @@ describe.each([
     for (const each of cases.filter((candidate) => !skipped.includes(titleOf(candidate)))) {
       await setAcls(admin, each.needs);
       const response = await send(alice, each);
-      expect(denialsIn(response), titleOf(each)).toEqual([]);
+      expect(denialsIn(response), titleOf(each)).toEqual(each.isForSuperUsers ? ['topic-authorization-failed'] : []);
       if (typeof each.request === 'string') expect(response, titleOf(each)).not.toMatchObject({ status: 401 });
       if (each.lists !== undefined) expect(JSON.stringify(response), titleOf(each)).toContain(each.lists);
     }

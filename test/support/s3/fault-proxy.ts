@@ -18,6 +18,7 @@ export interface ProxiedRequest {
   readonly method: string;
   /** The decoded path and query, starting with /BUCKET/. */
   readonly path: string;
+  readonly bodySize: number;
 }
 
 /** Picks the fault for a request. The request is held until the promise resolves, which lets a test act in mid-upload. */
@@ -73,7 +74,7 @@ export class FaultProxy {
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
     const body = await buffer(request);
-    const seen = { method: request.method ?? '', path: decodeURIComponent(request.url ?? '') };
+    const seen = { method: request.method ?? '', path: decodeURIComponent(request.url ?? ''), bodySize: body.length };
     this.requests.push(seen);
     const fault = await this.rule(seen);
     if (fault === 'hang') return undefined;

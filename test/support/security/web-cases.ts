@@ -15,6 +15,8 @@ export interface WebCase {
   readonly needs: readonly Acl[];
   /** Text that the response contains only with the last of `needs`. Without that one, the request succeeds all the same. */
   readonly lists?: string;
+  /** Set if `needs` does not suffice, because no ACL can allow the request. */
+  readonly isForSuperUsers?: true;
 }
 
 const onTopic = (name: string, operation: AclOperation) => aclOf('topic', name, operation);
@@ -24,6 +26,13 @@ const onCluster = (operation: AclOperation) => aclOf('cluster', 'kafka-cluster',
 const needing = (request: WebCase['request'], ...needs: readonly Acl[]): WebCase => ({ request, needs });
 const posting = (request: string, json: object, ...needs: readonly Acl[]): WebCase => ({ request, json, needs });
 const listing = (request: WebCase['request'], lists: string, ...needs: readonly Acl[]): WebCase => ({ request, lists, needs });
+
+const backupRequests = Object.entries({
+  GET: ['pending-commits', 'metadata', 'restores/id'],
+  PUT: ['schedule', 'schemas-topic', 'restores/id'],
+  POST: ['schedule/run', 'runs', 'users', 'groups'],
+  DELETE: ['schedule', 'restores/id'],
+}).flatMap(([method, paths]) => paths.map((path) => `${method} /api/v1/backups/${path}`));
 
 export const publicRoutes = ['GET /healthz', 'GET /readyz', 'GET /openapi.json', 'GET /api/v1/identity'];
 
@@ -157,6 +166,10 @@ export function httpCases(resources: Resources): readonly WebCase[] {
     needing('DELETE /api/v1/mirrors/east', onCluster('alter')),
     ...['', '/east/pause', '/east/resume', '/east/promote'].map((each) =>
       posting(`POST /api/v1/mirrors${each}`, {}, onCluster('alter')),
+    ),
+    needing('GET /api/v1/backups', onCluster('describe')),
+    ...backupRequests.map(
+      (request): WebCase => ({ ...needing(request, onCluster('alter'), onTopic('__backups', 'write')), isForSuperUsers: true }),
     ),
     needing('GET /api/v1/cluster/scrub', onCluster('describe')),
     posting('POST /api/v1/cluster/scrub', {}, onCluster('alter')),

@@ -123,7 +123,7 @@ export class S3Client {
     return {
       key: (textOf(entry, 'Key') ?? '').slice(this.#settings.prefix.length),
       size: Number(textOf(entry, 'Size')),
-      ageMs: Math.max(0, nowMs - Date.parse(textOf(entry, 'LastModified') ?? '')),
+      ageMs: Math.max(0, nowMs - (Date.parse(textOf(entry, 'LastModified') ?? '') || nowMs)),
     };
   }
 

@@ -64,3 +64,8 @@ export function responseError(action: string, status: number, code = '', message
   const detail = message === '' ? '' : ` (${message.replace(/\.$/, '')})`;
   return new S3Error(kind, `${action} failed with ${`HTTP ${status} ${code}`.trim()}${detail}; ${advice}`);
 }
+
+/** Whether the bucket works, but one object is missing or corrupt. */
+export function isLostObject(error: unknown): error is S3Error {
+  return error instanceof S3Error && (error.kind === 'no-object' || error.kind === 'damaged');
+}

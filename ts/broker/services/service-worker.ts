@@ -19,7 +19,7 @@ const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
 
   mirror: async () => (await import('../../mirror/service.js')).startMirrors,
 
-  backup: async () => () => ({}),
+  backup: async () => (await import('../../backup/service/service.js')).startBackupService,
 
   tier: async () => () => ({}),
 };

@@ -1,6 +1,8 @@
+import { backupMetrics } from '../../backup/service/metrics.js';
 import type { ViewedTopic } from '../../cluster/view.js';
 import type { MetricDefinitions } from '../../metrics/definitions.js';
 import { mirrorMetrics } from '../../mirror/metrics.js';
+import { backupsTopic } from '../../model/backup.js';
 import { mirrorsTopic } from '../../model/mirror.js';
 import { schemasTopic } from '../../model/schema-registry.js';
 import type { ServiceName } from '../../model/services.js';
@@ -27,7 +29,11 @@ const mirror: ServiceDefinition = {
   heapMiBMax: 512,
 };
 
-const backup: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 1024 };
+const backup: ServiceDefinition = {
+  isNeededFor: ({ route }) => route.name === backupsTopic,
+  metrics: backupMetrics,
+  heapMiBMax: 1024,
+};
 
 const tier: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 1024 };
 

@@ -57,7 +57,7 @@ function gatewayEnd(
     replyWords: ringWords(memory.replies),
     replyCapacity: memory.replies.capacity,
     copy: options.copy,
-    encodeMarker: (marker: TransactionMarker) => encodeMarker(marker, Date.now(), crc32c),
+    encodeMarker: (marker: TransactionMarker) => encodeMarker(marker, marker.decidedMs ?? Date.now(), crc32c),
   };
   const { onRecall } = options;
   const hot = (wiring.hotRings[memory.shard] ?? []).map((ring) => {

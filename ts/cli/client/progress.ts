@@ -57,6 +57,11 @@ export class Progress {
   /** Stops updating and clears the progress line. */
   end(): void {
     clearInterval(this.#timer);
+    this.clear();
+  }
+
+  /** Clears the progress line until the next update, so that a message can be printed. */
+  clear(): void {
     if (this.#isShown) this.#terminal.error(clearLine);
     this.#isShown = false;
   }

@@ -11,6 +11,7 @@ export interface RestRequest {
   readonly path: string;
   readonly body?: object;
   readonly timeoutMs?: number;
+  readonly responseSizeMax?: number;
 }
 
 /** Sends a REST request for a node-local operation. Throws a `ServerError` if the node returns an error. */
@@ -39,9 +40,9 @@ export function accessErrorIn(body: string): MillraceError | undefined {
   return name === 'cluster-authorization-failed' ? new AuthorizationError(name, String(message)) : undefined;
 }
 
-function sendRequest(
+export function sendRequest(
   address: GatewayAddress,
-  { method, path, body, timeoutMs = defaultTimeoutMs }: RestRequest,
+  { method, path, body, timeoutMs = defaultTimeoutMs, responseSizeMax = bodySizeMax }: RestRequest,
 ): Promise<{ readonly status: number; readonly text: string }> {
   return new Promise((resolve, reject) => {
     const fail = (why: string) => reject(new MillraceError('connection-failed', `${formatAddress(address)}: ${why}`));
@@ -50,7 +51,7 @@ function sendRequest(
       let text = '';
       reply.setEncoding('utf8').on('data', (part: string) => {
         text += part;
-        if (text.length > bodySizeMax) sent.destroy();
+        if (text.length > responseSizeMax) sent.destroy();
       });
       reply.on('end', () => resolve({ status: reply.statusCode ?? 0, text }));
       reply.on('aborted', () => fail('the response was truncated'));

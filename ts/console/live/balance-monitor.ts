@@ -51,7 +51,7 @@ export class BalanceMonitor {
   }
 }
 
-function follow<T>(path: string, intervalMs: number, target: { value: Loaded<T> }): () => void {
+export function follow<T>(path: string, intervalMs: number, target: { value: Loaded<T> }): () => void {
   return startPolling(intervalMs, async () => {
     target.value = await poll(path)
       .then(jsonOf<T>)

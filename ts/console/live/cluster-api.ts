@@ -1,5 +1,6 @@
 // The requests behind the cluster view's actions. Each throws the node's error.
 
+import { backupsPath } from '../../model/backup.js';
 import type { RebalanceLimits, RebalancePreview } from '../../model/rebalance.js';
 import { jsonOf, request } from './http.js';
 
@@ -18,6 +19,8 @@ export const planRebalance = () => call<RebalancePreview>('GET', `${rebalancePat
 export const startRebalance = (limits: Partial<RebalanceLimits>) => call<unknown>('PUT', rebalancePath, limits);
 
 export const stopRebalance = () => call<unknown>('DELETE', rebalancePath);
+
+export const startBackup = () => call<unknown>('POST', `${backupsPath}/schedule/run`, {});
 
 const drainPath = (nodeId: number) => `/api/v1/cluster/nodes/${nodeId}/drain`;
 

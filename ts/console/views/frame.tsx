@@ -4,6 +4,7 @@ import { isDenied } from '../live/loaded.js';
 import { Empty } from '../parts/empty.js';
 import { actionOf } from '../shortcuts.js';
 import { AclsView } from './acls-view.js';
+import { BackupsView } from './backups-view.js';
 import { ConsoleLink } from './cluster-nodes.js';
 import { ClusterView } from './cluster-view.js';
 import { useConsole } from './context.js';
@@ -90,6 +91,8 @@ function View() {
       return isDenied(app.cluster.status.value) ? <ClusterDenied /> : <ClusterView />;
     case 'node':
       return isDenied(app.node.facts.value) ? <ClusterDenied /> : <NodeView />;
+    case 'backups':
+      return <BackupsView />;
     case 'users':
       return <UsersView />;
     case 'acls':

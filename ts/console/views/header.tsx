@@ -45,6 +45,9 @@ export function Header() {
         <a href="#/cluster" aria-current={ariaCurrent(view === 'cluster')}>
           Cluster
         </a>
+        <a href="#/backups" aria-current={ariaCurrent(view === 'backups')}>
+          Backups
+        </a>
         <a href="#/node" aria-current={ariaCurrent(view === 'node')}>
           Node
         </a>

@@ -9,6 +9,8 @@ import type { GatewaySettings } from '../settings.js';
 import { aclRoutes } from './acls.js';
 import type { Admission } from './admission.js';
 import { authenticate } from './authentication.js';
+import { backupStepRoutes } from './backup-steps.js';
+import { backupRoutes } from './backups.js';
 import { electLeaders, getCluster, getVersions } from './cluster.js';
 import { listConnections } from './connections.js';
 import { departureRoutes } from './departures.js';
@@ -78,6 +80,8 @@ export class HttpHandler {
       electLeaders,
       ...reassignmentRoutes,
       ...shardMoveRoutes,
+      ...backupRoutes,
+      ...backupStepRoutes,
       ...rebalanceRoutes,
       ...departureRoutes,
       ...topics,

@@ -46,7 +46,7 @@ export async function resetOffsets(
   const failure = planned.find((each) => !each.ok);
   if (failure !== undefined) return failure;
   const changes = planned.flatMap((each) => (each.ok ? each.value : [])).sort(byPartition);
-  const stored = reset.dryRun === true ? ok(undefined) : await store(ports, group, changes);
+  const stored = reset.dryRun === true ? ok(undefined) : await storeOffsets(ports, group, changes);
   if (reset.dryRun !== true) access.recordChange('reset-offsets', { group: groupId }, stored.ok ? undefined : stored.error.error);
   return stored.ok ? ok(changes) : stored;
 }
@@ -108,10 +108,10 @@ function notReset(place: string, { error, message = errors[error].text }: Failur
   return { error, message: `no offset was reset, because of ${place}: ${message}` };
 }
 
-function store(
+export function storeOffsets(
   ports: GroupAdminPorts,
   { groupId, type }: Pick<GroupSummary, 'groupId' | 'type'>,
-  changes: readonly OffsetChange[],
+  changes: readonly (Omit<OffsetChange, 'before'> & { readonly metadata?: string })[],
 ): Outcome<undefined> {
   if (type === 'share') {
     // A topic that was deleted meanwhile needs no offsets.
@@ -121,6 +121,11 @@ function store(
     });
     return askCoordinator(ports, 'alterShareOffsets', { groupId, offsets });
   }
-  const offsets = changes.map(({ topic, partition, after }) => ({ topic, partition, offset: after as Offset }));
+  const offsets = changes.map(({ topic, partition, after, metadata = '' }) => ({
+    topic,
+    partition,
+    offset: after as Offset,
+    metadata,
+  }));
   return new Promise((resolve) => ports.groupOffsets.commit({ groupId, offsets }, resolve));
 }

@@ -33,7 +33,7 @@ export function askCoordinator<V extends Exclude<TransactionOperation, 'list'>>(
 const listOpen = ({ transactions }: Ports): Outcome<readonly OpenPartitionTransaction[]> =>
   new Promise((resolve) => transactions.listOpen(resolve));
 
-const listAll = ({ transactions }: Ports, filter: TransactionFilter): Outcome<readonly ListedTransaction[]> =>
+export const listAll = ({ transactions }: Ports, filter: TransactionFilter): Outcome<readonly ListedTransaction[]> =>
   new Promise((resolve) => transactions.listAll(filter, resolve));
 
 /**

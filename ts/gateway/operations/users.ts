@@ -1,3 +1,4 @@
+import type { ExportedUser } from '../../model/backup.js';
 import type { ClusterCommands, Failure } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
@@ -40,6 +41,12 @@ export class Users {
   /** In order of their names. */
   list(): readonly UserDescription[] {
     return [...this.#ports.security.tables.users.keys()].sort().flatMap((name) => this.describe(name) ?? []);
+  }
+
+  /** For backups. The caller must allow this to super users only, and audit it. */
+  exportCredentials(): readonly ExportedUser[] {
+    const { tables } = this.#ports.security;
+    return Array.from(tables.users.keys(), (name) => ({ name, credentials: findUser(tables, name)?.credentials ?? {} }));
   }
 
   describe(name: string): UserDescription | undefined {

@@ -48,6 +48,7 @@ export const isMarker = shape({
   coordinatorEpoch: (value) => isCount(value) && value < 2 ** 31,
   isCommit: isBoolean,
   transactionVersion: isVersion,
+  decidedMs: optional(isCount),
 });
 
 export function isCoordinatorCall(call: unknown): boolean {

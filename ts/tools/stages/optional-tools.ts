@@ -87,6 +87,10 @@ export const optionalTools = {
     probe: ['sh', '-c', '"$0" --version && mvn --version', postgresProgram('initdb')],
     install: 'apt-get install postgresql maven default-jdk-headless',
   },
+  micromambaAndChromium: {
+    probe: ['sh', '-c', 'micromamba --version && "$0" --version', chromiumPath()],
+    install: 'micromamba, from the Mamba project; apt-get install chromium',
+  },
   // The Prometheus server and promtool.
   prometheus: { probe: ['promtool', '--version'], install: 'apt-get install prometheus' },
   // The binary of uWebSockets.js. Without it, HTTP is tested only on node:http and WebSockets only on native sockets.

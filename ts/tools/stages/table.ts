@@ -116,7 +116,8 @@ const otherClients: readonly Stage[] = [
   conformanceStage('postgres-example', ['postgres-example'], 'postgresAndChromium'),
   conformanceStage('debezium', ['debezium'], 'postgresAndJvm'),
   conformanceStage('prometheus', ['prometheus'], 'prometheus'),
-  conformanceStage('backup', ['s3-client'], 'micromamba'),
+  conformanceStage('backup', ['s3-client', 'backup-cli', 'backup-cluster'], 'micromamba'),
+  conformanceStage('backup-schedule', ['backup-schedule'], 'micromambaAndChromium'),
   conformanceStage('captures', ['captures'], 'jvm'),
   // The client suite again, on three nodes.
   conformanceStage('cluster-java', ['cluster-java', 'cluster-tools'], 'jvm'),

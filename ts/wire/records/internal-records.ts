@@ -1,9 +1,9 @@
-import type { Failure } from '../model/errors.js';
-import type { LogMarker, LogRecord } from '../model/group-ports.js';
-import { failed, ok, type Result } from '../model/result.js';
-import { BatchHeader, recordsOf } from '../wire/records/header.js';
-import { iterateRecords } from '../wire/records/iterate.js';
-import { decodeMarker } from '../wire/records/marker.js';
+import type { Failure } from '../../model/errors.js';
+import type { LogMarker, LogRecord } from '../../model/group-ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import { BatchHeader, recordsOf } from './header.js';
+import { iterateRecords } from './iterate.js';
+import { decodeMarker } from './marker.js';
 
 /** Consecutive records, and the marker that follows them, if any. */
 export interface RecordRun {

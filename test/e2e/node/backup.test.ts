@@ -1,0 +1,293 @@
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { keys } from '../../../ts/backup/bucket/layout.js';
+import { type Manifest, writeIndex } from '../../../ts/backup/bucket/manifest.js';
+import { pruneBackups } from '../../../ts/backup/bucket/prune.js';
+import { verifyBackup } from '../../../ts/backup/bucket/verify.js';
+import type { ClusterClient } from '../../../ts/backup/cluster-client.js';
+import { createBackup } from '../../../ts/backup/create/create.js';
+import { totalSize } from '../../../ts/backup/job.js';
+import type { RestoreOptions } from '../../../ts/backup/restore/plan.js';
+import { restoreBackup } from '../../../ts/backup/restore/restore.js';
+import { isInternalTopic } from '../../../ts/model/internal-topics.js';
+import { deferred } from '../../../ts/sdk/core/deferred.js';
+import { type Client, connect } from '../../../ts/sdk/node/index.js';
+import { clusterOf, expectNoOrphans, fewCoordinators, jobOn, readRecords } from '../../support/backup/engine.js';
+import { createLedger, readLedger, type Teller } from '../../support/backup/ledger.js';
+import { MemoryStore } from '../../support/backup/memory-store.js';
+import { CompactedPartition, eagerCleaner, eagerCompaction, patience, updates } from '../../support/compacted-topic.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { batchAt } from '../../support/imports.js';
+import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { keysOf } from '../../support/s3/server.js';
+
+// The backup engine against a real node, with races placed exactly. test/conformance/backup*.test.ts add the CLI and an S3 server.
+
+removeDirectoriesAfterwards();
+let node: RunningNode;
+let client: Client;
+let cluster: ClusterClient;
+let store: MemoryStore;
+
+beforeAll(async () => {
+  node = await startNode(await newDirectory(), [...fewCoordinators, ...eagerCleaner]);
+  client = await connect(node.gateway);
+});
+beforeEach(() => {
+  store = new MemoryStore();
+  cluster = clusterOf(client, node.url);
+});
+afterEach(deleteTopics);
+afterAll(async () => {
+  await client.destroy();
+  killAll();
+});
+
+const backUp = (isFull = false) => createBackup(jobOn(store), cluster, { isFull });
+const restore = (options?: RestoreOptions) => restoreBackup(jobOn(store), clusterOf(client, node.url), options);
+const prune = (keep?: number) => pruneBackups(jobOn(store), { keep });
+const valuesOf = async (topic: string) => (await readRecords(client, topic)).map(({ offset, value }) => `${offset}:${value}`);
+const chunksIn = ({ topics }: Manifest, topic: string) => topics.find(({ name }) => name === topic)?.partitions[0]?.chunks ?? [];
+
+async function deleteTopics(): Promise<void> {
+  for (const { name } of await client.admin.listTopics()) if (!isInternalTopic(name)) await client.admin.deleteTopic(name);
+}
+
+async function deleteAndRestore(options?: RestoreOptions): Promise<void> {
+  await deleteTopics();
+  await restore(options);
+}
+
+/** Writes one batch per value. */
+async function write(topic: string, ...values: readonly string[]): Promise<void> {
+  await client.admin.ensureTopic(topic, { partitions: 1 });
+  const producer = client.producer();
+  for (const value of values) await producer.send({ topic, value });
+  await producer.close();
+}
+
+describe('transactions', () => {
+  let teller: Teller;
+  const transfers = async () => (await readLedger(client, 0)).map(({ value }) => value);
+  beforeEach(async () => {
+    [teller] = (await createLedger(client, 1)) as [Teller];
+    await teller.transfer();
+  });
+
+  test('commits between the reads of any two log ends are restored whole, and are torn without the exclusions', async () => {
+    const listOffsets = cluster.listOffsets.bind(cluster);
+    let previous = Promise.resolve<readonly number[]>([]);
+    cluster.listOffsets = (...args) => {
+      previous = previous.then(() => teller.transfer()).then(() => listOffsets(...args));
+      return previous;
+    };
+    const manifest = await backUp();
+    await deleteAndRestore();
+    expect(await transfers()).toContain('1');
+
+    const naive: Manifest = { ...manifest, excludedCommits: [] };
+    await writeIndex(jobOn(store), keys.manifest(manifest.id), naive);
+    await deleteAndRestore();
+    await expect(transfers()).rejects.toThrow('torn transaction');
+  });
+
+  test('an open transaction does not delay a backup, and is only in the next one', async () => {
+    let backupId = '';
+    await teller.transfer(async () => {
+      backupId = (await backUp()).id;
+    });
+    await backUp();
+    await deleteAndRestore({ backupId });
+    expect(await transfers()).toEqual(['1']);
+    await deleteAndRestore();
+    expect(await transfers()).toEqual(['1', '2']);
+  });
+
+  test('a point in time includes a transaction and its offsets from the millisecond of its commit', async () => {
+    await teller.transfer();
+    const committedMs = Math.max(...chunksIn(await backUp(), 'debits').map(({ maxTimestamp }) => maxTimestamp));
+    await deleteAndRestore({ untilMs: committedMs - 1 });
+    expect(await transfers()).toEqual(['1']);
+    await deleteAndRestore({ untilMs: committedMs });
+    expect(await transfers()).toEqual(['1', '2']);
+  });
+});
+
+describe('an incremental backup', () => {
+  test('uploads only new records, drops deleted ones, and restores the log start', async () => {
+    await write('orders', 'a', 'b');
+    await backUp();
+    await write('orders', 'c', 'd');
+    const second = await backUp();
+    expect(chunksIn(second, 'orders').map(({ baseOffset, key }) => [baseOffset, key.includes(second.id)])).toEqual([
+      [0, false],
+      [2, true],
+    ]);
+    await client.admin.deleteRecords('orders', 0, 3);
+    await write('emptied', 'x');
+    await client.admin.deleteRecords('emptied', 0, 1);
+    expect(chunksIn(await backUp(), 'orders')).toHaveLength(1);
+    await prune(1);
+    await expectNoOrphans(store);
+    await deleteAndRestore();
+    await write('emptied', 'y');
+    expect([await valuesOf('orders'), await valuesOf('emptied')]).toEqual([['3:d'], ['1:y']]);
+  });
+
+  test('starts again for a recreated topic, and uploads a missing object again', async () => {
+    await write('orders', 'old');
+    await backUp();
+    await deleteTopics();
+    await write('orders', 'new', 'newer');
+    for (const { key } of chunksIn(await backUp(), 'orders')) await store.delete(key);
+    await backUp();
+    await deleteAndRestore();
+    expect(await valuesOf('orders')).toEqual(['0:new', '1:newer']);
+  });
+
+  test('merges a long run of small chunks', async () => {
+    const counts: number[] = [];
+    for (let round = 0; round < 17; round++) {
+      await write('orders', 'a');
+      counts.push(chunksIn(await backUp(), 'orders').length);
+    }
+    expect(counts.slice(-2)).toEqual([16, 1]);
+    await deleteAndRestore();
+    expect(await valuesOf('orders')).toHaveLength(17);
+  });
+});
+
+describe('a compacted topic', () => {
+  let prices: CompactedPartition;
+  beforeEach(async () => {
+    prices = new CompactedPartition('prices');
+    await client.admin.createTopic('prices', { partitions: 1, configs: { 'cleanup.policy': 'compact' } });
+  });
+
+  /** Compaction stops afterwards, so that it cannot hide what a restore brings back. */
+  async function compact(): Promise<void> {
+    await client.admin.alterTopicConfigs('prices', { ...eagerCompaction, 'delete.retention.ms': '0' });
+    await expect.poll(() => readRecords(client, 'prices'), patience).toEqual(prices.live);
+    await client.admin.alterTopicConfigs('prices', { 'min.compaction.lag.ms': '3600000' });
+  }
+
+  test('does not bring back a key whose tombstone was removed between two backups', async () => {
+    await prices.write(client, [{ key: 'deleted', value: 'old' }]);
+    await prices.write(client, updates(10, 10));
+    await backUp();
+    await prices.write(client, [
+      { key: 'deleted', value: null },
+      { key: 'last', value: 'kept' },
+    ]);
+    await compact();
+    const { id } = await backUp();
+    await deleteAndRestore();
+    expect(await readRecords(client, 'prices')).toEqual(prices.live);
+    await expect(restore({ backupId: id, untilMs: 1 })).rejects.toThrow('prices was compacted before it was backed up');
+  });
+
+  test('shrinks in the backup when it shrinks in the cluster', async () => {
+    await prices.write(client, updates(200, 3));
+    await prices.write(client, [{ key: 'last', value: 'kept' }]);
+    const sizeBefore = totalSize(chunksIn(await backUp(), 'prices'));
+    await compact();
+    expect(totalSize(chunksIn(await backUp(), 'prices'))).toBeLessThan(sizeBefore / 10);
+  });
+
+  test('keeps a key whose value is replaced and removed right after the cut', async () => {
+    // The three requests for pending commits come at the start of the run, and before and after the ends are read.
+    const replace = () => prices.write(client, [{ key: 'key', value: 'after' }]).then(compact);
+    const actions = [undefined, () => prices.write(client, [{ key: 'key', value: 'before' }]), replace];
+    const requestOnce = cluster.requestOnce.bind(cluster);
+    cluster.requestOnce = async (method, path) => {
+      await actions.shift()?.();
+      return requestOnce(method, path);
+    };
+    await backUp();
+    await deleteAndRestore();
+    expect(await valuesOf('prices')).toEqual(['1:after']);
+  });
+});
+
+describe('a restore', () => {
+  test('leaves an existing topic alone, and turns a read-only one into an ordinary one under another name', async () => {
+    await client.admin.createTopic('mirrored', { partitions: 1, configs: { 'read.only': 'true', 'retention.ms': '-1' } });
+    await client.admin.importBatches({ topic: 'mirrored', partition: 0, expectedEndOffset: 0, batches: batchAt(7, 'a') });
+    await backUp();
+    await expect(restore()).rejects.toThrow('topic mirrored already exists');
+    await restore({ topics: ['mirrored'], newName: 'copy' });
+    await write('copy', 'b');
+    expect(await valuesOf('copy')).toEqual(['7:a', '8:b']);
+    const { configs } = await client.admin.describeTopic('copy');
+    expect(configs.filter(({ source }) => source === 'topic')).toMatchObject([{ name: 'retention.ms', value: '-1' }]);
+  });
+
+  test.each(['none', 'zstd'] as const)('to a point in time cuts inside a batch with compression %s', async (compression) => {
+    await write('orders');
+    const producer = client.producer({ compression });
+    const untilMs = Date.now();
+    const value = 'v'.repeat(500);
+    await Promise.all([-1, 5, 0, 1].map((shift) => producer.send({ topic: 'orders', value, timestamp: untilMs + shift })));
+    await backUp();
+    await deleteTopics();
+    await backUp();
+    await restore({ topics: ['orders'], untilMs });
+    await write('orders', 'next');
+    expect(await valuesOf('orders')).toEqual([`0:${value}`, `2:${value}`, '3:next']);
+  });
+
+  test('lets a share group continue at its oldest unfinished record', async () => {
+    await write('jobs', 'done', 'pending');
+    const queue = client.queue({ group: 'workers', topics: ['jobs'], from: 'beginning' });
+    for await (const job of queue) {
+      await job.acknowledge();
+      break;
+    }
+    await queue.close();
+    await backUp();
+    await client.admin.deleteGroup('workers');
+    await deleteAndRestore();
+    expect(await client.admin.describeGroup('workers')).toMatchObject({
+      type: 'share',
+      partitions: [{ topic: 'jobs', offset: 1 }],
+    });
+  });
+});
+
+describe('pruning', () => {
+  beforeEach(() => write('orders', 'a'));
+
+  test('spares the objects of a backup that finishes after the manifests were read', async () => {
+    const [uploaded, released] = [deferred<void>(), deferred<void>()];
+    store.before('PUT manifests/', () => {
+      uploaded.resolve();
+      return released.promise;
+    });
+    const creating = backUp();
+    await uploaded.promise;
+    store.before('LIST leases/', () => {
+      released.resolve();
+      return creating;
+    });
+    await prune();
+    expect(await verifyBackup(jobOn(store), await creating)).toEqual([]);
+  });
+
+  test('cancels a stalled backup, which then withdraws its manifest', async () => {
+    store.before('PUT manifests/', () => {
+      store.age(60_000);
+      return prune();
+    });
+    await expect(backUp()).rejects.toThrow('cancelled by pruning');
+    expect(await keysOf(store, 'manifests/')).toEqual([]);
+  });
+
+  test("never deletes other objects, and after a backup spares another cluster's backups", async () => {
+    await store.put('data/notes.txt', []);
+    const { id } = await backUp();
+    await backUp(true);
+    expect(await pruneBackups(jobOn(store), { keep: 1, clusterId: 'another' })).toMatchObject({ deletedBackups: [] });
+    expect(await prune(1)).toMatchObject({ deletedBackups: [id] });
+    expect(await keysOf(store, `data/${id}`)).toEqual([]);
+    expect(await keysOf(store)).toContain('data/notes.txt');
+  });
+});

@@ -1,0 +1,55 @@
+// What a backup reads and a restore writes beyond the admin API. The caller must have checked that the client is a super user.
+
+import type { ExportedMetadata, ExportedUser, RestoredGroup } from '../../model/backup.js';
+import { checkFeature } from '../../model/metadata-features.js';
+import { failed, ok } from '../../model/result.js';
+import type { Access } from '../authorization/access.js';
+import { groupConfigsOf, keyOf, type Outcome, progressOf } from './group-admin.js';
+import { storeOffsets } from './group-reset.js';
+import type { Operations } from './operations.js';
+import { listAll } from './transaction-admin.js';
+
+/** Names the transactions whose commit is decided but lacks markers. Fails unless every coordinator responds. */
+export async function listPendingCommits(operations: Operations): Outcome<{ readonly commits: readonly string[] }> {
+  // An older node does not put the time of the decision into its markers.
+  const unsupported = checkFeature(operations.routing.view, 'making backups');
+  if (unsupported !== undefined) return failed(unsupported);
+  const listed = await listAll(operations, { states: ['PrepareCommit'] });
+  if (!listed.ok) return listed;
+  return ok({ commits: listed.value.map((each) => `${each.producerId}/${each.producerEpoch}/${each.startedMs}`) });
+}
+
+/** Reads everything from one version of the cluster's metadata. */
+export function exportMetadata(operations: Operations, access: Access): Awaited<Outcome<ExportedMetadata>> {
+  const { view } = operations.routing;
+  const acls = access.isEnforced ? operations.acls.list(access, {}) : ok([]);
+  if (!acls.ok) return acls;
+  const quotas = operations.quotas.list(access);
+  if (!quotas.ok) return quotas;
+  const groupConfigs = Array.from(view.groupConfigs.groupIds(), (groupId) => {
+    const own = groupConfigsOf(operations, groupId).filter(({ source }) => source === 'group');
+    return { groupId, configs: Object.fromEntries(own.map(({ name, value }) => [name, value])) };
+  });
+  const users = operations.users.exportCredentials();
+  return ok({ clusterId: view.clusterId, users, acls: acls.value, quotas: quotas.value, groupConfigs });
+}
+
+/** Creates the users that do not exist. */
+export async function restoreUsers(operations: Operations, access: Access, users: readonly ExportedUser[]): Outcome<unknown> {
+  const changes = users.map((user) => ({ ...user, kind: 'create' }) as const);
+  const results = await operations.users.alter(access.requester, changes);
+  return results.find((result) => !result.ok && result.error.error !== 'user-exists') ?? ok(undefined);
+}
+
+/** Stores the offsets of those partitions in which the group has none. */
+export async function restoreGroup(
+  operations: Operations,
+  { groupId, isShareGroup, offsets }: RestoredGroup,
+): Outcome<undefined> {
+  const group = { groupId, type: isShareGroup ? 'share' : 'consumer' } as const;
+  const current = await progressOf(operations, group, true);
+  if (!current.ok && current.error.error !== 'group-id-not-found') return current;
+  const taken = new Set(current.ok ? current.value.map(keyOf) : []);
+  const changes = offsets.filter((each) => !taken.has(keyOf(each))).map((each) => ({ ...each, after: each.offset }));
+  return changes.length === 0 ? ok(undefined) : storeOffsets(operations, group, changes);
+}
