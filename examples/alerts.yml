@@ -114,6 +114,20 @@ groups:
         annotations:
           summary: "Damaged replicas have not been repaired from another node. See millrace cluster scrub."
           runbook: docs/OPERATING.md#millracedamagedreplicas
+      - alert: MillraceTieredStorageFailing
+        expr: increase(millrace_tier_errors_total[10m]) > 0
+        for: 15m
+        labels: { severity: page }
+        annotations:
+          summary: "Tiered storage keeps failing. Old records may be unreadable, and the disk fills while nothing is uploaded."
+          runbook: docs/OPERATING.md#millracetieredstoragefailing
+      - alert: MillraceTieredStorageBehind
+        expr: millrace_tier_upload_lag_bytes > 10 * 2^30
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "More than 10 GiB of sealed segments have been waiting for their upload for an hour."
+          runbook: docs/OPERATING.md#millracetieredstoragebehind
       - alert: MillraceSlowProduce
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(millrace_gateway_produce_duration_seconds_bucket[5m]))) > 0.5
         for: 10m

@@ -7,6 +7,7 @@ import { mirrorScenarios } from './mirror-scenarios.js';
 import { nodeScenarios } from './node-scenarios.js';
 import { produceScenarios } from './produce-scenarios.js';
 import { streamsScenarios } from './streams-scenarios.js';
+import { tieredScenarios } from './tiered-scenarios.js';
 
 /** All scenarios, in the order in which they run. */
 export const scenarios: readonly Scenario[] = [
@@ -14,6 +15,7 @@ export const scenarios: readonly Scenario[] = [
   ...produceScenarios,
   ...kafkaScenarios,
   ...mirrorScenarios,
+  ...tieredScenarios,
   backupScenario,
   ...streamsScenarios,
   ...connectScenarios,

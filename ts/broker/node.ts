@@ -161,7 +161,14 @@ export class Node {
       );
     const nodeId = config['node-id'];
     const facts = { nodeId, autoCreateTopics: config['auto.create.topics.enable'], groupSettings: groupConfigSettingsOf(config) };
-    this.#services = new ServiceSupervisor({ config, facts, clock, log, dataThreads: () => this.#threads });
+    this.#services = new ServiceSupervisor({
+      config,
+      facts,
+      clock,
+      log,
+      dataThreads: () => this.#threads,
+      deletedTopics: () => this.#controlPlane.image.deleted,
+    });
     const { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells } = wire(
       plan,
       memory,

@@ -1,3 +1,4 @@
+import type { MessagePort } from 'node:worker_threads';
 import type { CoordinatorSettings } from '../coordinator/settings.js';
 import { ShardGroups } from '../coordinator/shard-groups.js';
 import { assert } from '../model/assert.js';
@@ -5,6 +6,7 @@ import type { PartitionName } from '../model/assignment.js';
 import type { GroupCluster } from '../model/group-cluster.js';
 import type { Clock, DebugLog } from '../model/ports.js';
 import type { IsrProposal, RoleUpdate } from '../model/replication.js';
+import type { RemoteLogs } from '../model/tiering.js';
 import { LogStore } from '../native/log.js';
 import { fatal } from '../native/process.js';
 import { openDoorbell } from '../native/wakeup.js';
@@ -18,6 +20,7 @@ import type { Suspect } from '../shard/repair.js';
 import { Replication } from '../shard/replication.js';
 import { Shard } from '../shard/shard.js';
 import { systemRandom } from './clock.js';
+import { openTierLink } from './services/tier-link.js';
 import { shardPort } from './threads/link-ports.js';
 import { serveGroups } from './threads/remote-groups.js';
 import type { TickLoop } from './threads/tick-loop.js';
@@ -30,6 +33,8 @@ export interface ShardSubsystem {
   readonly groups: ShardGroups;
   readonly replication: Replication;
   applyRoles(update: RoleUpdate): void;
+  /** Called whenever the tier service starts. */
+  attachTier(port: MessagePort): void;
   /** Drains, checkpoints and closes the log. Never throws, and returns an error message on failure. */
   close(): string | undefined;
 }
@@ -109,7 +114,11 @@ export function startShard(
       replication.applyRoles(update);
       wake();
     },
+    attachTier: (port) => {
+      shard.remoteCalls.service = openTierLink<RemoteLogs>(port, () => shard.localLogs);
+    },
     close: () => {
+      shard.remoteCalls.close();
       groups.close();
       replication.close();
       completions.close();

@@ -10,9 +10,14 @@ const pollMs = 40;
 /** The estimated memory of a waiting request, apart from its batch. */
 const waiterSize = 256;
 
-const leaderErrors: ReadonlySet<ErrorName> = new Set<ErrorName>(['not-leader', 'leader-not-available', 'offset-not-available']);
+const leaderErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'not-leader',
+  'leader-not-available',
+  'offset-not-available',
+  'remote-read-pending',
+]);
 
-/** Whether a request had no effect and failed only because the partition is between two leaders. */
+/** Whether a request had no effect and failed only because the partition is between two leaders, or its leader is still loading. */
 export function isLeaderFailure({ error }: Failure): boolean {
   return leaderErrors.has(error);
 }

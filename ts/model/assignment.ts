@@ -1,6 +1,6 @@
 import type { Failure } from './errors.js';
 import type { TopicId } from './ids.js';
-import type { CompactionSettings, CompleteSettings } from './topic-settings.js';
+import type { CompactionSettings, CompleteSettings, TieringSettings } from './topic-settings.js';
 
 export interface PartitionName {
   readonly topicId: TopicId;
@@ -15,6 +15,8 @@ export interface HostedPartition extends PartitionName {
   readonly settings: CompleteSettings;
   /** Absent if the topic is not compacted. */
   readonly compaction?: CompactionSettings;
+  /** Absent unless the topic has tiered storage. */
+  readonly tiering?: TieringSettings;
 }
 
 /** The changes to one shard's set of partitions. Partitions in neither list are unaffected. */

@@ -22,6 +22,8 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
     return 'security.turn.off and security.enable exclude each other; remove one of them';
   if (config['group.min.session.timeout.ms'] > config['group.max.session.timeout.ms'])
     return 'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms';
+  if (config['remote-storage']?.startsWith('s3://') === false)
+    return `remote-storage is ${config['remote-storage']}; write it as s3://BUCKET/PREFIX`;
   const [exposure] = config.insecure ? [] : exposures(config);
   if (exposure !== undefined) return `${exposure}: bind to 127.0.0.1, secure it (see millrace init --help), or pass --insecure`;
   return (

@@ -18,6 +18,7 @@ import type { Address } from './quantities.js';
 import { authorizationSettings } from './security/authorization-config.js';
 import { loginSettings } from './security/login-config.js';
 import { auditSettings, quotaSettings } from './security/quota-config.js';
+import { tieringSettings } from './tiering-config.js';
 import { tlsSettings } from './tls-config.js';
 import { type TopicDefaultRow, topicDefaultSettings } from './topic-defaults.js';
 
@@ -592,6 +593,7 @@ export const brokerSettings = {
   ...quotaSettings,
   ...auditSettings,
   ...balanceSettings,
+  ...tieringSettings,
   ...groupConfigSettings,
   ...topicDefaultSettings,
 } as const satisfies Readonly<Record<string, SettingRow>>;

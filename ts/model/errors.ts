@@ -256,6 +256,14 @@ export const errors = {
     text: 'the client has used up its quota; the request was not started',
   },
 
+  'remote-read-pending': {
+    code: 140,
+    kafka: 78,
+    retry: 'later',
+    text: 'the records are still being loaded from tiered storage; repeat the request',
+  },
+  'remote-storage-failed': { code: 141, kafka: 56, retry: 'later', text: 'the bucket of tiered storage could not be read' },
+
   'unknown-mirror': { code: 160, kafka: 91, retry: 'never', text: 'the mirror does not exist' },
 } as const satisfies Readonly<Record<string, ErrorRow>>;
 

@@ -4,8 +4,10 @@ export const offsetsTopic = '__consumer_offsets';
 export const transactionsTopic = '__transaction_state';
 /** The internal topic that stores logins, denials and administrative changes. */
 export const auditTopic = '__audit_log';
+/** The service topic that lists what tiered storage holds. */
+export const remoteSegmentsTopic = '__remote_segments';
 
-export const serviceTopics: ReadonlySet<string> = new Set(['__schemas', '__mirrors', '__backups', '__remote_segments']);
+export const serviceTopics: ReadonlySet<string> = new Set(['__schemas', '__mirrors', '__backups', remoteSegmentsTopic]);
 
 const names: ReadonlySet<string> = new Set([
   offsetsTopic,

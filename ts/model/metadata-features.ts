@@ -15,6 +15,7 @@ export const metadataFeatures = {
   'repairing a replica': 3,
   'making backups': 4,
   'importing batches': 4,
+  'tiered storage': 4,
   mirroring: 4,
   'schema ID validation': 4,
 } as const;

@@ -98,6 +98,8 @@ export interface TopicRoute {
   readonly batchSizeMax: number;
   readonly isLogAppendTime: boolean;
   readonly rules: ProduceRules;
+  /** Present if the topic has tiered storage. */
+  readonly isTiered?: true;
   /** `min.insync.replicas`, before it is capped by a partition's number of replicas. */
   readonly minInSyncReplicas: number;
   /** All partitions, indexed by partition number. */
@@ -350,6 +352,19 @@ export interface PartitionDescription extends PartitionOffsets {
   readonly replication?: ReplicationProgress;
   /** Present if the topic is compacted, once the log cleaner has surveyed the partition. */
   readonly compaction?: CompactionState;
+  /** Present if the topic has tiered storage. `size` and `segmentsCount` then cover only the local log. */
+  readonly tiering?: TieringState;
+}
+
+export interface TieringState {
+  /** False until a new leader has taken over the remote log. `logStart` is a lower bound until then. */
+  readonly isLogStartKnown: boolean;
+  readonly localStartOffset: Offset;
+  /** The first offset that has not been uploaded. */
+  readonly remoteEndOffset: Offset;
+  readonly remoteSize: number;
+  /** Bytes of sealed segments that are not uploaded yet. */
+  readonly uploadLagSize: number;
 }
 
 export interface CompactionState {

@@ -62,8 +62,8 @@ test.each([
     'Invalid value -1 for configuration max.message.bytes: must be between 0 and 2147483647, not -1',
   ],
   [
-    { 'remote.storage.enable': 'true' },
-    'Invalid value true for configuration remote.storage.enable: cannot be true: remote storage is not supported, so the records would fill the local disk',
+    { 'remote.storage.enable': 'yes' },
+    'Invalid value yes for configuration remote.storage.enable: must be true or false, not "yes"',
   ],
   [{ durability: 'always' }, 'durability must be one of fsync, buffered, not "always"'],
   [

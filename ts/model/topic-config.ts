@@ -4,8 +4,7 @@
 // docs/generated/topic-configs.md, the config descriptions sent to clients and the broker-level topic defaults
 // (topic-defaults.ts) are all derived from this table.
 //
-// Every config is accepted, validated, stored and reported. A config that no component uses states why it has no effect. As
-// in Kafka, a value is rejected if it would let users rely on a feature that is not available.
+// Every config is accepted, validated, stored and reported. A config that no component uses states why it has no effect.
 
 import { suggestion } from './nearest.js';
 import { failed, ok, type Result } from './result.js';
@@ -57,16 +56,12 @@ type DoubleRow = Row & {
 
 type BooleanRow = Row & {
   readonly type: 'boolean';
-  /** If set, `true` is rejected with this reason. */
-  readonly unsupportedReason?: string;
 };
 
 export type TopicConfigRow = IntegerRow | ChoiceRow | ListRow | DoubleRow | BooleanRow;
 
 const longMin = -(2n ** 63n);
 const unlimited = String(longMax);
-
-const noTieredStorage = 'Remote storage is not supported, so the whole log is local.';
 
 export const topicConfigs = {
   'cleanup.policy': {
@@ -185,19 +180,17 @@ export const topicConfigs = {
     type: 'long',
     min: -2n,
     default: '-2',
-    reader: 'none',
-    why: noTieredStorage,
+    reader: 'log',
     synonym: 'log.local.retention.bytes',
-    doc: 'Maximum size of the local log with tiered storage.',
+    doc: 'With tiered storage, the size of the local log above which uploaded segments are deleted from disk. -2 means the same as retention.bytes, and -1 no limit.',
   },
   'local.retention.ms': {
     type: 'long',
     min: -2n,
     default: '-2',
-    reader: 'none',
-    why: noTieredStorage,
+    reader: 'log',
     synonym: 'log.local.retention.ms',
-    doc: 'Maximum age of the local log with tiered storage.',
+    doc: 'With tiered storage, the age after which uploaded segments are deleted from disk. -2 means the same as retention.ms, and -1 no limit.',
   },
   'max.compaction.lag.ms': {
     type: 'long',
@@ -289,24 +282,21 @@ export const topicConfigs = {
   'remote.log.copy.disable': {
     type: 'boolean',
     default: 'false',
-    reader: 'none',
-    why: noTieredStorage,
-    doc: 'Whether to stop copying segments to remote storage.',
+    reader: 'log',
+    doc: 'Whether to stop uploading segments. Uploaded ones stay readable, and later ones stay on disk until retention.ms or retention.bytes deletes them.',
   },
   'remote.log.delete.on.disable': {
     type: 'boolean',
     default: 'false',
     reader: 'none',
-    why: noTieredStorage,
+    why: 'Tiered storage cannot be turned off. DeleteRecords and retention delete remote segments.',
     doc: 'Whether to delete remote segments when tiered storage is disabled.',
   },
   'remote.storage.enable': {
     type: 'boolean',
     default: 'false',
-    reader: 'none',
-    why: noTieredStorage,
-    unsupportedReason: 'remote storage is not supported, so the records would fill the local disk',
-    doc: 'Whether to enable tiered storage. Only false is accepted.',
+    reader: 'log',
+    doc: 'Whether sealed segments are uploaded to the bucket that the broker setting remote-storage names. The topic must not be compacted. Once true, it cannot be changed.',
   },
   'retention.bytes': {
     type: 'long',
@@ -404,7 +394,7 @@ export function checkValue(row: TopicConfigRow, text: string): Result<string, st
     case 'double':
       return checkDouble(row, value);
     case 'boolean':
-      return checkBoolean(row, value.toLowerCase());
+      return checkBoolean(value.toLowerCase());
     case 'choice':
       return isOneOf(row.choices, value) ? ok(value) : failed(invalidChoiceMessage(row.choices, value));
     case 'list':
@@ -412,9 +402,9 @@ export function checkValue(row: TopicConfigRow, text: string): Result<string, st
   }
 }
 
-function checkBoolean({ unsupportedReason }: BooleanRow, value: string): Result<string, string> {
+function checkBoolean(value: string): Result<string, string> {
   if (!isOneOf(['true', 'false'], value)) return failed(`must be true or false, not "${value}"`);
-  return unsupportedReason !== undefined && value === 'true' ? failed(`cannot be true: ${unsupportedReason}`) : ok(value);
+  return ok(value);
 }
 
 function isOneOf(choices: readonly string[], value: string): boolean {

@@ -38,7 +38,8 @@ export const logDefaults: CompleteSettings = {
 export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): CompleteSettings {
   const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
   const number = (key: TopicConfigKey) => numberOf(text(key));
-  const deletes = text('cleanup.policy').split(',').includes('delete');
+  // The store must not delete what has not been uploaded, so the tier service applies the retention of a tiered topic.
+  const deletes = text('cleanup.policy').split(',').includes('delete') && !isTiered(configs);
   return {
     // Only the journal can tell an imported gap from lost batches (durability.md rule 40).
     durability: text('flush.messages') === '1' || text('read.only') === 'true' ? 'fsync' : 'buffered',
@@ -62,16 +63,46 @@ export interface CompactionSettings {
   readonly fileDeleteDelayMs: number;
 }
 
-/** Undefined if the topic's cleanup policy does not include `compact`. */
+/** Undefined if the topic's cleanup policy does not include `compact`. A changed default does not compact a tiered topic. */
 export function compactionOf(configs: TopicConfigs, defaults: TopicDefaults): CompactionSettings | undefined {
   const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
-  if (!listOf(text('cleanup.policy')).includes('compact')) return undefined;
+  if (!listOf(text('cleanup.policy')).includes('compact') || isTiered(configs)) return undefined;
   return {
     lagMinMs: numberOf(text('min.compaction.lag.ms')),
     lagMaxMs: numberOf(text('max.compaction.lag.ms')),
     deleteRetentionMs: numberOf(text('delete.retention.ms')),
     dirtyRatioMin: Number(text('min.cleanable.dirty.ratio')),
     fileDeleteDelayMs: numberOf(text('file.delete.delay.ms')),
+  };
+}
+
+/** A negative value means no limit. */
+export interface RetentionLimits {
+  readonly ms: number;
+  readonly size: number;
+}
+
+/** The configs of a topic with tiered storage. They are not stored either. */
+export interface TieringSettings {
+  readonly retention: RetentionLimits;
+  readonly localRetention: RetentionLimits;
+  readonly isCopyDisabled: boolean;
+}
+
+export function isTiered(configs: TopicConfigs): boolean {
+  return configs['remote.storage.enable'] === 'true';
+}
+
+export function tieringOf(configs: TopicConfigs, defaults: TopicDefaults): TieringSettings | undefined {
+  if (!isTiered(configs)) return undefined;
+  const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
+  const deletes = listOf(text('cleanup.policy')).includes('delete');
+  const total = (key: TopicConfigKey) => (deletes ? numberOf(text(key)) : -1);
+  const local = (key: 'retention.ms' | 'retention.bytes') => numberOf(text(text(`local.${key}`) === '-2' ? key : `local.${key}`));
+  return {
+    retention: { ms: total('retention.ms'), size: total('retention.bytes') },
+    localRetention: { ms: local('retention.ms'), size: local('retention.bytes') },
+    isCopyDisabled: text('remote.log.copy.disable') === 'true',
   };
 }
 

@@ -33,6 +33,7 @@ import type { StoreRepair } from './repair.js';
 import { NativeReplication } from './replication.js';
 import { decodeFileRegion, decodeSlice, type FileRegion, type HotSlice, logSliceWords } from './slices.js';
 import { type TailCallback, TailReader, type TailRequest } from './tails.js';
+import type { StoreTiering } from './tiering.js';
 import type { IoTrace } from './trace.js';
 import { StoreTransactions } from './transactions.js';
 import { wakeupOrThrow } from './wakeup.js';
@@ -217,6 +218,7 @@ export class LogStore {
   readonly cleaning: StoreCleaning;
   readonly handovers: StoreHandovers;
   readonly repair: StoreRepair;
+  readonly tiering: StoreTiering;
   readonly #native: BindingStore;
   readonly #clock: LogClock;
   readonly #words = new Float64Array(headerWords + eventsPerCall * eventWords);
@@ -233,6 +235,7 @@ export class LogStore {
     this.cleaning = new StoreCleaning(native);
     this.handovers = new StoreHandovers(native);
     this.repair = native;
+    this.tiering = native;
     this.#tails = new TailReader(native);
     this.transactions = new StoreTransactions(native);
     this.#clock = clock;

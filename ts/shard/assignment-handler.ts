@@ -9,6 +9,7 @@ import { keyOf, Partition } from './partition.js';
 import type { Removals } from './removals.js';
 import type { RequestIds } from './request-ids.js';
 import type { Roles } from './roles.js';
+import { TieredLog } from './tiering/tiered-log.js';
 
 const damaged = (partition: number): Failure => ({
   error: 'storage-failed',
@@ -99,8 +100,20 @@ export class AssignmentHandler {
     const known = host.filter((hosted) => !isNew(hosted));
     for (const hosted of known) this.#change(hosted, pending);
     if (fresh.length > 0) this.#create(fresh, pending);
+    for (const hosted of host) this.#configureTiering(hosted, hosted.tiering);
     for (const name of [...remove, ...this.#leftovers(new Set(knownTopics), host)]) this.#remove(name, pending);
     pending.end();
+  }
+
+  #configureTiering(name: PartitionName, settings: HostedPartition['tiering']): void {
+    const partition = this.#byName.get(keyOf(name));
+    if (partition === undefined) return;
+    if (settings === undefined) partition.tier = undefined;
+    else if (partition.tier !== undefined) partition.tier.settings = settings;
+    else {
+      partition.tier = new TieredLog(this.#store, partition.handle, settings);
+      partition.logStart = 0;
+    }
   }
 
   handleOf(name: PartitionName): number | undefined {
@@ -109,17 +122,19 @@ export class AssignmentHandler {
 
   /** Called when a partition has left for another shard. */
   released(name: PartitionName): void {
+    this.#configureTiering(name, undefined);
     this.#byHandle.delete(this.handleOf(name) ?? -1);
     this.#byName.delete(keyOf(name));
     this.#roles.deleted(name);
   }
 
   /** Called when a partition has arrived from another shard. */
-  adopted(handle: number, { topicId, partition, compaction }: HostedPartition): HostResult {
+  adopted(handle: number, { topicId, partition, compaction, tiering }: HostedPartition): HostResult {
     const state = this.#store.partition(handle);
     assert(state !== undefined, `partition ${handle} was just adopted`);
     this.#store.configureCompaction(handle, compaction);
     this.#add(state);
+    this.#configureTiering({ topicId, partition }, tiering);
     return { topicId, partition, handle };
   }
 
@@ -187,6 +202,7 @@ export class AssignmentHandler {
     if (partition === undefined) return;
     this.#byName.delete(keyOf({ topicId, partition: index }));
     this.#byHandle.delete(partition.handle);
+    partition.tier = undefined;
     pending.expect(1);
     this.#removals.start(partition, (failure) => {
       if (failure !== undefined) pending.unremoved.push({ topicId, partition: index, isRemoval: true, failure });

@@ -4,6 +4,7 @@ import type { ShardEnd } from '../ring/link/shard-end.js';
 import { failureOfStore } from './failures.js';
 import type { Operations } from './operations.js';
 import type { Partition } from './partition.js';
+import type { RemoteCalls } from './tiering/remote-calls.js';
 
 /** Deletions are rare, so the followers' progress is polled. */
 const pollMs = 10;
@@ -26,10 +27,12 @@ export class LogStarts {
   readonly #store: LogStore;
   readonly #operations: Operations;
   readonly #clock: Clock;
+  readonly #remote: RemoteCalls;
   /** Deletions that are done here and wait for followers. The gateways' request limits bound their number. */
   readonly #waiting: Deletion[] = [];
 
-  constructor(store: LogStore, operations: Operations, clock: Clock) {
+  constructor(store: LogStore, operations: Operations, clock: Clock, remote: RemoteCalls) {
+    this.#remote = remote;
     this.#store = store;
     this.#operations = operations;
     this.#clock = clock;
@@ -37,7 +40,22 @@ export class LogStarts {
 
   /** Advances the log start offset to `requested`, or to the high watermark if that is negative. */
   raise(gateway: ShardEnd, partition: Partition, requestId: number, requested: number): void {
-    const to = requested < 0 ? (this.#store.extent(partition.handle)?.highWatermark ?? 0) : requested;
+    const highWatermark = this.#store.extent(partition.handle)?.highWatermark ?? 0;
+    const to = requested < 0 ? highWatermark : requested;
+    if (partition.tier === undefined) this.#raiseLocal(gateway, partition, requestId, to);
+    else if (to > highWatermark) {
+      const message = `offset ${to} is beyond the high watermark, ${highWatermark}`;
+      gateway.failed(partition.handle, requestId, { error: 'offset-out-of-range', message });
+    } else {
+      // The remote log goes first, so that a crash in between leaves no gap between the two.
+      this.#remote.deleteBefore(partition, to, (result) => {
+        if (result.ok) this.#raiseLocal(gateway, partition, requestId, to);
+        else gateway.failed(partition.handle, requestId, result.error);
+      });
+    }
+  }
+
+  #raiseLocal(gateway: ShardEnd, partition: Partition, requestId: number, to: number): void {
     const deletion = { gateway, partition, requestId, to, timeoutAtMs: this.#clock.monotonicMs() + timeoutMs };
     if (this.#hasPassed(partition, to)) {
       this.#respondOrWait(deletion);
@@ -63,7 +81,7 @@ export class LogStarts {
     const { gateway, partition, requestId, to, timeoutAtMs } = deletion;
     const lowWatermark = this.#store.lowWatermark(partition.handle);
     if (lowWatermark === undefined) gateway.failed(partition.handle, requestId, { error: 'not-leader' });
-    else if (lowWatermark >= to) gateway.respond(partition.handle, requestId, [lowWatermark]);
+    else if (lowWatermark >= to) gateway.respond(partition.handle, requestId, [Math.min(lowWatermark, partition.logStart)]);
     else if (this.#clock.monotonicMs() < timeoutAtMs) this.#waiting.push(deletion);
     else gateway.failed(partition.handle, requestId, { error: 'timed-out', message: timeoutMessage });
   }

@@ -3,6 +3,7 @@ import type { TopicId } from '../model/ids.js';
 import type { CompactionState } from '../model/ports.js';
 import type { LogStore } from '../native/log.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
+import type { TieredLog } from './tiering/tiered-log.js';
 
 /** The offsets that a watcher knows. */
 export interface Notified {
@@ -30,6 +31,8 @@ export class Partition {
   logStart = 0;
   /** As of the cleaner's last survey. Undefined if the topic is not compacted. */
   compaction: CompactionState | undefined;
+  /** Undefined unless the topic has tiered storage, and again once the replica has left this shard. */
+  tier: TieredLog | undefined;
   readonly #store: Store;
   /** The watching gateways, each with the offsets it was last notified of. */
   readonly #watchers = new Map<ShardEnd, Notified>();

@@ -1,18 +1,25 @@
 import { assert } from '../model/assert.js';
 import type { AbortedTransaction } from '../model/ports.js';
 import type { Result } from '../model/result.js';
+import type { StableBatches } from '../model/tiering.js';
+import { copierOf } from '../native/copy.js';
 import type { Extent, FileRead, FileRegion, HotSlice, LogStore, StoreFailure, TimestampMatch } from '../native/log.js';
 import type { CommittedRange } from '../native/transactions.js';
+import { freeBuffer } from '../ring/link/free-buffer.js';
 import { slicesMax } from '../ring/link/layout.js';
 import type { ShardEnd } from '../ring/link/shard-end.js';
 import { endsOfBatches } from './batch-walk.js';
 import { failureOfStore } from './failures.js';
 import type { Partition } from './partition.js';
 import type { RequestIds } from './request-ids.js';
+import type { RemoteCalls } from './tiering/remote-calls.js';
+
+/** Receives the outcome of a read. */
+export type ReadReplies = Pick<ShardEnd, 'failed' | 'slices' | 'bytes' | 'sizeRequired' | 'fileRegion' | 'recalled'>;
 
 /** A gateway's read. */
 interface Read {
-  readonly gateway: ShardEnd;
+  readonly gateway: ReadReplies;
   readonly partition: Partition;
   readonly requestId: number;
   readonly range: Range;
@@ -54,28 +61,35 @@ const searchesMax = 4;
 const everything: CommittedRange = { until: Number.MAX_SAFE_INTEGER, aborted: [] };
 const nothing: CommittedRange = { until: 0, aborted: [] };
 
+const copy = copierOf(() => undefined);
+
 const noSlices: readonly HotSlice[] = [];
 
-/** Serves reads and timestamp searches: immediately from ring memory, or from files when the store reports completion. */
+/**
+ * Serves reads and timestamp searches: immediately from ring memory, from files when the store reports completion, or from
+ * tiered storage below the local log start.
+ */
 export class Reads {
   readonly #store: LogStore;
   readonly #rings: readonly Uint8Array[];
   readonly #pending = new Map<number, Read>();
   readonly #searching = new Map<number, Search>();
   readonly #requestIds: RequestIds;
+  readonly #remote: RemoteCalls;
   /** The gateway that holds each lease. The store bounds the number of leases. */
-  readonly #leaseHolders = new Map<number, ShardEnd>();
+  readonly #leaseHolders = new Map<number, ReadReplies>();
   #recalls: { readonly handle: number; readonly lease: number }[] = [];
   /** Queued searches. The gateways' request limits bound their number. */
   readonly #searches: Search[] = [];
 
-  constructor(store: LogStore, rings: readonly Uint8Array[], requestIds: RequestIds) {
+  constructor(store: LogStore, rings: readonly Uint8Array[], requestIds: RequestIds, remote: RemoteCalls) {
+    this.#remote = remote;
     this.#store = store;
     this.#rings = rings;
     this.#requestIds = requestIds;
   }
 
-  read(gateway: ShardEnd, partition: Partition, requestId: number, range: Range): void {
+  read(gateway: ReadReplies, partition: Partition, requestId: number, range: Range): void {
     const storeRequestId = this.#requestIds.next();
     const found = range.isCommitted
       ? this.#store.transactions.findAborted(partition.handle, storeRequestId, range.from)
@@ -90,7 +104,7 @@ export class Reads {
   onAbortedFound(storeRequestId: number, failure: StoreFailure | undefined): void {
     const read = take(this.#pending, storeRequestId);
     if (failure !== undefined) {
-      read.gateway.failed(read.partition.handle, read.requestId, failureOfStore(failure));
+      this.#onStoreFailure(read, failure);
       return;
     }
     const allowed = this.#store.transactions.takeAborted(storeRequestId);
@@ -106,7 +120,7 @@ export class Reads {
         ? this.#store[allowFileRegion ? 'readInPlace' : 'read'](handle, storeRequestId, from, allowed.until, sizeMax)
         : this.#store.reread(handle, storeRequestId, generation, from, sizeMax);
     if (!read.ok) {
-      gateway.failed(handle, requestId, failureOfStore(read.error));
+      this.#onStoreFailure(request, read.error);
       return;
     }
     const { logStart, found } = read.value;
@@ -123,6 +137,35 @@ export class Reads {
     const limited = slices.length > slicesMax ? slices.slice(0, slicesMax) : slices;
     const head = headOf(read.value, partition, limited, this.#rings);
     gateway.slices(handle, requestId, head, limited, abortedBelow(allowed, head.next));
+  }
+
+  /** Continues in tiered storage if the offset is there. It may have moved while the store was reading. */
+  #onStoreFailure(read: Read, failure: StoreFailure): void {
+    const { gateway, partition, requestId, range } = read;
+    const remote = failure.code === 'not-leader' ? undefined : this.#remote.rangeOf(partition);
+    if (remote === undefined || range.from < remote.from || range.from >= remote.until) {
+      gateway.failed(partition.handle, requestId, failureOfStore(failure));
+      return;
+    }
+    this.#remote.read({ ...remote, from: range.from }, range.sizeMax, (result) => {
+      if (partition.tier === undefined) gateway.failed(partition.handle, requestId, { error: 'not-leader' });
+      else if (!result.ok) gateway.failed(partition.handle, requestId, result.error);
+      else if ('isGap' in result.value) this.read(gateway, partition, requestId, { ...range, from: remote.until });
+      else if ('sizeNeeded' in result.value) gateway.sizeRequired(partition.handle, requestId, result.value.sizeNeeded);
+      else this.#replyWithRemote(read, result.value);
+    });
+  }
+
+  #replyWithRemote({ gateway, partition, requestId, range, generation }: Read, batches: StableBatches): void {
+    const { bytes, next } = batches;
+    const { reservedSize, allowPooledBuffer } = range;
+    const aborted = range.isCommitted && batches.aborted.length > 0 ? batches.aborted : undefined;
+    gateway.bytes(partition.handle, requestId, { size: bytes.length, reservedSize, allowPooledBuffer, aborted }, (target) => {
+      copy(target, 0, bytes);
+      const { logStart, highWatermark, lastStable } = this.#offsetsAfter(partition, next);
+      return { logStart, highWatermark, lastStable, next, generation, ...endsOfBatches(bytes) };
+    });
+    freeBuffer(bytes);
   }
 
   #replyWithFileRegion(read: Read, { logStart, highWatermark, lastStable }: Offsets, slice: FileRegion): void {
@@ -182,7 +225,7 @@ export class Reads {
     const read = take(this.#pending, storeRequestId);
     const { gateway, partition, requestId, range, allowed, generation } = read;
     if (!result.ok) {
-      gateway.failed(handle, requestId, failureOfStore(result.error));
+      this.#onStoreFailure(read, result.error);
       return;
     }
     const { size, next, requiredSize } = result.value;
@@ -225,7 +268,7 @@ export class Reads {
   }
 
   onFound(handle: number, storeRequestId: number, result: Result<TimestampMatch | undefined, StoreFailure>): void {
-    const { gateway, requestId, isCommitted } = take(this.#searching, storeRequestId);
+    const { gateway, partition, requestId, timestampMs, isCommitted } = take(this.#searching, storeRequestId);
     this.#search();
     if (!result.ok) {
       gateway.failed(handle, requestId, failureOfStore(result.error));
@@ -233,7 +276,18 @@ export class Reads {
     }
     const { offset = -1, timestamp = 0, leaderEpoch = 0 } = result.value ?? {};
     const isHidden = isCommitted && offset >= (this.#store.extent(handle)?.lastStable ?? 0);
-    gateway.respond(handle, requestId, [isHidden ? -1 : offset, timestamp, leaderEpoch]);
+    const local = [isHidden ? -1 : offset, timestamp, leaderEpoch];
+    // A match in tiered storage comes first. It is searched last, so that it covers what has left the disk meanwhile.
+    const remote = this.#remote.rangeOf(partition);
+    if (remote === undefined) {
+      gateway.respond(handle, requestId, local);
+      return;
+    }
+    this.#remote.find(remote, timestampMs, (found) => {
+      if (!found.ok) return gateway.failed(handle, requestId, found.error);
+      const match = found.value;
+      gateway.respond(handle, requestId, match === undefined ? local : [match.offset, match.timestampMs, match.leaderEpoch]);
+    });
   }
 
   /**
@@ -242,7 +296,8 @@ export class Reads {
    */
   epochEnd(gateway: ShardEnd, partition: Partition, requestId: number, requestedEpoch: number): void {
     const { handle, leaderEpoch } = partition;
-    const found = this.#store.epochEnd(handle, requestedEpoch) ?? { leaderEpoch, end: this.#store.extent(handle)?.logEnd ?? 0 };
+    const known = partition.tier?.epochEnd(requestedEpoch) ?? this.#store.epochEnd(handle, requestedEpoch);
+    const found = known ?? { leaderEpoch, end: this.#store.extent(handle)?.logEnd ?? 0 };
     gateway.respond(handle, requestId, [found.leaderEpoch, found.end]);
   }
 }

@@ -22,8 +22,8 @@ import type {
 import type { LargeAppend } from '../ring/link/large-batches.js';
 import {
   appendedFlag,
-  describedFollowersMax,
   descriptionFlag,
+  descriptionWordsMax,
   gatewayOf,
   isInternal,
   replyForms,
@@ -48,6 +48,8 @@ import { replicaUsages } from './replica-usage.js';
 import { RequestIds } from './request-ids.js';
 import { Roles } from './roles.js';
 import { Tails } from './tails.js';
+import { ShardLocalLogs } from './tiering/local-logs.js';
+import { RemoteCalls } from './tiering/remote-calls.js';
 import { type TopicEnds, topicEnds } from './topic-ends.js';
 
 /** Maximum requests served per gateway and tick, so that no gateway starves the others. */
@@ -97,6 +99,8 @@ export class Shard implements LogEvents {
   readonly internalLogs: InternalLogs;
   readonly cleaning: Cleaning;
   readonly repair: ShardRepair;
+  readonly localLogs: ShardLocalLogs;
+  readonly remoteCalls: RemoteCalls;
   readonly metricsSampler: MetricsSampler;
   readonly #ports: ShardPorts;
   readonly #partitions = new Map<number, Partition>();
@@ -117,7 +121,8 @@ export class Shard implements LogEvents {
     this.metricsSampler = new MetricsSampler(ports.store, ports.metricsBuffer);
     this.#removals = new Removals(ports.store, requestIds, ports.clock, (count) => this.metricsSampler.setUnremovedCount(count));
     this.#operations = new Operations(ports.store, requestIds, ports.clock);
-    this.#logStarts = new LogStarts(ports.store, this.#operations, ports.clock);
+    this.remoteCalls = new RemoteCalls(ports.store, ports.clock, ports.wake);
+    this.#logStarts = new LogStarts(ports.store, this.#operations, ports.clock, this.remoteCalls);
     this.roles = new Roles({
       store: ports.store,
       partitions: this.#partitions,
@@ -138,7 +143,14 @@ export class Shard implements LogEvents {
     const { onSuspects = () => undefined } = ports;
     this.repair = new ShardRepair({ ...ports, partitions: this.#partitions, roles: this.roles, requestIds, onSuspects });
     this.repair.takeNotices();
-    this.#reads = new Reads(ports.store, ports.rings, requestIds);
+    this.#reads = new Reads(ports.store, ports.rings, requestIds, this.remoteCalls);
+    this.localLogs = new ShardLocalLogs({
+      ...ports,
+      partitions: this.#partitions,
+      roles: this.roles,
+      reads: this.#reads,
+      operations: this.#operations,
+    });
     this.#tails = new Tails(ports.store, ports.rings);
     for (const gateway of ports.gateways) {
       gateway.onLargeAppend((append) => this.#appendLarge(gateway, append));
@@ -302,10 +314,13 @@ export class Shard implements LogEvents {
     const known = extent.isHighWatermarkKnown ? descriptionFlag.highWatermarkKnown : 0;
     const { compaction } = partition;
     const cleaning = (compaction ? descriptionFlag.compacted : 0) | (compaction?.isUncleanable ? descriptionFlag.uncleanable : 0);
-    const flags = known | cleaning | (followers === undefined ? 0 : descriptionFlag.replicated);
+    const tier = partition.tier?.describe(partition.leaderEpoch);
+    const tiering = (tier ? descriptionFlag.tiered : 0) | (tier?.isLogStartKnown ? descriptionFlag.logStartKnown : 0);
+    const flags = known | cleaning | tiering | (followers === undefined ? 0 : descriptionFlag.replicated);
     const words = [logStart, highWatermark, lastStable, partition.leaderEpoch, size, segmentsCount, logEnd, flags];
     if (compaction !== undefined) words.push(compaction.cleanedOffset, compaction.dirtySize);
-    if (followers !== undefined) words.push(...followers.slice(0, 2 * (describedFollowersMax - (compaction ? 1 : 0))));
+    if (tier !== undefined) words.push(...tier.words);
+    if (followers !== undefined) words.push(...followers.slice(0, descriptionWordsMax - words.length));
     gateway.respond(partition.handle, requestId, words);
   }
 

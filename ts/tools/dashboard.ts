@@ -145,6 +145,14 @@ const sections: Readonly<Record<string, readonly Chart[]>> = {
       total(rate('scrub_read_bytes_total'), 'verified'),
       total(rate('repair_copied_bytes_total'), 'repaired'),
     ),
+    chart(
+      'Tiered storage',
+      'Bps',
+      'Records that move to and from the bucket.',
+      total(rate('tier_uploaded_bytes_total'), 'uploaded'),
+      total(rate('tier_downloaded_bytes_total'), 'downloaded'),
+    ),
+    chart('Upload lag', 'bytes', 'Sealed segments that wait for tiered storage.', byNode('millrace_tier_upload_lag_bytes')),
   ],
   'Consumers and transactions': [
     chart('Consumer lag', 'short', 'Records, for the groups that are furthest behind.', [

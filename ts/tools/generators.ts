@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { backupMetrics } from '../backup/service/metrics.js';
+import { tierMetrics } from '../backup/tier/metrics.js';
 import { cleanerMetrics } from '../broker/cleaner/metrics.js';
 import { balanceMetricDefinitions } from '../broker/health/balance-metrics.js';
 import { limitMetric } from '../broker/health/bottleneck.js';
@@ -74,6 +75,7 @@ const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   'Group coordinators': coordinatorMetrics,
   'Transaction coordinators': transactionMetrics,
   'Log cleaner': cleanerMetrics,
+  'Tiered storage': tierMetrics,
   Backups: backupMetrics,
   'Scrub and repair': repairMetrics,
   'Schema registry': registryMetrics,

@@ -32,6 +32,7 @@ pub mod ring;
 pub mod shared_memory;
 pub mod store;
 mod store_counters;
+pub mod tiering;
 pub mod tls;
 pub mod tls_session;
 pub mod trace;

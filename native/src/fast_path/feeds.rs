@@ -85,7 +85,7 @@ impl Feeds {
     pub fn recall(&mut self, store: &Store, channel: ChannelNumber) -> Option<FeedProgress> {
         let handle = self.handles.remove(&channel)?;
         let DelegatedFeed { feed, progress, .. } = self.delegated.remove(&handle)?;
-        let ends = store.partition(handle).map(|log| [log.high_watermark().0, log.last_stable().0, log.log_start.0]);
+        let ends = store.partition(handle).map(|log| [log.high_watermark().0, log.last_stable().0, log.earliest_offset().0]);
         let [high_watermark, last_stable, log_start] = ends.unwrap_or([feed.next, feed.next, 0]);
         Some(FeedProgress { next: feed.next, high_watermark, last_stable, log_start, ..progress })
     }

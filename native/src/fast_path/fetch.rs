@@ -346,10 +346,12 @@ fn is_position_valid(store: &Store, handle: u32, requested: &FetchPartition) -> 
 }
 
 fn partition_response(store: &Store, entry: &Entry) -> FetchPartitionResult {
-    if let Records::Failed(error_code) = entry.records {
+    // The records moved to tiered storage while the fetch waited. The client fetches again, and then takes the slow path.
+    let has_moved = store.partition(entry.handle).is_some_and(|state| state.is_remote(Offset(entry.offset)));
+    if let (&Records::Failed(error_code), false) = (&entry.records, has_moved) {
         return FetchPartitionResult { error_code, high_watermark: -1, last_stable: -1, log_start: -1, records_size: 0 };
     }
-    let ends = store.partition(entry.handle).map(|state| [state.log_start, state.high_watermark(), state.last_stable()]);
+    let ends = store.partition(entry.handle).map(|state| [state.earliest_offset(), state.high_watermark(), state.last_stable()]);
     let [log_start, high_watermark, last_stable] = ends.unwrap_or_default().map(Offset::signed);
     FetchPartitionResult { error_code: 0, high_watermark, last_stable, log_start, records_size: entry.records.size() }
 }

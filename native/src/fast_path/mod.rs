@@ -284,7 +284,7 @@ impl FastPath {
     }
 
     fn deliver_result(&mut self, store: &Store, partition: u32, request_id: u64, outcome: Outcome) {
-        let log_start = store.partition(partition).map_or(0, |state| state.log_start.0);
+        let log_start = store.partition(partition).map_or(0, |state| state.earliest_offset().0);
         let result = AppendResult { request_id, outcome, log_start };
         if origin_shard_of(request_id) == self.links.local_shard {
             self.on_appended(result);

@@ -338,10 +338,10 @@ test('lists common settings first with readable values, and folds away those wit
   await table.waitFor();
   const names = await table.getByRole('rowheader').allInnerTexts();
   expect(names.slice(0, 2)).toEqual(['retention.ms', 'retention.bytes']);
-  expect(names).not.toContain('local.retention.ms');
+  expect(names).not.toContain('segment.jitter.ms');
   expect(await table.getByTitle('9223372036854775807').allTextContents()).toEqual(['unlimited', 'unlimited']);
   expect(await table.getByTitle('1073741824').textContent()).toBe('1 GiB');
-  const folded = page.getByRole('rowheader', { name: 'local.retention.ms' });
+  const folded = page.getByRole('rowheader', { name: 'segment.jitter.ms' });
   expect(await folded.isVisible()).toBe(false);
   await page.getByText(/^Settings without effect/).click();
   await folded.waitFor();

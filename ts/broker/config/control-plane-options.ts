@@ -60,6 +60,7 @@ export function controlPlaneOptions(
         partitions: config['num.partitions'],
         replicationFactor: config['default.replication.factor'],
         partitionsMax: config['partitions-max'],
+        hasRemoteStorage: config['remote-storage'] !== undefined,
       },
     },
     peers: peer && {

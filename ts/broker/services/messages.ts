@@ -7,11 +7,12 @@ import type { MetricsBuffer } from '../../metrics/buffer.js';
 import type { Collected } from '../../metrics/registry.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
 import type { Failure } from '../../model/errors.js';
+import type { TopicId } from '../../model/ids.js';
 import type { Result } from '../../model/result.js';
 import type { ServiceName } from '../../model/services.js';
 import type { ServiceLogLevel } from '../../services/service.js';
 
-/** The thread's `workerData`. Afterwards the cluster thread sends only `ViewChange`s. */
+/** The thread's `workerData`. Afterwards the cluster thread sends only `ServiceViewChange`s. */
 export interface ServiceStart {
   readonly name: ServiceName;
   readonly config: BrokerConfig;
@@ -19,6 +20,15 @@ export interface ServiceStart {
   readonly view: ViewChange;
   readonly metricsBuffer: MetricsBuffer;
   readonly gateways: readonly MessagePort[];
+  /** Only the tier service has a port to each shard (tier-link.ts). */
+  readonly shards: readonly MessagePort[];
+  /** Every topic that the cluster has ever deleted. */
+  readonly deletedTopics: Set<TopicId>;
+}
+
+/** A topic can leave the view and return, so `deleted` says which of the removed ones are gone for good. */
+export interface ServiceViewChange extends ViewChange {
+  readonly deleted: readonly TopicId[];
 }
 
 /** The only message to the cluster thread. */

@@ -1,7 +1,6 @@
 // Entry point of a service's thread. An uncaught error ends the thread, and the supervisor then starts it again.
 
 import { parentPort, workerData } from 'node:worker_threads';
-import type { ViewChange } from '../../cluster/view.js';
 import { MetricsWriter } from '../../metrics/buffer.js';
 import { type ErrorName, errors, type Failure } from '../../model/errors.js';
 import { failed, ok, type Result } from '../../model/result.js';
@@ -12,7 +11,7 @@ import { nodeRuntime } from '../../sdk/node/runtime.js';
 import type { ServiceLog, ServiceLogLevel, StartService } from '../../services/service.js';
 import { ViewWatch } from '../cluster-watch.js';
 import { GatewayLinks } from './gateway-links.js';
-import type { ServiceLogLine, ServiceStart } from './messages.js';
+import type { ServiceLogLine, ServiceStart, ServiceViewChange } from './messages.js';
 
 const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
   registry: async () => (await import('../../registry/service.js')).startRegistry,
@@ -21,10 +20,10 @@ const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
 
   backup: async () => (await import('../../backup/service/service.js')).startBackupService,
 
-  tier: async () => () => ({}),
+  tier: async () => (await import('./tier-start.js')).tierStarter(shards, deletedTopics),
 };
 
-const { name, config, facts, view, metricsBuffer, gateways } = workerData as ServiceStart;
+const { name, config, facts, view, metricsBuffer, gateways, shards, deletedTopics } = workerData as ServiceStart;
 
 const logAt = (level: ServiceLogLevel) => (fields: object, text: string) =>
   parentPort?.postMessage({ level, fields, text } satisfies ServiceLogLine);
@@ -32,7 +31,10 @@ const log: ServiceLog = { debug: logAt('debug'), info: logAt('info'), warn: logA
 
 const cluster = new ViewWatch(facts);
 cluster.apply(view);
-parentPort?.on('message', (change: ViewChange) => cluster.apply(change));
+parentPort?.on('message', (change: ServiceViewChange) => {
+  for (const topicId of change.deleted) deletedTopics.add(topicId);
+  cluster.apply(change);
+});
 
 const links = new GatewayLinks(gateways, handleCall);
 const service = startService();

@@ -7,7 +7,7 @@ import type { Clock } from '../../model/ports.js';
 import type { ServiceName } from '../../model/services.js';
 import type { ServiceLog } from '../../services/service.js';
 import { startServiceThread } from '../threads/threads.js';
-import type { ServiceLogLine } from './messages.js';
+import type { ServiceLogLine, ServiceViewChange } from './messages.js';
 import { serviceMetrics } from './metrics.js';
 import { serviceDefinitions } from './table.js';
 
@@ -16,7 +16,11 @@ export interface SupervisorPorts {
   readonly facts: StaticViewInfo;
   readonly clock: Clock;
   readonly log: ServiceLog;
-  dataThreads(): readonly { attachService(name: ServiceName, port: MessagePort): void }[];
+  dataThreads(): readonly {
+    attachService(name: ServiceName, port: MessagePort): void;
+    attachTier(shard: number, port: MessagePort): void;
+  }[];
+  deletedTopics(): ReadonlyMap<TopicId, string>;
 }
 
 interface Supervised {
@@ -72,8 +76,9 @@ export class ServiceSupervisor {
     this.#cluster = cluster ?? this.#cluster;
     for (const { topicId } of removed) this.#topics.delete(topicId);
     for (const topic of changed) this.#topics.set(topic.route.topicId, topic);
+    const deleted = removed.map(({ topicId }) => topicId).filter((topicId) => this.#ports.deletedTopics().has(topicId));
     for (const { name, worker } of this.#services) {
-      worker?.postMessage({ version, cluster, changed, removed } satisfies ViewChange);
+      worker?.postMessage({ version, cluster, changed, removed, deleted } satisfies ServiceViewChange);
       if (changed.some(serviceDefinitions[name].isNeededFor)) this.require(name);
     }
   }
@@ -81,6 +86,14 @@ export class ServiceSupervisor {
   async stop(): Promise<void> {
     this.#isRunning = false;
     await Promise.all(this.#services.map(({ worker }) => worker?.terminate()));
+  }
+
+  #linkShards(): readonly MessagePort[] {
+    return this.#ports.dataThreads().map((thread, shard) => {
+      const { port1, port2 } = new MessageChannel();
+      thread.attachTier(shard, port1);
+      return port2;
+    });
   }
 
   #spawn(service: Supervised): void {
@@ -92,9 +105,11 @@ export class ServiceSupervisor {
       thread.attachService(name, port1);
       return port2;
     });
+    const shards = name === 'tier' ? this.#linkShards() : [];
+    const deletedTopics = new Set(this.#ports.deletedTopics().keys());
     const view = { version: 0, cluster: this.#cluster, changed: [...this.#topics.values()], removed: [] };
     const worker = startServiceThread(
-      { name, config, facts, view, metricsBuffer, gateways },
+      { name, config, facts, view, metricsBuffer, gateways, shards, deletedTopics },
       serviceDefinitions[name].heapMiBMax,
     );
     const status = new MetricsWriter(service.statusBuffer);

@@ -1,8 +1,10 @@
 import { backupMetrics } from '../../backup/service/metrics.js';
+import { tierMetrics } from '../../backup/tier/metrics.js';
 import type { ViewedTopic } from '../../cluster/view.js';
 import type { MetricDefinitions } from '../../metrics/definitions.js';
 import { mirrorMetrics } from '../../mirror/metrics.js';
 import { backupsTopic } from '../../model/backup.js';
+import { remoteSegmentsTopic } from '../../model/internal-topics.js';
 import { mirrorsTopic } from '../../model/mirror.js';
 import { schemasTopic } from '../../model/schema-registry.js';
 import type { ServiceName } from '../../model/services.js';
@@ -35,6 +37,10 @@ const backup: ServiceDefinition = {
   heapMiBMax: 1024,
 };
 
-const tier: ServiceDefinition = { isNeededFor: () => false, metrics: {}, heapMiBMax: 1024 };
+const tier: ServiceDefinition = {
+  isNeededFor: ({ route }) => route.isTiered === true || route.name === remoteSegmentsTopic,
+  metrics: tierMetrics,
+  heapMiBMax: 1024,
+};
 
 export const serviceDefinitions: Readonly<Record<ServiceName, ServiceDefinition>> = { registry, mirror, backup, tier };

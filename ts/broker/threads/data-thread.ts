@@ -197,6 +197,9 @@ export class DataThread {
       case 'service':
         this.#gateway.services.attach(message.name, message.port);
         return;
+      case 'tier':
+        this.#shards.get(message.shard)?.attachTier(message.port);
+        return;
       case 'listen':
         return void this.#listen();
       case 'command-result':

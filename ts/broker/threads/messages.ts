@@ -87,6 +87,7 @@ export type ToDataThread =
     }
   | { readonly kind: 'pause-replication'; readonly isPaused: boolean }
   | { readonly kind: 'service'; readonly name: ServiceName; readonly port: MessagePort }
+  | { readonly kind: 'tier'; readonly shard: number; readonly port: MessagePort }
   | { readonly kind: 'listen' }
   | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
   | { readonly kind: 'health'; readonly health: NodeHealth }

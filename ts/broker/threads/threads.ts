@@ -82,7 +82,7 @@ export function prepareThreads(count: number, workerData: DataThreadData): reado
 export function startServiceThread(workerData: ServiceStart, heapMiBMax: number): Worker {
   return new Worker(new URL('./service-worker.js', import.meta.url), {
     workerData,
-    transferList: [...workerData.gateways],
+    transferList: [...workerData.gateways, ...workerData.shards],
     resourceLimits: { maxOldGenerationSizeMb: heapMiBMax },
   });
 }
@@ -230,6 +230,10 @@ export class DataThreadHost {
 
   attachService(name: ServiceName, port: MessagePort): void {
     this.#worker.postMessage({ kind: 'service', name, port } satisfies ToDataThread, [port]);
+  }
+
+  attachTier(shard: number, port: MessagePort): void {
+    this.#worker.postMessage({ kind: 'tier', shard, port } satisfies ToDataThread, [port]);
   }
 
   pauseReplication(isPaused: boolean): void {

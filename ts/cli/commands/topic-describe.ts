@@ -56,10 +56,11 @@ function partitionTable(topic: TopicDetails): string {
     'high watermark',
     'last stable',
     'segments',
-    'size',
+    isTiered(topic) ? 'local size' : 'size',
   ];
   if (hasReplicationColumns(topic)) heading.push('follower lag', 'health');
   if (isCompacted(topic)) heading.push('compacted to', 'uncompacted');
+  if (isTiered(topic)) heading.push('local start', 'remote size', 'upload lag');
   const failed = topic.usage.flatMap(({ partition, compaction }) => (compaction?.isUncleanable ? [partition] : []));
   const warning =
     failed.length === 0 ? '' : `\ncompaction failed for partition ${failed.join(', ')}; see the log of its leader\n`;
@@ -80,6 +81,15 @@ function isCompacted({ configs }: TopicDetails): boolean {
   return configs.some(({ name, value }) => name === 'cleanup.policy' && value.includes('compact'));
 }
 
+function isTiered({ usage }: TopicDetails): boolean {
+  return usage.some(({ tiering }) => tiering !== undefined);
+}
+
+function tieringCells(tiering: PartitionUsage['tiering'], formatSize: (size: number) => string | number) {
+  if (tiering === undefined) return ['-', '-', '-'];
+  return [tiering.localStartOffset, formatSize(tiering.remoteSize), formatSize(tiering.uploadLagSize)];
+}
+
 /** A healthy topic without followers has nothing to show in them. */
 function hasReplicationColumns({ replicationFactor, health }: TopicDetails): boolean {
   return replicationFactor > 1 || health !== 'healthy';
@@ -88,6 +98,7 @@ function hasReplicationColumns({ replicationFactor, health }: TopicDetails): boo
 /** One row per partition. Values that only a leader knows are `-` if there is none, or if it did not respond. */
 function partitionRows(topic: TopicDetails, formatSize: (size: number) => string | number) {
   const usages = new Map(topic.usage.map((usage) => [usage.partition, usage]));
+  const hasTiering = isTiered(topic);
   return topic.partitions.map((description) => {
     const { partition, leaderId, leaderEpoch, replicas, inSyncReplicas, health } = description;
     const usage = usages.get(partition);
@@ -97,7 +108,8 @@ function partitionRows(topic: TopicDetails, formatSize: (size: number) => string
       : ['-', '-', '-', '-', '-'];
     const replication = hasReplicationColumns(topic) ? [lagText(description, usage), health] : [];
     const compaction = usage?.compaction ? [usage.compaction.cleanedOffset, formatSize(usage.compaction.dirtySize)] : ['-', '-'];
-    return [...assignment, ...log, ...replication, ...(isCompacted(topic) ? compaction : [])];
+    const tiering = hasTiering ? tieringCells(usage?.tiering, formatSize) : [];
+    return [...assignment, ...log, ...replication, ...(isCompacted(topic) ? compaction : []), ...tiering];
   });
 }
 

@@ -3,7 +3,7 @@
 
 import type { HostedPartition, PartitionName, ShardAssignment } from '../../model/assignment.js';
 import type { TopicId } from '../../model/ids.js';
-import { areSameSettings, compactionOf } from '../../model/topic-settings.js';
+import { areSameSettings, compactionOf, tieringOf } from '../../model/topic-settings.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { localShards, type NodeLayout } from './layout.js';
 
@@ -60,15 +60,19 @@ export function hostedPartition(image: Image, topic: TopicImage, partition: numb
   return { topicId: topic.topicId, partition, ...logSettingsOf(image, topic) };
 }
 
-type LogSettings = Pick<HostedPartition, 'settings' | 'compaction'>;
+type LogSettings = Pick<HostedPartition, 'settings' | 'compaction' | 'tiering'>;
 
 function logSettingsOf({ topicDefaults }: Image, { settings, configs }: TopicImage): LogSettings {
   const compaction = compactionOf(configs, topicDefaults);
-  return compaction === undefined ? { settings } : { settings, compaction };
+  const tiering = tieringOf(configs, topicDefaults);
+  return { settings, ...(compaction && { compaction }), ...(tiering && { tiering }) };
 }
 
 function areSame(a: LogSettings, b: LogSettings): boolean {
-  return areSameSettings(a.settings, b.settings) && JSON.stringify(a.compaction) === JSON.stringify(b.compaction);
+  return (
+    areSameSettings(a.settings, b.settings) &&
+    JSON.stringify([a.compaction, a.tiering]) === JSON.stringify([b.compaction, b.tiering])
+  );
 }
 
 interface ShardChanges {

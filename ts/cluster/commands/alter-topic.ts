@@ -15,8 +15,9 @@ import {
 } from '../../model/topic-config.js';
 import { settingsOf } from '../../model/topic-settings.js';
 import type { Image, TopicImage } from '../metadata/image.js';
-import { areSameValues, type Decision } from './decision.js';
+import { areSameValues, type ClusterDefaults, type Decision } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
+import { checkTiering } from './tiering-rules.js';
 import { checkTopicFeatures } from './topic-features.js';
 import { topicOfName } from './topic-of-name.js';
 
@@ -24,7 +25,9 @@ export interface AlterTopic extends ConfigChange {
   readonly name: string;
 }
 
-export function alterTopic(image: Image, request: AlterTopic): Decision<{ readonly topicId: TopicId }> {
+type NodeFeatures = Pick<ClusterDefaults, 'hasRemoteStorage'>;
+
+export function alterTopic(image: Image, request: AlterTopic, node: NodeFeatures = {}): Decision<{ readonly topicId: TopicId }> {
   const topic = topicOfName(image, request.name);
   if (!topic.ok) return topic;
   const fixed = isInternalTopic(request.name) ? namesIn(request).find((name) => isFixed(request.name, name)) : undefined;
@@ -33,17 +36,22 @@ export function alterTopic(image: Image, request: AlterTopic): Decision<{ readon
       error: 'invalid-config',
       message: `Cannot alter ${fixed ?? 'the whole configuration'} of internal topic '${request.name}'.`,
     });
-  return changeConfigs(image, topic.value, request);
+  return changeConfigs(image, topic.value, request, node);
 }
 
 /** Like `alterTopic`, but may change any config of an internal topic. */
-export function changeConfigs(image: Image, topic: TopicImage, change: ConfigChange): Decision<{ readonly topicId: TopicId }> {
+export function changeConfigs(
+  image: Image,
+  topic: TopicImage,
+  change: ConfigChange,
+  node: NodeFeatures = {},
+): Decision<{ readonly topicId: TopicId }> {
   const { topicId, configs: current } = topic;
   const changed = changedConfigs(current, change, image.topicDefaults);
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
   const configs = changed.value;
   if (areSameValues(configs, current)) return ok({ records: [], response: { topicId } });
-  const unsupported = checkTopicFeatures(image, { ...topic, configs });
+  const unsupported = checkTopicFeatures(image, { ...topic, configs }) ?? checkTiering(image, current, configs, node);
   if (unsupported !== undefined) return failed(unsupported);
   const changes = new PartitionChanges(image);
   changes.reconsider({ ...topic, configs });

@@ -21,6 +21,8 @@ export interface ClusterDefaults {
   readonly replicationFactor: number | undefined;
   /** Maximum number of replicas on each node. */
   readonly partitionsMax: number;
+  /** Whether the node has a bucket for tiered storage. */
+  readonly hasRemoteStorage?: boolean;
 }
 
 /** Identifies one run of a node. */

@@ -18,7 +18,7 @@ import { allocateProducerIds } from '../commands/allocate-producer-ids.js';
 import { alterGroupConfigs } from '../commands/alter-group-configs.js';
 import { alterIsr } from '../commands/alter-isr.js';
 import { alterNodeConfigs } from '../commands/alter-node-configs.js';
-import { alterTopic } from '../commands/alter-topic.js';
+import { type AlterTopic, alterTopic } from '../commands/alter-topic.js';
 import { createServiceTopic } from '../commands/create-service-topic.js';
 import { type CreateTopic, createInternalTopic, createTopic } from '../commands/create-topic.js';
 import type { ClusterDefaults, Decision } from '../commands/decision.js';
@@ -160,7 +160,9 @@ const decisions = {
     { name: isText, partitions: isNumber, assignments: isAssignments },
     (image, body: Parameters<typeof addPartitions>[1], { defaults }) => addPartitions(image, body, defaults),
   ),
-  alterTopic: once({ name: isText, ...configChange }, alterTopic),
+  alterTopic: once({ name: isText, ...configChange }, (image, body: AlterTopic, { defaults }) =>
+    alterTopic(image, body, defaults),
+  ),
   deleteTopic: once({ name: isText, topicId: optional(isId) }, deleteTopic),
   alterTopicDefaults: once(configChange, alterTopicDefaults),
   alterGroupConfigs: once(

@@ -6,7 +6,7 @@ import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { produceRulesOf } from '../../model/produce-rules.js';
 import { securityChanges } from '../../model/security/tables.js';
 import { minInSyncReplicasOf } from '../../model/topic-config.js';
-import { areSameSettings, type CompleteSettings } from '../../model/topic-settings.js';
+import { areSameSettings, type CompleteSettings, isTiered } from '../../model/topic-settings.js';
 import { localShards, type NodeLayout } from '../assignments/layout.js';
 import { clusterNodesOf, emptyImage, type Image, type TopicImage } from '../metadata/image.js';
 import type { ViewChange, ViewedCluster, ViewedTopic } from '../view.js';
@@ -53,7 +53,8 @@ export class ViewPublisher {
     const [{ durability, batchSizeMax, isLogAppendTime } = topic.settings] = this.#held.get(topicId)?.values() ?? [];
     const rules = produceRulesOf(configs, topicDefaults);
     const minInSyncReplicas = minInSyncReplicasOf(configs, topicDefaults);
-    return { topicId, name, durability, batchSizeMax, isLogAppendTime, rules, minInSyncReplicas, partitions };
+    const tiering = isTiered(configs) && { isTiered: true as const };
+    return { topicId, name, ...tiering, durability, batchSizeMax, isLogAppendTime, rules, minInSyncReplicas, partitions };
   }
 
   record(record: HostResult): void {

@@ -31,11 +31,14 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
   const followers = new Map(details.value.usage.map((row) => [row.partition, row.followers]));
   const compactions = new Map(details.value.usage.map((row) => [row.partition, row.compaction]));
   const isCompacted = details.value.usage.some((row) => row.compaction !== undefined);
+  const tierings = new Map(details.value.usage.flatMap((row) => (row.tiering ? [[row.partition, row.tiering] as const] : [])));
+  const sizeName = tierings.size > 0 ? 'Local size' : 'Size';
   return (
     <>
       <dl class="facts">
         <Fact name={isCompacted ? 'Offsets' : 'Records'} value={count(usage.records)} />
-        <Fact name="Size" value={size(usage.size)} />
+        <Fact name={sizeName} value={size(usage.size)} />
+        {tierings.size > 0 && <TieringFacts states={[...tierings.values()]} />}
         <Fact name="Durability" value={durability} />
         <Fact name="Replication factor" value={replicationFactor} />
         {replicationFactor > 1 && <Fact name="Minimum ISR" value={Math.min(minInSyncReplicas, replicationFactor)} />}
@@ -55,13 +58,14 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
                   'Last stable',
                   isCompacted ? 'Offsets' : 'Records',
                   'Records/s',
-                  'Size',
+                  sizeName,
                   'Segments',
                   'Leader epoch',
                 ]}
                 isNumber
               />
               {isCompacted && <Headings names={['Compacted to', 'Uncompacted']} isNumber />}
+              {tierings.size > 0 && <Headings names={['Local start', 'Remote size', 'Upload lag']} isNumber />}
             </tr>
           </thead>
           <tbody>
@@ -79,6 +83,7 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
                 <UsageCells row={rows.get(status.partition)} />
                 <td class="number">{count(status.leaderEpoch)}</td>
                 {isCompacted && <CompactionCells state={compactions.get(status.partition)} />}
+                {tierings.size > 0 && <TieringCells state={tierings.get(status.partition)} />}
               </tr>
             ))}
           </tbody>
@@ -115,6 +120,25 @@ function UsageCells({ row }: { readonly row: UsageRow | undefined }) {
       <td class="number">{recordRate(row?.recordRate)}</td>
       <td class="number">{size(row?.size ?? unknown)}</td>
       <td class="number">{count(row?.segments ?? unknown)}</td>
+    </>
+  );
+}
+
+function TieringFacts({ states }: { readonly states: readonly NonNullable<PartitionUsage['tiering']>[] }) {
+  return (
+    <>
+      <Fact name="Remote size" value={size(states.reduce((sum, state) => sum + state.remoteSize, 0))} />
+      <Fact name="Upload lag" value={size(states.reduce((sum, state) => sum + state.uploadLagSize, 0))} />
+    </>
+  );
+}
+
+function TieringCells({ state }: { readonly state: PartitionUsage['tiering'] }) {
+  return (
+    <>
+      <td class="number">{count(state?.localStartOffset ?? Number.NaN)}</td>
+      <td class="number">{size(state?.remoteSize ?? Number.NaN)}</td>
+      <td class="number">{size(state?.uploadLagSize ?? Number.NaN)}</td>
     </>
   );
 }

@@ -70,6 +70,8 @@ const statuses: Partial<Readonly<Record<ErrorName, number>>> = {
   'leader-not-available': 503,
   'leader-changed': 503,
   'offset-not-available': 503,
+  'remote-read-pending': 503,
+  'remote-storage-failed': 503,
   'coordinator-not-available': 503,
   'not-coordinator': 503,
   'coordinator-load-in-progress': 503,

@@ -30,9 +30,10 @@ const partitionSchema = {
     ...integers('logStart', 'lastStable', 'highWatermark', 'size', 'segments'),
     followers: arrayOf(objectOf(integers('nodeId', 'lag'))),
     compaction: objectOf({ ...integers('cleanedOffset', 'dirtySize'), isUncleanable: { type: 'boolean' } }),
+    tiering: objectOf(integers('localStartOffset', 'remoteEndOffset', 'remoteSize', 'uploadLagSize')),
   }),
   description:
-    'Offsets, sizes and followers are absent if the partition has no leader, or if its leader did not respond. Only compacted topics have compaction',
+    'Offsets, sizes and followers are absent if the partition has no leader, or if its leader did not respond. Only compacted topics have compaction, and only tiered ones have tiering',
 };
 
 const summaryOf = (topic: TopicRoute) => ({

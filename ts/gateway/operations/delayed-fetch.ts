@@ -69,6 +69,7 @@ export class DelayedFetch implements Deadline {
   #tick: number | undefined;
   #followers: readonly EntryFollower[] | undefined;
   #arrivedSize = 0;
+  #isRetryScheduled = false;
 
   constructor(ports: FetchPorts, waiting: Set<DelayedFetch>, request: FetchRequest, done: (result: FetchResult) => void) {
     this.#ports = ports;
@@ -170,6 +171,7 @@ export class DelayedFetch implements Deadline {
           ? port.read(handle, offset, size, (result) => done(result.ok ? ok(asChunks(result.value)) : result), false, isolation)
           : port.hold(handle, { offset, sizeMax: size, allowFileRegion: this.#ports.allowsZeroCopy, isolation }, done),
       (result) => {
+        if (!result.ok && result.error.error === 'remote-read-pending' && !isBorrowed) return this.#onDownloading(index);
         if (!result.ok) this.#results[index] = result;
         else if ('sizeNeeded' in result.value) this.#oversized.push({ index, size: result.value.sizeNeeded });
         else {
@@ -179,6 +181,26 @@ export class DelayedFetch implements Deadline {
         this.#onCallDone();
       },
     );
+  }
+
+  /**
+   * The entry's batches are on their way from tiered storage. It counts as empty in this pass, so it delays no other entry and
+   * holds no memory. The caller of a borrowed fetch gets the failure instead, and repeats the fetch itself.
+   */
+  #onDownloading(index: number): void {
+    this.#scheduleRetry();
+    this.#describe(index, this.#request.entries[index] as FetchEntry);
+  }
+
+  #scheduleRetry(): void {
+    if (this.#isRetryScheduled || this.#isLast) return;
+    this.#isRetryScheduled = true;
+    const onDeadline = () => {
+      this.#isRetryScheduled = false;
+      this.#arrivedSize = Number.POSITIVE_INFINITY;
+      this.#retryIfEnoughData();
+    };
+    this.#ports.deadlines.add(0, { onDeadline });
   }
 
   #describe(index: number, { routed }: FetchEntry): void {
@@ -272,7 +294,7 @@ export class DelayedFetch implements Deadline {
   }
 
   #onPassDone(): void {
-    const hasFailed = this.#results.some((result) => result !== undefined && !result.ok);
+    const hasFailed = this.#results.some((result) => result !== undefined && !result.ok && this.#endsWait(result.error));
     this.#isFull ||= this.#isAnyLeft;
     const isEnough = this.#isFull || this.#foundSize >= this.#request.sizeMin;
     // The pass stays active until its memory is released. Partitions that `#wait` starts to follow may report data before
@@ -285,6 +307,11 @@ export class DelayedFetch implements Deadline {
     this.#releaseMemory();
     this.#isPassing = false;
     if (this.#arrivedSize > 0) this.#retryIfEnoughData();
+  }
+
+  /** A Kafka client fetches again without a pause, so it learns of a failing bucket only when the wait is over. */
+  #endsWait({ error }: Failure): boolean {
+    return error !== 'remote-storage-failed' || this.#request.isBorrowed === true;
   }
 
   /** Starts waiting for data. Returns false if too many fetches are already waiting. */

@@ -1,7 +1,8 @@
 import { noNode } from '../../model/cluster.js';
 import type { ErrorName } from '../../model/errors.js';
-import type { Failure, PartitionDescription, TopicRoute } from '../../model/ports.js';
+import type { Failure, PartitionDescription, TieringState, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { remoteReadPending } from '../../model/tiering.js';
 import type { RoutedPartition } from '../routing.js';
 import type { Operations } from './operations.js';
 
@@ -10,6 +11,7 @@ interface PartitionUsage
   extends Pick<PartitionDescription, 'logStart' | 'lastStable' | 'highWatermark' | 'size' | 'segmentsCount' | 'compaction'> {
   /** How many offsets each follower is behind the leader's log end. Followers that have not reported to it are omitted. */
   readonly followers: readonly { readonly nodeId: number; readonly lag: number }[];
+  readonly tiering?: Omit<TieringState, 'isLogStartKnown'>;
 }
 
 export interface TopicUsage {
@@ -22,7 +24,12 @@ export interface TopicUsage {
 const remoteWaitMs = 2_000;
 
 /** Errors that are expected while leadership moves, and so do not fail the whole description. */
-const leaderErrors: ReadonlySet<ErrorName> = new Set(['not-leader', 'leader-not-available', 'leader-changed']);
+const leaderErrors: ReadonlySet<ErrorName> = new Set([
+  'not-leader',
+  'leader-not-available',
+  'leader-changed',
+  'remote-read-pending',
+]);
 
 /** Describes a topic with the current offsets and sizes of its partitions. Fails if a partition on this node has an error. */
 export function describeTopic(
@@ -67,7 +74,10 @@ function describePartition(
   { calls, route }: RoutedPartition,
   done: (result: Result<PartitionDescription, Failure>) => void,
 ): void {
-  calls.call((port, callback) => port.describe(route.handle, callback), done);
+  calls.call<PartitionDescription>(
+    (port, callback) => port.describe(route.handle, callback),
+    (result) => done(result.ok && result.value.tiering?.isLogStartKnown === false ? failed(remoteReadPending) : result),
+  );
 }
 
 function usageOf({
@@ -78,6 +88,7 @@ function usageOf({
   segmentsCount,
   replication,
   compaction,
+  tiering,
 }: PartitionDescription): PartitionUsage {
   const followers = replication?.followers.map(({ nodeId, end }) => ({ nodeId, lag: Math.max(0, replication.logEnd - end) }));
   return {
@@ -88,5 +99,10 @@ function usageOf({
     segmentsCount,
     followers: followers ?? [],
     ...(compaction && { compaction }),
+    ...(tiering && { tiering: tieringUsageOf(tiering) }),
   };
+}
+
+function tieringUsageOf({ localStartOffset, remoteEndOffset, remoteSize, uploadLagSize }: TieringState) {
+  return { localStartOffset, remoteEndOffset, remoteSize, uploadLagSize };
 }

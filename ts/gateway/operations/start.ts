@@ -2,6 +2,7 @@ import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
 import type { Failure, FoundOffset, Isolation, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { remoteReadPending } from '../../model/tiering.js';
 import { offsetsOf, visibleEndOf } from '../isolation.js';
 import type { Leaders } from '../leaders.js';
 import type { RoutedPartition } from '../routing.js';
@@ -46,7 +47,7 @@ const viewIsBehind: Failure = {
 };
 
 /** What is known of a partition's log. On a new leader, committed records may lie between the high watermark and the end. */
-type KnownLog = PartitionOffsets & Pick<PartitionDescription, 'logEnd' | 'isHighWatermarkKnown'>;
+type KnownLog = PartitionOffsets & Pick<PartitionDescription, 'logEnd' | 'isHighWatermarkKnown' | 'tiering'>;
 
 export interface StartLookup {
   readonly routed: RoutedPartition;
@@ -67,7 +68,8 @@ export interface StartLookup {
 export function findStart(lookup: StartLookup, ends: PartitionOffsets, done: Done): void {
   const { routed, start } = lookup;
   const needsEnd = (start.at === 'end' || start.at === 'timestamp') && routed.route.replicas.length > 1;
-  if (!needsEnd && offsetIn(start) <= ends.highWatermark) {
+  const needsRemoteStart = start.at === 'beginning' && routed.topic.isTiered === true;
+  if (!needsEnd && !needsRemoteStart && offsetIn(start) <= ends.highWatermark) {
     findStartWithin(lookup, { ...offsetsOf(ends), logEnd: ends.highWatermark, isHighWatermarkKnown: true }, done);
     return;
   }
@@ -120,7 +122,7 @@ export function findStartWithin(lookup: StartLookup, log: KnownLog, done: Done):
     : failed<Failure>({ error: 'offset-not-available' });
   switch (start.at) {
     case 'beginning': {
-      done(startAt(log.logStart));
+      done(log.tiering?.isLogStartKnown === false ? failed(remoteReadPending) : startAt(log.logStart));
       return;
     }
     case 'end': {

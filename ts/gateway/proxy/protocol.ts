@@ -184,7 +184,9 @@ function isReadHeader(value: unknown, batchesSize: number): boolean {
 function isDescription(value: unknown): boolean {
   if (!hasCounts(value, 'logStart', 'highWatermark', 'lastStable', 'logEnd', 'leaderEpoch', 'size', 'segmentsCount'))
     return false;
-  const { replication, compaction } = value;
+  const { replication, compaction, tiering } = value;
+  if (tiering !== undefined && !hasCounts(tiering, 'localStartOffset', 'remoteEndOffset', 'remoteSize', 'uploadLagSize'))
+    return false;
   if (compaction !== undefined && !hasCounts(compaction, 'cleanedOffset', 'dirtySize')) return false;
   if (replication === undefined) return true;
   return isRecord(replication) && isListOf(replication['followers'], (each) => hasCounts(each, 'nodeId', 'end'));

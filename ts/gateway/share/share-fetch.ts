@@ -30,6 +30,8 @@ const transientErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'coordinator-not-available',
   'offset-not-available',
   'overloaded',
+  'remote-read-pending',
+  'remote-storage-failed',
 ]);
 
 /**

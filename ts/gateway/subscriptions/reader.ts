@@ -401,6 +401,10 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
       this.#handleOutOfRange();
       return;
     }
+    if (failure.error === 'remote-read-pending') {
+      this.#pause(0);
+      return;
+    }
     const { routed } = this.#feed;
     if (isAtFollower(routed) && failure.error !== 'overloaded') {
       // The leader may be able to read what this replica cannot.
@@ -415,9 +419,9 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#pause();
   }
 
-  #pause(): void {
+  #pause(delayMs = retryMs): void {
     this.#state = 'backing-off';
-    this.#ports.deadlines.add(retryMs, this);
+    this.#ports.deadlines.add(delayMs, this);
   }
 
   #mayRetry({ error }: Failure): boolean {

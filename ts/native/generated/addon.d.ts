@@ -730,6 +730,14 @@ export interface BindingStore {
    * equivalent to a crash.
    */
   release(): void
+  /** Sets the first offset in the bucket. Reads, extents and acknowledgements then report it as the log start. */
+  setRemoteStart(partition: number, start: number): void
+  /** Where the local log would start after retention with these limits. A negative value means no limit. */
+  retainedStart(partition: number, retentionMs: number, retentionSize: number): number | null
+  /** The partition's segments in log order. The last one is the active segment. */
+  segmentExtents(partition: number): ReadonlyArray<SegmentExtent> | null
+  /** The leader epoch history of the local log. */
+  epochStarts(partition: number): ReadonlyArray<EpochStart> | null
   /**
    * Returns one number: the guard, or 0 if the producer's batches are already accepted. A rejection is four numbers, as in an
    * event.
@@ -918,6 +926,11 @@ export interface DirtyLog {
 export interface EpochEnd {
   readonly leaderEpoch: number
   readonly end: number
+}
+
+export interface EpochStart {
+  readonly leaderEpoch: number
+  readonly start: number
 }
 
 /** An error that native code returns instead of throwing. The code is for programs, the message for humans. */
@@ -1316,6 +1329,11 @@ export interface ScrubCursor {
 export interface SegmentDamage {
   readonly at: ScrubCursor
   readonly path: string
+}
+
+export interface SegmentExtent {
+  readonly base: number
+  readonly size: number
 }
 
 /** Cumulative counters since the store was opened. */

@@ -518,6 +518,17 @@ function decodeDescription(slot: ReplySlot, words: Float64Array): PartitionDescr
     Object.assign(description, { compaction: { cleanedOffset: offsetOf(word(at)), dirtySize: word(at + 1), isUncleanable } });
     at += 2;
   }
+  if ((word(7) & descriptionFlag.tiered) !== 0) {
+    const tiering = {
+      isLogStartKnown: (word(7) & descriptionFlag.logStartKnown) !== 0,
+      localStartOffset: offsetOf(word(at)),
+      remoteEndOffset: offsetOf(word(at + 1)),
+      remoteSize: word(at + 2),
+      uploadLagSize: word(at + 3),
+    };
+    Object.assign(description, { tiering });
+    at += 4;
+  }
   if ((word(7) & descriptionFlag.replicated) === 0) return description;
   const followers = [];
   for (; at < slot.size / wordSize; at += 2) followers.push({ nodeId: word(at), end: offsetOf(word(at + 1)) });

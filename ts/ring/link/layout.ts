@@ -83,12 +83,20 @@ export const importFlag = 8;
 
 /**
  * A description: log start offset, high watermark, last stable offset, leader epoch, size, segment count, log end, and flags. The
- * cleaned offset and dirty size of a compacted partition come after it, and then the node ID and end of each follower.
+ * cleaned offset and dirty size of a compacted partition come after it, or the local log start, remote end, remote size and
+ * upload lag of a tiered one, and then the node ID and end of each follower.
  */
 export const descriptionWords = 8;
-export const descriptionFlag = { highWatermarkKnown: 1, replicated: 2, compacted: 4, uncleanable: 8 } as const;
-/** Maximum followers in a description, so that it fits the space reserved for any reply. A compacted partition has one less. */
-export const describedFollowersMax = 10;
+export const descriptionFlag = {
+  highWatermarkKnown: 1,
+  replicated: 2,
+  compacted: 4,
+  uncleanable: 8,
+  tiered: 16,
+  logStartKnown: 32,
+} as const;
+/** Followers beyond this length are left out, so that a description fits the space reserved for any reply. */
+export const descriptionWordsMax = 28;
 
 /** Request id, base offset, next offset, timestamp, leader epoch, log start offset, flags. */
 export const appendedWords = 7;

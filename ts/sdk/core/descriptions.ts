@@ -72,6 +72,16 @@ export interface PartitionUsage {
    * `cleanedOffset`, and `dirtySize` bytes of segments are not. `isUncleanable` says that the last attempt failed.
    */
   readonly compaction?: { readonly cleanedOffset: number; readonly dirtySize: number; readonly isUncleanable: boolean };
+  /** Present if the topic has tiered storage. `size` and `segments` then cover only the local log. */
+  readonly tiering?: {
+    /** Records below this offset are read from the bucket. */
+    readonly localStartOffset: number;
+    /** The first offset that has not been uploaded. */
+    readonly remoteEndOffset: number;
+    readonly remoteSize: number;
+    /** Bytes of sealed segments that are not uploaded yet. */
+    readonly uploadLagSize: number;
+  };
 }
 
 export interface TopicDetails extends TopicDescription {
@@ -111,20 +121,27 @@ export function topicDetailsOf({ topic, configs, usage }: wire.DescribeTopicResp
     configs: configs.map(({ name, value, source, documentation, isReadOnly }) => {
       return { name, value, source: configSourceNameOf(source), documentation, isReadOnly };
     }),
-    usage: usage.map(({ partition, logStartOffset, highWatermark, lastStableOffset, size, segments, followers, compaction }) => {
-      const lags = followers.map(({ nodeId, lag }) => ({ nodeId, lag }));
-      return {
-        partition,
-        logStartOffset,
-        highWatermark,
-        lastStableOffset,
-        size,
-        segments,
-        followers: lags,
-        ...(compaction && { compaction: compactionOf(compaction) }),
-      };
-    }),
+    usage: usage.map(
+      ({ partition, logStartOffset, highWatermark, lastStableOffset, size, segments, followers, compaction, tiering }) => {
+        const lags = followers.map(({ nodeId, lag }) => ({ nodeId, lag }));
+        return {
+          partition,
+          logStartOffset,
+          highWatermark,
+          lastStableOffset,
+          size,
+          segments,
+          followers: lags,
+          ...(compaction && { compaction: compactionOf(compaction) }),
+          ...(tiering && { tiering: tieringOf(tiering) }),
+        };
+      },
+    ),
   };
+}
+
+function tieringOf({ localStartOffset, remoteEndOffset, remoteSize, uploadLagSize }: wire.TieringState) {
+  return { localStartOffset, remoteEndOffset, remoteSize, uploadLagSize };
 }
 
 function compactionOf({ cleanedOffset, dirtySize, isUncleanable }: wire.CompactionState) {

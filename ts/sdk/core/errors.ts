@@ -209,6 +209,8 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'leader-not-available': UnavailableError,
   'leader-changed': UnavailableError,
   'offset-not-available': UnavailableError,
+  'remote-read-pending': UnavailableError,
+  'remote-storage-failed': UnavailableError,
   'election-not-needed': InvalidArgumentError,
   'preferred-leader-not-available': UnavailableError,
   'eligible-leaders-not-available': UnavailableError,

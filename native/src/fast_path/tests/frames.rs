@@ -122,6 +122,7 @@ pub struct Fetched {
     pub error_code: i16,
     pub high_watermark: i64,
     pub last_stable: i64,
+    pub log_start: i64,
     /// Whole record batches.
     pub records: Vec<u8>,
 }
@@ -133,10 +134,10 @@ pub fn decode_fetch_response(response: &[u8]) -> (i32, Vec<Fetched>) {
     assert_eq!((decoder.i32(), decoder.text().as_str()), (1, "t"));
     let partitions = (0..decoder.i32()).map(|_| {
         let (index, error_code, high_watermark) = (decoder.i32(), decoder.i16(), decoder.i64());
-        let (last_stable, _log_start) = (decoder.i64(), decoder.i64());
+        let (last_stable, log_start) = (decoder.i64(), decoder.i64());
         assert_eq!((decoder.i32(), decoder.i32()), (-1, -1), "no aborted transactions and no preferred read replica");
         let size = decoder.i32();
-        Fetched { index, error_code, high_watermark, last_stable, records: decoder.take(size as usize).to_vec() }
+        Fetched { index, error_code, high_watermark, last_stable, log_start, records: decoder.take(size as usize).to_vec() }
     });
     let partitions = partitions.collect();
     assert!(decoder.0.is_empty());

@@ -161,7 +161,10 @@ pub struct Partition {
     pub has_assigned_epoch: bool,
     /// The minimum epoch for leader appends. Data dropped by a truncation used the epoch just below it (rule 15).
     pub leader_epoch_min: i32,
+    /// The first offset on this disk. Clients are given `earliest_offset` instead.
     pub log_start: Offset,
+    /// With tiered storage, the first offset in the bucket, or 0 until that is known. It is not stored.
+    pub remote_start: Option<Offset>,
     pub end: Offset,
     /// In ascending order; the last one is the active segment. Empty until the first batch is appended.
     pub segments: Vec<Segment>,
@@ -253,6 +256,7 @@ impl Partition {
             has_assigned_epoch: true,
             leader_epoch_min: 0,
             log_start: Offset(0),
+            remote_start: None,
             end: Offset(0),
             segments: Vec::new(),
             compaction: Compaction::default(),
@@ -392,6 +396,18 @@ impl Partition {
     #[must_use]
     pub fn is_committed(&self, from: Offset, until: Offset) -> bool {
         until <= self.last_stable() && !self.producers.transactions.aborted.may_overlap(from, until)
+    }
+
+    /// The log start offset that clients see. It includes the records that have moved to tiered storage.
+    #[must_use]
+    pub fn earliest_offset(&self) -> Offset {
+        self.remote_start.map_or(self.log_start, |start| start.min(self.log_start))
+    }
+
+    /// Whether the offset can only be read from tiered storage.
+    #[must_use]
+    pub fn is_remote(&self, offset: Offset) -> bool {
+        (self.earliest_offset()..self.log_start).contains(&offset)
     }
 
     #[must_use]

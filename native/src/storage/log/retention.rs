@@ -1,5 +1,6 @@
 //! Retention decisions: which part of a log has expired, and which leading segments can be deleted. This module does no I/O.
 
+use super::config::LogConfig;
 use super::partition::Partition;
 use super::segment::Segment;
 use crate::storage::types::Offset;
@@ -16,12 +17,18 @@ const READABLE_MIN_MS: u64 = 5 * 60 * 1000;
 /// Segments without timestamps age from the arrival of their last batch in this run.
 #[must_use]
 pub fn expired_start(state: &Partition, wall_ms: i64, monotonic_ms: u64) -> Option<Offset> {
+    expired_start_under(&state.config, state, wall_ms, monotonic_ms)
+}
+
+/// Like `expired_start`, with the limits of `config`. A tiered partition has two sets of limits, and the store applies neither.
+#[must_use]
+pub fn expired_start_under(config: &LogConfig, state: &Partition, wall_ms: i64, monotonic_ms: u64) -> Option<Offset> {
     let mut remaining_size = state.size();
     let mut start = None;
     for (index, segment) in state.segments.iter().enumerate() {
         let next = state.segments.get(index + 1);
         let idle_ms = next.map_or(monotonic_ms.saturating_sub(state.appended_ms), |next| next.age_ms(monotonic_ms));
-        let is_old = state.config.retention_ms.is_some_and(|age_ms| {
+        let is_old = config.retention_ms.is_some_and(|age_ms| {
             let is_older = is_older(segment, age_ms, wall_ms, idle_ms);
             // A follower of a compacted log can close a segment that is still empty.
             if next.is_some() {
@@ -30,7 +37,7 @@ pub fn expired_start(state: &Partition, wall_ms: i64, monotonic_ms: u64) -> Opti
                 is_older && idle_ms >= age_ms.min(READABLE_MIN_MS)
             }
         });
-        let is_surplus = next.is_some() && state.config.retention_size.is_some_and(|size| remaining_size - segment.size >= size);
+        let is_surplus = next.is_some() && config.retention_size.is_some_and(|size| remaining_size - segment.size >= size);
         if !is_old && !is_surplus {
             break;
         }
@@ -64,7 +71,6 @@ pub fn deletable_count(state: &Partition) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::log::config::LogConfig;
     use crate::storage::types::PartitionId;
 
     const END: u64 = 40;

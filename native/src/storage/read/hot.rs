@@ -38,7 +38,7 @@ pub fn tail(partitions: &Partitions, rings: &Rings, partition: u32, from: Offset
     let is_new = from >= log_start && from < high_watermark;
     let slices = if is_new { hot(partitions, rings, partition, from, high_watermark, size_max) } else { Vec::new() };
     let (last_stable, is_committed) = (state.last_stable(), state.is_committed(from, high_watermark));
-    Some(Tail { log_start, high_watermark, last_stable, is_committed, slices })
+    Some(Tail { log_start: state.earliest_offset(), high_watermark, last_stable, is_committed, slices })
 }
 
 /// The requested batches that are in ring memory.

@@ -6,6 +6,7 @@ mod replication;
 #[cfg(test)]
 mod tests;
 mod tick;
+mod tiering;
 mod transactions;
 
 use super::append::AppendPath;

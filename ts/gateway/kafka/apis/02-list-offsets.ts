@@ -1,6 +1,7 @@
 import type { Failure, FoundOffset, Isolation, PartitionDescription } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
 import { actions } from '../../../model/security/actions.js';
+import { remoteReadPending } from '../../../model/tiering.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
 import { listOffsets } from '../../../wire/kafka/schema/02-list-offsets.js';
@@ -16,7 +17,7 @@ type PartitionRequest = Request['topics'][number]['partitions'][number];
 type PartitionResponse = Encodable<typeof listOffsets.response.fields>['topics'][number]['partitions'][number];
 type Report = (response: PartitionResponse) => void;
 
-/** Kafka's special timestamps, which stand for positions. There is no tiered storage, so the local log is the whole log. */
+/** Kafka's special timestamps, which stand for positions. */
 const latest = -1;
 const earliest = -2;
 const maxTimestamp = -3;
@@ -75,14 +76,10 @@ function find(
     return;
   }
   const routed = found.value;
-  if (tieredQueries.has(timestamp)) report({ partitionIndex, errorCode: 0 });
-  else if (timestamp === maxTimestamp) newestRecord(routed, isolation, (result) => report(foundResponse(partitionIndex, result)));
+  if (timestamp === maxTimestamp) newestRecord(routed, isolation, (result) => report(foundResponse(partitionIndex, result)));
   else if (timestamp >= 0) findByTime(routed, timestamp, isolation, (result) => report(foundResponse(partitionIndex, result)));
   else describe(routed, (result) => report(boundaryResponse(partition, isolation, result)));
 }
-
-/** Tiered storage queries. They return no offset, because nothing is or will be uploaded. */
-const tieredQueries: ReadonlySet<number> = new Set([latestTiered, earliestNotUploaded]);
 
 function findByTime(
   { calls, route }: RoutedPartition,
@@ -113,14 +110,22 @@ function boundaryResponse(
   result: Result<PartitionDescription, Failure>,
 ): PartitionResponse {
   if (!result.ok) return errorResponse(partitionIndex, lookupCodeOf(result.error));
-  const { logStart, leaderEpoch, isHighWatermarkKnown } = result.value;
+  const { leaderEpoch, isHighWatermarkKnown, tiering } = result.value;
   if (timestamp === latest && !isHighWatermarkKnown) return errorResponse(partitionIndex, kafkaErrors.OFFSET_NOT_AVAILABLE.code);
-  return {
-    partitionIndex,
-    errorCode: 0,
-    offset: timestamp === latest ? visibleEndOf(result.value, isolation) : logStart,
-    leaderEpoch,
-  };
+  if (tiering?.isLogStartKnown === false && timestamp !== latest && timestamp !== earliestLocal)
+    return errorResponse(partitionIndex, lookupCodeOf(remoteReadPending));
+  const offset = boundaryOf(result.value, timestamp, isolation);
+  return offset === undefined ? { partitionIndex, errorCode: 0 } : { partitionIndex, errorCode: 0, offset, leaderEpoch };
+}
+
+/** As in Kafka, the two boundaries of the remote log have no offset while it is empty. */
+function boundaryOf(log: PartitionDescription, timestamp: number, isolation: Isolation): number | undefined {
+  const { logStart, tiering } = log;
+  if (timestamp === latest) return visibleEndOf(log, isolation);
+  if (timestamp === earliest) return logStart;
+  if (timestamp === earliestLocal) return tiering?.localStartOffset ?? logStart;
+  if (tiering === undefined || tiering.remoteEndOffset <= logStart) return undefined;
+  return timestamp === latestTiered ? tiering.remoteEndOffset - 1 : tiering.remoteEndOffset;
 }
 
 function lookupCodeOf(failure: Failure): number {

@@ -85,6 +85,8 @@ const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {
   'authentication-failed': 'SASL_AUTHENTICATION_FAILED',
   'session-ended': 'SASL_AUTHENTICATION_FAILED',
   'too-many-logins': 'SASL_AUTHENTICATION_FAILED',
+  'remote-read-pending': 'OFFSET_NOT_AVAILABLE',
+  'remote-storage-failed': 'KAFKA_STORAGE_ERROR',
   'quota-exceeded': 'THROTTLING_QUOTA_EXCEEDED',
   'unknown-mirror': 'RESOURCE_NOT_FOUND',
   'unknown-user': 'RESOURCE_NOT_FOUND',

@@ -100,6 +100,7 @@ const transientReadErrors: ReadonlySet<Failure['error']> = new Set([
   'shutting-down',
   'leader-not-available',
   'offset-not-available',
+  'remote-read-pending',
 ]);
 
 /** Returns the human-readable message, for responses that have a field for it. */

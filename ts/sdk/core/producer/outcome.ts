@@ -56,6 +56,8 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'leader-not-available': 'not-stored',
   'leader-changed': 'maybe-stored',
   'offset-not-available': 'not-stored',
+  'remote-read-pending': 'not-stored',
+  'remote-storage-failed': 'not-stored',
   'election-not-needed': 'not-stored',
   'preferred-leader-not-available': 'not-stored',
   'eligible-leaders-not-available': 'not-stored',

@@ -3844,6 +3844,7 @@ export const millrace = $root.millrace = (() => {
             PartitionUsage.prototype.followers = $util.emptyArray;
             PartitionUsage.prototype.lastStableOffset = 0;
             PartitionUsage.prototype.compaction = null;
+            PartitionUsage.prototype.tiering = null;
 
             PartitionUsage.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -3869,6 +3870,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(56).uint64(message.lastStableOffset);
                 if (message.compaction != null && $Object.hasOwnProperty.call(message, "compaction"))
                     $root.millrace.v1.CompactionState.encode(message.compaction, writer.uint32(66).fork(), _depth + 1).ldelim();
+                if (message.tiering != null && $Object.hasOwnProperty.call(message, "tiering"))
+                    $root.millrace.v1.TieringState.encode(message.tiering, writer.uint32(74).fork(), _depth + 1).ldelim();
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -3970,6 +3973,12 @@ export const millrace = $root.millrace = (() => {
                             message.compaction = $root.millrace.v1.CompactionState.decode(reader, reader.size(), $undefined, _depth + 1, message.compaction);
                             continue;
                         }
+                    case 9: {
+                            if (wireType !== 2)
+                                break;
+                            message.tiering = $root.millrace.v1.TieringState.decode(reader, reader.size(), $undefined, _depth + 1, message.tiering);
+                            continue;
+                        }
                     }
                     reader.skipType(wireType, _depth, tag);
                     if (!reader.discardUnknown) {
@@ -3988,6 +3997,124 @@ export const millrace = $root.millrace = (() => {
             };
 
             return PartitionUsage;
+        })();
+
+        v1.TieringState = (function() {
+
+            const TieringState = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            TieringState.prototype.localStartOffset = 0;
+            TieringState.prototype.remoteEndOffset = 0;
+            TieringState.prototype.remoteSize = 0;
+            TieringState.prototype.uploadLagSize = 0;
+
+            TieringState.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.localStartOffset != null && $Object.hasOwnProperty.call(message, "localStartOffset") && (typeof message.localStartOffset === "object" ? message.localStartOffset.low || message.localStartOffset.high : message.localStartOffset !== 0))
+                    writer.uint32(8).uint64(message.localStartOffset);
+                if (message.remoteEndOffset != null && $Object.hasOwnProperty.call(message, "remoteEndOffset") && (typeof message.remoteEndOffset === "object" ? message.remoteEndOffset.low || message.remoteEndOffset.high : message.remoteEndOffset !== 0))
+                    writer.uint32(16).uint64(message.remoteEndOffset);
+                if (message.remoteSize != null && $Object.hasOwnProperty.call(message, "remoteSize") && (typeof message.remoteSize === "object" ? message.remoteSize.low || message.remoteSize.high : message.remoteSize !== 0))
+                    writer.uint32(24).uint64(message.remoteSize);
+                if (message.uploadLagSize != null && $Object.hasOwnProperty.call(message, "uploadLagSize") && (typeof message.uploadLagSize === "object" ? message.uploadLagSize.low || message.uploadLagSize.high : message.uploadLagSize !== 0))
+                    writer.uint32(32).uint64(message.uploadLagSize);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            TieringState.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.TieringState();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.localStartOffset = value;
+                            else
+                                delete message.localStartOffset;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.remoteEndOffset = value;
+                            else
+                                delete message.remoteEndOffset;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.remoteSize = value;
+                            else
+                                delete message.remoteSize;
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.uploadLagSize = value;
+                            else
+                                delete message.uploadLagSize;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return TieringState;
         })();
 
         v1.CompactionState = (function() {
@@ -5360,6 +5487,8 @@ export const millrace = $root.millrace = (() => {
             values[valuesById[119] = "ERROR_CODE_USER_EXISTS"] = 119;
             values[valuesById[120] = "ERROR_CODE_UNACCEPTABLE_CREDENTIAL"] = 120;
             values[valuesById[130] = "ERROR_CODE_QUOTA_EXCEEDED"] = 130;
+            values[valuesById[140] = "ERROR_CODE_REMOTE_READ_PENDING"] = 140;
+            values[valuesById[141] = "ERROR_CODE_REMOTE_STORAGE_FAILED"] = 141;
             values[valuesById[160] = "ERROR_CODE_UNKNOWN_MIRROR"] = 160;
             return values;
         })();

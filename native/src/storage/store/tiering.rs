@@ -1,0 +1,24 @@
+//! The store's API for tiered storage. The store keeps only the local log; ts/backup/tier decides when its start advances.
+
+use super::Store;
+use crate::storage::log::config::LogConfig;
+use crate::storage::log::retention::expired_start_under;
+use crate::storage::types::Offset;
+
+impl Store {
+    /// Sets the first offset in the bucket, which clients then see as the log start.
+    pub fn set_remote_start(&mut self, partition: u32, start: Offset) {
+        if let Some(state) = self.partitions.get_mut(partition) {
+            state.remote_start = Some(start);
+        }
+    }
+
+    /// Where the local log would start after retention with these limits. Nothing is deleted.
+    #[must_use]
+    pub fn retained_start(&self, partition: u32, retention_ms: Option<u64>, retention_size: Option<u64>) -> Option<Offset> {
+        let state = self.partition(partition)?;
+        let config = LogConfig { retention_ms, retention_size, ..state.config };
+        let expired = expired_start_under(&config, state, self.env.now.wall_ms, self.env.now.monotonic_ms);
+        Some(expired.unwrap_or_default().min(state.high_watermark()).max(state.log_start))
+    }
+}

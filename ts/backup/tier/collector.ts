@@ -1,0 +1,63 @@
+import type { DiscardedSegment } from './catalog.js';
+import { type TierPorts, writeAll } from './ports.js';
+import { folderOf } from './segment-index.js';
+
+/**
+ * How long a discarded segment stays in the catalog. A request that a killed or deposed leader has sent can still create an
+ * object after the first sweep. S3 rejects a signature after 15 minutes, and our client ends a request after 10.
+ */
+const watchMs = 30 * 60_000;
+const sweepIntervalMsMin = 1000;
+const sweepsInFlightMax = 8;
+
+type Discarded = readonly [key: string, segment: DiscardedSegment];
+
+/** Deletes the objects of discarded segments, and nothing else. Runs on the node that leads the catalog's topic. */
+export class Collector {
+  readonly #ports: TierPorts;
+  /** When the last successful sweep began. A segment that is discarded again has a new entry, and so starts over. */
+  readonly #sweptMs = new WeakMap<DiscardedSegment, number>();
+  #isRunning = false;
+
+  constructor(ports: TierPorts) {
+    this.#ports = ports;
+  }
+
+  /** Does nothing while an earlier call is running. Never rejects. */
+  async collect(): Promise<void> {
+    const { catalog, topic, report } = this.#ports;
+    if (this.#isRunning || !topic.isLeader) return;
+    this.#isRunning = true;
+    const due = [...catalog.discarded].filter(([, segment]) => this.#isDue(segment));
+    await Promise.all(Array.from({ length: sweepsInFlightMax }, () => this.#sweepAll(due)));
+    await writeAll(
+      topic,
+      () => [...catalog.discarded],
+      ([key, segment]) => ((this.#sweptMs.get(segment) ?? 0) >= segment.dueMs + watchMs ? [[key, null]] : []),
+    ).catch((error) => report('update its metadata', error));
+    this.#isRunning = false;
+  }
+
+  /** The interval between sweeps grows with the time since the segment was discarded. */
+  #isDue(segment: DiscardedSegment): boolean {
+    const sweptMs = this.#sweptMs.get(segment);
+    const nextMs = sweptMs === undefined ? segment.dueMs : sweptMs + Math.max(sweepIntervalMsMin, sweptMs - segment.dueMs);
+    return this.#ports.clock.wallMs() >= nextMs;
+  }
+
+  /** Stops at the first failure, so that an outage costs few requests. */
+  async #sweepAll(queue: Discarded[]): Promise<void> {
+    try {
+      for (let next = queue.pop(); next !== undefined; next = queue.pop()) await this.#sweep(next);
+    } catch (error) {
+      this.#ports.report('delete from the bucket', error);
+    }
+  }
+
+  async #sweep([key, segment]: Discarded): Promise<void> {
+    const startedMs = this.#ports.clock.wallMs();
+    const bucket = this.#ports.bucket();
+    for await (const object of bucket.list(folderOf(key))) await bucket.delete(object.key);
+    this.#sweptMs.set(segment, startedMs);
+  }
+}

@@ -1,0 +1,69 @@
+import type { Leadership, LocalLog, RemoteStatus } from '../../model/tiering.js';
+import type { RetentionLimits, TieringSettings } from '../../model/topic-settings.js';
+import type { EpochEnd, LogStore } from '../../native/log.js';
+
+/** What a shard knows about a replica of a tiered partition. */
+export class TieredLog {
+  settings: TieringSettings;
+  readonly #store: LogStore;
+  readonly #handle: number;
+  #remote: RemoteStatus | undefined;
+
+  constructor(store: LogStore, handle: number, settings: TieringSettings) {
+    this.settings = settings;
+    this.#store = store;
+    this.#handle = handle;
+    // Until the tier service has reported, any earlier offset may be in the bucket and must not be called out of range.
+    store.tiering.setRemoteStart(handle, 0);
+  }
+
+  get localStart(): number {
+    return this.#store.partition(this.#handle)?.logStart ?? 0;
+  }
+
+  update(remote: RemoteStatus): void {
+    this.#remote = remote;
+    this.#store.tiering.setRemoteStart(this.#handle, remote.start);
+  }
+
+  /** The words are those of a description (ts/ring/link/layout.ts). An earlier leader may have advanced the log start. */
+  describe(leaderEpoch: number): { readonly isLogStartKnown: boolean; readonly words: readonly number[] } {
+    const { localStart } = this;
+    const { end = 0, size = 0, lagSize = 0 } = this.#remote ?? {};
+    return {
+      isLogStartKnown: localStart === 0 || this.#remote?.leaderEpoch === leaderEpoch,
+      words: [localStart, end, size, lagSize],
+    };
+  }
+
+  /** The end of an epoch that ended below the local log start, which the store has forgotten. */
+  epochEnd(leaderEpoch: number): EpochEnd | undefined {
+    const epochs = this.#remote?.epochs ?? [];
+    const index = epochs.findIndex((each) => each.leaderEpoch > leaderEpoch);
+    const following = epochs[index];
+    if (following === undefined || following.start > this.localStart) return undefined;
+    return { leaderEpoch: epochs[index - 1]?.leaderEpoch ?? leaderEpoch, end: following.start };
+  }
+
+  /** Undefined if the replica is damaged or gone. A damaged one looks empty, which must not pass for a truncated log. */
+  survey(leadership: Leadership, wallMs: number): LocalLog | undefined {
+    const { tiering } = this.#store;
+    const handle = this.#handle;
+    const [state, extent] = [this.#store.partition(handle), this.#store.extent(handle)];
+    if (state === undefined || extent === undefined || state.isDamaged) return undefined;
+    const startUnder = ({ ms, size }: RetentionLimits) => tiering.retainedStart(handle, ms, size) ?? state.logStart;
+    return {
+      ...leadership,
+      wallMs,
+      settings: this.settings,
+      start: state.logStart,
+      lastStable: extent.lastStable,
+      highWatermark: extent.highWatermark,
+      end: state.end,
+      segments: tiering.segmentExtents(handle) ?? [],
+      epochs: tiering.epochStarts(handle) ?? [],
+      localRetentionStart: startUnder(this.settings.localRetention),
+      retentionStart: startUnder(this.settings.retention),
+    };
+  }
+}
