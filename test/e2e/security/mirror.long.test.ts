@@ -42,7 +42,7 @@ async function clientOf(node: RunningNode, username: string) {
 test.each(sourceMechanisms)('a connection logs in again with %s before its session ends', async (mechanism) => {
   let nowMs = 0;
   const sasl = { mechanism, username: 'bob', password };
-  const settings = { bootstrap: [source.kafka.replace('SASL_SSL://', '')], ssl: { ca: authority.ca }, sasl };
+  const settings = { bootstrap: [source.kafka], ssl: { ca: authority.ca }, sasl };
   const cluster = new SourceCluster(settings, { ...systemClock, monotonicMs: () => nowMs });
   onTestFinished(() => cluster.close());
   await cluster.metadata();
@@ -71,7 +71,8 @@ test('mirrors work between secured clusters with the documented ACLs, are audite
   await admin.admin.createAcls([{ ...all, resourceType: 'topic', operation: 'read' }]);
   const file = join(directory, 'password');
   const run = (...args: string[]) => commandsAt(node.gateway).out([...args, '--user', 'admin', '--password-file', file]);
-  const login = ['--from', source.kafka, '--from-user', 'alice', '--from-password-file', file];
+  const login = ['--from', `SASL_SSL://${source.kafka}`, '--from-user', 'alice', '--from-password-file', file];
+  await expect(run('mirror', 'create', 'plain', '--topics', '.*', '--from', source.kafka)).rejects.toThrow(/it expects TLS/);
   await expect(run('mirror', 'create', 'untrusted', '--topics', '.*', ...login)).rejects.toThrow(/certificate/);
 
   for (const mode of ['link', 'aggregate']) {

@@ -90,7 +90,7 @@ export class GroupSync {
     try {
       if (changed.length > 0 && store.stateOf(mirror) !== 'promoted') await client.admin.commitOffsets(groupId, changed);
     } catch (error) {
-      if (!(error instanceof MillraceError && error.code === 'unknown-member-id')) throw error;
+      if (!(error instanceof MillraceError && error.code === 'non-empty-group')) throw error;
       isWritten = false;
     }
     this.#lastSeen.set(groupId, new Map(offsets.map((each) => [keyOf(each), each.offset])));

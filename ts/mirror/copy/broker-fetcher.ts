@@ -103,9 +103,11 @@ export class BrokerFetcher {
       const { fetchOffset } = attachment.cursor;
       size = Math.max(size, fetched.records?.buffer.byteLength ?? 0);
       writes.push(attachment.copier.receive(attachment, fetched)?.then(() => this.#wakeUp.resolve()));
-      if (attachment.cursor.fetchOffset > fetchOffset) served.add(attachment);
+      const end = isolation === 'read_committed' ? fetched.lastStableOffset : fetched.highWatermark;
+      if (attachment.cursor.fetchOffset > fetchOffset || fetchOffset >= end) served.add(attachment);
     });
-    // A broker fills its response in the order of the request, and returns an oversized batch only as the first.
+    // A broker fills its response in the order of the request, and returns an oversized batch only as the first. The
+    // partitions that had records but got none therefore lead the next request.
     this.#attachments = [...this.#attachments.filter((each) => !served.has(each)), ...served];
     void this.#holdUntilWritten(size, writes);
     if (size < lingerBelowSize) await sleep(this.#ports.clock, lingerMs);

@@ -9,6 +9,8 @@ import type { NodePorts } from '../ports.js';
 import { type CopiedPartition, keys, type PartitionState } from '../store.js';
 
 const saveIntervalMsMin = 60_000;
+/** Without this, a topic with a `delete.retention.ms` near 0 could not be copied at all. */
+const firstPassGraceMs = 60_000;
 
 export class CompactionGuard {
   readonly #ports: NodePorts;
@@ -19,6 +21,11 @@ export class CompactionGuard {
     this.#ports = ports;
     this.#target = target;
     this.#caughtUpMs = this.#savedMs;
+  }
+
+  /** An empty copy has nothing that a tombstone or a marker could apply to. */
+  markEmpty(): void {
+    this.#caughtUpMs = this.#ports.clock.wallMs() + firstPassGraceMs;
   }
 
   /** Saves the time now and then, for the next leader. An outdated time errs on the side of a warning. */

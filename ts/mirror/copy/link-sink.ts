@@ -40,7 +40,8 @@ export class LinkSink implements Sink {
   async write(accepted: Accepted, { highWatermark, logStartOffset }: FetchedPartition): Promise<void> {
     const { from, batches, next, hasGaps } = accepted;
     const isAtSourceEnd = next.offset >= highWatermark;
-    if (hasGaps && this.#logEnd > 0) await this.#guard.checkGap();
+    if (this.#logEnd === 0) this.#guard.markEmpty();
+    else if (hasGaps) await this.#guard.checkGap();
     if (batches.length > 0) await this.#import(from, batches);
     else if (isAtSourceEnd && this.#logEnd < from) await this.#import(from, emptyBatchAt(from - 1));
     await this.#followLogStart(Math.min(logStartOffset, this.#logEnd));

@@ -26,12 +26,13 @@ export function positionRecord(target: CopiedPartition, { restart }: PartitionSt
 }
 
 export class PositionLog {
-  readonly #ports: Pick<ServiceContext, 'client' | 'clock'>;
+  readonly #ports: Pick<ServiceContext, 'client' | 'cluster' | 'clock' | 'restart'>;
   readonly #positions = new Map<string, StoredPosition | null>();
   #offset = 0;
+  #topicId: string | undefined;
   #reading: Promise<void> | undefined;
 
-  constructor(ports: Pick<ServiceContext, 'client' | 'clock'>) {
+  constructor(ports: Pick<ServiceContext, 'client' | 'cluster' | 'clock' | 'restart'>) {
     this.#ports = ports;
   }
 
@@ -41,7 +42,10 @@ export class PositionLog {
 
   /** Reads to the high watermark. The last stable offset would not do: an open transaction can hide a later, committed one. */
   async catchUp(): Promise<void> {
-    const { client, clock } = this.#ports;
+    const { client, cluster, clock, restart } = this.#ports;
+    const topicId = cluster.view.topic(address.topic)?.topicId;
+    this.#topicId ??= topicId;
+    if (topicId !== this.#topicId) restart(`${address.topic} was deleted, so aggregating mirrors start over`);
     const deadlineMs = clock.monotonicMs() + readTimeoutMs;
     const end = await localOffset(client.admin, address, 'end');
     while (this.#offset < end) {

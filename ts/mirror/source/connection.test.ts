@@ -20,6 +20,7 @@ async function metadataFrom(bytes: Uint8Array, clock = systemClock) {
 
 test.each([
   ['a huge frame', Buffer.from('7fffffff', 'hex'), /frame of 2147483647 bytes/],
+  ['HTTP', Buffer.from('HTTP/1.1 400 Bad Request'), /it is an HTTP server/],
   ['a huge array', Buffer.from('0000000a0000000100007fffffff', 'hex'), /array declares/],
   ['a wrong correlation ID', versions(9, 12), /wrong correlation ID/],
   ['the versions of Kafka 2.0', versions(1, 6), /needs Kafka 2.1 or later/],

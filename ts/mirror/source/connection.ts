@@ -18,6 +18,7 @@ import { logIn } from './sasl.js';
 const clientId = 'millrace-mirror';
 const frameLimits = { frameSizeMax: 128 * 2 ** 20, unsentSizeMax: 16 * 2 ** 20 };
 const messageLimits = { ...defaultMessageLimits, stringSizeMax: 32_767, longStringsMax: 100 };
+const tlsAlertType = 21;
 const connectTimeoutMs = 10_000;
 /** Long enough for a full fetch response over a slow link, and for the delay that a quota imposes. */
 const requestTimeoutMs = 60_000;
@@ -41,7 +42,11 @@ export class SourceConnection {
     this.#address = address;
     this.#login = sasl;
     this.#clock = clock;
-    this.#stream = new FrameStream(openSocket(address, ssl), frameLimits, {
+    const socket = openSocket(address, ssl).once('data', (first: Buffer) => {
+      if (first[0] === tlsAlertType) this.close('it expects TLS');
+      else if (first.toString('latin1', 0, 4) === 'HTTP') this.close('it is an HTTP server');
+    });
+    this.#stream = new FrameStream(socket, frameLimits, {
       onFrame: (frame) => this.#receive(frame),
       onClose: (reason) => this.close(reason || 'cannot connect'),
     });

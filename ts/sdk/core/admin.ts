@@ -309,7 +309,7 @@ export class Admin {
     return fetchStableOffsets(this.#context, this.#timeoutMs, groupId);
   }
 
-  /** Stores exact offsets for a group, which need not exist. Fails with `unknown-member-id` if the group has members. */
+  /** Stores exact offsets for a group, which need not exist. Fails with `non-empty-group` if the group has members. */
   async commitOffsets(groupId: string, offsets: ConsumedOffsets['offsets']): Promise<void> {
     await this.#change({ commitOffsets: pendingOffsets({ groupId, offsets }, 'commitOffsets') }, 'commitOffsets');
   }
