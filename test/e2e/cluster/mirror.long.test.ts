@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { cpSync, renameSync } from 'node:fs';
 import { afterEach, expect, test, vi } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -172,4 +173,19 @@ test('an unclean election at the source stops the partition, and an aggregate ca
   // If the lost record had a leader epoch of its own, the mirror cannot tell where the logs diverged, and starts over.
   await eventually(async () => expect((await aggregate.values('orders')).join()).toMatch(/^a,lost,(a,)?b,c$/));
   expect(await link.values('orders')).toEqual(['a', 'lost']);
+});
+
+test.each(['link', 'aggregate'] as const)('%s: copies 300 partitions, and a record larger than a fetch', async (mode) => {
+  const [source, site] = await Promise.all([Site.start(), Site.start()]);
+  const partitions = 300;
+  await source.admin.createTopic('wide', { partitions, configs: { 'max.message.bytes': '4000000' } });
+  const large = randomBytes(1_500_000).toString('hex');
+  const producer = source.client.producer();
+  for (let partition = 0; partition < partitions; partition++) await producer.write({ topic: 'wide', partition, value: 'a' });
+  await producer.send({ topic: 'wide', partition: 7, value: large });
+  await producer.close();
+  await site.mirror('wide', source, { mode });
+  await site.caughtUp('wide', partitions);
+  await eventually(async () => expect((await site.values('wide', 7)).join() === `a,${large}`).toBe(true));
+  await eventually(async () => expect(await site.values('wide', partitions - 1)).toEqual(['a']));
 });
