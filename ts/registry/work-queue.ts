@@ -15,7 +15,7 @@ const sizeMax = 48 << 20;
 
 /**
  * Shares the registry's thread between the requests that parse schemas. Clients take turns job by job, and the event loop runs
- * between any two jobs, so lookups by ID never wait in this queue.
+ * between any two jobs, so a lookup that parses nothing waits only for the job that is running.
  */
 export class WorkQueue {
   /** Each admitted request has at most one job waiting, so the queue needs no limit of its own and drops nothing. */

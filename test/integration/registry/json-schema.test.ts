@@ -95,7 +95,7 @@ test('on random pairs, a validator finds no value that disproves a compatible ve
   const ajv = new Ajv({ strict: false, validateSchema: false, code: { optimize: false } });
   const values = valuesAround(valuesAround([1, 2, 1.5, 'text', 'other', null, {}]));
   const counts = { compatible: 0, examples: 0 };
-  for (let seed = 0; seed < 400; seed++) {
+  for (let seed = 0; seed < 1500; seed++) {
     const [reader, writer] = similarPair(seed, randomSchema);
     const label = JSON.stringify({ reader, writer });
     const breaks = (value: unknown) => ajv.validate(writer, value) && !ajv.validate(reader, value);
