@@ -257,3 +257,16 @@ groups:
         annotations:
           summary: "A mirror has been failing for ten minutes, so the copy is falling behind."
           runbook: docs/OPERATING.md#millracemirrorfailing
+      - alert: MillraceConnectTaskDown
+        expr: max by (job, connector) (millrace_connect_task_state{state=~"failed|stalled"}) > 0 or max by (job, connector) (increase(millrace_connect_task_failures_total[3m])) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A connector's task keeps failing or makes no progress."
+          runbook: docs/OPERATING.md#millraceconnecttaskdown
+      - alert: MillraceConnectDeadLetters
+        expr: sum by (job, connector) (increase(millrace_connect_task_dead_letters_total[15m])) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "A connector has written bad records to its dead-letter topic."
+          runbook: docs/OPERATING.md#millraceconnectdeadletters

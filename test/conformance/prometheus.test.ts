@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { freePort, root } from '../support/cli/command-wrapper.js';
 import { ProcessCluster } from '../support/cluster-process.mjs';
+import { killWorkers, startWorker } from '../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll } from '../support/node-process.mjs';
 import { createTopic, newNode } from './kafka-clients.js';
@@ -14,6 +15,7 @@ import { createTopic, newNode } from './kafka-clients.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
+afterAll(killWorkers);
 
 interface Rule {
   readonly name: string;
@@ -91,7 +93,9 @@ interface Dashboard {
 
 test('a cluster exports every series that an alert selects, and every dashboard query returns data', async () => {
   const cluster = await ProcessCluster.start(await newDirectory());
-  const prometheus = await openPrometheus(cluster.gateways);
+  const worker = await startWorker(cluster.gateways.join());
+  await worker.put('idle', { 'connector.class': 'file-source', file: join(await newDirectory(), '*.log'), topic: 'logs' });
+  const prometheus = await openPrometheus([...cluster.gateways, new URL(worker.url).host]);
   const millrace = (...args: string[]) =>
     spawnSync(join(root, 'dist/cli/main.js'), [...args, '--bootstrap', cluster.gateways.join()], {
       input: `${'x'.repeat(2000)}\n`,

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import type { TaskStatus } from '../../ts/connect/control/status.js';
 import type { Client } from '../../ts/sdk/node/index.js';
 
-const main = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
+const builtMain = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 const running = new Set<ChildProcess>();
 
 export interface WorkerProcessOptions {
@@ -14,12 +14,17 @@ export interface WorkerProcessOptions {
   readonly nodeFlags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
+  /** The `millrace` script of a release. */
+  readonly main?: string;
 }
 
 export type RunningWorker = Awaited<ReturnType<typeof startWorker>>;
 
 /** Starts `millrace connect` in its own process. Resolves once it is ready, or rejects with its log if it exits first. */
-export async function startWorker(bootstrap: string, { args = [], nodeFlags = [], env, cwd }: WorkerProcessOptions = {}) {
+export async function startWorker(
+  bootstrap: string,
+  { args = [], nodeFlags = [], env, cwd, main = builtMain }: WorkerProcessOptions = {},
+) {
   const command = [...nodeFlags, main, 'connect', '--bootstrap', bootstrap, '--listen', '127.0.0.1:0', ...args];
   const child = spawn(process.execPath, command, { env: { ...process.env, ...env }, cwd, stdio: ['ignore', 'pipe', 'pipe'] });
   running.add(child);

@@ -1,4 +1,4 @@
-import type { FieldError } from './control/status.js';
+import type { FieldError } from './api/config.js';
 
 export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);

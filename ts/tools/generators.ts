@@ -12,6 +12,7 @@ import { serviceMetrics } from '../broker/services/metrics.js';
 import { threadMetrics } from '../broker/threads/thread-metrics.js';
 import { commandHelp } from '../cli/help.js';
 import { registry } from '../cli/registry.js';
+import { connectMetrics } from '../connect/worker/metrics.js';
 import { coordinatorMetrics } from '../coordinator/metrics.js';
 import { gatewayMetricDefinitions } from '../gateway/metric-definitions.js';
 import { fullName, type MetricDefinitions } from '../metrics/definitions.js';
@@ -25,6 +26,7 @@ import { shardMetrics } from '../shard/metrics.js';
 import { transactionMetrics } from '../transactions/metrics.js';
 import type { Versions } from '../wire/kafka/api.js';
 import { apis } from '../wire/kafka/apis.js';
+import { connectSettings } from './connect-settings.js';
 import { grafanaDashboard } from './dashboard.js';
 import { profileSchema } from './profile-schema.js';
 import { protocolJavascript } from './protocol/javascript.js';
@@ -38,6 +40,7 @@ const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/generated/exit-codes.md': exitCodesPage,
   'docs/generated/commands.md': commandsPage,
   'docs/generated/broker-configs.md': brokerConfigsPage,
+  'docs/generated/connect-settings.md': async () => page('Connector settings', 'ts/connect', await connectSettings()),
   'docs/generated/error-codes.md': errorCodesPage,
   'docs/generated/kafka-api-versions.md': kafkaApiVersionsPage,
   'docs/generated/metrics.md': metricsPage,
@@ -89,6 +92,7 @@ const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   Balancing: balanceMetricDefinitions,
   'Topics, groups, disk and process': collectedMetrics,
   Bottleneck: { limitMetric },
+  'Connect workers': connectMetrics,
 };
 
 function metricsPage(): string {

@@ -24,6 +24,11 @@ export type ConfigOf<Declared extends Fields> = { readonly [Name in keyof Declar
 /** What is wrong with a configuration: one message for each setting that has a problem. */
 export type ConfigProblems<Declared extends Fields = Fields> = { [Name in keyof Declared]?: string };
 
+export interface FieldError {
+  readonly name: string;
+  readonly message: string;
+}
+
 export interface FieldOptions<Value> {
   /** A setting without a default is required, unless it is wrapped in `field.optional`. */
   readonly default?: Value;

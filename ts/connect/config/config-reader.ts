@@ -1,6 +1,5 @@
 import { suggestion } from '../../model/nearest.js';
-import type { ConfigOf, Field, Fields, RawConfig } from '../api/config.js';
-import type { FieldError } from '../control/status.js';
+import type { ConfigOf, Field, FieldError, Fields, RawConfig } from '../api/config.js';
 import { messageOf } from '../errors.js';
 import { HIDDEN, type Secrets, shownValue } from './secrets.js';
 

@@ -10,11 +10,11 @@ import {
   TimeoutError,
   UnknownTopicError,
 } from '../../sdk/core/index.js';
+import type { FieldError } from '../api/config.js';
 import {
   type ApiRequest,
   type ApiResponse,
   type ConnectorSummary,
-  type FieldError,
   namesUnder,
   type PluginSummary,
   REQUEST_LIFETIME_MS,

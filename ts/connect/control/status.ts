@@ -25,11 +25,6 @@ export type TargetState = 'RUNNING' | 'PAUSED' | 'STOPPED';
 export const TASK_STATES = ['UNASSIGNED', 'RUNNING', 'PAUSED', 'RESTARTING', 'STALLED', 'FAILED'] as const;
 export type TaskState = (typeof TASK_STATES)[number];
 
-export interface FieldError {
-  readonly name: string;
-  readonly message: string;
-}
-
 export interface ApiRequest {
   readonly method: string;
   /** The path and the query. */

@@ -4,13 +4,17 @@ import { MetricsRegistry } from '../../metrics/registry.js';
 import { TASK_STATES, type TaskStatus } from '../control/status.js';
 import type { TaskSupervisor } from '../tasks/supervisor.js';
 
+const TASK_LABELS = { connector: '', task: '' };
+
 export const connectMetrics = {
   joined: gauge('connect_worker_joined', 'none', '1 while the worker is a member of its group.'),
   memory: gauge('connect_worker_resident_memory', 'bytes', 'Resident memory of the worker.'),
-  state: gauge('connect_task_state', 'none', '1 for the state that the task is in, and 0 for the others.'),
-  records: counter('connect_task_records', 'none', 'Records that a source has committed or a sink has written.'),
-  deadLetters: counter('connect_task_dead_letters', 'none', 'Records written to the dead-letter topic.'),
-  failures: counter('connect_task_failures', 'none', 'Failures after which the task was restarted.'),
+  state: gauge('connect_task_state', 'none', '1 for the state that the task is in, and 0 for the others.', [
+    { ...TASK_LABELS, state: '' },
+  ]),
+  records: counter('connect_task_records', 'none', 'Records that a source has committed or a sink has written.', [TASK_LABELS]),
+  deadLetters: counter('connect_task_dead_letters', 'none', 'Records written to the dead-letter topic.', [TASK_LABELS]),
+  failures: counter('connect_task_failures', 'none', 'Failures after which the task was restarted.', [TASK_LABELS]),
 };
 
 /** The metrics of a worker and its tasks, in the Prometheus text format. */

@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals';
+import type { FieldError } from '../../connect/api/config.js';
 import { ConnectorRequestError } from '../../connect/control/control-client.js';
-import type { FieldError, PluginSummary } from '../../connect/control/status.js';
+import type { PluginSummary } from '../../connect/control/status.js';
 import { Field } from '../parts/field.js';
 import { ActionDialog } from '../views/action-dialog.js';
 import { useConsole } from '../views/context.js';

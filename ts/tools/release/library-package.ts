@@ -4,7 +4,7 @@ import { root } from '../stages/spawn-stage.js';
 import { run } from './run.js';
 
 /** The npm packages, each with the function that lays it out in a new folder, ready for `npm pack`. */
-export const libraryPackages = { client: writeClientPackage, streams: writeStreamsPackage };
+export const libraryPackages = { client: writeClientPackage, streams: writeStreamsPackage, connect: writeConnectPackage };
 
 export function writeClientPackage(target: string): void {
   compile('config/tsconfig.client.json', target);
@@ -25,6 +25,11 @@ function writeStreamsPackage(target: string): void {
   copyDescription('ts/streams', target);
   const peerDependencies = { '@millrace/client': readManifest(join(root, 'ts/sdk')).version };
   writeFileSync(join(target, 'package.json'), JSON.stringify({ ...readManifest(target), peerDependencies }, undefined, 2));
+}
+
+function writeConnectPackage(target: string): void {
+  compile('config/tsconfig.connect.json', target);
+  copyDescription('ts/connect', target);
 }
 
 export function readManifest(folder: string): { readonly version: string; readonly dependencies?: object } {

@@ -13,7 +13,7 @@ const SHORT_SESSIONS = ['', 'min-'].flatMap((bound) => [
   `--group-consumer-${bound}session-timeout-ms=8000`,
   `--group-consumer-${bound}heartbeat-interval-ms=1000`,
 ]);
-const LINE_COUNT_MAX = 60_000;
+const LINE_COUNT_MAX = 120_000;
 
 let cluster: ProcessCluster;
 let client: Client;

@@ -125,6 +125,8 @@ export class DirectoryFollower {
     cursor.isRotated = true;
     if (cursor.file === undefined ? this.#hasScanned : await cursor.matches(cursor.file)) return;
     cursor.file = undefined;
+    // The inode has other contents now. If those come to resemble the old ones, they are still new lines.
+    if (this.#files.has(cursor.offset.inode)) cursor.offset = { ...cursor.offset, inode: '' };
     const { name, position } = cursor.offset;
     this.#context.log.warn(
       `a version of ${join(this.#directory, name)} was truncated, compressed or deleted; any lines after its byte ${position} were not read`,

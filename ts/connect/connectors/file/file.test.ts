@@ -62,7 +62,7 @@ test('every line is read once and in order, however writes, rotations, commits a
       },
       rename: () => rotate('rename', name),
       copytruncate: () => rotate('copytruncate', name),
-      read: async () => seen.push(...(await read(source, Math.min(1, written.length - seen.length)))),
+      read: async () => seen.length < written.length && seen.push(...(await read(source, 1))),
       commit() {
         source.commit();
         committedCount = seen.length;
@@ -97,6 +97,15 @@ test('a file that is truncated and refilled beyond the position under the same h
   fs.writeFileSync(at('app.log'), 'header\nnew\nnewer\n');
   expect(await read(source, 3)).toEqual(['header', 'new', 'newer']);
   expect(source.observed.log).toEqual([expect.stringContaining('after its byte 11')]);
+});
+
+test('after a truncation that was seen, a file may repeat its earlier lines', async () => {
+  const source = await followAfter('started');
+  fs.writeFileSync(at('app.log'), '');
+  const reading = read(source, 1);
+  await expect.poll(() => source.observed.log, { timeout: 20_000 }).toHaveLength(1);
+  append('started\nagain\n');
+  expect(await reading).toEqual(['started', 'again']);
 });
 
 test('a file that was renamed to any name while the task was down is finished first', async () => {
