@@ -33,8 +33,8 @@ function setEnvironment(variables: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(variables)) vi.stubEnv(name, value);
 }
 
-async function startPlain(options: readonly string[] = []) {
-  const node = await startNode(await newDirectory(), [...fewCoordinators, ...options]);
+async function startPlain() {
+  const node = await startNode(await newDirectory(), fewCoordinators);
   const client = await connect(node.gateway);
   onTestFinished(() => client.destroy());
   return { node, client, cli: commandsAt(node.gateway) };

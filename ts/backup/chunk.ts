@@ -5,7 +5,8 @@
 // and never changes. The descriptor is kept outside the object, in a manifest or an index.
 
 import { crc32 } from 'node:zlib';
-import { BatchHeader, noTimestamp } from '../wire/records/header.js';
+import type { StoredBatch } from '../wire/records/batches.js';
+import { noTimestamp } from '../wire/records/header.js';
 import type { Cancellable, ObjectStore } from './s3/client.js';
 import { S3Error } from './s3/errors.js';
 
@@ -33,23 +34,6 @@ export interface StoredChunk extends ChunkDescriptor {
   readonly key: string;
   /** The position of the chunk in its object. The default is 0. */
   readonly position?: number;
-}
-
-export interface StoredBatch {
-  readonly header: BatchHeader;
-  readonly bytes: Uint8Array;
-}
-
-/** Yields views on consecutive whole batches. Throws if the bytes are anything else. */
-export function* batchesOf(bytes: Uint8Array): Generator<StoredBatch> {
-  for (let position = 0; position < bytes.length; ) {
-    const parsed = BatchHeader.parse(bytes.subarray(position));
-    if (!parsed.ok || position + parsed.value.size > bytes.length) {
-      throw new Error(`the record batch at byte ${position} of ${bytes.length} is malformed or incomplete`);
-    }
-    yield { header: parsed.value, bytes: bytes.subarray(position, position + parsed.value.size) };
-    position += parsed.value.size;
-  }
 }
 
 /** Collects batches for one chunk without copying them, so their bytes must not change until the chunk is uploaded. */

@@ -1,5 +1,5 @@
+import type { StoredBatch } from '../wire/records/batches.js';
 import { decodeMarker } from '../wire/records/marker.js';
-import type { StoredBatch } from './chunk.js';
 
 /** A committed transaction, as each of its markers describes it. */
 export interface Commit {

@@ -10,6 +10,7 @@ import type { RestoreOptions } from '../../../ts/backup/restore/plan.js';
 import { restoreBackup } from '../../../ts/backup/restore/restore.js';
 import { isInternalTopic } from '../../../ts/model/internal-topics.js';
 import { deferred } from '../../../ts/sdk/core/deferred.js';
+import { errorForName } from '../../../ts/sdk/core/errors.js';
 import { type Client, connect } from '../../../ts/sdk/node/index.js';
 import { clusterOf, expectNoOrphans, fewCoordinators, jobOn, readRecords } from '../../support/backup/engine.js';
 import { createLedger, readLedger, type Teller } from '../../support/backup/ledger.js';
@@ -144,6 +145,18 @@ describe('an incremental backup', () => {
     expect(await valuesOf('orders')).toEqual(['0:new', '1:newer']);
   });
 
+  test('does not take a topic for deleted because one node does not know it', async () => {
+    await write('orders', 'a');
+    const listOffsets = cluster.listOffsets.bind(cluster);
+    let count = 0;
+    // The second read of a topic's ends decides where its backup ends.
+    cluster.listOffsets = (topic, ...rest) =>
+      topic === 'orders' && ++count === 2 ? Promise.reject(errorForName('unknown-topic')) : listOffsets(topic, ...rest);
+    await backUp();
+    await deleteAndRestore();
+    expect(await valuesOf('orders')).toEqual(['0:a']);
+  });
+
   test('merges a long run of small chunks', async () => {
     const counts: number[] = [];
     for (let round = 0; round < 17; round++) {
@@ -212,7 +225,9 @@ describe('a restore', () => {
   test('leaves an existing topic alone, and turns a read-only one into an ordinary one under another name', async () => {
     await client.admin.createTopic('mirrored', { partitions: 1, configs: { 'read.only': 'true', 'retention.ms': '-1' } });
     await client.admin.importBatches({ topic: 'mirrored', partition: 0, expectedEndOffset: 0, batches: batchAt(7, 'a') });
-    await backUp();
+    const job = jobOn(store);
+    await createBackup(job, cluster);
+    expect(job.notices).toEqual([expect.stringContaining('read-only topics (mirrored)')]);
     await expect(restore()).rejects.toThrow('topic mirrored already exists');
     await restore({ topics: ['mirrored'], newName: 'copy' });
     await write('copy', 'b');

@@ -1,6 +1,7 @@
+import { batchesOf } from '../../wire/records/batches.js';
 import { crc32c } from '../../wire/records/crc32c.js';
 import { hasValidCrc } from '../../wire/records/header.js';
-import { batchesOf, readChunk, type StoredChunk } from '../chunk.js';
+import { readChunk, type StoredChunk } from '../chunk.js';
 import { forEachConcurrently, type Job, totalSize } from '../job.js';
 import { isLostObject, S3Error } from '../s3/errors.js';
 import { chunksOf, type Manifest } from './manifest.js';

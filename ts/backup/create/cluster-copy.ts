@@ -7,8 +7,8 @@
 import type { ExportedMetadata } from '../../model/backup.js';
 import { isReadOnlyTopic } from '../../model/read-only.js';
 import type { PartitionUsage } from '../../sdk/core/descriptions.js';
+import type { StoredBatch } from '../../wire/records/batches.js';
 import type { ChunkIndex, Manifest, PartitionIndex, TopicBackup } from '../bucket/manifest.js';
-import type { StoredBatch } from '../chunk.js';
 import { isTopicGone } from '../cluster-client.js';
 import { commitOf } from '../commits.js';
 import { BackupError, forEachConcurrently } from '../job.js';
@@ -131,12 +131,12 @@ export class ClusterCopy {
 
 /** This cluster's transactions cannot write to a read-only topic, so the cut does not apply to it. */
 function requestFor(topic: SourceTopic, log: PartitionUsage, cut: Cut | undefined): CopyRequest {
-  const { topicId, isCompacted } = topic;
-  if (cut === undefined || isReadOnlyTopic(topic)) return { log, isCompacted, endOffset: log.highWatermark };
+  const { topicId, isCompacted, deleteRetentionMs } = topic;
+  if (cut === undefined || isReadOnlyTopic(topic)) return { log, isCompacted, deleteRetentionMs, endOffset: log.highWatermark };
   const partition = { topicId, partition: log.partition };
   const onBatch = (batch: StoredBatch) => {
     const commit = commitOf(batch);
     if (commit !== undefined) cut.observe(partition, batch.header.baseOffset, commit);
   };
-  return { log, isCompacted, endOffset: cut.offsetOf(partition, 'horizon'), onBatch };
+  return { log, isCompacted, deleteRetentionMs, endOffset: cut.offsetOf(partition, 'horizon'), onBatch };
 }

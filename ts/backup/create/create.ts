@@ -36,7 +36,10 @@ export async function createBackup(job: Job, cluster: ClusterClient, options: Cr
     const uploader = new Uploader(job, id, options.maxBytesPerSecond);
     const copy = new ClusterCopy({ job, cluster, uploader }, options.isFull ? noChunks : await readReusableChunks(job));
     const run = { job, id, lease, uploader, copy };
-    return await publish(run, await upload(run));
+    const manifest = await upload(run);
+    await publish(run, manifest);
+    notifyOfReadOnlyTopics(job, manifest);
+    return manifest;
   } finally {
     await lease.release();
   }
@@ -76,14 +79,23 @@ async function writeCheckpoint({ job, id, lease, uploader, copy }: Run, signal: 
   await writeIndex({ ...job, signal }, keys.checkpoint(id), stored);
 }
 
-async function publish({ job, id, lease }: Run, manifest: Manifest): Promise<Manifest> {
+async function publish({ job, id, lease }: Run, manifest: Manifest): Promise<void> {
   await lease.check(job.signal);
   await writeIndex(job, keys.manifest(id), manifest);
   await lease.check(job.signal).catch(async (error) => {
     if (error instanceof BackupError) await job.store.delete(keys.manifest(id));
     throw error;
   });
-  return manifest;
+}
+
+function notifyOfReadOnlyTopics(job: Job, { topics }: Manifest): void {
+  const [first, ...others] = topics.filter(({ configs }) => configs['read.only'] === 'true');
+  if (first === undefined) return;
+  const names = others.length === 0 ? first.name : `${first.name} and ${others.length} more`;
+  job.notify(
+    `read-only topics (${names}) are saved as far as their mirror or restore had got in each partition, ` +
+      "so their source's latest transactions may be incomplete",
+  );
 }
 
 /** Leaves out what has gone missing from the bucket, so that it is uploaded again. */

@@ -9,9 +9,10 @@
 import type { PartitionUsage } from '../../sdk/core/descriptions.js';
 import { errorForName } from '../../sdk/core/errors.js';
 import type { StoredBatches } from '../../sdk/core/stored-batches.js';
+import { batchesOf, type StoredBatch } from '../../wire/records/batches.js';
 import type { BatchHeader } from '../../wire/records/header.js';
 import type { BackupChunk, PartitionIndex } from '../bucket/manifest.js';
-import { batchesOf, ChunkBuilder, chunkSizeTarget, type StoredBatch } from '../chunk.js';
+import { ChunkBuilder, chunkSizeTarget } from '../chunk.js';
 import { type ClusterClient, hasCode } from '../cluster-client.js';
 import { BackupError, inBackground, type Job, totalSize } from '../job.js';
 import { packedSizeMax, type Uploader } from './uploader.js';
@@ -31,6 +32,7 @@ export interface SourcePartition {
 export interface CopyRequest {
   readonly log: PartitionUsage;
   readonly isCompacted: boolean;
+  readonly deleteRetentionMs: number;
   readonly endOffset: number;
   readonly onBatch?: ((batch: StoredBatch) => void) | undefined;
 }
@@ -71,6 +73,7 @@ export class PartitionCopy {
 
   /** Copies at least up to `endOffset`. Returns false if some records since the last call were gone before they were read. */
   async copy(request: CopyRequest): Promise<boolean> {
+    const startMs = performance.now();
     this.#hasGap = false;
     await this.#dropOutdated(request);
     for (let restartsCount = 0; !(await this.#readUntilEnd(request)); restartsCount++) {
@@ -82,6 +85,11 @@ export class PartitionCopy {
       this.#restartAt(await this.#ports.cluster.offsetOf(this.#source, 'beginning'));
     }
     await this.#closeChunk();
+    if (request.isCompacted && this.#hasGap && performance.now() - startMs > request.deleteRetentionMs) {
+      this.#ports.job.notify(
+        `copying ${this.#name} took longer than its delete.retention.ms, so a key deleted meanwhile may remain`,
+      );
+    }
     return !this.#hasGap;
   }
 

@@ -15,6 +15,7 @@ export interface SourceTopic {
   readonly replicationFactor: number;
   readonly configs: TopicConfigs;
   readonly isCompacted: boolean;
+  readonly deleteRetentionMs: number;
   /** Indexed by partition. */
   readonly logs: readonly PartitionUsage[];
 }
@@ -47,11 +48,14 @@ export async function readLogEnds(cluster: ClusterClient, isWanted = (_name: str
 async function forEachTopic(cluster: ClusterClient, task: (topic: TopicDescription) => Promise<unknown>): Promise<void> {
   const all = await cluster.call((admin) => admin.listTopics());
   const saved = all.filter(({ name }) => !isInternalTopic(name) || savedInternalTopics.includes(name));
-  await forEachConcurrently(saved, requestsMax, (topic) =>
-    task(topic).catch((error) => {
+  const attempt = (admin: Admin, topic: TopicDescription) =>
+    task(topic).catch(async (error) => {
       if (!isTopicGone(error)) throw error;
-    }),
-  );
+      // A leader that is catching up with the metadata also reports an unknown topic.
+      const [current] = await admin.listTopics([topic.name]);
+      if (current?.topicId === topic.topicId) throw error;
+    });
+  await forEachConcurrently(saved, requestsMax, (topic) => cluster.call((admin) => attempt(admin, topic), isTopicGone));
 }
 
 async function describe(admin: Admin, name: string): Promise<SourceTopic> {
@@ -65,6 +69,7 @@ async function describe(admin: Admin, name: string): Promise<SourceTopic> {
     replicationFactor,
     configs: Object.fromEntries(configs.filter(isSaved).map((config) => [config.name, config.value])),
     isCompacted: configs.some((config) => config.name === 'cleanup.policy' && config.value.includes('compact')),
+    deleteRetentionMs: Number(configs.find((config) => config.name === 'delete.retention.ms')?.value),
     logs: usage.toSorted((a, b) => a.partition - b.partition),
   };
 }

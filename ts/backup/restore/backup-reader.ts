@@ -3,9 +3,10 @@
 // The commit marker of an excluded transaction becomes an abort marker. With a point in time, a transaction counts by the time of
 // its commit, which is the same in all its partitions, and any other record counts by its own timestamp.
 
+import { batchesOf, type StoredBatch } from '../../wire/records/batches.js';
 import { abortMarkerAt } from '../../wire/records/import-batches.js';
 import type { BackupChunk, Manifest, PartitionBackup } from '../bucket/manifest.js';
-import { batchesOf, readChunk, type StoredBatch } from '../chunk.js';
+import { readChunk } from '../chunk.js';
 import { commitOf } from '../commits.js';
 import { inBackground, type Job } from '../job.js';
 import { trimBatch } from './trim-batch.js';

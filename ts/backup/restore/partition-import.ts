@@ -1,6 +1,7 @@
+import { batchesOf, type StoredBatch } from '../../wire/records/batches.js';
 import { abortMarkerAt, emptyBatchAt } from '../../wire/records/import-batches.js';
 import type { PartitionBackup } from '../bucket/manifest.js';
-import { appendPart, batchesOf, type StoredBatch } from '../chunk.js';
+import { appendPart } from '../chunk.js';
 import { type ClusterClient, hasCode, isTransient } from '../cluster-client.js';
 import type { JobProgress } from '../job.js';
 import type { BackupReader } from './backup-reader.js';

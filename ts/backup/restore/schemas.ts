@@ -1,6 +1,6 @@
 import { schemasTopic } from '../../model/schema-registry.js';
+import { batchesOf } from '../../wire/records/batches.js';
 import type { PartitionBackup } from '../bucket/manifest.js';
-import { batchesOf } from '../chunk.js';
 import { type ClusterClient, isTopicGone, isTransient } from '../cluster-client.js';
 import { BackupError, type Job, JobProgress } from '../job.js';
 import { BackupReader } from './backup-reader.js';

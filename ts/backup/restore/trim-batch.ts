@@ -1,12 +1,12 @@
 import { Codecs } from '../../sdk/core/compression/codec.js';
 import { nodeRuntime } from '../../sdk/node/runtime.js';
 import { concatBytes } from '../../wire/concat.js';
+import type { StoredBatch } from '../../wire/records/batches.js';
 import { crc32c } from '../../wire/records/crc32c.js';
 import { type BatchHeader, noTimestamp, recordsOf } from '../../wire/records/header.js';
 import { layout } from '../../wire/records/layout.js';
 import { RecordScan } from '../../wire/records/scan.js';
 import { takeVarint } from '../../wire/records/varint.js';
-import type { StoredBatch } from '../chunk.js';
 import { BackupError } from '../job.js';
 
 const codecs = new Codecs(nodeRuntime.codecs);

@@ -21,7 +21,7 @@ export async function runScheduledBackup(
   setMaxListeners(0, signal);
   const countError = ({ kind }: S3Error) => metrics.counter('requestErrors', s3ErrorKinds.indexOf(kind)).add();
   const store = new S3Client(s3SettingsOf(schedule, process.env), { onAttempt: (_, error) => error && countError(error) });
-  const job: Job = { store, signal, progress, notify: (message) => log.info({ url: schedule.url }, message) };
+  const job: Job = { store, signal, progress, notify: (message) => log.warn({ url: schedule.url }, message) };
   try {
     const cluster = new ClusterClient(client.admin, senderOf(context), signal);
     const manifest = await createBackup(job, cluster, { isFull: needsFullBackup, maxBytesPerSecond: schedule.maxBytesPerSecond });

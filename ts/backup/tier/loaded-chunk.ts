@@ -1,8 +1,8 @@
 import type { AbortedTransaction, FoundOffset, LargerBatch } from '../../model/ports.js';
 import type { StableBatches } from '../../model/tiering.js';
+import { batchesOf, type StoredBatch } from '../../wire/records/batches.js';
 import { recordsOf } from '../../wire/records/header.js';
 import { iterateRecords } from '../../wire/records/iterate.js';
-import { batchesOf, type StoredBatch } from '../chunk.js';
 import { firstIndex } from './catalog.js';
 
 /** Returns the uncompressed records of a batch, or `undefined` if they cannot be decoded. */

@@ -1,7 +1,8 @@
 import type { AbortedTransaction } from '../../model/ports.js';
 import { backoffMs } from '../../sdk/core/backoff.js';
 import { sleep } from '../../sdk/core/context.js';
-import { batchesOf, ChunkBuilder, chunkSizeTarget } from '../chunk.js';
+import { batchesOf } from '../../wire/records/batches.js';
+import { ChunkBuilder, chunkSizeTarget } from '../chunk.js';
 import type { StoredSegment } from './catalog.js';
 import { errorOf, type LedLog, type TierPorts, write } from './ports.js';
 import { abandonUpload, beginUpload, finishUpload, type Upload } from './rules.js';

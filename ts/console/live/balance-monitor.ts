@@ -4,9 +4,8 @@ import type { ReassignmentList } from '../../model/reassignment.js';
 import type { RebalanceStatus } from '../../model/rebalance.js';
 import type { NodeScrubStatus } from '../../model/scrub.js';
 import { reassignmentsPath, rebalancePath } from './cluster-api.js';
-import { jsonOf, poll } from './http.js';
-import { type Loaded, loadFailure, loading, ready } from './loaded.js';
-import { startPolling } from './polling.js';
+import { follow } from './follow.js';
+import { type Loaded, loading } from './loaded.js';
 
 const progressIntervalMs = 1_000;
 /** Each poll makes every shard of every node list its replicas. */
@@ -49,12 +48,4 @@ export class BalanceMonitor {
       for (const stop of stops) stop();
     };
   }
-}
-
-export function follow<T>(path: string, intervalMs: number, target: { value: Loaded<T> }): () => void {
-  return startPolling(intervalMs, async () => {
-    target.value = await poll(path)
-      .then(jsonOf<T>)
-      .then(ready, loadFailure);
-  });
 }

@@ -7,13 +7,14 @@ import { crc32c, decompressRecords } from '../../native/codec.js';
 import type { Transaction } from '../../sdk/core/transaction/transaction.js';
 import type { TransactionalProducer } from '../../sdk/core/transaction/transactional-producer.js';
 import { emptyAborted } from '../../wire/records/aborted.js';
+import { wholeBatchesOf } from '../../wire/records/batches.js';
 import { type BatchHeader, hasValidCrc } from '../../wire/records/header.js';
 import { recordAt } from '../../wire/records/iterate.js';
 import { RecordScan } from '../../wire/records/scan.js';
 import type { MirrorPorts } from '../ports.js';
 import type { FetchedPartition } from '../source/logs.js';
 import type { CopiedPartition, PartitionState } from '../store.js';
-import { type Accepted, batchesIn, type Position } from './cursor.js';
+import type { Accepted, Position } from './cursor.js';
 import { type Hop, headersAfterHop } from './origin.js';
 import { positionKeyOf, positionRecord } from './position-log.js';
 import type { Sink } from './sink.js';
@@ -54,7 +55,7 @@ export class AggregateSink implements Sink {
     // The batch that was fetched only for comparison may be the marker that ends one of the aborted transactions.
     const committed = allBatches.subarray(0, emptyAborted(allBatches, aborted));
     await this.#producer?.transaction(async (tx) => {
-      for (const { header, at } of batchesIn(committed)) {
+      for (const { header, at } of wholeBatchesOf(committed)) {
         if (header.isControl || header.recordsCount === 0) continue;
         await withRecords(header, committed.subarray(at, at + header.size), (scan) => this.#produce(tx, scan, from));
       }

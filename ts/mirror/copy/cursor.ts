@@ -8,7 +8,8 @@
 //    source no longer has the batch.
 // 3. The position passes over an offset only if the source returns a later batch for it, which means that it was compacted.
 
-import { attributeBits, BatchHeader } from '../../wire/records/header.js';
+import { wholeBatchesOf } from '../../wire/records/batches.js';
+import { attributeBits, type BatchHeader } from '../../wire/records/header.js';
 import { StopError } from '../errors.js';
 import type { EpochEnd } from '../source/logs.js';
 
@@ -45,17 +46,6 @@ export function identityOf(header: BatchHeader): BatchIdentity | undefined {
   if (header.recordsCount === 0) return undefined;
   const isRewritten = hasLostRecords(header) || (header.attributes & attributeBits.deleteHorizon) !== 0;
   return { baseOffset: header.baseOffset, crc: isRewritten ? undefined : header.crc };
-}
-
-/** The whole batches in `bytes`, with their positions. Kafka may end a response with part of a batch. */
-export function* batchesIn(bytes: Uint8Array): Generator<{ readonly header: BatchHeader; readonly at: number }> {
-  for (let at = 0; at < bytes.length; ) {
-    const parsed = BatchHeader.parse(bytes.subarray(at));
-    if (parsed.ok ? at + parsed.value.size > bytes.length : parsed.error === 'too-short') return;
-    if (!parsed.ok) throw new Error(`the source sent a batch that is not in record format 2 (${parsed.error})`);
-    yield { header: parsed.value, at };
-    at += parsed.value.size;
-  }
 }
 
 export class Cursor {
@@ -104,7 +94,7 @@ export class Cursor {
     let [start, end, nextOffset] = [0, 0, from];
     let last: BatchHeader | undefined;
     let hasGaps = false;
-    for (const { header, at } of batchesIn(records)) {
+    for (const { header, at } of wholeBatchesOf(records)) {
       if (this.#mustCompare && header.lastOffset >= from - 1) this.#compare(header);
       end = at + header.size;
       if (last === undefined && header.lastOffset < from) {

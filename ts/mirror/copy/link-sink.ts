@@ -3,6 +3,7 @@
 
 import { MillraceError } from '../../sdk/core/errors.js';
 import { concatBytes } from '../../wire/concat.js';
+import { wholeBatchesOf } from '../../wire/records/batches.js';
 import { emptyBatchAt } from '../../wire/records/import-batches.js';
 import { StopError } from '../errors.js';
 import { abortOpenTransactions, localOffset } from '../local-logs.js';
@@ -10,7 +11,7 @@ import type { NodePorts } from '../ports.js';
 import type { FetchedPartition } from '../source/logs.js';
 import { type CopiedPartition, startOffsetOf } from '../store.js';
 import { CompactionGuard } from './compaction-guard.js';
-import { type Accepted, batchesIn, identityOf, type Position } from './cursor.js';
+import { type Accepted, identityOf, type Position } from './cursor.js';
 import type { Sink } from './sink.js';
 
 export class LinkSink implements Sink {
@@ -33,7 +34,7 @@ export class LinkSink implements Sink {
     const offset = Math.max(this.#logEnd, startOffsetOf(this.#target, store.partition(this.#target)));
     if (offset > this.#logEnd || offset === this.#logStart) return { offset };
     const { batches } = await client.admin.fetchBatches({ ...this.#address, offset: offset - 1, maxBytes: 1 });
-    const [last] = batchesIn(batches);
+    const [last] = wholeBatchesOf(batches);
     return { offset, lastBatch: last && identityOf(last.header) };
   }
 
@@ -59,7 +60,7 @@ export class LinkSink implements Sink {
 
   async #import(from: number, fetched: Uint8Array): Promise<void> {
     const { admin } = this.#ports.client;
-    const [first] = batchesIn(fetched);
+    const [first] = wholeBatchesOf(fetched);
     if (first === undefined) return;
     const { baseOffset, lastOffset, recordsCount, size } = first.header;
     // The markers of open transactions may be among the offsets that an operator has given up.

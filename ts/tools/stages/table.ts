@@ -116,7 +116,8 @@ const otherClients: readonly Stage[] = [
   conformanceStage('postgres-example', ['postgres-example'], 'postgresAndChromium'),
   conformanceStage('debezium', ['debezium'], 'postgresAndJvm'),
   conformanceStage('prometheus', ['prometheus'], 'prometheus'),
-  conformanceStage('backup', ['s3-client', 'backup-cli', 'backup-cluster'], 'micromamba'),
+  conformanceStage('backup', ['s3-client', 'backup-cli', 'backup-tiered'], 'micromamba'),
+  { ...conformanceStage('backup-cluster', ['backup-cluster'], 'micromamba'), secondsMax: 900 },
   conformanceStage('backup-schedule', ['backup-schedule'], 'micromambaAndChromium'),
   conformanceStage('captures', ['captures'], 'jvm'),
   // The client suite again, on three nodes.
