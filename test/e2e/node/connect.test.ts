@@ -7,6 +7,7 @@ import { commandsAt } from '../../support/cli/command.js';
 import { committedRecords, killWorkers, type RunningWorker, startWorker, TEST_PLUGIN } from '../../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
+import { smallInternalTopics } from '../../support/transactions.js';
 
 const SECRET = 'correct-horse-battery';
 
@@ -18,7 +19,7 @@ let directory: string;
 removeDirectoriesAfterwards();
 beforeAll(async () => {
   directory = await newDirectory();
-  ({ gateway } = await startNode(await newDirectory()));
+  ({ gateway } = await startNode(await newDirectory(), smallInternalTopics));
   client = await connect(gateway);
   const args = ['--plugin', TEST_PLUGIN, '--allow-path', directory, '--allow-env', 'DB_*', '--allow-host', '127.0.0.1'];
   worker = await startWorker(gateway, { args, env: { DB_PASSWORD: SECRET } });
@@ -262,6 +263,18 @@ test('a registry that does not work fails the task, and no record is dead-letter
     trace: expect.stringContaining('cannot fetch schema 122'),
   });
   expect(await valuesOf('framed-dead-letters')).toEqual([]);
+});
+
+test("connectors can neither read nor write the workers' own topics", async () => {
+const topic = 'millrace-connect-configs';
+const sink = { 'connector.class': 'log-sink', 'key.converter': 'string' };
+for (const named of [{ topics: topic }, { topics: 'a', 'errors.deadletterqueue.topic.name': topic }])
+await expect(worker.put('spy', { ...sink, ...named })).rejects.toThrow('belongs to the workers');
+await worker.put('spy', { ...sink, 'topics.regex': '.*-configs' });
+await worker.put('forger', { 'connector.class': 'list-source', topic, values: '["1"]' });
+await eventually(() => taskOf('forger')).toMatchObject({ trace: expect.stringContaining('belongs to the workers') });
+await eventually(() => client.admin.describeGroup('millrace-connect-spy')).toMatchObject({ partitions: [{ lag: 0 }] });
+expect(writesOf('spy')).toEqual([]);
 });
 
 test('the CLI creates and lists connectors through the topics', async () => {

@@ -37,7 +37,7 @@ test("with TLS, logins and ACLs, a worker runs with the documented permissions a
   writeFileSync(at('password'), password);
   const loginAs = (user: string) => ['--ssl-ca', at('ca.pem'), '--user', user, '--password-file', at('password')];
   const worker = await startWorker(node.url, {
-    args: [...loginAs('alice'), '--listen-cert', at('cert.pem'), '--listen-key', at('key.pem')],
+    args: [...loginAs('alice'), '--allow-path', directory, '--listen-cert', at('cert.pem'), '--listen-key', at('key.pem')],
   });
   const statusOf = (authorization: string, method: string, path: string, body?: object) =>
     new Promise((resolve, reject) => {
@@ -87,6 +87,10 @@ test("with TLS, logins and ACLs, a worker runs with the documented permissions a
   await out([...create, ...loginAs('bob')]);
 
   writeFileSync(at('in'), 'secured\n');
-  onTestFinished(({ task }) => void (task.result?.state === 'fail' && console.log(worker.log.join('\n'))));
+  
   await expect.poll(() => readFileSync(at('out'), 'utf8'), { timeout: 60_000 }).toBe('secured\n');
+
+const withoutPaths = await startWorker(node.url, { args: loginAs('alice') });
+const { body } = await withoutPaths.request('PUT', '/connectors/other/config', source, { authorization: basic('admin') });
+expect(body.errors).toEqual([{ name: 'file', message: expect.stringContaining('--allow-path') }]);
 });

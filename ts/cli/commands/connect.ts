@@ -27,7 +27,7 @@ const workerOptions = {
     value: 'PACKAGE',
     help: 'load connectors from a file, a folder, or an npm package installed in this directory',
   },
-  'allow-path': { kind: 'list', value: 'DIR', help: 'let connectors use files only under this directory (default: anywhere)' },
+  'allow-path': { kind: 'list', value: 'DIR', help: 'let connectors use files only under this directory (default: none on a secured cluster, else all)' },
   'allow-env': {
     kind: 'list',
     value: 'NAME',
@@ -64,8 +64,6 @@ export const command = defineCommand({
       const log = loggerOf(terminal);
       if (!isLoopback(listen.host) && (listen.tls === undefined || address.auth === undefined))
         log.warn('other hosts can reach the REST API; it needs --listen-cert for encryption, and a secured cluster for logins');
-      if (options['allow-path'].length === 0)
-        log.warn("connectors can read and write all of this user's files; limit them with --allow-path");
       return runWorker({ group: options.group, cluster, listen, plugins, limits: limitsOf(options), log }, terminal);
     });
   },

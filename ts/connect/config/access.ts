@@ -5,7 +5,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import type { Access } from '../api/connector.js';
 import { wildcardPattern } from './patterns.js';
 
-/** An empty or absent list allows everything. */
+/** An empty or absent list allows everything, except for paths on a secured cluster. */
 export interface AccessLimits {
   readonly paths?: readonly string[];
   readonly variables?: readonly string[];
@@ -16,8 +16,11 @@ export interface AccessLimits {
 
 export class AccessPolicy implements Access {
   readonly #limits: AccessLimits;
+readonly #isSecured: () => boolean;
 
-  constructor(limits: AccessLimits = {}) {
+  /** On a secured cluster, files are denied unless they are listed: writing one could take over the worker's host. */
+constructor(limits: AccessLimits = {}, isSecured = () => false) {
+this.#isSecured = isSecured;
     this.#limits = limits;
   }
 
@@ -26,7 +29,7 @@ export class AccessPolicy implements Access {
     const real = await resolveLinks(path);
     // /proc/self/environ would bypass the limits on variables.
     if (await isInside(real, ['/proc', ...privateFiles])) throw new Error(`${path} is private to the worker`);
-    if (paths.length === 0 || (await isInside(real, paths))) return real;
+    if ((paths.length === 0 && !this.#isSecured()) || (await isInside(real, paths))) return real;
     throw new Error(`${path} is outside the directories that the worker allows; see its --allow-path option`);
   }
 

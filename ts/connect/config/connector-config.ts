@@ -5,6 +5,7 @@ import type { SinkConnector } from '../api/sink.js';
 import type { SourceConnector } from '../api/source.js';
 import type { Predicate, Transform } from '../api/transform.js';
 import type { ClusterAddress, Converter } from '../converters/converter.js';
+import { isWorkerTopic } from '../control/status.js';
 import { messageOf } from '../errors.js';
 import { chainOf, type TransformStep } from '../transforms/chain.js';
 import type { AccessPolicy } from './access.js';
@@ -14,7 +15,8 @@ import type { PluginKind, PluginOf, Plugins } from './plugins.js';
 import { Secrets } from './secrets.js';
 
 export interface ConfigEnvironment {
-  readonly plugins: Plugins;
+  readonly group: string;
+readonly plugins: Plugins;
   readonly access: AccessPolicy;
   readonly cluster: ClusterAddress;
 }
@@ -69,6 +71,7 @@ export class ConnectorConfigParser {
     const own = await reader.read(connector.config, 'Connector');
     const common = await reader.read(COMMON_SETTINGS, 'Common');
     const deadLetterTopic = deadLetterTopicOf(common);
+if (deadLetterTopic !== undefined) this.#rejectWorkerTopic('errors.deadletterqueue.topic.name', deadLetterTopic);
     const part =
       connector.kind === 'source' ? await this.#sourcePart(connector) : await this.#sinkPart(connector, deadLetterTopic);
     const keyConverter = await this.#converter('key.converter');
@@ -90,8 +93,13 @@ export class ConnectorConfigParser {
     if (topics.length > 0 && regex !== undefined) this.reader.reject('topics', 'cannot be combined with topics.regex');
     if (deadLetterTopic !== undefined && (topics.includes(deadLetterTopic) || regex?.test(deadLetterTopic)))
       this.reader.reject('errors.deadletterqueue.topic.name', `the connector reads ${deadLetterTopic}; name another topic`);
-    return { connector, sink };
+    for (const topic of topics) this.#rejectWorkerTopic('topics', topic);
+return { connector, sink };
   }
+
+#rejectWorkerTopic(setting: string, topic: string): void {
+if (isWorkerTopic(this.#environment.group, topic)) this.reader.reject(setting, `the topic ${topic} belongs to the workers`);
+}
 
   async #converter(setting: 'key.converter' | 'value.converter'): Promise<Converter | undefined> {
     const plugin = await this.#plugin(setting, ['converter'], `${setting}.`);

@@ -1,7 +1,7 @@
 // Manages connectors through the workers' topics, so that it needs only the cluster's address and login. It also runs in a browser.
 
 import {
-  type Client,
+  AuthorizationError, type Client,
   type GroupMemberStatus,
   json,
   MillraceError,
@@ -112,15 +112,25 @@ export class ControlClient {
         `no worker of the group ${this.#group} is running; start one with millrace connect`,
       );
     const id = crypto.getRandomValues(new Uint32Array(4)).join('-');
-    const producer = this.#client.producer({ deliveryTimeoutMs: REQUEST_LIFETIME_MS });
-    await producer
-      .send({ topic: topicsOf(this.#group).control, partition: 0, key: id, value: JSON.stringify(request) })
-      .finally(() => producer.destroy());
+await this.#send(id, request);
     const { status, body } = await responseIn(table, statusKeys.response(id));
     if (status >= 300) throw new ConnectorRequestError(body);
   }
 
-  async #statusTable(): Promise<Table<string, unknown>> {
+  async #send(id: string, request: ApiRequest): Promise<void> {
+const topic = topicsOf(this.#group).control;
+const producer = this.#client.producer({ deliveryTimeoutMs: REQUEST_LIFETIME_MS });
+try {
+await producer.send({ topic, partition: 0, key: id, value: JSON.stringify(request) });
+} catch (error) {
+if (!(error instanceof AuthorizationError)) throw error;
+throw new AuthorizationError(error.code, `changing connectors needs the write permission on the topic ${topic}`);
+} finally {
+producer.destroy();
+}
+}
+
+async #statusTable(): Promise<Table<string, unknown>> {
     if (this.#table === undefined || this.#table.status === 'closed') {
       const { status } = topicsOf(this.#group);
       if ((await this.#client.admin.listTopics([status])).length === 0)

@@ -11,6 +11,11 @@ export function topicsOf(group: string) {
   return { configs: `${group}-configs`, offsets: `${group}-offsets`, status: `${group}-status`, control: `${group}-control` };
 }
 
+/** No connector may read or write these topics: they hold literal secrets, and commands for the workers. */
+export function isWorkerTopic(group: string, topic: string): boolean {
+return Object.values(topicsOf(group)).includes(topic);
+}
+
 /** The keys of the status topic. */
 export const statusKeys = {
   plugins: 'plugins',

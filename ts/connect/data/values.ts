@@ -8,6 +8,7 @@ export interface Data {
   readonly schema?: Schema | undefined;
 }
 
+const cacheCapacity = 1_000;
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export function isStruct(value: unknown): value is Struct {
@@ -50,10 +51,10 @@ export function perSchema<Result>(derive: (schema: Schema) => Result): (schema: 
 
 /** A cache that drops its oldest entry when it is full. */
 export class BoundedCache<Key, Value> extends Map<Key, Value> {
-  static readonly CAPACITY = 1_000;
+  
 
   override set(key: Key, value: Value): this {
-    if (this.size >= BoundedCache.CAPACITY) this.delete(this.keys().next().value as Key);
+    if (this.size >= cacheCapacity) this.delete(this.keys().next().value as Key);
     return super.set(key, value);
   }
 }

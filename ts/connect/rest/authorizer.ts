@@ -25,17 +25,16 @@ export class Authorizer {
   readonly #worker: WorkerContext;
   /** Expiry times, by a hash of the credentials and the permission. */
   readonly #grants = new BoundedCache<string, number>();
-  #isSecured: boolean | undefined;
+  
 
   constructor(worker: WorkerContext) {
     this.#worker = worker;
-    this.#observeCluster();
+    
   }
 
-  /** While the worker is disconnected, what it last saw applies. */
+  
   get requiresLogin(): boolean {
-    this.#observeCluster();
-    return this.#isSecured ?? true;
+    return this.#worker.isSecured();
   }
 
   async check(authorization: string | undefined, permission: Permission): Promise<void> {
@@ -48,10 +47,7 @@ export class Authorizer {
     this.#grants.set(key, performance.now() + GRANT_LIFETIME_MS);
   }
 
-  #observeCluster(): void {
-    const { client } = this.#worker;
-    if (client.isConnected) this.#isSecured ||= client.principal !== undefined;
-  }
+  
 
   async #logIn(auth: AuthOptions): Promise<Client> {
     const { gateways, ssl = false } = this.#worker.cluster;

@@ -9,13 +9,14 @@ import type { TaskHealth } from './health.js';
 
 /** What the parts of one worker share. */
 export interface WorkerContext extends ConfigEnvironment {
-  readonly group: string;
   readonly workerId: string;
   readonly client: Client;
   readonly configs: ConfigStore;
   readonly offsets: OffsetStore;
   readonly statuses: StatusStore;
   readonly log: Logger;
+/** Whether the cluster requires logins. */
+isSecured(): boolean;
 }
 
 /** One run of a task, from its start until it fails or stops. */

@@ -3,7 +3,7 @@
 import type { SinkTask } from '../api/sink.js';
 import type { SinkConfig } from '../config/connector-config.js';
 import { escapeRegExp } from '../config/patterns.js';
-import { topicsOf } from '../control/status.js';
+import { isWorkerTopic } from '../control/status.js';
 import { Mutex, sleep, unlessAborted } from '../waiting.js';
 import type { Attempt, TaskRunner } from './context.js';
 import { SinkDelivery } from './sink-delivery.js';
@@ -74,8 +74,8 @@ export class SinkRunner implements TaskRunner {
     if (!assignment.isOwned || context.signal.aborted) return;
     const records = batches.flatMap((batch) => batch.records);
     const { nextOffset } = batches.at(-1) as InputBatch;
-    // A broad topics.regex must not export the workers' own topics, which may hold passwords.
-    const isInternal = Object.values(topicsOf(worker.group)).includes(assignment.topic);
+    // A broad topics.regex also matches the workers' own topics.
+    const isInternal = isWorkerTopic(worker.group, assignment.topic);
     if (records.length > 0 && !isInternal) {
       const { topic, partition } = assignment;
       await this.#delivery.deliver(

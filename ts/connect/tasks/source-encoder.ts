@@ -2,7 +2,7 @@ import { topicNameError } from '../../model/topic-name.js';
 import type { SourceRecord } from '../api/records.js';
 import type { SourceBatch, SourceOffset } from '../api/source.js';
 import type { SourceConfig } from '../config/connector-config.js';
-import { topicsOf } from '../control/status.js';
+import { isWorkerTopic } from '../control/status.js';
 import { displayText } from '../data/json.js';
 import { BoundedCache } from '../data/values.js';
 import { DependencyError, messageOf } from '../errors.js';
@@ -65,7 +65,7 @@ export class SourceEncoder {
     const { worker, config, batching } = this.#attempt;
     const problem = topicNameError(topic);
     if (problem !== undefined) throw new Error(problem);
-    if (Object.values(topicsOf(worker.group)).includes(topic)) throw new Error(`the topic ${topic} belongs to the workers`);
+    if (isWorkerTopic(worker.group, topic)) throw new Error(`the topic ${topic} belongs to the workers`);
     const sizeMax = await prepareTopic(worker.client.admin, topic, {
       partitions: config.source['topic.creation.default.partitions'],
       replicationFactor: config.source['topic.creation.default.replication.factor'],

@@ -7,7 +7,7 @@ import { ConnectorConfigParser } from '../config/connector-config.js';
 import { InvalidConfigError } from '../errors.js';
 import { loadPlugins } from '../worker/load-plugins.js';
 
-const environment = { plugins: await loadPlugins([]), access: new AccessPolicy(), cluster: { gateways: [] } };
+const environment = { group: 'workers', plugins: await loadPlugins([]), access: new AccessPolicy(), cluster: { gateways: [] } };
 
 async function transformOf(type: string, settings: RawConfig, others: RawConfig = {}): Promise<Transform> {
   const prefixed = Object.entries({ type, ...settings }).map(([name, value]) => [`transforms.t.${name}`, value]);

@@ -131,9 +131,21 @@ export class Worker {
 async function openContext(client: Client, workerId: string, options: WorkerOptions): Promise<WorkerContext> {
   const { group, cluster, plugins, log, onFailure } = options;
   const topics = topicsOf(group);
+const isSecured = securityCheckOf(client);
+const access = new AccessPolicy(options.limits, isSecured);
+if (!isSecured() && !options.limits.paths?.length) log.warn("any client of the cluster can make connectors read and write this user's files; limit them with --allow-path");
   await client.admin.ensureTopic(topics.control, { partitions: 1, configs: CONTROL_TOPIC_CONFIGS });
   const configs = new ConfigStore(client, await CompactedTopic.open(client, topics.configs, onFailure));
   const offsets = new OffsetStore(await CompactedTopic.open(client, topics.offsets, onFailure));
   const statuses = new StatusStore(client, await CompactedTopic.open(client, topics.status, onFailure), log);
-  return { group, workerId, client, cluster, plugins, access: new AccessPolicy(options.limits), configs, offsets, statuses, log };
+  return { group, workerId, client, cluster, plugins, access, isSecured, configs, offsets, statuses, log };
+}
+
+/** Security can be turned on while a worker runs. Once the worker has seen that, it applies also while it is disconnected. */
+function securityCheckOf(client: Client): () => boolean {
+let isSecured: boolean | undefined;
+return () => {
+if (client.isConnected) isSecured ||= client.principal !== undefined;
+return isSecured ?? true;
+};
 }

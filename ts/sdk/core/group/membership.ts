@@ -1,10 +1,11 @@
 import { timerMsMax } from '../arguments.js';
 import { backoffMs } from '../backoff.js';
+import { withRetries } from '../context.js';
 import { type MillraceError, toMillraceError } from '../errors.js';
 import { Ownership, type OwnershipHost } from './ownership.js';
 
-/** How long a static member waits for the session of its predecessor to expire. It exceeds the longest session timeout. */
-const instanceWaitMsMax = 70_000;
+/** Exceeds the longest session timeout. A static member waits this long for the session of its predecessor to expire. */
+const sessionWaitMsMax = 70_000;
 
 /** Keeps a consumer in its group: whenever its membership ends, it joins again as a new member. */
 export class Membership {
@@ -38,10 +39,17 @@ export class Membership {
       await connection.opened(timerMsMax);
       // The group may still count the previous member, which would keep its partitions until its session expires.
       const leaveFailure = await this.current?.member.leave().then(() => undefined, toMillraceError);
-      if (this.#isClosed) return;
-      this.#handleFailure(leaveFailure ?? (await this.#joinAndAwaitEnd()));
-    }
-  }
+      if (this.#isClosed && leaveFailure === undefined) return;
+this.#handleFailure(leaveFailure ?? (await this.#joinAndAwaitEnd())); }
+await this.#leaveLate(); }
+
+/** If an error has cut `close` short, the group has not been told yet. This ends when the client closes. */
+async #leaveLate(): Promise<void> {
+const { context } = this.#host;
+const member = this.current?.member;
+if (member === undefined || (await member.ended).code === 'closed') return;
+await withRetries(context, sessionWaitMsMax, (ms) => context.connection.opened(ms).then(() => member.leave()));
+}
 
   /** Joins as a new member, and resolves with the reason when that membership ends. */
   async #joinAndAwaitEnd(): Promise<MillraceError> {
@@ -52,8 +60,6 @@ export class Membership {
     const reason = await member.ended;
     const wasStable = member.hasJoined && clock.monotonicMs() - startedAt > retryBackoff.maxMs;
     if (wasStable) this.#failuresCount = 0;
-    // An error has cut `close` short, so the group has not been told yet.
-    if (this.#isClosed && reason.code !== 'closed') member.leave().catch(() => undefined);
     return reason;
   }
 
@@ -63,7 +69,7 @@ export class Membership {
     const now = this.#host.context.clock.monotonicMs();
     this.#failuresCount++;
     this.#instanceInUseSince = error.code === 'unreleased-instance-id' ? (this.#instanceInUseSince ?? now) : undefined;
-    const hasWaitedTooLong = now - (this.#instanceInUseSince ?? now) > instanceWaitMsMax;
+    const hasWaitedTooLong = now - (this.#instanceInUseSince ?? now) > sessionWaitMsMax;
     if (isFinal(error) || hasWaitedTooLong) throw error;
     if (error.code !== 'closed') this.#host.onError(error);
   }
