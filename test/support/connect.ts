@@ -72,7 +72,7 @@ export function killWorkers(): void {
   for (const child of running) child.kill('SIGKILL');
 }
 
-export const TEST_PLUGIN = fileURLToPath(new URL('../fixtures/connect-plugin', import.meta.url));
+export const testPlugin = fileURLToPath(new URL('../fixtures/connect-plugin', import.meta.url));
 
 /** The committed records of a topic as text, partition by partition. A topic that does not exist has none. */
 export async function committedRecords(client: Client, topic: string) {

@@ -1,5 +1,5 @@
 import type { Field, Fields } from '../connect/api/config.js';
-import { COMMON_SETTINGS, SINK_SETTINGS, SOURCE_SETTINGS } from '../connect/config/common-settings.js';
+import { commonSettings, sinkSettings, sourceSettings } from '../connect/config/common-settings.js';
 import { loadPlugins } from '../connect/worker/load-plugins.js';
 
 /** The settings of the worker's built-in plugins, as Markdown. */
@@ -8,16 +8,16 @@ export async function connectSettings(): Promise<string> {
   return [
     "[The guide](../connect/guide.md) explains how to use these. A converter's settings start with `key.converter.` or `value.converter.`, a transform's with\n" +
       "`transforms.NAME.`, and a predicate's with `predicates.NAME.`. Each transform that ends in `$Value` also exists as `$Key`.\n",
-    section('Every connector', COMMON_SETTINGS),
-    section('Every source', SOURCE_SETTINGS),
-    section('Every sink', SINK_SETTINGS),
+    section('Every connector', commonSettings),
+    section('Every source', sourceSettings),
+    section('Every sink', sinkSettings),
     ...plugins.map(({ name, kind, config }) => section(`\`${name}\` (${kind})`, config)),
   ].join('\n');
 }
 
 function section(heading: string, fields: Fields): string {
   const rows = Object.entries(fields)
-    .filter(([name]) => fields !== COMMON_SETTINGS || name !== 'name')
+    .filter(([name]) => fields !== commonSettings || name !== 'name')
     .map(([name, field]) => row(name, field));
   const table = `| setting | values | default | description |\n|---|---|---|---|\n${rows.join('')}`;
   return `## ${heading}\n\n${rows.length === 0 ? 'It has no settings.\n' : table}`;

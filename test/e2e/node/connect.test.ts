@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { type Client, connect } from '../../../ts/sdk/node/index.js';
 import { commandsAt } from '../../support/cli/command.js';
-import { committedRecords, killWorkers, type RunningWorker, startWorker, TEST_PLUGIN } from '../../support/connect.js';
+import { committedRecords, killWorkers, type RunningWorker, startWorker, testPlugin } from '../../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { smallInternalTopics } from '../../support/transactions.js';
 
-const SECRET = 'correct-horse-battery';
+const secret = 'correct-horse-battery';
 
 let gateway: string;
 let client: Client;
@@ -21,8 +21,8 @@ beforeAll(async () => {
   directory = await newDirectory();
   ({ gateway } = await startNode(await newDirectory(), smallInternalTopics));
   client = await connect(gateway);
-  const args = ['--plugin', TEST_PLUGIN, '--allow-path', directory, '--allow-env', 'DB_*', '--allow-host', '127.0.0.1'];
-  worker = await startWorker(gateway, { args, env: { DB_PASSWORD: SECRET } });
+  const args = ['--plugin', testPlugin, '--allow-path', directory, '--allow-env', 'DB_*', '--allow-host', '127.0.0.1'];
+  worker = await startWorker(gateway, { args, env: { DB_PASSWORD: secret } });
 });
 afterEach(({ task }) => {
   if (task.result?.state === 'fail') console.log(worker.log.slice(-8).join('\n'));
@@ -89,7 +89,7 @@ test('a wrong configuration is rejected field by field, and nothing is stored', 
     'connector.class': 'http-sink',
     url: 'ftp://example',
     'batch.size': 0,
-    hedaers: SECRET,
+    hedaers: secret,
     headers: `\${env:HOME}`,
     'value.converter': 'jsno',
     transforms: 'route',
@@ -110,14 +110,14 @@ test('a wrong configuration is rejected field by field, and nothing is stored', 
   ]);
   const validation = await worker.request('PUT', '/connector-plugins/http-sink/config/validate', config);
   expect(validation.body.error_count).toBe(8);
-  expect(JSON.stringify([body, validation])).not.toContain(SECRET);
+  expect(JSON.stringify([body, validation])).not.toContain(secret);
   await expect(worker.put('wrong', { 'connector.class': 'file-source', topic: 't', file: '/etc/*' })).rejects.toThrow(
     '--allow-path',
   );
   await expect(worker.put('wrong', { 'connector.class': 'http-sink', topics: 't', url: 'http://10.0.0.1' })).rejects.toThrow(
     '--allow-host',
   );
-  await expect(worker.put('wrong', { 'connector.class': TEST_PLUGIN })).rejects.toThrow('no source or sink named');
+  await expect(worker.put('wrong', { 'connector.class': testPlugin })).rejects.toThrow('no source or sink named');
   expect(await bodyOf('/connectors')).not.toContain('wrong');
 });
 
@@ -126,7 +126,7 @@ test('a failing source restarts at its committed offset, hides its password, and
     'connector.class': 'list-source',
     topic: 'flaky',
     values: '["1", "2"]',
-    password: SECRET,
+    password: secret,
     'fail.without': pathOf('repaired'),
     'errors.retry.delay.max.ms': 100,
     'stall.timeout.ms': 200,
@@ -145,7 +145,7 @@ test('a failing source restarts at its committed offset, hides its password, and
   const metrics = await (await fetch(`${worker.url}/metrics`)).text();
   expect(metrics).toContain('millrace_connect_task_state{connector="flaky",task="0",state="stalled"} 1');
   expect(metrics).toContain('millrace_connect_task_confirmed{connector="flaky",task="0"} 2');
-  expect(JSON.stringify([worker.log, await valuesOf('millrace-connect-status')])).not.toContain(SECRET);
+  expect(JSON.stringify([worker.log, await valuesOf('millrace-connect-status')])).not.toContain(secret);
 
   expect(await statusCodeOf('POST', '/connectors/flaky/restart?includeTasks=true&onlyFailed=true')).toBe(202);
   await eventually(() => taskOf('flaky')).toMatchObject({ records: 0, failures: 0, worker_id: new URL(worker.url).host });
@@ -217,7 +217,7 @@ test('a sink resumes at the offset that it has stored, and is stalled while it i
   await eventually(() => writesOf('stuck')).toMatchObject([{ offset: 2 }, { offset: 3 }]);
 });
 
-const ROW_FIELDS = [
+const rowFields = [
   { field: 'id', type: 'int64' },
   { field: 'rank', type: 'int16' },
   { field: 'note', type: 'string', optional: true },
@@ -225,31 +225,31 @@ const ROW_FIELDS = [
   { field: 'tags', type: 'array', items: { type: 'string' } },
   { field: 'sizes', type: 'map', keys: { type: 'string' }, values: { type: 'double' } },
 ];
-const EVENT_FIELDS = ['before', 'after'].map((field) => ({
+const eventFields = ['before', 'after'].map((field) => ({
   field,
   type: 'struct',
   name: 'my-shop.items.Value',
   optional: true,
-  fields: ROW_FIELDS,
+  fields: rowFields,
 }));
-const EVENT =
+const eventJson =
   '{"before":null,"after":{"id":9007199254740993,"rank":0,"note":null,"price":"BNI=","tags":["a"],"sizes":{"x":1.5}}}';
 
 test.each(['avro', 'protobuf', 'json-schema', 'json'])(
   'the %s converter carries values and their schemas from a source to a sink',
   async (name) => {
     const converter = { 'value.converter': name, 'value.converter.schemas.enable': true };
-    const schema = JSON.stringify({ type: 'struct', name: 'my-shop.items.Envelope', fields: EVENT_FIELDS });
+    const schema = JSON.stringify({ type: 'struct', name: 'my-shop.items.Envelope', fields: eventFields });
     await produce(name, ['\0\0\0zz has an unknown schema ID']);
     await worker.put(`to-${name}`, {
       ...converter,
       'connector.class': 'list-source',
       topic: name,
       schema,
-      values: JSON.stringify([EVENT]),
+      values: JSON.stringify([eventJson]),
     });
     await worker.put(`from-${name}`, { ...converter, 'connector.class': 'log-sink', topics: name, 'errors.tolerance': 'all' });
-    await eventually(() => writesOf(`from-${name}`)).toMatchObject([{ json: EVENT, valueSchema: { fields: EVENT_FIELDS } }]);
+    await eventually(() => writesOf(`from-${name}`)).toMatchObject([{ json: eventJson, valueSchema: { fields: eventFields } }]);
     expect(await valuesOf(`from-${name}-dead-letters`)).toHaveLength(1);
   },
 );
@@ -266,15 +266,15 @@ test('a registry that does not work fails the task, and no record is dead-letter
 });
 
 test("connectors can neither read nor write the workers' own topics", async () => {
-const topic = 'millrace-connect-configs';
-const sink = { 'connector.class': 'log-sink', 'key.converter': 'string' };
-for (const named of [{ topics: topic }, { topics: 'a', 'errors.deadletterqueue.topic.name': topic }])
-await expect(worker.put('spy', { ...sink, ...named })).rejects.toThrow('belongs to the workers');
-await worker.put('spy', { ...sink, 'topics.regex': '.*-configs' });
-await worker.put('forger', { 'connector.class': 'list-source', topic, values: '["1"]' });
-await eventually(() => taskOf('forger')).toMatchObject({ trace: expect.stringContaining('belongs to the workers') });
-await eventually(() => client.admin.describeGroup('millrace-connect-spy')).toMatchObject({ partitions: [{ lag: 0 }] });
-expect(writesOf('spy')).toEqual([]);
+  const topic = 'millrace-connect-configs';
+  const sink = { 'connector.class': 'log-sink', 'key.converter': 'string' };
+  for (const named of [{ topics: topic }, { topics: 'a', 'errors.deadletterqueue.topic.name': topic }])
+    await expect(worker.put('spy', { ...sink, ...named })).rejects.toThrow('belongs to the workers');
+  await worker.put('spy', { ...sink, 'topics.regex': '.*-configs' });
+  await worker.put('forger', { 'connector.class': 'list-source', topic, values: '["1"]' });
+  await eventually(() => taskOf('forger')).toMatchObject({ trace: expect.stringContaining('belongs to the workers') });
+  await eventually(() => client.admin.describeGroup('millrace-connect-spy')).toMatchObject({ partitions: [{ lag: 0 }] });
+  expect(writesOf('spy')).toEqual([]);
 });
 
 test('the CLI creates and lists connectors through the topics', async () => {

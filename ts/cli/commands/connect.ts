@@ -1,6 +1,6 @@
 import { existsSync, statSync } from 'node:fs';
 import type { Logger } from '../../connect/api/connector.js';
-import { DEFAULT_GROUP } from '../../connect/control/status.js';
+import { defaultGroup } from '../../connect/control/status.js';
 import { messageOf } from '../../connect/errors.js';
 import type { ListenOptions } from '../../connect/rest/server.js';
 import type { WorkerOptions } from '../../connect/worker/worker.js';
@@ -21,13 +21,17 @@ const workerOptions = {
     default: '127.0.0.1:8083',
     help: "address of Kafka Connect's REST API and of /metrics",
   },
-  group: { kind: 'text', value: 'NAME', default: DEFAULT_GROUP, help: 'workers of the same group share their connectors' },
+  group: { kind: 'text', value: 'NAME', default: defaultGroup, help: 'workers of the same group share their connectors' },
   plugin: {
     kind: 'list',
     value: 'PACKAGE',
     help: 'load connectors from a file, a folder, or an npm package installed in this directory',
   },
-  'allow-path': { kind: 'list', value: 'DIR', help: 'let connectors use files only under this directory (default: none on a secured cluster, else all)' },
+  'allow-path': {
+    kind: 'list',
+    value: 'DIR',
+    help: 'let connectors use files only under this directory (default: none on a secured cluster, else all)',
+  },
   'allow-env': {
     kind: 'list',
     value: 'NAME',
@@ -47,7 +51,7 @@ const workerOptions = {
 type Options = OptionValues<typeof workerOptions>;
 
 /** A connector that ignores its signal may keep a socket open, which must not keep the process alive. */
-const EXIT_DELAY_MS = 500;
+const exitDelayMs = 500;
 
 export const command = defineCommand({
   summary: 'Run a Connect worker, which copies data between topics and other systems',
@@ -88,7 +92,7 @@ async function runWorker(options: Omit<WorkerOptions, 'onFailure'>, terminal: Te
   const reason = await ended;
   options.log.info('stopping');
   await worker.close();
-  setTimeout(() => process.exit(), EXIT_DELAY_MS).unref();
+  setTimeout(() => process.exit(), exitDelayMs).unref();
   return reason;
 }
 

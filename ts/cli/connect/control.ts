@@ -4,7 +4,7 @@ import {
   ControlClient,
   type GroupOverview,
 } from '../../connect/control/control-client.js';
-import { DEFAULT_GROUP } from '../../connect/control/status.js';
+import { defaultGroup } from '../../connect/control/status.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { UnknownTopicError } from '../../sdk/node/index.js';
 import { clientOptions } from '../client/bootstrap.js';
@@ -14,13 +14,13 @@ import { type Command, defineCommand, type Terminal } from '../command.js';
 import type { OptionTable, OptionValues } from '../options.js';
 
 export const controlOptions = {
-  group: { kind: 'text', value: 'NAME', default: DEFAULT_GROUP, help: 'the group of the workers' },
+  group: { kind: 'text', value: 'NAME', default: defaultGroup, help: 'the group of the workers' },
   ...clientOptions,
 } as const satisfies OptionTable;
 
 export const connectorArgument = [{ name: 'NAME', help: 'connector name' }];
 
-const WAITING_NOTICE_MS = 3_000;
+const waitingNoticeMs = 3_000;
 
 /** Runs `use`, and prints the text that it returns. */
 export function withControl(
@@ -29,7 +29,7 @@ export function withControl(
   use: (control: ControlClient) => Promise<string>,
 ): Promise<ExitReason> {
   return withClient(options, terminal, async (client) => {
-    const notice = setTimeout(() => terminal.error('millrace: waiting for the workers…\n'), WAITING_NOTICE_MS);
+    const notice = setTimeout(() => terminal.error('millrace: waiting for the workers…\n'), waitingNoticeMs);
     try {
       terminal.out(await use(new ControlClient(client, options.group)));
       return 'done';

@@ -51,22 +51,22 @@ export interface SchemaField extends Schema {
 
 /** A key or value that is already JSON. See `rawJson`. */
 export interface RawJson {
-  readonly [RAW_JSON]: string | Uint8Array;
+  readonly [rawJsonKey]: string | Uint8Array;
 }
 
 // A registered symbol works where `instanceof` would not: a plugin brings its own copy of this package.
-export const RAW_JSON: unique symbol = Symbol.for('millrace.connect.rawJson');
+export const rawJsonKey: unique symbol = Symbol.for('millrace.connect.rawJson');
 
 /**
  * Marks text or UTF-8 bytes as a whole key or value in JSON, with `bytes` fields in base64. The JSON converter passes it through. It is parsed
  * only if a transform or another converter needs the value. Bytes may be reused once the worker asks for the next batch.
  */
 export function rawJson(json: string | Uint8Array): RawJson {
-  return { [RAW_JSON]: json };
+  return { [rawJsonKey]: json };
 }
 
 export function isRawJson(value: unknown): value is RawJson {
-  return typeof value === 'object' && value !== null && RAW_JSON in value;
+  return typeof value === 'object' && value !== null && rawJsonKey in value;
 }
 
 export interface Header {

@@ -16,11 +16,11 @@ export interface AccessLimits {
 
 export class AccessPolicy implements Access {
   readonly #limits: AccessLimits;
-readonly #isSecured: () => boolean;
+  readonly #isSecured: () => boolean;
 
   /** On a secured cluster, files are denied unless they are listed: writing one could take over the worker's host. */
-constructor(limits: AccessLimits = {}, isSecured = () => false) {
-this.#isSecured = isSecured;
+  constructor(limits: AccessLimits = {}, isSecured = () => false) {
+    this.#isSecured = isSecured;
     this.#limits = limits;
   }
 

@@ -4,7 +4,7 @@ import { topicNameError } from '../../model/topic-name.js';
 import { field } from '../api/config.js';
 import { regexField, topicField } from './patterns.js';
 
-const DAY_MS = 86_400_000;
+const dayMs = 86_400_000;
 
 export function connectorNameError(name: string): string | undefined {
   return /^\w[\w.-]{0,127}$/.test(name)
@@ -12,7 +12,7 @@ export function connectorNameError(name: string): string | undefined {
     : 'must have 1 to 128 letters, digits, dots, dashes or underscores, and not start with a dot or dash';
 }
 
-export const COMMON_SETTINGS = {
+export const commonSettings = {
   name: field.string('The name of the connector.', { default: 'unnamed', check: connectorNameError }),
   'tasks.max': field.integer('The most tasks that share the work.', { default: 1, min: 1, max: 64 }),
   transforms: field.list('Names for the transforms, in the order in which they apply.', { default: [] }),
@@ -37,7 +37,7 @@ export const COMMON_SETTINGS = {
   'errors.retry.delay.max.ms': field.integer('The longest wait before a failed task restarts.', {
     default: 60_000,
     min: 100,
-    max: DAY_MS,
+    max: dayMs,
   }),
   'stall.timeout.ms': field.integer('How long a task may make no progress before it is reported as stalled.', {
     default: 120_000,
@@ -45,7 +45,7 @@ export const COMMON_SETTINGS = {
   }),
 };
 
-export const SOURCE_SETTINGS = {
+export const sourceSettings = {
   'exactly.once.support': field.choice('Has no effect: sources always use transactions.', ['requested', 'required'], {
     default: 'required',
   }),
@@ -70,7 +70,7 @@ export const SOURCE_SETTINGS = {
   }),
 };
 
-export const SINK_SETTINGS = {
+export const sinkSettings = {
   topics: field.list('The topics to read.', { default: [], check: (names) => names.map(topicNameError).find(Boolean) }),
   'topics.regex': field.optional(regexField('Reads the topics whose whole name matches, including those created later.')),
 };

@@ -1,7 +1,7 @@
 import { suggestion } from '../../model/nearest.js';
 import type { ConfigOf, Field, FieldError, Fields, RawConfig } from '../api/config.js';
 import { messageOf } from '../errors.js';
-import { HIDDEN, type Secrets, shownValue } from './secrets.js';
+import { hiddenText, type Secrets, shownValue } from './secrets.js';
 
 export interface DeclaredSetting {
   readonly field: Field<unknown>;
@@ -74,7 +74,7 @@ export class ConfigReader {
     const text = this.#given.get(name) ?? this.#defaults.get(name);
     if (field.isRequired && !text) throw new Error('is required');
     if (text === undefined) return field.default;
-    if (text === HIDDEN) throw new Error('is a placeholder from a response; give the secret or a reference to it');
+    if (text === hiddenText) throw new Error('is a placeholder from a response; give the secret or a reference to it');
     return field.parse(await this.secrets.resolve(text, field.type === 'PASSWORD'));
   }
 }

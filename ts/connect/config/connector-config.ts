@@ -4,25 +4,25 @@ import { type ConfigOf, type Fields, field, type RawConfig } from '../api/config
 import type { SinkConnector } from '../api/sink.js';
 import type { SourceConnector } from '../api/source.js';
 import type { Predicate, Transform } from '../api/transform.js';
-import type { ClusterAddress, Converter } from '../converters/converter.js';
 import { isWorkerTopic } from '../control/status.js';
+import type { ClusterAddress, Converter } from '../converters/converter.js';
 import { messageOf } from '../errors.js';
 import { chainOf, type TransformStep } from '../transforms/chain.js';
 import type { AccessPolicy } from './access.js';
-import { COMMON_SETTINGS, SINK_SETTINGS, SOURCE_SETTINGS } from './common-settings.js';
+import { commonSettings, sinkSettings, sourceSettings } from './common-settings.js';
 import { ConfigReader } from './config-reader.js';
 import type { PluginKind, PluginOf, Plugins } from './plugins.js';
 import { Secrets } from './secrets.js';
 
 export interface ConfigEnvironment {
   readonly group: string;
-readonly plugins: Plugins;
+  readonly plugins: Plugins;
   readonly access: AccessPolicy;
   readonly cluster: ClusterAddress;
 }
 
 interface SharedConfig {
-  readonly common: ConfigOf<typeof COMMON_SETTINGS>;
+  readonly common: ConfigOf<typeof commonSettings>;
   /** The settings that the connector itself declares. */
   readonly own: ConfigOf<Fields>;
   readonly keyConverter: Converter;
@@ -35,19 +35,19 @@ interface SharedConfig {
 
 interface SourcePart {
   readonly connector: SourceConnector;
-  readonly source: ConfigOf<typeof SOURCE_SETTINGS>;
+  readonly source: ConfigOf<typeof sourceSettings>;
 }
 
 interface SinkPart {
   readonly connector: SinkConnector;
-  readonly sink: ConfigOf<typeof SINK_SETTINGS>;
+  readonly sink: ConfigOf<typeof sinkSettings>;
 }
 
 export type SourceConfig = SharedConfig & SourcePart;
 export type SinkConfig = SharedConfig & SinkPart;
 export type ConnectorConfig = SourceConfig | SinkConfig;
 
-const CONDITION_SETTINGS = {
+const conditionSettings = {
   predicate: field.optional(field.string('The predicate that selects the records for this transform.')),
   negate: field.boolean('Whether the transform applies to the other records instead.', { default: false }),
 };
@@ -69,9 +69,9 @@ export class ConnectorConfigParser {
     if (connector === undefined) return undefined;
     reader.addDefaults(connector.defaults);
     const own = await reader.read(connector.config, 'Connector');
-    const common = await reader.read(COMMON_SETTINGS, 'Common');
+    const common = await reader.read(commonSettings, 'Common');
     const deadLetterTopic = deadLetterTopicOf(common);
-if (deadLetterTopic !== undefined) this.#rejectWorkerTopic('errors.deadletterqueue.topic.name', deadLetterTopic);
+    if (deadLetterTopic !== undefined) this.#rejectWorkerTopic('errors.deadletterqueue.topic.name', deadLetterTopic);
     const part =
       connector.kind === 'source' ? await this.#sourcePart(connector) : await this.#sinkPart(connector, deadLetterTopic);
     const keyConverter = await this.#converter('key.converter');
@@ -83,23 +83,23 @@ if (deadLetterTopic !== undefined) this.#rejectWorkerTopic('errors.deadletterque
   }
 
   async #sourcePart(connector: SourceConnector): Promise<SourcePart> {
-    return { connector, source: await this.reader.read(SOURCE_SETTINGS, 'Common') };
+    return { connector, source: await this.reader.read(sourceSettings, 'Common') };
   }
 
   async #sinkPart(connector: SinkConnector, deadLetterTopic: string | undefined): Promise<SinkPart> {
-    const sink = await this.reader.read(SINK_SETTINGS, 'Common');
+    const sink = await this.reader.read(sinkSettings, 'Common');
     const { topics, 'topics.regex': regex } = sink;
     if (topics.length === 0 && regex === undefined) this.reader.reject('topics', 'is required, unless topics.regex is set');
     if (topics.length > 0 && regex !== undefined) this.reader.reject('topics', 'cannot be combined with topics.regex');
     if (deadLetterTopic !== undefined && (topics.includes(deadLetterTopic) || regex?.test(deadLetterTopic)))
       this.reader.reject('errors.deadletterqueue.topic.name', `the connector reads ${deadLetterTopic}; name another topic`);
     for (const topic of topics) this.#rejectWorkerTopic('topics', topic);
-return { connector, sink };
+    return { connector, sink };
   }
 
-#rejectWorkerTopic(setting: string, topic: string): void {
-if (isWorkerTopic(this.#environment.group, topic)) this.reader.reject(setting, `the topic ${topic} belongs to the workers`);
-}
+  #rejectWorkerTopic(setting: string, topic: string): void {
+    if (isWorkerTopic(this.#environment.group, topic)) this.reader.reject(setting, `the topic ${topic} belongs to the workers`);
+  }
 
   async #converter(setting: 'key.converter' | 'value.converter'): Promise<Converter | undefined> {
     const plugin = await this.#plugin(setting, ['converter'], `${setting}.`);
@@ -129,7 +129,7 @@ if (isWorkerTopic(this.#environment.group, topic)) this.reader.reject(setting, `
       const prefix = `transforms.${name}.`;
       const plugin = await this.#plugin(`${prefix}type`, ['transformation'], prefix);
       if (plugin === undefined) continue;
-      const { predicate = '', negate } = await this.reader.read(CONDITION_SETTINGS, `transforms.${name}`, prefix);
+      const { predicate = '', negate } = await this.reader.read(conditionSettings, `transforms.${name}`, prefix);
       if (predicate !== '' && !predicates.has(predicate)) this.reader.reject(`${prefix}predicate`, 'is not listed in predicates');
       const apply = await this.#create(`${prefix}type`, prefix, plugin.config, (config) => plugin.create(config));
       if (apply !== undefined)

@@ -5,16 +5,16 @@ import type { AccessPolicy } from './access.js';
 import { escapeRegExp } from './patterns.js';
 
 /** What Kafka shows in place of a password. */
-export const HIDDEN = '[hidden]';
+export const hiddenText = '[hidden]';
 
-const REFERENCE = /\$\{(env|file):([^}]+)\}/g;
-const URL_PASSWORD = /(?<=:\/\/[^\s/:@]{0,256}:)[^\s/]+(?=@)|(?<=[?&](?:password|token|secret|api_?key)=)[^&\s]+/gi;
-const FILE_SIZE_MAX = 1024 * 1024;
+const referencePattern = /\$\{(env|file):([^}]+)\}/g;
+const urlPassword = /(?<=:\/\/[^\s/:@]{0,256}:)[^\s/]+(?=@)|(?<=[?&](?:password|token|secret|api_?key)=)[^&\s]+/gi;
+const fileSizeMax = 1024 * 1024;
 
 /** A setting as responses show it. References stay visible, because they say only where a secret is. */
 export function shownValue(text: string, isSecret: boolean): string {
-  const hide = (secret: string) => (secret.replace(REFERENCE, '') === '' ? secret : HIDDEN);
-  return isSecret ? hide(text) : text.replace(URL_PASSWORD, hide);
+  const hide = (secret: string) => (secret.replace(referencePattern, '') === '' ? secret : hiddenText);
+  return isSecret ? hide(text) : text.replace(urlPassword, hide);
 }
 
 /** The secrets of one configuration. */
@@ -29,21 +29,23 @@ export class Secrets {
   /** Replaces the references in a setting. Every referenced value counts as a secret. */
   async resolve(text: string, isSecret: boolean): Promise<string> {
     const values: string[] = [];
-    for (const [, provider, location = ''] of text.matchAll(REFERENCE)) {
+    for (const [, provider, location = ''] of text.matchAll(referencePattern)) {
       values.push(provider === 'env' ? this.#access.variable(location) : await this.#readFile(location));
     }
     for (const value of values) this.#add(value);
-    const resolved = text.replace(REFERENCE, () => values.shift() ?? '');
-    for (const [password] of resolved.matchAll(URL_PASSWORD)) this.#add(password);
+    const resolved = text.replace(referencePattern, () => values.shift() ?? '');
+    for (const [password] of resolved.matchAll(urlPassword)) this.#add(password);
     if (isSecret) this.#add(resolved);
     return resolved;
   }
 
   redact(text: string): string {
     if (this.#values.size === 0) return text;
-    const longestFirst = [HIDDEN, ...this.#values].filter((value) => text.includes(value)).sort((a, b) => b.length - a.length);
+    const longestFirst = [hiddenText, ...this.#values]
+      .filter((value) => text.includes(value))
+      .sort((a, b) => b.length - a.length);
     if (longestFirst.length === 0) return text;
-    return text.replace(new RegExp(longestFirst.map(escapeRegExp).join('|'), 'g'), HIDDEN);
+    return text.replace(new RegExp(longestFirst.map(escapeRegExp).join('|'), 'g'), hiddenText);
   }
 
   /** Errors may quote a secret in an escaped form, or only a part of it, such as the token of "Bearer TOKEN". */
@@ -60,7 +62,7 @@ export class Secrets {
     const [path = '', key] = location.split(':');
     const real = await this.#access.path(path);
     const stats = await stat(real);
-    if (!stats.isFile() || stats.size > FILE_SIZE_MAX) throw new Error(`${path} must be a regular file of at most 1 MiB`);
+    if (!stats.isFile() || stats.size > fileSizeMax) throw new Error(`${path} must be a regular file of at most 1 MiB`);
     const content = await readFile(real, 'utf8');
     if (key === undefined) return content.replace(/\r?\n$/, '');
     const value = new RegExp(`^[ \\t]*${escapeRegExp(key)}[ \\t]*=[ \\t]*(.*)$`, 'm').exec(content)?.[1];

@@ -6,7 +6,7 @@ import type { ConfigReader } from './config-reader.js';
 import { type ConfigEnvironment, type ConnectorConfig, ConnectorConfigParser } from './connector-config.js';
 import type { Secrets } from './secrets.js';
 
-const VALIDATION_TIMEOUT_MS = 20_000;
+const validationTimeoutMs = 20_000;
 
 export interface Validation {
   readonly reader: ConfigReader;
@@ -24,7 +24,7 @@ export async function validateConfig(
   const config = await parser.parse();
   if (config === undefined) return { reader, config };
   const { name } = config.common;
-  const signal = AbortSignal.timeout(VALIDATION_TIMEOUT_MS);
+  const signal = AbortSignal.timeout(validationTimeoutMs);
   const context = {
     name,
     config: config.own,

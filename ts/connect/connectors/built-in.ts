@@ -8,7 +8,7 @@ import { httpSink } from './http-sink.js';
 import { postgresSink } from './postgres/sink/connector.js';
 import { postgresSource } from './postgres/source/connector.js';
 
-export const BUILT_IN_CONNECTORS: readonly (SourceConnector | SinkConnector)[] = [
+export const builtInConnectors: readonly (SourceConnector | SinkConnector)[] = [
   fileSource,
   fileSink,
   httpSink,

@@ -30,9 +30,9 @@ const settings = {
 };
 
 /** The statuses that blame the records. Others, such as 401 and 404, would send every record to the dead-letter topic. */
-const BAD_RECORD_STATUSES = [400, 413, 422];
-const RETRY_BACKOFF = { initialMs: 200, maxMs: 60_000 };
-const RESPONSE_LENGTH_MAX = 16 * 1024;
+const badRecordStatuses = [400, 413, 422];
+const retryBackoff = { initialMs: 200, maxMs: 60_000 };
+const responseLengthMax = 16 * 1024;
 
 interface Outcome {
   /** 0 if there was no response. */
@@ -83,7 +83,7 @@ class HttpSinkTask implements SinkTask {
   async #deliver(records: readonly SinkRecord[]): Promise<void> {
     const { status, description } = await this.#sendWithRetries(records);
     if (status >= 200 && status < 300) return this.#context.heartbeat();
-    if (!BAD_RECORD_STATUSES.includes(status)) throw new Error(description);
+    if (!badRecordStatuses.includes(status)) throw new Error(description);
     if (records.length === 1) return this.#context.reject(records[0] as SinkRecord, new Error(description));
     const half = Math.ceil(records.length / 2);
     await this.#deliver(records.slice(0, half));
@@ -98,7 +98,7 @@ class HttpSinkTask implements SinkTask {
       const outcome = await this.#send(body);
       const isTransient = [0, 408, 429].includes(outcome.status) || outcome.status >= 500;
       if (!isTransient || attempt >= config['max.retries']) return outcome;
-      await delay(Math.max(outcome.retryAfterMs, backoffMs(RETRY_BACKOFF, attempt, Math.random)), undefined, { signal });
+      await delay(Math.max(outcome.retryAfterMs, backoffMs(retryBackoff, attempt, Math.random)), undefined, { signal });
     }
   }
 
@@ -113,7 +113,7 @@ class HttpSinkTask implements SinkTask {
         request.on('response', resolve).on('error', reject).end(body),
       );
       const status = response.statusCode ?? 0;
-      const retryAfterMs = Math.min(RETRY_BACKOFF.maxMs, 1000 * Number(response.headers['retry-after']) || 0);
+      const retryAfterMs = Math.min(retryBackoff.maxMs, 1000 * Number(response.headers['retry-after']) || 0);
       return { status, retryAfterMs, description: `${host} responded with HTTP ${status}: ${await readStart(response)}` };
     } catch (error) {
       return { status: 0, retryAfterMs: 0, description: `the request to ${host} failed: ${messageOf(error)}` };
@@ -127,9 +127,9 @@ async function readStart(response: IncomingMessage): Promise<string> {
   let text = '';
   for await (const chunk of response.setEncoding('utf8')) {
     text += chunk;
-    if (text.length >= RESPONSE_LENGTH_MAX) break;
+    if (text.length >= responseLengthMax) break;
   }
-  return text.slice(0, RESPONSE_LENGTH_MAX);
+  return text.slice(0, responseLengthMax);
 }
 
 function parseHeaders(text: string): Readonly<Record<string, string>> {

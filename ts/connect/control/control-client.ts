@@ -1,7 +1,8 @@
 // Manages connectors through the workers' topics, so that it needs only the cluster's address and login. It also runs in a browser.
 
 import {
-  AuthorizationError, type Client,
+  AuthorizationError,
+  type Client,
   type GroupMemberStatus,
   json,
   MillraceError,
@@ -17,10 +18,10 @@ import {
   type ConnectorSummary,
   namesUnder,
   type PluginSummary,
-  REQUEST_LIFETIME_MS,
+  requestLifetimeMs,
   statusKeys,
-  TASK_STATES,
   type TaskStatus,
+  taskStates,
   taskStatusesOf,
   topicsOf,
 } from './status.js';
@@ -47,10 +48,10 @@ export class ConnectorRequestError extends MillraceError {
   }
 }
 
-const RESPONSE_TIMEOUT_MS = 2 * REQUEST_LIFETIME_MS;
+const responseTimeoutMs = 2 * requestLifetimeMs;
 
 /** The method and the path after the connector's name. */
-const ACTIONS = {
+const actions = {
   pause: ['PUT', '/pause'],
   resume: ['PUT', '/resume'],
   stop: ['PUT', '/stop'],
@@ -60,7 +61,7 @@ const ACTIONS = {
   reset: ['DELETE', '/offsets'],
 } as const;
 
-export type ConnectorAction = keyof typeof ACTIONS;
+export type ConnectorAction = keyof typeof actions;
 
 export class ControlClient {
   readonly #client: Client;
@@ -96,7 +97,7 @@ export class ControlClient {
   }
 
   perform(action: ConnectorAction, name: string, body?: object): Promise<void> {
-    const [method, path] = ACTIONS[action];
+    const [method, path] = actions[action];
     return this.#request({ method, url: `/connectors/${encodeURIComponent(name)}${path}`, body });
   }
 
@@ -112,25 +113,25 @@ export class ControlClient {
         `no worker of the group ${this.#group} is running; start one with millrace connect`,
       );
     const id = crypto.getRandomValues(new Uint32Array(4)).join('-');
-await this.#send(id, request);
+    await this.#send(id, request);
     const { status, body } = await responseIn(table, statusKeys.response(id));
     if (status >= 300) throw new ConnectorRequestError(body);
   }
 
   async #send(id: string, request: ApiRequest): Promise<void> {
-const topic = topicsOf(this.#group).control;
-const producer = this.#client.producer({ deliveryTimeoutMs: REQUEST_LIFETIME_MS });
-try {
-await producer.send({ topic, partition: 0, key: id, value: JSON.stringify(request) });
-} catch (error) {
-if (!(error instanceof AuthorizationError)) throw error;
-throw new AuthorizationError(error.code, `changing connectors needs the write permission on the topic ${topic}`);
-} finally {
-producer.destroy();
-}
-}
+    const topic = topicsOf(this.#group).control;
+    const producer = this.#client.producer({ deliveryTimeoutMs: requestLifetimeMs });
+    try {
+      await producer.send({ topic, partition: 0, key: id, value: JSON.stringify(request) });
+    } catch (error) {
+      if (!(error instanceof AuthorizationError)) throw error;
+      throw new AuthorizationError(error.code, `changing connectors needs the write permission on the topic ${topic}`);
+    } finally {
+      producer.destroy();
+    }
+  }
 
-async #statusTable(): Promise<Table<string, unknown>> {
+  async #statusTable(): Promise<Table<string, unknown>> {
     if (this.#table === undefined || this.#table.status === 'closed') {
       const { status } = topicsOf(this.#group);
       if ((await this.#client.admin.listTopics([status])).length === 0)
@@ -164,13 +165,10 @@ function responseIn(table: Table<string, unknown>, key: string): Promise<ApiResp
       if (table.has(key)) resolve(table.get(key) as ApiResponse);
       else
         reject(
-          new TimeoutError(
-            'timed-out',
-            `no worker responded within ${RESPONSE_TIMEOUT_MS} ms; check whether the change was made`,
-          ),
+          new TimeoutError('timed-out', `no worker responded within ${responseTimeoutMs} ms; check whether the change was made`),
         );
     };
-    const timer = setTimeout(finish, RESPONSE_TIMEOUT_MS);
+    const timer = setTimeout(finish, responseTimeoutMs);
     const stopListening = table.on('change', (change) => change.key === key && finish());
     if (table.has(key)) finish();
   });
@@ -179,7 +177,7 @@ function responseIn(table: Table<string, unknown>, key: string): Promise<ApiResp
 /** The state of the task that most needs attention, or else the connector's own. */
 export function overallState({ state, tasks }: ConnectorOverview): string {
   if (state !== 'RUNNING') return state;
-  return TASK_STATES.findLast((each) => each !== 'RUNNING' && tasks.some((task) => task.state === each)) ?? state;
+  return taskStates.findLast((each) => each !== 'RUNNING' && tasks.some((task) => task.state === each)) ?? state;
 }
 
 export function totalOf({ tasks }: ConnectorOverview, count: 'records' | 'dead_letters'): number {

@@ -2,10 +2,10 @@
 
 import type { GroupMemberStatus } from '../../sdk/core/index.js';
 
-export const DEFAULT_GROUP = 'millrace-connect';
+export const defaultGroup = 'millrace-connect';
 
 /** A request in the control topic that is older than this is not executed, because its sender may have given up. */
-export const REQUEST_LIFETIME_MS = 30_000;
+export const requestLifetimeMs = 30_000;
 
 export function topicsOf(group: string) {
   return { configs: `${group}-configs`, offsets: `${group}-offsets`, status: `${group}-status`, control: `${group}-control` };
@@ -13,7 +13,7 @@ export function topicsOf(group: string) {
 
 /** No connector may read or write these topics: they hold literal secrets, and commands for the workers. */
 export function isWorkerTopic(group: string, topic: string): boolean {
-return Object.values(topicsOf(group)).includes(topic);
+  return Object.values(topicsOf(group)).includes(topic);
 }
 
 /** The keys of the status topic. */
@@ -27,8 +27,8 @@ export const statusKeys = {
 
 export type TargetState = 'RUNNING' | 'PAUSED' | 'STOPPED';
 /** Kafka Connect's states, and STALLED. The most severe comes last. */
-export const TASK_STATES = ['UNASSIGNED', 'RUNNING', 'PAUSED', 'RESTARTING', 'STALLED', 'FAILED'] as const;
-export type TaskState = (typeof TASK_STATES)[number];
+export const taskStates = ['UNASSIGNED', 'RUNNING', 'PAUSED', 'RESTARTING', 'STALLED', 'FAILED'] as const;
+export type TaskState = (typeof taskStates)[number];
 
 export interface ApiRequest {
   readonly method: string;

@@ -24,8 +24,8 @@ interface AvroObject extends Annotations {
   readonly precision?: number;
 }
 
-const AVRO_TYPES: Partial<Record<SchemaType, string>> = { int8: 'int', int16: 'int', int32: 'int', int64: 'long' };
-const CONNECT_TYPES = new Map<string, SchemaType>([
+const avroTypes: Partial<Record<SchemaType, string>> = { int8: 'int', int16: 'int', int32: 'int', int64: 'long' };
+const connectTypes = new Map<string, SchemaType>([
   ['boolean', 'boolean'],
   ['int', 'int32'],
   ['long', 'int64'],
@@ -36,13 +36,13 @@ const CONNECT_TYPES = new Map<string, SchemaType>([
   ['bytes', 'bytes'],
   ['fixed', 'bytes'],
 ]);
-const LOGICAL_TYPES = [
+const logicalTypes = [
   { avro: 'decimal', connect: 'org.apache.kafka.connect.data.Decimal' },
   { avro: 'date', connect: 'org.apache.kafka.connect.data.Date' },
   { avro: 'time-millis', connect: 'org.apache.kafka.connect.data.Time' },
   { avro: 'timestamp-millis', connect: 'org.apache.kafka.connect.data.Timestamp' },
 ];
-const DEFAULT_PRECISION = 64;
+const defaultPrecision = 64;
 
 export const mapping: SchemaMapping = {
   write: (schema) => JSON.stringify(toAvro({ ...schema, optional: false }, new StructNames())),
@@ -55,7 +55,7 @@ function toAvro(schema: Schema, names: StructNames): Avro {
   const annotations = annotationsOf(schema);
   if (schema.type === 'array') return { type: 'array', items: toAvro(elementOf(schema), names), ...annotations };
   if (schema.type === 'map') return { type: 'map', values: toAvro(elementOf(schema), names), ...annotations };
-  const type = AVRO_TYPES[schema.type] ?? schema.type;
+  const type = avroTypes[schema.type] ?? schema.type;
   return Object.keys(annotations).length === 0 ? type : { type, ...annotations, ...logicalTypeOf(schema) };
 }
 
@@ -73,19 +73,19 @@ function toRecord(schema: Schema, names: StructNames): Avro {
 }
 
 function logicalTypeOf({ name, parameters = {} }: Schema): Omit<AvroObject, 'type'> {
-  const logicalType = LOGICAL_TYPES.find(({ connect }) => connect === name)?.avro;
+  const logicalType = logicalTypes.find(({ connect }) => connect === name)?.avro;
   if (logicalType === undefined) return {};
   if (logicalType !== 'decimal') return { logicalType };
   return {
     logicalType,
     scale: Number(parameters['scale'] ?? 0),
-    precision: Number(parameters['connect.decimal.precision'] ?? DEFAULT_PRECISION),
+    precision: Number(parameters['connect.decimal.precision'] ?? defaultPrecision),
   };
 }
 
 function fromAvro(avro: Avro, named: Map<string, Schema>, outerNamespace: string): Schema {
   if (typeof avro === 'string')
-    return named.get(fullName(avro, outerNamespace)) ?? { type: CONNECT_TYPES.get(avro) ?? noEquivalent() };
+    return named.get(fullName(avro, outerNamespace)) ?? { type: connectTypes.get(avro) ?? noEquivalent() };
   if (Array.isArray(avro)) {
     const [only = noEquivalent(), other] = avro.filter((branch) => branch !== 'null');
     return other === undefined ? { ...fromAvro(only, named, outerNamespace), optional: avro.length > 1 } : noEquivalent();
@@ -104,7 +104,7 @@ function fromObject(
   if (fields) return { type: 'struct', fields: fields.map((member) => ({ ...convert(member.type), field: member.name })) };
   if (items) return { type: 'array', items: convert(items) };
   if (values) return mapOf(convert(values));
-  const name = LOGICAL_TYPES.find(({ avro }) => avro === logicalType)?.connect;
+  const name = logicalTypes.find(({ avro }) => avro === logicalType)?.connect;
   return { ...convert(type), ...(name && { name }), ...(logicalType === 'decimal' && { parameters: { scale: String(scale) } }) };
 }
 

@@ -20,7 +20,7 @@ interface JsonSchema extends Omit<Annotations, 'connect.type'> {
 }
 
 /** The first row of each JSON type applies to a schema without `connect.type`. */
-const SCALARS: readonly { readonly connect: SchemaType; readonly json: string; readonly label?: string }[] = [
+const scalars: readonly { readonly connect: SchemaType; readonly json: string; readonly label?: string }[] = [
   { connect: 'boolean', json: 'boolean' },
   { connect: 'string', json: 'string' },
   { connect: 'bytes', json: 'string', label: 'bytes' },
@@ -43,7 +43,7 @@ function toJsonSchema(schema: Schema): JsonSchema {
 }
 
 function structureOf(schema: Schema): JsonSchema {
-  const scalar = SCALARS.find(({ connect }) => connect === schema.type);
+  const scalar = scalars.find(({ connect }) => connect === schema.type);
   if (scalar !== undefined) return { type: scalar.json, 'connect.type': scalar.label };
   if (schema.type === 'array') return { type: 'array', items: toJsonSchema(elementOf(schema)) };
   if (schema.type === 'map')
@@ -68,6 +68,6 @@ function fromStructure({ type, 'connect.type': label, properties, additionalProp
       fields: Object.entries(properties).map(([field, member]) => ({ ...fromJsonSchema(member), field })),
     };
   if (additionalProperties) return mapOf(fromJsonSchema(additionalProperties));
-  const scalar = SCALARS.find((each) => each.json === type && (label === undefined || each.label === label));
+  const scalar = scalars.find((each) => each.json === type && (label === undefined || each.label === label));
   return { type: scalar?.connect ?? noEquivalent() };
 }

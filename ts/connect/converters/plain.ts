@@ -1,13 +1,13 @@
 // The converters that need no schema registry.
 
 import { field } from '../api/config.js';
-import { isRawJson, RAW_JSON, type Schema, type SchemaField } from '../api/records.js';
+import { isRawJson, rawJsonKey, type Schema, type SchemaField } from '../api/records.js';
 import { displayText, parseJson, plainValue, restoreTypes, stringifyJson } from '../data/json.js';
 import { BoundedCache, isStruct, perSchema, textOf, typeNameOf } from '../data/values.js';
 import { type Converter, defineConverter } from './converter.js';
 
-const BYTES: Schema = { type: 'bytes', optional: true };
-const STRING: Schema = { type: 'string', optional: true };
+const bytesSchema: Schema = { type: 'bytes', optional: true };
+const stringSchema: Schema = { type: 'string', optional: true };
 
 const bytesConverter = defineConverter({
   name: 'bytes',
@@ -19,7 +19,7 @@ const bytesConverter = defineConverter({
       if (plain instanceof Uint8Array || typeof plain === 'string') return Buffer.from(plain);
       throw new Error(`the bytes converter needs bytes or a string, but got ${typeNameOf(plain)}; use the json converter`);
     },
-    decode: (value) => ({ value, schema: BYTES }),
+    decode: (value) => ({ value, schema: bytesSchema }),
   }),
 });
 
@@ -29,7 +29,7 @@ const stringConverter = defineConverter({
   config: {},
   create: () => ({
     encode: (_topic, value, schema) => Buffer.from(value instanceof Uint8Array ? value : displayText(plainValue(value, schema))),
-    decode: (bytes) => ({ value: textOf(bytes), schema: STRING }),
+    decode: (bytes) => ({ value: textOf(bytes), schema: stringSchema }),
   }),
 });
 
@@ -43,7 +43,7 @@ const jsonConverter = defineConverter({
 });
 
 const jsonWithoutSchemas: Converter = {
-  encode: (_topic, value) => Buffer.from(isRawJson(value) ? value[RAW_JSON] : stringifyJson(value)),
+  encode: (_topic, value) => Buffer.from(isRawJson(value) ? value[rawJsonKey] : stringifyJson(value)),
   decode: (bytes) => ({ value: parseJson(textOf(bytes)) }),
 };
 
@@ -76,4 +76,4 @@ function jsonWithSchemas(): Converter {
   };
 }
 
-export const PLAIN_CONVERTERS = [bytesConverter, stringConverter, jsonConverter];
+export const plainConverters = [bytesConverter, stringConverter, jsonConverter];

@@ -2,8 +2,8 @@ import protobuf, { type Field, type NamespaceBase, type Type } from 'protobufjs'
 import type { Schema, SchemaField, SchemaType } from '../api/records.js';
 import { annotated, annotationsOf, elementOf, mapOf, noEquivalent, type SchemaMapping, StructNames } from './schema-mapping.js';
 
-const PROTOBUF_TYPES: Partial<Record<SchemaType, string>> = { boolean: 'bool', int8: 'int32', int16: 'int32' };
-const CONNECT_TYPES = new Map<string, SchemaType>([
+const protobufTypes: Partial<Record<SchemaType, string>> = { boolean: 'bool', int8: 'int32', int16: 'int32' };
+const connectTypes = new Map<string, SchemaType>([
   ['bool', 'boolean'],
   ['float', 'float'],
   ['double', 'double'],
@@ -14,8 +14,8 @@ const CONNECT_TYPES = new Map<string, SchemaType>([
 ]);
 
 /** A field's annotations are kept as JSON in a parameter of Confluent's field option. */
-const OPTION = '(confluent.field_meta)';
-const PARAMETER = 'connect.annotations';
+const metaOption = '(confluent.field_meta)';
+const annotationsParameter = 'connect.annotations';
 
 export const mapping: SchemaMapping = {
   write(schema) {
@@ -35,7 +35,7 @@ class FileWriter {
     this.#message(root);
     // A message is complete only after those of its fields, and the root must come first.
     const body = this.#messages.toReversed().join('\n');
-    return `syntax = "proto3";\n\n${body.includes(OPTION) ? 'import "confluent/meta.proto";\n\n' : ''}${body}`;
+    return `syntax = "proto3";\n\n${body.includes(metaOption) ? 'import "confluent/meta.proto";\n\n' : ''}${body}`;
   }
 
   #message({ name: fullName = 'ConnectDefault', fields = [] }: Schema): string {
@@ -51,10 +51,12 @@ class FileWriter {
       throw new Error(`${member.field} is not a valid field name; rename it with ReplaceField`);
     const element = isCollection(member) ? elementOf(member) : member;
     if (isCollection(element)) throw new Error(`Protobuf cannot hold the nested collections of the field ${member.field}`);
-    const type = element.type === 'struct' ? this.#message(element) : (PROTOBUF_TYPES[element.type] ?? element.type);
+    const type = element.type === 'struct' ? this.#message(element) : (protobufTypes[element.type] ?? element.type);
     const annotations = JSON.stringify(annotationsOf(element));
     const option =
-      annotations === '{}' ? '' : ` [${OPTION} = { params: [{ key: "${PARAMETER}", value: "${encodeURI(annotations)}" }] }]`;
+      annotations === '{}'
+        ? ''
+        : ` [${metaOption} = { params: [{ key: "${annotationsParameter}", value: "${encodeURI(annotations)}" }] }]`;
     return `${withLabel(type, member)} ${member.field} = ${number}${option}`;
   }
 }
@@ -93,9 +95,12 @@ function fromField(member: Field, converted: Map<Type, Schema | undefined>): Sch
   const plain =
     resolvedType instanceof protobuf.Type
       ? fromMessage(resolvedType, converted)
-      : { type: CONNECT_TYPES.get(member.type) ?? 'string' };
-  const parameters = (member.parsedOptions ?? []).flatMap((option) => option[OPTION]?.params ?? []);
-  const element = annotated(plain, JSON.parse(decodeURI(parameters.find(({ key }) => key === PARAMETER)?.value ?? '{}')));
+      : { type: connectTypes.get(member.type) ?? 'string' };
+  const parameters = (member.parsedOptions ?? []).flatMap((option) => option[metaOption]?.params ?? []);
+  const element = annotated(
+    plain,
+    JSON.parse(decodeURI(parameters.find(({ key }) => key === annotationsParameter)?.value ?? '{}')),
+  );
   if (member.map) return { ...mapOf(element), field };
   if (member.repeated) return { type: 'array', items: element, field };
   return { ...element, field, ...((member.hasPresence || element.type === 'struct') && { optional: true }) };

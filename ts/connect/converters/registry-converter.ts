@@ -26,8 +26,8 @@ interface WriterSchema {
 }
 
 /** A zero byte and the schema's ID. */
-const PREFIX_SIZE = 5;
-const SCHEMA_NOT_FOUND = 40403;
+const prefixSize = 5;
+const schemaNotFound = 40403;
 
 /** Converts through the schema registry. It waits only the first time that it meets a schema. */
 export class RegistryConverter implements Converter {
@@ -51,18 +51,18 @@ export class RegistryConverter implements Converter {
     if (serialize.schema.type !== 'JSON') return requireBytes(serialize(plainValue(value, schema)));
     // The serializer validates the value, but would round integers beyond 2^53.
     const json = stringifyJson(value);
-    return Buffer.concat([requireBytes(serialize(JSON.parse(json))).subarray(0, PREFIX_SIZE), Buffer.from(json)]);
+    return Buffer.concat([requireBytes(serialize(JSON.parse(json))).subarray(0, prefixSize), Buffer.from(json)]);
   }
 
   decode(bytes: Uint8Array): Data | Promise<Data> {
-    if (bytes.length < PREFIX_SIZE || bytes[0] !== 0 || bufferOf(bytes).readInt32BE(1) < 0)
+    if (bytes.length < prefixSize || bytes[0] !== 0 || bufferOf(bytes).readInt32BE(1) < 0)
       throw new Error('it does not start with a schema ID, so it was not written by a schema registry serializer');
     const id = bufferOf(bytes).readInt32BE(1);
     const writer = this.#writerSchemas.get(id);
     if (writer === undefined) return this.#addWriterSchema(id, bytes).then(() => this.decode(bytes));
     // In Protobuf, a zero after the prefix selects the first message, which is the one that the mapping describes.
-    const schema = writer.type === 'PROTOBUF' && bytes[PREFIX_SIZE] !== 0 ? undefined : writer.schema;
-    if (writer.type === 'JSON') return { value: restoreTypes(parseJson(textOf(bytes.subarray(PREFIX_SIZE))), schema), schema };
+    const schema = writer.type === 'PROTOBUF' && bytes[prefixSize] !== 0 ? undefined : writer.schema;
+    if (writer.type === 'JSON') return { value: restoreTypes(parseJson(textOf(bytes.subarray(prefixSize))), schema), schema };
     return { value: normalize(this.#deserialize(bytes), schema), schema };
   }
 
@@ -84,7 +84,7 @@ export class RegistryConverter implements Converter {
       await this.#deserialize.prepare([{ topic: '', key: null, value: bytes, headers: [] }], 'value');
       this.#writerSchemas.set(id, { type, schema: type === this.#options.type ? this.#connectSchemaOf(text) : undefined });
     } catch (error) {
-      if (Object(error).errorCode === SCHEMA_NOT_FOUND) throw error;
+      if (Object(error).errorCode === schemaNotFound) throw error;
       throw new DependencyError(`cannot fetch schema ${id}: ${messageOf(error)}`);
     }
   }

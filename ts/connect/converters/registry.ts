@@ -61,7 +61,7 @@ function registryConverter(
   });
 }
 
-export const REGISTRY_CONVERTERS = [
+export const registryConverters = [
   registryConverter('avro', 'avro.AvroConverter', 'AVRO', () => import('./avro-mapping.js')),
   registryConverter('protobuf', 'protobuf.ProtobufConverter', 'PROTOBUF', () => import('./protobuf-mapping.js')),
   registryConverter('json-schema', 'json.JsonSchemaConverter', 'JSON', () => import('./json-schema-mapping.js')),

@@ -1,22 +1,22 @@
 // JSON that keeps 64-bit integers exact and writes bytes as base64, as Kafka's JsonConverter does.
 
 import { randomUUID } from 'node:crypto';
-import { isRawJson, RAW_JSON, type Schema } from '../api/records.js';
+import { isRawJson, rawJsonKey, type Schema } from '../api/records.js';
 import { bufferOf, isStruct, textOf } from './values.js';
 
-const LONG_NUMBER = /\d{16}/;
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const longNumber = /\d{16}/;
+const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** Marks an integer that is passed through JSON.parse as a string. Input cannot imitate it, because it is random. */
-const INTEGER_MARK = randomUUID();
+const integerMark = randomUUID();
 
 /** Integers that a number cannot hold exactly become bigints. */
 export function parseJson(text: string): unknown {
   const value: unknown = JSON.parse(text);
-  if (!LONG_NUMBER.test(text)) return value;
-  const marked = text.replace(STRING_OR_NUMBER, (token) => (isLargeInteger(token) ? `"${INTEGER_MARK}${token}"` : token));
+  if (!longNumber.test(text)) return value;
+  const marked = text.replace(stringOrNumber, (token) => (isLargeInteger(token) ? `"${integerMark}${token}"` : token));
   if (marked.length === text.length) return value;
   return JSON.parse(marked, (_name, each: unknown) =>
-    typeof each === 'string' && each.startsWith(INTEGER_MARK) ? BigInt(each.slice(INTEGER_MARK.length)) : each,
+    typeof each === 'string' && each.startsWith(integerMark) ? BigInt(each.slice(integerMark.length)) : each,
   );
 }
 
@@ -28,7 +28,7 @@ export function stringifyJson(value: unknown): string {
   if (typeof value === 'bigint') return String(value);
   if (typeof value === 'number' && !Number.isFinite(value)) return `"${value}"`;
   if (typeof value !== 'object' || value === null || value instanceof Date) return JSON.stringify(value) ?? 'null';
-  if (isRawJson(value)) return textOf(value[RAW_JSON]);
+  if (isRawJson(value)) return textOf(value[rawJsonKey]);
   if (value instanceof Uint8Array) return `"${bufferOf(value).toString('base64')}"`;
   if (Array.isArray(value)) return `[${value.map(stringifyJson).join(',')}]`;
   const members: string[] = [];
@@ -61,5 +61,5 @@ export function restoreTypes(value: unknown, schema: Schema | undefined): unknow
 
 /** Parses raw JSON, and returns any other value as it is. */
 export function plainValue(value: unknown, schema: Schema | undefined): unknown {
-  return isRawJson(value) ? restoreTypes(parseJson(textOf(value[RAW_JSON])), schema) : (value ?? null);
+  return isRawJson(value) ? restoreTypes(parseJson(textOf(value[rawJsonKey])), schema) : (value ?? null);
 }

@@ -51,8 +51,6 @@ export function perSchema<Result>(derive: (schema: Schema) => Result): (schema: 
 
 /** A cache that drops its oldest entry when it is full. */
 export class BoundedCache<Key, Value> extends Map<Key, Value> {
-  
-
   override set(key: Key, value: Value): this {
     if (this.size >= cacheCapacity) this.delete(this.keys().next().value as Key);
     return super.set(key, value);

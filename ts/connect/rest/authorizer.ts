@@ -18,21 +18,18 @@ import type { WorkerContext } from '../tasks/context.js';
 export type Permission = 'read' | 'write';
 
 /** A revoked permission or login remains usable for this long. */
-const GRANT_LIFETIME_MS = 5_000;
-const CHECK_TIMEOUT_MS = 15_000;
+const grantLifetimeMs = 5_000;
+const checkTimeoutMs = 15_000;
 
 export class Authorizer {
   readonly #worker: WorkerContext;
   /** Expiry times, by a hash of the credentials and the permission. */
   readonly #grants = new BoundedCache<string, number>();
-  
 
   constructor(worker: WorkerContext) {
     this.#worker = worker;
-    
   }
 
-  
   get requiresLogin(): boolean {
     return this.#worker.isSecured();
   }
@@ -44,10 +41,8 @@ export class Authorizer {
     if (performance.now() < (this.#grants.get(key) ?? 0)) return;
     const client = await this.#logIn(auth);
     await this.#exercise(client, permission).finally(() => client.destroy());
-    this.#grants.set(key, performance.now() + GRANT_LIFETIME_MS);
+    this.#grants.set(key, performance.now() + grantLifetimeMs);
   }
-
-  
 
   async #logIn(auth: AuthOptions): Promise<Client> {
     const { gateways, ssl = false } = this.#worker.cluster;
@@ -68,7 +63,7 @@ export class Authorizer {
       if (permission === 'read') await client.fetch({ topic, partition: 0, offset: 0, maxBytes: 1 });
       else
         await client
-          .producer({ idempotent: false, deliveryTimeoutMs: CHECK_TIMEOUT_MS })
+          .producer({ idempotent: false, deliveryTimeoutMs: checkTimeoutMs })
           .send({ topic, partition: 0, value: null });
     } catch (error) {
       if (!(error instanceof AuthorizationError || error instanceof UnknownTopicError)) throw error;

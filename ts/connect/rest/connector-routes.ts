@@ -13,7 +13,7 @@ import type { WorkerContext } from '../tasks/context.js';
 import { Connectors } from './connectors.js';
 import { configIn, objectIn, ok, type Route, type RouteRequest, route } from './router.js';
 
-const TARGET_STATES: readonly TargetState[] = ['RUNNING', 'PAUSED', 'STOPPED'];
+const targetStates: readonly TargetState[] = ['RUNNING', 'PAUSED', 'STOPPED'];
 
 export function connectorRoutes(worker: WorkerContext): readonly Route[] {
   const handlers = new ConnectorHandlers(worker);
@@ -74,8 +74,8 @@ class ConnectorHandlers {
   async create({ body, signal }: RouteRequest): Promise<ApiResponse> {
     const { name, config, initial_state: requested } = objectIn(body, 'the request');
     if (typeof name !== 'string') throw new RequestError(400, 'the request needs a "name" and a "config"');
-    const state = TARGET_STATES.find((each) => each === String(requested ?? 'RUNNING').toUpperCase());
-    if (state === undefined) throw new RequestError(400, `initial_state must be one of ${TARGET_STATES.join(', ')}`);
+    const state = targetStates.find((each) => each === String(requested ?? 'RUNNING').toUpperCase());
+    if (state === undefined) throw new RequestError(400, `initial_state must be one of ${targetStates.join(', ')}`);
     if (await this.#connectors.find(name, signal)) throw new RequestError(409, `Connector ${name} already exists`);
     return { status: 201, body: infoOf(await this.#connectors.save(name, configIn(config), undefined, signal, state)) };
   }

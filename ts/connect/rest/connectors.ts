@@ -8,7 +8,7 @@ import type { StoredConnector } from '../storage/config-store.js';
 import { nextGeneration, placeTasks } from '../storage/generations.js';
 import type { WorkerContext } from '../tasks/context.js';
 
-const GROUP_TASK_COUNT_MAX = 1_024;
+const groupTaskCountMax = 1_024;
 
 export function requireConnector(name: string, connector: StoredConnector | undefined): StoredConnector {
   if (connector === undefined) throw new RequestError(404, `Connector ${name} not found`);
@@ -110,10 +110,10 @@ export class Connectors {
     const { admin } = this.#worker.client;
     const { control } = topicsOf(this.#worker.group);
     const needed = Math.max(...tasks.map(({ partition }) => partition)) + 1;
-    if (needed > GROUP_TASK_COUNT_MAX)
+    if (needed > groupTaskCountMax)
       throw new RequestError(
         400,
-        `a group of workers runs at most ${GROUP_TASK_COUNT_MAX} tasks; start workers with another --group`,
+        `a group of workers runs at most ${groupTaskCountMax} tasks; start workers with another --group`,
       );
     const hasEnough = async () => ((await admin.listTopics([control]))[0]?.partitions.length ?? 0) >= needed;
     if (await hasEnough()) return;

@@ -11,7 +11,7 @@ import type { WorkerContext } from '../tasks/context.js';
 import { Connectors, requireConnector } from './connectors.js';
 import { objectIn, ok, type Route, type RouteRequest, route } from './router.js';
 
-const PATH = '/connectors/:name/offsets';
+const offsetsPath = '/connectors/:name/offsets';
 
 /** The new offsets, or `reset` to delete all. */
 type OffsetChange = readonly SourceOffset[] | 'reset';
@@ -28,12 +28,12 @@ export function offsetRoutes(worker: WorkerContext): readonly Route[] {
     });
   };
   return [
-    route('GET', PATH, async ({ name, signal }) => {
+    route('GET', offsetsPath, async ({ name, signal }) => {
       const { type } = await connectors.get(name, signal);
       return ok({ offsets: type === 'source' ? await worker.offsets.read(name, signal) : await readSinkOffsets(worker, name) });
     }),
-    route('PATCH', PATH, (request) => apply(request, offsetsIn(request.body))),
-    route('DELETE', PATH, (request) => apply(request, 'reset')),
+    route('PATCH', offsetsPath, (request) => apply(request, offsetsIn(request.body))),
+    route('DELETE', offsetsPath, (request) => apply(request, 'reset')),
   ];
 }
 

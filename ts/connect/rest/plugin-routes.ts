@@ -1,6 +1,6 @@
 import { version } from '../../sdk/node/index.js';
 import { type Field, field } from '../api/config.js';
-import { SINK_SETTINGS } from '../config/common-settings.js';
+import { sinkSettings } from '../config/common-settings.js';
 import type { ConfigReader, DeclaredSetting } from '../config/config-reader.js';
 import type { Plugin, PluginOf, Plugins } from '../config/plugins.js';
 import { validateConfig } from '../config/validation.js';
@@ -10,7 +10,7 @@ import type { WorkerContext } from '../tasks/context.js';
 import { withStoredSecrets } from './connectors.js';
 import { configIn, ok, type Route, route } from './router.js';
 
-const UNKNOWN_SETTING: DeclaredSetting = {
+const unknownSetting: DeclaredSetting = {
   field: field.optional(field.string('Not a setting of this connector.')),
   group: 'Common',
 };
@@ -55,7 +55,7 @@ export function pluginSummaries(plugins: Plugins): readonly PluginSummary[] {
     name,
     type: kind,
     description,
-    settings: Object.entries<Field<unknown>>({ ...(kind === 'sink' && SINK_SETTINGS), ...config }).map(([setting, declared]) => ({
+    settings: Object.entries<Field<unknown>>({ ...(kind === 'sink' && sinkSettings), ...config }).map(([setting, declared]) => ({
       name: setting,
       description: declared.description,
       isRequired: declared.isRequired,
@@ -92,7 +92,7 @@ function definitionOf(name: string, { field: declared, group }: DeclaredSetting,
 function validationOf(pluginName: string, { declared, errors, shown }: ConfigReader) {
   const names = new Set([...declared.keys(), ...errors.map(({ name }) => name)]);
   const configs = [...names].map((name, order) => {
-    const setting = declared.get(name) ?? UNKNOWN_SETTING;
+    const setting = declared.get(name) ?? unknownSetting;
     const messages = errors.filter((error) => error.name === name).map(({ message }) => message);
     return {
       definition: definitionOf(name, setting, order),

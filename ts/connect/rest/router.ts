@@ -21,9 +21,9 @@ export interface Route {
   handle(request: RouteRequest): ApiResponse | Promise<ApiResponse>;
 }
 
-const REQUEST_TIMEOUT_MS = 90_000;
-const SETTING_COUNT_MAX = 500;
-const SETTING_NAME_LENGTH_MAX = 256;
+const requestTimeoutMs = 90_000;
+const settingCountMax = 500;
+const settingNameLengthMax = 256;
 
 export function route(method: string, path: string, handle: Route['handle']): Route {
   return { method, path: new RegExp(`^${path.replace(/:(\w+)/g, '(?<$1>[^/]+)')}/?$`), handle };
@@ -51,7 +51,7 @@ export class Router {
     const { signal } = timeout;
     const onTimeout = () =>
       timeout.abort(new RequestError(503, 'the cluster did not respond in time; a change may still take effect'));
-    const timer = setTimeout(onTimeout, REQUEST_TIMEOUT_MS).unref();
+    const timer = setTimeout(onTimeout, requestTimeoutMs).unref();
     try {
       const request = { name: decodeURIComponent(name), task, query: new URLSearchParams(query), body, signal };
       return await unlessAborted(Promise.resolve(found.handle(request)), signal);
@@ -78,10 +78,10 @@ export function objectIn(value: unknown, subject: string): Struct {
 /** Numbers and booleans become strings, and null leaves a setting out. */
 export function configIn(body: unknown): RawConfig {
   const entries = Object.entries(objectIn(body, 'the configuration')).filter(([, value]) => value !== null);
-  if (entries.length > SETTING_COUNT_MAX || entries.some(([name]) => name.length > SETTING_NAME_LENGTH_MAX))
+  if (entries.length > settingCountMax || entries.some(([name]) => name.length > settingNameLengthMax))
     throw new RequestError(
       400,
-      `a configuration can have ${SETTING_COUNT_MAX} settings, with names of up to ${SETTING_NAME_LENGTH_MAX} characters`,
+      `a configuration can have ${settingCountMax} settings, with names of up to ${settingNameLengthMax} characters`,
     );
   const nested = entries.filter(([, value]) => typeof value === 'object');
   if (nested.length > 0)

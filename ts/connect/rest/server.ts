@@ -23,10 +23,10 @@ interface Backend {
   metrics(): string;
 }
 
-const BODY_SIZE_MAX = 256 * 1024;
-const CONNECTION_COUNT_MAX = 512;
-const IN_FLIGHT_MAX = 64;
-const RECEIVE_TIMEOUT_MS = 30_000;
+const bodySizeMax = 256 * 1024;
+const connectionCountMax = 512;
+const inFlightMax = 64;
+const receiveTimeoutMs = 30_000;
 
 /** The worker's HTTP listener. */
 export class RestServer {
@@ -48,9 +48,9 @@ export class RestServer {
   }
 
   static async listen(options: ListenOptions): Promise<RestServer> {
-    const timeouts = { requestTimeout: RECEIVE_TIMEOUT_MS, headersTimeout: RECEIVE_TIMEOUT_MS };
+    const timeouts = { requestTimeout: receiveTimeoutMs, headersTimeout: receiveTimeoutMs };
     const server = options.tls ? createTlsServer({ ...options.tls, ...timeouts }) : createServer(timeouts);
-    server.maxConnections = CONNECTION_COUNT_MAX;
+    server.maxConnections = connectionCountMax;
     await once(server.listen(options.port, options.host), 'listening').catch((error: unknown) => {
       throw new Error(`cannot listen on ${formatAddress(options)}: ${messageOf(error)}; choose another address with --listen`);
     });
@@ -86,7 +86,7 @@ export class RestServer {
     const backend = this.#backend;
     if (backend === undefined) throw new RequestError(503, 'the worker is starting');
     if (method === 'GET' && url === '/health') return healthOf(backend.hasJoined());
-    if (this.#inFlightCount > IN_FLIGHT_MAX) throw new RequestError(503, `${IN_FLIGHT_MAX} requests are in flight; try again`);
+    if (this.#inFlightCount > inFlightMax) throw new RequestError(503, `${inFlightMax} requests are in flight; try again`);
     // The worker serves no pages, so a request from a page is always from another site.
     if (headers.origin !== undefined || (headers['sec-fetch-site'] ?? 'none') !== 'none')
       throw new RequestError(403, 'the worker does not accept requests from web pages');
@@ -117,9 +117,9 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
   let size = 0;
   for await (const chunk of request) {
     size += chunk.length;
-    if (size <= BODY_SIZE_MAX) chunks.push(chunk);
+    if (size <= bodySizeMax) chunks.push(chunk);
   }
-  if (size > BODY_SIZE_MAX) throw new RequestError(413, `the request has ${size} bytes, and the limit is ${BODY_SIZE_MAX}`);
+  if (size > bodySizeMax) throw new RequestError(413, `the request has ${size} bytes, and the limit is ${bodySizeMax}`);
   try {
     return size === 0 ? undefined : JSON.parse(Buffer.concat(chunks).toString());
   } catch {

@@ -3,8 +3,8 @@ import { type Client, type Isolation, json, type Table } from '../../sdk/node/in
 import { unlessAborted } from '../waiting.js';
 
 /** Small segments let compaction keep the topic short, which every worker reads when it starts. */
-const CONFIGS = { 'cleanup.policy': 'compact', 'segment.bytes': String(8 * 1024 * 1024), 'segment.ms': '3600000' };
-const POLL_INTERVAL_MS = 20;
+const topicConfigs = { 'cleanup.policy': 'compact', 'segment.bytes': String(8 * 1024 * 1024), 'segment.ms': '3600000' };
+const pollIntervalMs = 20;
 
 /** One of the workers' compacted topics, with one partition and JSON values. */
 export class CompactedTopic<Value> {
@@ -19,7 +19,7 @@ export class CompactedTopic<Value> {
   }
 
   static async open<Value>(client: Client, name: string, onError: (error: unknown) => void): Promise<CompactedTopic<Value>> {
-    await client.admin.ensureTopic(name, { partitions: 1, configs: CONFIGS });
+    await client.admin.ensureTopic(name, { partitions: 1, configs: topicConfigs });
     const { configs } = await client.admin.describeTopic(name);
     if (configs.some((config) => config.name === 'cleanup.policy' && config.value !== 'compact'))
       throw new Error(`retention would delete the workers' state in the topic ${name}; set its cleanup.policy to compact`);
@@ -39,7 +39,7 @@ export class CompactedTopic<Value> {
    */
   async readToEnd(signal: AbortSignal): Promise<void> {
     const end = await this.#endOffset('read_uncommitted', signal);
-    while ((await this.#endOffset('read_committed', signal)) < end) await setTimeout(POLL_INTERVAL_MS, undefined, { signal });
+    while ((await this.#endOffset('read_committed', signal)) < end) await setTimeout(pollIntervalMs, undefined, { signal });
     await unlessAborted(this.table.ready(), signal);
   }
 
@@ -48,7 +48,7 @@ export class CompactedTopic<Value> {
       const [listed] = await unlessAborted(this.#client.admin.listOffsets(this.name, 'end', [0], { isolation }), signal);
       if (listed !== undefined && listed.error === undefined) return listed.offset;
       if (listed?.error?.retriable === false) throw listed.error;
-      await setTimeout(10 * POLL_INTERVAL_MS, undefined, { signal });
+      await setTimeout(10 * pollIntervalMs, undefined, { signal });
     }
   }
 }

@@ -21,8 +21,8 @@ export interface StoredConnector extends ConnectorSummary {
 type Change<Result> = (current: StoredConnector | undefined, transaction: Transaction) => Result | Promise<Result>;
 
 /** Readers wait this long if a writer dies before its commit. */
-const TRANSACTION_TIMEOUT_MS = 15_000;
-const CONFLICT_BACKOFF = { initialMs: 50, maxMs: 2_000 };
+const transactionTimeoutMs = 15_000;
+const conflictBackoff = { initialMs: 50, maxMs: 2_000 };
 
 export class ConfigStore {
   readonly #client: Client;
@@ -61,7 +61,7 @@ export class ConfigStore {
           if (!(error instanceof ProducerFencedError || (error instanceof TransactionAbortedError && error.retriable)))
             throw error;
         }
-        await sleep(backoffMs(CONFLICT_BACKOFF, attempt, Math.random), signal);
+        await sleep(backoffMs(conflictBackoff, attempt, Math.random), signal);
       }
     });
     return unlessAborted(updating, signal);
@@ -87,7 +87,7 @@ export class ConfigStore {
     signal: AbortSignal,
     change: Change<Result>,
   ): Promise<Result> {
-    const producer = this.#client.producer({ transactionalId: this.#topic.name, transactionTimeoutMs: TRANSACTION_TIMEOUT_MS });
+    const producer = this.#client.producer({ transactionalId: this.#topic.name, transactionTimeoutMs });
     try {
       await unlessAborted(producer.initTransactions(), signal);
       await this.readToEnd(signal);

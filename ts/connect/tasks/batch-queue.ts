@@ -1,6 +1,6 @@
-const CAPACITY = 1024 * 1024;
+const capacity = 1024 * 1024;
 /** Counted for each batch, so that empty batches also fill the queue. */
-const BATCH_OVERHEAD = 256;
+const batchOverhead = 256;
 
 /** Passes batches from one reader to one writer, and stops the reader at 1 MiB. It closes when its signal aborts. */
 export class BatchQueue<Batch extends { readonly size: number }> {
@@ -23,12 +23,12 @@ export class BatchQueue<Batch extends { readonly size: number }> {
   add(batch: Batch): void {
     if (this.#isClosed) return;
     this.#batches.push(batch);
-    this.#size += batch.size + BATCH_OVERHEAD;
+    this.#size += batch.size + batchOverhead;
     this.#wakeWriter?.();
   }
 
   async waitForSpace(): Promise<void> {
-    if (this.#size < CAPACITY || this.#isClosed) return;
+    if (this.#size < capacity || this.#isClosed) return;
     await new Promise<void>((resolve) => {
       this.#wakeReader = resolve;
     });

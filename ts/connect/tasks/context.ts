@@ -15,8 +15,8 @@ export interface WorkerContext extends ConfigEnvironment {
   readonly offsets: OffsetStore;
   readonly statuses: StatusStore;
   readonly log: Logger;
-/** Whether the cluster requires logins. */
-isSecured(): boolean;
+  /** Whether the cluster requires logins. */
+  isSecured(): boolean;
 }
 
 /** One run of a task, from its start until it fails or stops. */

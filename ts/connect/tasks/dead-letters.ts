@@ -14,8 +14,8 @@ export interface BadRecord {
   readonly error: unknown;
 }
 
-const REASON_LENGTH_MAX = 2_000;
-const TRUNCATED_SIZE = 16 * 1024;
+const reasonLengthMax = 2_000;
+const truncatedSize = 16 * 1024;
 
 /** Decides what happens to a task's bad records, and builds their dead letters with Kafka Connect's headers. */
 export class DeadLetters {
@@ -40,7 +40,7 @@ export class DeadLetters {
     const { key, value, headers = [] } = bad.record;
     const letter = { topic, key, value, headers: [...headers, ...this.#headers(bad)] };
     if (sizeOf(letter) <= this.#recordSizeMax) return letter;
-    const truncate = (bytes: Uint8Array | null) => bytes && Buffer.from(bytes.subarray(0, TRUNCATED_SIZE));
+    const truncate = (bytes: Uint8Array | null) => bytes && Buffer.from(bytes.subarray(0, truncatedSize));
     return {
       topic,
       key: truncate(key),
@@ -58,7 +58,7 @@ export class DeadLetters {
       header('task.id', context.taskId),
       header('stage', stage),
       header('exception.class.name', error instanceof Error ? error.name : 'Error'),
-      header('exception.message', config.secrets.redact(messageOf(error)).slice(0, REASON_LENGTH_MAX)),
+      header('exception.message', config.secrets.redact(messageOf(error)).slice(0, reasonLengthMax)),
     ];
   }
 }

@@ -1,7 +1,7 @@
 import type { TaskState, TaskStatus } from '../control/status.js';
 
-const GAUGE_COUNT_MAX = 32;
-const TEXT_LENGTH_MAX = 4_000;
+const gaugeCountMax = 32;
+const textLengthMax = 4_000;
 
 /** Derives a task's state from its progress. A task that has failed stays FAILED through its restarts until it makes progress. */
 export class TaskHealth {
@@ -50,7 +50,7 @@ export class TaskHealth {
 
   failed(trace: string): void {
     this.#failureCount++;
-    this.#trace = trace.slice(0, TEXT_LENGTH_MAX);
+    this.#trace = trace.slice(0, textLengthMax);
     this.#activity = undefined;
     this.#enter('FAILED');
   }
@@ -66,14 +66,14 @@ export class TaskHealth {
   }
 
   setActivity(activity: string | undefined): void {
-    this.#activity = activity?.slice(0, TEXT_LENGTH_MAX);
+    this.#activity = activity?.slice(0, textLengthMax);
   }
 
   setGauge(name: string, value: number): void {
     if (!this.#gauges.has(name)) {
       if (!/^[a-z][a-z0-9_]{0,63}$/.test(name) || /^state$|_total$/.test(name))
         throw new Error(`the gauge name ${name} is invalid or reserved; use snake_case, such as lag_bytes`);
-      if (this.#gauges.size >= GAUGE_COUNT_MAX) throw new Error(`a task can have at most ${GAUGE_COUNT_MAX} gauges`);
+      if (this.#gauges.size >= gaugeCountMax) throw new Error(`a task can have at most ${gaugeCountMax} gauges`);
     }
     if (Number.isFinite(value)) this.#gauges.set(name, value);
   }

@@ -1,8 +1,8 @@
 import { type Admin, AuthorizationError } from '../../sdk/node/index.js';
 
-const DEFAULT_BATCH_SIZE_MAX = 1024 * 1024;
+const defaultBatchSizeMax = 1024 * 1024;
 /** The batch header and the record's own framing. */
-const FRAMING_SIZE = 128;
+const framingSize = 128;
 
 export interface TopicSettings {
   /** Below 1, the cluster's default applies. */
@@ -26,7 +26,7 @@ export async function prepareTopic(
     if (!(error instanceof AuthorizationError)) throw error;
   });
   const limit = details?.configs.find(({ name }) => name === 'max.message.bytes')?.value;
-  return Number(limit ?? DEFAULT_BATCH_SIZE_MAX) - FRAMING_SIZE;
+  return Number(limit ?? defaultBatchSizeMax) - framingSize;
 }
 
 export interface EncodedRecord {

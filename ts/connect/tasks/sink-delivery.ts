@@ -6,7 +6,7 @@ import type { Data } from '../data/values.js';
 import type { Attempt } from './context.js';
 import { DeadLetters, type Stage } from './dead-letters.js';
 
-const NULL: Data = { value: null };
+const nullData: Data = { value: null };
 
 /** Converts and transforms a sink's records and hands them to its task. Bad records are dead-lettered with their original bytes. */
 export class SinkDelivery {
@@ -64,10 +64,10 @@ export class SinkDelivery {
     for (const consumed of batch) {
       let stage: Stage = 'KEY_CONVERTER';
       try {
-        let key = consumed.key === null ? NULL : keyConverter.decode(consumed.key);
+        let key = consumed.key === null ? nullData : keyConverter.decode(consumed.key);
         if (key instanceof Promise) key = await key;
         stage = 'VALUE_CONVERTER';
-        let value = consumed.value === null ? NULL : valueConverter.decode(consumed.value);
+        let value = consumed.value === null ? nullData : valueConverter.decode(consumed.value);
         if (value instanceof Promise) value = await value;
         stage = 'TRANSFORMATION';
         const record = sinkRecord(consumed, key, value);

@@ -28,7 +28,7 @@ interface RebalanceHooks {
   idle(): Promise<unknown>;
 }
 
-const RECORD_OVERHEAD = 200;
+const recordOverhead = 200;
 const keyOf = ({ topic, partition }: TopicPartition) => `${topic}/${partition}`;
 
 /** A sink task's membership in its consumer group. It reads ahead into `queue`, and commits only what the sink has written. */
@@ -109,7 +109,7 @@ export class SinkInput {
     if (assignment === undefined) return;
     let size = 0;
     for (const { key, value, headers } of records) {
-      size += RECORD_OVERHEAD + (key?.length ?? 0) + (value?.length ?? 0);
+      size += recordOverhead + (key?.length ?? 0) + (value?.length ?? 0);
       for (const header of headers) size += header.name.length + (header.value?.length ?? 0);
     }
     this.queue.add({ assignment, records, nextOffset: position.nextOffset, size });

@@ -9,7 +9,7 @@ import type { Attempt, TaskRunner } from './context.js';
 import { SinkDelivery } from './sink-delivery.js';
 import { type Assignment, type InputBatch, SinkInput } from './sink-input.js';
 
-const COMMIT_INTERVAL_MS = 1_000;
+const commitIntervalMs = 1_000;
 
 export class SinkRunner implements TaskRunner {
   readonly #attempt: Attempt<SinkConfig>;
@@ -107,7 +107,7 @@ export class SinkRunner implements TaskRunner {
       await unlessAborted(input.commit(), signal);
       // Without a response there is no heartbeat, so a lasting failure shows as a stall.
       await unlessAborted(this.#checkLag(input), signal).catch(() => undefined);
-      await sleep(Math.min(COMMIT_INTERVAL_MS, health.stallTimeoutMs / 4), signal);
+      await sleep(Math.min(commitIntervalMs, health.stallTimeoutMs / 4), signal);
     }
   }
 

@@ -18,7 +18,7 @@ export interface EncodedBatch {
   deadLetterCount: number;
 }
 
-const RECORD_OVERHEAD = 200;
+const recordOverhead = 200;
 
 /** Transforms and converts a source's records. It waits only for a new topic, a new schema or a bad record. */
 export class SourceEncoder {
@@ -87,7 +87,7 @@ function append(batch: EncodedBatch, record: EncodedRecord, sizeMax: number): vo
   if (size > sizeMax)
     throw new Error(`it has ${size} bytes, and the topic accepts ${sizeMax}; raise the topic's max.message.bytes`);
   batch.records.push(record);
-  batch.size += size + RECORD_OVERHEAD;
+  batch.size += size + recordOverhead;
 }
 
 function encodedRecord(

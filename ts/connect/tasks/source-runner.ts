@@ -20,8 +20,8 @@ import type { Attempt, TaskRunner } from './context.js';
 import { type EncodedBatch, SourceEncoder } from './source-encoder.js';
 
 /** A source that yields nothing for this long has caught up, so its transaction commits. */
-const IDLE_COMMIT_MS = 10;
-const BATCH_SIZE_MIN = 256;
+const idleCommitMs = 10;
+const batchSizeMin = 256;
 
 interface TransactionContents {
   readonly offsets: Map<string, SourceOffset>;
@@ -44,7 +44,7 @@ export class SourceRunner implements TaskRunner {
     this.#producer = worker.client.producer({
       transactionalId: transactionalIdOf(worker.group, stored, context.taskId),
       compression: config.source['producer.override.compression.type'],
-      maxBatchSize: Math.max(BATCH_SIZE_MIN, attempt.batching.sizeMax),
+      maxBatchSize: Math.max(batchSizeMin, attempt.batching.sizeMax),
       maxBufferedBytes: 4 * 1024 * 1024,
     });
   }
@@ -113,7 +113,7 @@ export class SourceRunner implements TaskRunner {
     const commitAtMs = performance.now() + config.source['transaction.boundary.interval.ms'];
     do {
       for (const batch of this.#queue.takeAll()) await writeBatch(transaction, batch, contents);
-    } while (performance.now() < commitAtMs && (await this.#queue.waitForBatches(IDLE_COMMIT_MS)));
+    } while (performance.now() < commitAtMs && (await this.#queue.waitForBatches(idleCommitMs)));
     await worker.offsets.write(transaction, stored.name, contents.offsets.values());
     return contents;
   }

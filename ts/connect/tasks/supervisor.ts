@@ -13,9 +13,9 @@ import { SinkRunner } from './sink-runner.js';
 import { SourceRunner } from './source-runner.js';
 
 /** How long a connector's code may take to stop before the worker continues without it. */
-const STOP_TIMEOUT_MS = 10_000;
+const stopTimeoutMs = 10_000;
 /** A task that has run for this long restarts with the shortest delay again. */
-const BACKOFF_RESET_MS = 60_000;
+const backoffResetMs = 60_000;
 
 /** Keeps one task running on this worker, and restarts it with backoff when it fails. */
 export class TaskSupervisor {
@@ -63,7 +63,7 @@ export class TaskSupervisor {
     for (let failureCount = 0; !signal.aborted; failureCount++) {
       const startedAtMs = performance.now();
       if (await this.#runOnce()) return this.#health.finished();
-      if (performance.now() - startedAtMs > BACKOFF_RESET_MS) failureCount = 0;
+      if (performance.now() - startedAtMs > backoffResetMs) failureCount = 0;
       await sleep(backoffMs(this.#backoff, failureCount, Math.random), signal);
     }
   }
@@ -103,8 +103,8 @@ export class TaskSupervisor {
       'source' in config ? new SourceRunner({ ...attempt, config }) : new SinkRunner({ ...attempt, config });
     const running = runner.run();
     await unlessAborted(running, context.signal).catch(attempt.fail);
-    if (!(await settlesWithin(running, STOP_TIMEOUT_MS)))
-      context.log.warn(`did not stop within ${STOP_TIMEOUT_MS} ms; continuing without it`);
+    if (!(await settlesWithin(running, stopTimeoutMs)))
+      context.log.warn(`did not stop within ${stopTimeoutMs} ms; continuing without it`);
     runner.destroy();
   }
 

@@ -4,7 +4,7 @@ import { field } from '../api/config.js';
 import type { Schema } from '../api/records.js';
 import { displayText } from '../data/json.js';
 import { bufferOf, fieldOf, requireStruct, typeNameOf } from '../data/values.js';
-import { type DataChange, keyAndValueTransforms, TIMESTAMP, withFields } from './data-transform.js';
+import { type DataChange, keyAndValueTransforms, timestampSchema, withFields } from './data-transform.js';
 import { checkTimeFormat, formatTime, parseTime } from './dates.js';
 
 interface Conversion {
@@ -14,13 +14,13 @@ interface Conversion {
 }
 
 /** Stands for the whole key or value in place of a field name. */
-const WHOLE = '';
+const wholeValue = '';
 
 /** Nulls and missing fields stay as they are. */
 function convertFields(conversions: ReadonlyMap<string, Conversion>): DataChange {
   const convertSchema = (schema: Schema, conversion: Conversion | undefined): Schema =>
     conversion?.schema ? { ...conversion.schema, optional: schema.optional === true } : schema;
-  const whole = conversions.get(WHOLE);
+  const whole = conversions.get(wholeValue);
   if (whole !== undefined) return { value: whole.convert, schema: (schema) => convertSchema(schema, whole) };
   return {
     value(value) {
@@ -53,7 +53,7 @@ function toInteger(value: unknown, bits: number): number | bigint {
 const toBoolean = (value: unknown) => (typeof value === 'string' ? value.toLowerCase() === 'true' : toNumber(value) !== 0);
 const toText = (value: unknown) => (value instanceof Uint8Array ? bufferOf(value).toString('base64') : displayText(value));
 
-const CASTS = new Map<string, Conversion>([
+const casts = new Map<string, Conversion>([
   ['int8', { schema: { type: 'int8' }, convert: (value) => toInteger(value, 8) }],
   ['int16', { schema: { type: 'int16' }, convert: (value) => toInteger(value, 16) }],
   ['int32', { schema: { type: 'int32' }, convert: (value) => toInteger(value, 32) }],
@@ -65,9 +65,9 @@ const CASTS = new Map<string, Conversion>([
 ]);
 
 function parseCast(item: string): [string, Conversion] {
-  const [type = '', name = WHOLE] = item.split(':').reverse();
-  const conversion = CASTS.get(type);
-  if (conversion === undefined) throw new Error(`spec has the unknown type ${type}; use ${[...CASTS.keys()].join(', ')}`);
+  const [type = '', name = wholeValue] = item.split(':').reverse();
+  const conversion = casts.get(type);
+  if (conversion === undefined) throw new Error(`spec has the unknown type ${type}; use ${[...casts.keys()].join(', ')}`);
   return [name, conversion];
 }
 
@@ -93,12 +93,14 @@ const maskField = keyAndValueTransforms(
     convertFields(new Map(fields.map((name) => [name, { convert: (value) => masked(value, replacement) }]))),
 );
 
-const UNITS_PER_SECOND = { seconds: 1, milliseconds: 1_000, microseconds: 1_000_000 };
+const precisions = { seconds: 1, milliseconds: 1_000, microseconds: 1_000_000 };
 
 const timestampConverter = keyAndValueTransforms(
   'TimestampConverter',
   {
-    field: field.string('The field with the time: a number, or text in ISO 8601. The default is the whole.', { default: WHOLE }),
+    field: field.string('The field with the time: a number, or text in ISO 8601. The default is the whole.', {
+      default: wholeValue,
+    }),
     'target.type': field.choice('The new form.', ['string', 'unix', 'Timestamp']),
     format: field.string('The format of a resulting string.', { default: "yyyy-MM-dd'T'HH:mm:ss.SSSX", check: checkTimeFormat }),
     'unix.precision': field.choice('The unit of numbers.', ['seconds', 'milliseconds', 'microseconds'], {
@@ -106,14 +108,14 @@ const timestampConverter = keyAndValueTransforms(
     }),
   },
   (config) => {
-    const unitsPerSecond = BigInt(UNITS_PER_SECOND[config['unix.precision']]);
+    const unitsPerSecond = BigInt(precisions[config['unix.precision']]);
     const changeFrom = (inputUnitsPerSecond: bigint) => {
       const toMs = (value: unknown) =>
         typeof value === 'string' ? parseTime(value) : Number((BigInt(toInteger(value, 64)) * 1000n) / inputUnitsPerSecond);
       const targets = {
         string: { schema: { type: 'string' }, convert: (value) => formatTime(toMs(value), config.format) },
         unix: { schema: { type: 'int64' }, convert: (value) => Number((BigInt(toMs(value)) * unitsPerSecond) / 1000n) },
-        Timestamp: { schema: TIMESTAMP, convert: toMs },
+        Timestamp: { schema: timestampSchema, convert: toMs },
       } satisfies Record<string, Conversion>;
       return convertFields(new Map([[config.field, targets[config['target.type']]]]));
     };
@@ -121,11 +123,11 @@ const timestampConverter = keyAndValueTransforms(
     return {
       ...fromUnix,
       value(value, record, schema) {
-        const input = config.field === WHOLE ? schema : fieldOf(schema, config.field);
-        return (input?.name === TIMESTAMP.name ? fromTimestamp : fromUnix).value(value, record, schema);
+        const input = config.field === wholeValue ? schema : fieldOf(schema, config.field);
+        return (input?.name === timestampSchema.name ? fromTimestamp : fromUnix).value(value, record, schema);
       },
     };
   },
 );
 
-export const CONVERSION_TRANSFORMS = [...cast, ...maskField, ...timestampConverter];
+export const conversionTransforms = [...cast, ...maskField, ...timestampConverter];

@@ -12,7 +12,12 @@ export interface DataChange {
   schema?(schema: Schema): Schema | undefined;
 }
 
-export const TIMESTAMP: Schema = { type: 'int64', optional: true, name: 'org.apache.kafka.connect.data.Timestamp', version: 1 };
+export const timestampSchema: Schema = {
+  type: 'int64',
+  optional: true,
+  name: 'org.apache.kafka.connect.data.Timestamp',
+  version: 1,
+};
 
 export function kafkaNames(name: string): { readonly name: string; readonly aliases: readonly string[] } {
   return { name, aliases: [`org.apache.kafka.connect.transforms.${name}`] };

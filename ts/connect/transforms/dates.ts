@@ -1,5 +1,5 @@
 /** Where each pattern of Java's SimpleDateFormat is in an ISO 8601 time. */
-const ISO_RANGES: Readonly<Record<string, readonly [number, number]>> = {
+const isoRanges: Readonly<Record<string, readonly [number, number]>> = {
   yyyy: [0, 4],
   yy: [2, 4],
   MM: [5, 7],
@@ -11,15 +11,15 @@ const ISO_RANGES: Readonly<Record<string, readonly [number, number]>> = {
   X: [23, 24],
   XXX: [23, 24],
 };
-const QUOTE_OR_PATTERN = /'([^']*)'|([a-zA-Z])\2*/g;
+const quoteOrPattern = /'([^']*)'|([a-zA-Z])\2*/g;
 
 /** Formats a time in UTC. Throws if the format has an unsupported pattern. */
 export function formatTime(timeMs: number, format: string): string {
   const iso = new Date(timeMs).toISOString();
-  return format.replace(QUOTE_OR_PATTERN, (pattern, quoted: string | undefined) => {
+  return format.replace(quoteOrPattern, (pattern, quoted: string | undefined) => {
     if (quoted !== undefined) return quoted;
-    const range = ISO_RANGES[pattern];
-    if (range === undefined) throw new Error(`has the unsupported pattern ${pattern}; use ${Object.keys(ISO_RANGES).join(', ')}`);
+    const range = isoRanges[pattern];
+    if (range === undefined) throw new Error(`has the unsupported pattern ${pattern}; use ${Object.keys(isoRanges).join(', ')}`);
     return iso.slice(...range);
   });
 }

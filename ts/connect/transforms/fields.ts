@@ -4,7 +4,7 @@ import { field } from '../api/config.js';
 import type { Schema, SchemaField } from '../api/records.js';
 import { defineTransform, type TransformRecord } from '../api/transform.js';
 import { fieldOf, isStruct, perSchema, requireStruct, type Struct } from '../data/values.js';
-import { kafkaNames, keyAndValueTransforms, pairsField, TIMESTAMP, withAddedFields, withFields } from './data-transform.js';
+import { kafkaNames, keyAndValueTransforms, pairsField, timestampSchema, withAddedFields, withFields } from './data-transform.js';
 
 const optionalName = (content: string) => field.optional(field.string(`The field that receives ${content}.`));
 
@@ -27,7 +27,7 @@ const insertField = keyAndValueTransforms(
       ...insertion(config['topic.field'], { type: 'string' }, (record) => record.topic),
       ...insertion(config['partition.field'], { type: 'int32' }, (record) => record.partition),
       ...insertion(config['offset.field'], { type: 'int64' }, (record) => record.origin?.offset),
-      ...insertion(config['timestamp.field'], TIMESTAMP, (record) => record.timestamp ?? Date.now()),
+      ...insertion(config['timestamp.field'], timestampSchema, (record) => record.timestamp ?? Date.now()),
       ...insertion(config['static.field'], { type: 'string' }, () => config['static.value']),
     ];
     if (insertions.length === 0) throw new Error('needs a field to insert, such as static.field');
@@ -147,7 +147,7 @@ const valueToKey = defineTransform({
   },
 });
 
-export const FIELD_TRANSFORMS = [
+export const fieldTransforms = [
   ...insertField,
   ...replaceField,
   ...extractField,

@@ -7,9 +7,9 @@ import { displayText } from '../data/json.js';
 import { fieldOf, isStruct, perSchema, requireStruct, type Struct } from '../data/values.js';
 import { withAddedFields } from './data-transform.js';
 
-const ENVELOPE_FIELDS = ['op', 'ts_ms', 'ts_us', 'ts_ns'];
-const ROW_OPERATIONS: readonly unknown[] = ['c', 'r', 'u', 'd'];
-const DELETED: SchemaField = { field: '__deleted', type: 'string', optional: true };
+const envelopeFields = ['op', 'ts_ms', 'ts_us', 'ts_ns'];
+const rowOperations: readonly unknown[] = ['c', 'r', 'u', 'd'];
+const deletedField: SchemaField = { field: '__deleted', type: 'string', optional: true };
 
 /** A field of the envelope that is copied to the row or to a header. */
 interface Addition {
@@ -20,7 +20,7 @@ interface Addition {
 /** Parses `op`, `table`, `source.ts_ms` or `op:new_name`. */
 function parseAddition(item: string, prefix: string): Addition {
   const [source = '', name = source.replace('.', '_')] = item.split(':');
-  const path = source.includes('.') || ENVELOPE_FIELDS.includes(source) ? source.split('.') : ['source', source];
+  const path = source.includes('.') || envelopeFields.includes(source) ? source.split('.') : ['source', source];
   return { name: prefix + name, path };
 }
 
@@ -55,13 +55,16 @@ export const extractNewRecordState = defineTransform({
       const row = fieldOf(envelope, 'after');
       return (
         row &&
-        withAddedFields(row, [...addedFields.map((addition) => schemaAt(envelope, addition)), ...(isRewrite ? [DELETED] : [])])
+        withAddedFields(row, [
+          ...addedFields.map((addition) => schemaAt(envelope, addition)),
+          ...(isRewrite ? [deletedField] : []),
+        ])
       );
     });
     const rowOf = (envelope: Struct, isDelete: boolean) => {
       const row = { ...requireStruct(isDelete ? (envelope['before'] ?? {}) : envelope['after']) };
       for (const addition of addedFields) row[addition.name] = valueAt(envelope, addition);
-      if (isRewrite) row[DELETED.field] = String(isDelete);
+      if (isRewrite) row[deletedField.field] = String(isDelete);
       return row;
     };
     return (record) => {
@@ -69,7 +72,7 @@ export const extractNewRecordState = defineTransform({
       if (envelope === null) return mode === 'rewrite-with-tombstone' ? record : null;
       if (!isStruct(envelope) || !('op' in envelope && 'source' in envelope)) return record;
       const isDelete = envelope['op'] === 'd';
-      if (!ROW_OPERATIONS.includes(envelope['op']) || (isDelete && mode === 'drop')) return null;
+      if (!rowOperations.includes(envelope['op']) || (isDelete && mode === 'drop')) return null;
       const added = addedHeaders.map((addition) => ({ key: addition.name, value: displayText(valueAt(envelope, addition)) }));
       const headers = [...(record.headers ?? []), ...added];
       if (isDelete && !isRewrite) return { ...record, headers, value: null, valueSchema: undefined };

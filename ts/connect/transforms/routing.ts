@@ -6,7 +6,7 @@ import { regexField } from '../config/patterns.js';
 import { kafkaNames } from './data-transform.js';
 import { checkTimeFormat, formatTime } from './dates.js';
 
-const [TOPIC, TIME] = [`\${topic}`, `\${timestamp}`];
+const [topicPlaceholder, timePlaceholder] = [`\${topic}`, `\${timestamp}`];
 
 const regexRouter = defineTransform({
   ...kafkaNames('RegexRouter'),
@@ -26,12 +26,15 @@ const timestampRouter = defineTransform({
   ...kafkaNames('TimestampRouter'),
   ignoresData: true,
   config: {
-    'topic.format': field.string('The new name.', { default: `${TOPIC}-${TIME}` }),
+    'topic.format': field.string('The new name.', { default: `${topicPlaceholder}-${timePlaceholder}` }),
     'timestamp.format': field.string('The format of the timestamp, in UTC.', { default: 'yyyyMMdd', check: checkTimeFormat }),
   },
   create: (config) => (record) => {
     const time = formatTime(record.timestamp ?? Date.now(), config['timestamp.format']);
-    return { ...record, topic: config['topic.format'].replaceAll(TOPIC, record.topic).replaceAll(TIME, time) };
+    return {
+      ...record,
+      topic: config['topic.format'].replaceAll(topicPlaceholder, record.topic).replaceAll(timePlaceholder, time),
+    };
   },
 });
 
@@ -54,7 +57,7 @@ const dropHeaders = defineTransform({
   create: (config) => (record) => ({ ...record, headers: record.headers?.filter(({ key }) => !config.headers.includes(key)) }),
 });
 
-export const ROUTING_TRANSFORMS = [regexRouter, timestampRouter, filter, insertHeader, dropHeaders];
+export const routingTransforms = [regexRouter, timestampRouter, filter, insertHeader, dropHeaders];
 
 function predicate<Declared extends Fields>(
   name: string,
@@ -64,7 +67,7 @@ function predicate<Declared extends Fields>(
   return { kind: 'predicate', name, aliases: [`org.apache.kafka.connect.transforms.predicates.${name}`], config, create };
 }
 
-export const PREDICATES = [
+export const builtInPredicates = [
   predicate(
     'TopicNameMatches',
     { pattern: regexField('Matches the whole topic name.') },

@@ -1,14 +1,14 @@
 // Serves the CLI and the console through topics. It is active on the worker that owns partition 0 of the control topic.
 
 import { type ConsumerRecord, json } from '../../sdk/node/index.js';
-import { type ApiResponse, type ConnectorSummary, REQUEST_LIFETIME_MS, statusKeys } from '../control/status.js';
+import { type ApiResponse, type ConnectorSummary, requestLifetimeMs, statusKeys } from '../control/status.js';
 import { bufferOf } from '../data/values.js';
 import { RequestError } from '../errors.js';
 import { pluginSummaries } from '../rest/plugin-routes.js';
 import { errorResponse, type Router } from '../rest/router.js';
 import type { WorkerContext } from '../tasks/context.js';
 
-const RESPONSE_LIFETIME_MS = 60_000;
+const responseLifetimeMs = 60_000;
 
 export class ControlServer {
   readonly #worker: WorkerContext;
@@ -29,7 +29,7 @@ export class ControlServer {
     const requestId = bufferOf(key).toString('utf8', 0, 64);
     await this.#worker.statuses.set(statusKeys.response(requestId), {
       ...response,
-      expiresAtMs: Date.now() + RESPONSE_LIFETIME_MS,
+      expiresAtMs: Date.now() + responseLifetimeMs,
     });
   }
 
@@ -55,7 +55,7 @@ export class ControlServer {
   }
 
   async #execute(request: Uint8Array | null, sentAtMs: number): Promise<ApiResponse> {
-    if (Date.now() - sentAtMs > REQUEST_LIFETIME_MS)
+    if (Date.now() - sentAtMs > requestLifetimeMs)
       throw new RequestError(
         408,
         "the request expired before a worker read it; if this repeats, compare the worker's clock with the cluster's",

@@ -5,29 +5,29 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { type Plugin, Plugins } from '../config/plugins.js';
-import { BUILT_IN_CONNECTORS } from '../connectors/built-in.js';
-import { PLAIN_CONVERTERS } from '../converters/plain.js';
-import { REGISTRY_CONVERTERS } from '../converters/registry.js';
+import { builtInConnectors } from '../connectors/built-in.js';
+import { plainConverters } from '../converters/plain.js';
+import { registryConverters } from '../converters/registry.js';
 import { messageOf } from '../errors.js';
-import { CONVERSION_TRANSFORMS } from '../transforms/conversions.js';
-import { FIELD_TRANSFORMS } from '../transforms/fields.js';
+import { conversionTransforms } from '../transforms/conversions.js';
+import { fieldTransforms } from '../transforms/fields.js';
 import { extractNewRecordState } from '../transforms/new-record-state.js';
-import { PREDICATES, ROUTING_TRANSFORMS } from '../transforms/routing.js';
+import { builtInPredicates, routingTransforms } from '../transforms/routing.js';
 
-const BUILT_IN: readonly Plugin[] = [
-  ...BUILT_IN_CONNECTORS,
-  ...PLAIN_CONVERTERS,
-  ...REGISTRY_CONVERTERS,
-  ...FIELD_TRANSFORMS,
-  ...CONVERSION_TRANSFORMS,
-  ...ROUTING_TRANSFORMS,
+const builtIn: readonly Plugin[] = [
+  ...builtInConnectors,
+  ...plainConverters,
+  ...registryConverters,
+  ...fieldTransforms,
+  ...conversionTransforms,
+  ...routingTransforms,
   extractNewRecordState,
-  ...PREDICATES,
+  ...builtInPredicates,
 ];
 
 /** Returns the built-in plugins and those of the given modules: files, package folders, or packages installed in `directory`. */
 export async function loadPlugins(specifiers: readonly string[], directory = process.cwd()): Promise<Plugins> {
-  const plugins = [...BUILT_IN];
+  const plugins = [...builtIn];
   for (const specifier of specifiers) {
     try {
       plugins.push(...pluginsIn(await import(await locate(specifier, directory))));

@@ -1,20 +1,20 @@
 import { counter, gauge } from '../../metrics/definitions.js';
 import { exposition } from '../../metrics/exposition.js';
 import { MetricsRegistry } from '../../metrics/registry.js';
-import { TASK_STATES, type TaskStatus } from '../control/status.js';
+import { type TaskStatus, taskStates } from '../control/status.js';
 import type { TaskSupervisor } from '../tasks/supervisor.js';
 
-const TASK_LABELS = { connector: '', task: '' };
+const taskLabels = { connector: '', task: '' };
 
 export const connectMetrics = {
   joined: gauge('connect_worker_joined', 'none', '1 while the worker is a member of its group.'),
   memory: gauge('connect_worker_resident_memory', 'bytes', 'Resident memory of the worker.'),
   state: gauge('connect_task_state', 'none', '1 for the state that the task is in, and 0 for the others.', [
-    { ...TASK_LABELS, state: '' },
+    { ...taskLabels, state: '' },
   ]),
-  records: counter('connect_task_records', 'none', 'Records that a source has committed or a sink has written.', [TASK_LABELS]),
-  deadLetters: counter('connect_task_dead_letters', 'none', 'Records written to the dead-letter topic.', [TASK_LABELS]),
-  failures: counter('connect_task_failures', 'none', 'Failures after which the task was restarted.', [TASK_LABELS]),
+  records: counter('connect_task_records', 'none', 'Records that a source has committed or a sink has written.', [taskLabels]),
+  deadLetters: counter('connect_task_dead_letters', 'none', 'Records written to the dead-letter topic.', [taskLabels]),
+  failures: counter('connect_task_failures', 'none', 'Failures after which the task was restarted.', [taskLabels]),
 };
 
 /** The metrics of a worker and its tasks, in the Prometheus text format. */
@@ -29,7 +29,7 @@ export function metricsText(supervisors: readonly TaskSupervisor[], hasJoined: b
       return value === undefined ? [] : [{ labels, value }];
     });
   const states = tasks.flatMap(({ status, labels }) =>
-    TASK_STATES.map((state) => ({ labels: { ...labels, state: state.toLowerCase() }, value: Number(status.state === state) })),
+    taskStates.map((state) => ({ labels: { ...labels, state: state.toLowerCase() }, value: Number(status.state === state) })),
   );
   const gaugeNames = new Set(tasks.flatMap(({ status }) => Object.keys(status.gauges)));
   const registry = new MetricsRegistry();

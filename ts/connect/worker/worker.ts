@@ -33,10 +33,10 @@ export interface WorkerOptions {
   readonly onFailure: (error: unknown) => void;
 }
 
-const STATUS_INTERVAL_MS = 1_000;
-const CLOSE_TIMEOUT_MS = 5_000;
-const CONTROL_CONCURRENCY = 8;
-const CONTROL_TOPIC_CONFIGS = {
+const statusIntervalMs = 1_000;
+const closeTimeoutMs = 5_000;
+const controlConcurrency = 8;
+const controlTopicConfigs = {
   'cleanup.policy': 'delete',
   'message.timestamp.type': 'LogAppendTime',
   'retention.ms': '600000',
@@ -59,10 +59,8 @@ export class Worker {
     this.#tasks = new LocalTasks(context);
     this.#control = new ControlServer(context, router);
     this.#member = this.#join();
-    this.#member
-      .run({ concurrency: CONTROL_CONCURRENCY, eachMessage: (record) => this.#control.handle(record) })
-      .catch(onFailure);
-    this.#timer = setInterval(() => this.#publish(), STATUS_INTERVAL_MS);
+    this.#member.run({ concurrency: controlConcurrency, eachMessage: (record) => this.#control.handle(record) }).catch(onFailure);
+    this.#timer = setInterval(() => this.#publish(), statusIntervalMs);
     context.configs.onChange(() => this.#publish());
     const hasJoined = () => this.#member.memberId !== undefined;
     server.serve({
@@ -101,7 +99,7 @@ export class Worker {
     clearInterval(this.#timer);
     this.#server.close();
     await this.#tasks.revoke();
-    await settlesWithin(this.#context.client.close(), CLOSE_TIMEOUT_MS);
+    await settlesWithin(this.#context.client.close(), closeTimeoutMs);
   }
 
   #join(): GroupConsumer {
@@ -131,10 +129,11 @@ export class Worker {
 async function openContext(client: Client, workerId: string, options: WorkerOptions): Promise<WorkerContext> {
   const { group, cluster, plugins, log, onFailure } = options;
   const topics = topicsOf(group);
-const isSecured = securityCheckOf(client);
-const access = new AccessPolicy(options.limits, isSecured);
-if (!isSecured() && !options.limits.paths?.length) log.warn("any client of the cluster can make connectors read and write this user's files; limit them with --allow-path");
-  await client.admin.ensureTopic(topics.control, { partitions: 1, configs: CONTROL_TOPIC_CONFIGS });
+  const isSecured = securityCheckOf(client);
+  const access = new AccessPolicy(options.limits, isSecured);
+  if (!isSecured() && !options.limits.paths?.length)
+    log.warn("any client of the cluster can make connectors read and write this user's files; limit them with --allow-path");
+  await client.admin.ensureTopic(topics.control, { partitions: 1, configs: controlTopicConfigs });
   const configs = new ConfigStore(client, await CompactedTopic.open(client, topics.configs, onFailure));
   const offsets = new OffsetStore(await CompactedTopic.open(client, topics.offsets, onFailure));
   const statuses = new StatusStore(client, await CompactedTopic.open(client, topics.status, onFailure), log);
@@ -143,9 +142,9 @@ if (!isSecured() && !options.limits.paths?.length) log.warn("any client of the c
 
 /** Security can be turned on while a worker runs. Once the worker has seen that, it applies also while it is disconnected. */
 function securityCheckOf(client: Client): () => boolean {
-let isSecured: boolean | undefined;
-return () => {
-if (client.isConnected) isSecured ||= client.principal !== undefined;
-return isSecured ?? true;
-};
+  let isSecured: boolean | undefined;
+  return () => {
+    if (client.isConnected) isSecured ||= client.principal !== undefined;
+    return isSecured ?? true;
+  };
 }

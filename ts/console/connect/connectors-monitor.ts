@@ -1,11 +1,11 @@
 import { signal } from '@preact/signals';
 import { ControlClient, type GroupOverview } from '../../connect/control/control-client.js';
-import { DEFAULT_GROUP, topicsOf } from '../../connect/control/status.js';
+import { defaultGroup, topicsOf } from '../../connect/control/status.js';
 import type { Client } from '../../sdk/browser/index.js';
 import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
 import { startPolling } from '../live/polling.js';
 
-const POLL_INTERVAL_MS = 1_000;
+const pollIntervalMs = 1_000;
 
 /** Polls the connectors of one group of workers. */
 export class ConnectorsMonitor {
@@ -16,14 +16,14 @@ export class ConnectorsMonitor {
   readonly groups = signal<readonly string[]>([]);
   readonly #client: Client;
 
-  constructor(client: Client, group = DEFAULT_GROUP) {
+  constructor(client: Client, group = defaultGroup) {
     this.group = group;
     this.control = new ControlClient(client, group);
     this.#client = client;
   }
 
   start(): () => void {
-    const stopPolling = startPolling(POLL_INTERVAL_MS, () => this.refresh());
+    const stopPolling = startPolling(pollIntervalMs, () => this.refresh());
     // Without the list, the page only lacks its selector.
     this.#findGroups().catch(() => undefined);
     return () => {

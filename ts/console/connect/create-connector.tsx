@@ -7,8 +7,8 @@ import { ActionDialog } from '../views/action-dialog.js';
 import { useConsole } from '../views/context.js';
 import type { ConnectorsMonitor } from './connectors-monitor.js';
 
-const OTHER_SETTINGS = 'other settings';
-const SECRET_HINT = ` Refer to it as \${env:NAME} or \${file:PATH}.`;
+const otherSettings = 'other settings';
+const secretHint = ` Refer to it as \${env:NAME} or \${file:PATH}.`;
 
 /** A form with the settings that the chosen plugin declares. A worker validates them. */
 export function CreateConnector({
@@ -34,7 +34,7 @@ export function CreateConnector({
 
   const create = async (field: (name: string) => string) => {
     const filled = controlNames.filter((name) => field(name) !== '').map((name) => [name, field(name)]);
-    const config = Object.fromEntries([...filled, ...parseLines(field(OTHER_SETTINGS))]);
+    const config = Object.fromEntries([...filled, ...parseLines(field(otherSettings))]);
     await monitor.control.create(field('name'), config).catch((error: unknown) => {
       errors.value = error instanceof ConnectorRequestError ? error.errors : [];
       throw errors.value.length > 0
@@ -66,7 +66,7 @@ export function CreateConnector({
         <Field
           key={`${pluginName} ${setting.name}`}
           label={setting.name}
-          hint={setting.description + (setting.isSecret ? SECRET_HINT : '')}
+          hint={setting.description + (setting.isSecret ? secretHint : '')}
           problem={problemOf(setting.name)}
         >
           {setting.isSecret ? (
@@ -85,7 +85,7 @@ export function CreateConnector({
         hint="One name=value on each line, such as tasks.max=2."
         problem={otherProblems.join('; ') || undefined}
       >
-        <textarea name={OTHER_SETTINGS} rows={3} />
+        <textarea name={otherSettings} rows={3} />
       </Field>
     </ActionDialog>
   );

@@ -9,11 +9,11 @@ import { freeze } from '../../../support/freeze.js';
 import { killAll } from '../../../support/node-process.mjs';
 import { smallInternalTopics } from '../../../support/transactions.js';
 
-const SHORT_SESSIONS = ['', 'min-'].flatMap((bound) => [
+const shortSessions = ['', 'min-'].flatMap((bound) => [
   `--group-consumer-${bound}session-timeout-ms=8000`,
   `--group-consumer-${bound}heartbeat-interval-ms=1000`,
 ]);
-const LINE_COUNT_MAX = 120_000;
+const lineCountMax = 120_000;
 
 let cluster: ProcessCluster;
 let client: Client;
@@ -21,7 +21,7 @@ const started: RunningWorker[] = [];
 
 removeDirectoriesAfterwards();
 beforeAll(async () => {
-  cluster = await ProcessCluster.start(await newDirectory(), { options: [...SHORT_SESSIONS, ...smallInternalTopics] });
+  cluster = await ProcessCluster.start(await newDirectory(), { options: [...shortSessions, ...smallInternalTopics] });
   client = await connect(cluster.gateways);
 }, 120_000);
 afterEach(({ task }) => {
@@ -55,7 +55,7 @@ class RotatingLog {
   }
 
   write(): void {
-    if (this.lines.length >= LINE_COUNT_MAX) return;
+    if (this.lines.length >= lineCountMax) return;
     const added = Array.from({ length: 5 }, (_, index) => `${this.path.split('/').at(-2)} line ${this.lines.length + index}`);
     const text = `${added.join('\n')}\n`;
     for (const part of [text.slice(0, -3), text.slice(-3)]) fs.appendFileSync(this.path, part);

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { type Line, NEWLINE, splitLines } from './lines.js';
-import { hashOf, type OpenFile, TAIL_SIZE } from './open-file.js';
+import { type Line, newlineByte, splitLines } from './lines.js';
+import { hashOf, type OpenFile, tailSize } from './open-file.js';
 
 /** A cursor as it is stored in the offsets topic. */
 export type FileOffset = {
@@ -15,10 +15,10 @@ export type FileOffset = {
   readonly tail: string;
 };
 
-const HEAD_SIZE_MAX = 256;
-const CHUNK_SIZE = 256 * 1024;
+const headSizeMax = 256;
+const chunkSize = 256 * 1024;
 /** How long a rotated file must stay unchanged before its last line counts as complete without a newline. */
-const QUIET_MS = 5_000;
+const quietMs = 5_000;
 
 /** A position in one file's contents. It recognizes them by their bytes, because rotation changes names and reuses inodes. */
 export class Cursor {
@@ -37,9 +37,9 @@ export class Cursor {
 
   /** Returns undefined for an empty file, which has nothing to be recognized by. */
   static async atStartOf(file: OpenFile, name: string): Promise<Cursor | undefined> {
-    const start = await file.read(0, HEAD_SIZE_MAX);
+    const start = await file.read(0, headSizeMax);
     if (start.length === 0) return undefined;
-    const head = start.subarray(0, start.indexOf(NEWLINE) + 1 || start.length);
+    const head = start.subarray(0, start.indexOf(newlineByte) + 1 || start.length);
     const offset = {
       name,
       inode: file.inode,
@@ -78,18 +78,18 @@ export class Cursor {
     if (fileSize <= offset.position) return fileSize === offset.position ? 'end' : 'replaced';
 
     // One read covers both the known bytes and the new ones, so a truncation cannot come between the check and the read.
-    const knownSize = Math.min(offset.position, TAIL_SIZE);
-    const end = Math.min(fileSize, offset.position + Math.max(CHUNK_SIZE, lineSizeMax + 2));
+    const knownSize = Math.min(offset.position, tailSize);
+    const end = Math.min(fileSize, offset.position + Math.max(chunkSize, lineSizeMax + 2));
     const bytes = await file.read(offset.position - knownSize, end);
     if (hashOf(bytes.subarray(0, knownSize)) !== offset.tail || !(await this.#matchesHead(file))) return 'replaced';
 
-    const isFinal = this.isRotated && end === fileSize && Date.now() - mtimeMs > QUIET_MS;
+    const isFinal = this.isRotated && end === fileSize && Date.now() - mtimeMs > quietMs;
     const { lines, size } = splitLines(bytes.subarray(knownSize), lineSizeMax, isFinal);
     if (size === 0) return 'end';
     this.offset = {
       ...offset,
       position: offset.position + size,
-      tail: hashOf(bytes.subarray(0, knownSize + size).subarray(-TAIL_SIZE)),
+      tail: hashOf(bytes.subarray(0, knownSize + size).subarray(-tailSize)),
     };
     this.seenAtMs = performance.now();
     return lines;

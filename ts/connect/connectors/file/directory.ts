@@ -16,13 +16,13 @@ export interface Chunk {
 type Context = SourceContext<{ readonly 'max.line.bytes': number; readonly 'max.files': number }>;
 
 /** How long a file that has left the directory stays open after its last line, because its writer may still have it open too. */
-const CLOSE_AFTER_MS = 30_000;
+const closeAfterMs = 30_000;
 /** How long the offset of a missing file is kept, in case the file returns. */
-const FORGET_AFTER_MS = 600_000;
+const forgetAfterMs = 600_000;
 /** How often files are read even though their sizes and times look unchanged. */
-const RECHECK_INTERVAL_MS = 2_000;
+const recheckIntervalMs = 2_000;
 /** Limits each turn of a file, so that a busy log does not starve the others. */
-const CHUNKS_PER_TURN = 32;
+const chunksPerTurn = 32;
 
 /** Follows the logs in one directory. Each file's contents have one cursor, which is one source partition. */
 export class DirectoryFollower {
@@ -76,7 +76,7 @@ export class DirectoryFollower {
       if (!unfinishedLogs.has(name) && !(yield* this.#readToEnd(cursor))) unfinishedLogs.add(name);
     }
     if (unfinishedLogs.size > 0) return;
-    this.#idle = { listing, untilMs: performance.now() + RECHECK_INTERVAL_MS };
+    this.#idle = { listing, untilMs: performance.now() + recheckIntervalMs };
     await this.#releaseUnlisted(listed);
   }
 
@@ -107,7 +107,7 @@ export class DirectoryFollower {
     const matched = new Set(candidates.flatMap((candidate) => matches.get(candidate) ?? []));
     const unmatched = this.#cursors.filter((cursor) => !matched.has(cursor));
     for (const cursor of unmatched) await this.#checkUnmatched(cursor);
-    const kept = unmatched.filter(({ file, seenAtMs }) => file !== undefined || performance.now() - seenAtMs < FORGET_AFTER_MS);
+    const kept = unmatched.filter(({ file, seenAtMs }) => file !== undefined || performance.now() - seenAtMs < forgetAfterMs);
     this.#cursors = [...kept, ...matched];
     this.#hasScanned = true;
     return true;
@@ -135,7 +135,7 @@ export class DirectoryFollower {
 
   /** Returns whether the cursor has reached the end of its file. */
   async *#readToEnd(cursor: Cursor): AsyncGenerator<Chunk, boolean> {
-    for (let count = 0; count < CHUNKS_PER_TURN; count++) {
+    for (let count = 0; count < chunksPerTurn; count++) {
       const lines = await cursor.read(this.#context.config['max.line.bytes']);
       if (typeof lines === 'string') return lines === 'end';
       yield { path: join(this.#directory, cursor.offset.name), lines, offsets: [this.#takeOffset(cursor, cursor.offset)] };
@@ -144,7 +144,7 @@ export class DirectoryFollower {
   }
 
   async #releaseUnlisted(listed: readonly ListedFile[]): Promise<void> {
-    const recent = this.#cursors.filter(({ seenAtMs }) => performance.now() - seenAtMs < CLOSE_AFTER_MS);
+    const recent = this.#cursors.filter(({ seenAtMs }) => performance.now() - seenAtMs < closeAfterMs);
     const needed = new Set([...listed.map(({ inode }) => inode), ...recent.map(({ file }) => file?.inode)]);
     for (const [inode, file] of this.#files) {
       if (needed.has(inode)) continue;

@@ -4,9 +4,9 @@ export interface Line {
   readonly continues: boolean;
 }
 
-export const NEWLINE = 0x0a;
-const CARRIAGE_RETURN = 0x0d;
-const LINE_COUNT_MAX = 8_192;
+export const newlineByte = 0x0a;
+const carriageReturn = 0x0d;
+const lineCountMax = 8_192;
 
 /** Splits off whole lines, and returns how many bytes they took. With `isFinal`, the rest counts as a line even without a newline. */
 export function splitLines(
@@ -16,12 +16,12 @@ export function splitLines(
 ): { readonly lines: readonly Line[]; readonly size: number } {
   const lines: Line[] = [];
   let start = 0;
-  while (lines.length < LINE_COUNT_MAX) {
+  while (lines.length < lineCountMax) {
     // A writer without O_APPEND leaves a hole of zeros when its file is truncated.
     while (chunk[start] === 0) start++;
-    const newline = chunk.indexOf(NEWLINE, start);
+    const newline = chunk.indexOf(newlineByte, start);
     const rawEnd = newline < 0 ? chunk.length : newline;
-    const end = rawEnd > start && chunk[rawEnd - 1] === CARRIAGE_RETURN ? rawEnd - 1 : rawEnd;
+    const end = rawEnd > start && chunk[rawEnd - 1] === carriageReturn ? rawEnd - 1 : rawEnd;
     if (end - start > lineSizeMax) {
       const cut = characterStart(chunk, start + lineSizeMax);
       lines.push({ bytes: chunk.subarray(start, cut), continues: true });

@@ -13,10 +13,10 @@ export interface ListedFile {
   readonly logName: string | undefined;
 }
 
-const DIRECTORY_COUNT_MAX = 10_000;
-const COMPRESSED = /\.(gz|bz2|xz|zst|lz4|zip)$/;
+const directoryCountMax = 10_000;
+const compressedSuffix = /\.(gz|bz2|xz|zst|lz4|zip)$/;
 /** The separators at which a number or a date may begin, as in `app.log.1` and `app.log-20260131`. */
-const ROTATION_SUFFIX = /[.-](?=\d[\d._-]*$)/g;
+const rotationSuffix = /[.-](?=\d[\d._-]*$)/g;
 
 export function ignoreMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw error;
@@ -54,8 +54,8 @@ async function descend(parents: readonly string[], segment: string): Promise<str
     for (const entry of (await readdir(parent, { withFileTypes: true }).catch(ignoreMissing)) ?? []) {
       if (entry.isDirectory() && pattern.test(entry.name)) found.push(join(parent, entry.name));
     }
-    if (found.length > DIRECTORY_COUNT_MAX)
-      throw new Error(`more than ${DIRECTORY_COUNT_MAX} directories match; use a narrower pattern`);
+    if (found.length > directoryCountMax)
+      throw new Error(`more than ${directoryCountMax} directories match; use a narrower pattern`);
   }
   return found;
 }
@@ -66,7 +66,7 @@ export async function listFiles(
   patterns: readonly RegExp[],
   inodes: ReadonlySet<string>,
 ): Promise<readonly ListedFile[]> {
-  const names = new Set((await readdir(directory).catch(ignoreMissing))?.filter((name) => !COMPRESSED.test(name)));
+  const names = new Set((await readdir(directory).catch(ignoreMissing))?.filter((name) => !compressedSuffix.test(name)));
   const named = [...names].map((name) => ({ name, logName: logNameOf(name, patterns, names) }));
   const files = new Map<string, ListedFile>();
   for (const { name, logName } of named.filter((each) => each.logName !== undefined)) {
@@ -91,7 +91,7 @@ async function describe(directory: string, name: string, logName: string | undef
 
 function logNameOf(name: string, patterns: readonly RegExp[], siblings: ReadonlySet<string>): string | undefined {
   const isSelected = (candidate: string) => patterns.some((pattern) => pattern.test(candidate));
-  const bases = [...name.matchAll(ROTATION_SUFFIX)].map(({ index }) => name.slice(0, index)).filter(isSelected);
+  const bases = [...name.matchAll(rotationSuffix)].map(({ index }) => name.slice(0, index)).filter(isSelected);
   if (!isSelected(name)) return bases[0];
   // Under the pattern `*`, `worker-1` is a log of its own, but `app.log.1` is not.
   return bases.find((base) => siblings.has(base) || base.endsWith('.log')) ?? name;

@@ -6,7 +6,7 @@
 
 import { Cursor } from './cursor.js';
 import { isRotated, type ListedFile } from './listing.js';
-import { type OpenFile, TAIL_SIZE } from './open-file.js';
+import { type OpenFile, tailSize } from './open-file.js';
 
 export interface Candidate extends ListedFile {
   readonly file: OpenFile;
@@ -21,7 +21,7 @@ const isSameFile: Rule = (cursor, candidate) => candidate.inode === cursor.offse
 
 /** A new file under the log's own name may repeat a few lines by chance, so it takes more of them to count as a copy. */
 const isCopy: Rule = (cursor, candidate) =>
-  isSameLog(cursor, candidate) && (isRotated(candidate) || cursor.offset.position >= TAIL_SIZE) && cursor.matches(candidate.file);
+  isSameLog(cursor, candidate) && (isRotated(candidate) || cursor.offset.position >= tailSize) && cursor.matches(candidate.file);
 
 export async function matchCursors(
   cursors: readonly Cursor[],

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { constants, type FileHandle, open } from 'node:fs/promises';
 
 /** How many bytes before a position are compared to recognize a file. */
-export const TAIL_SIZE = 1024;
+export const tailSize = 1024;
 
 export function hashOf(bytes: Uint8Array): string {
   return createHash('sha256').update(bytes).digest('base64url').slice(0, 16);
@@ -37,7 +37,7 @@ export class OpenFile {
   }
 
   tail(position: number): Promise<Buffer> {
-    return this.read(Math.max(0, position - TAIL_SIZE), position);
+    return this.read(Math.max(0, position - tailSize), position);
   }
 
   /** Whether `other` begins with this file's contents, judging by their end. */

@@ -5,10 +5,10 @@ import { defineSink } from '../../api/sink.js';
 import { displayText } from '../../data/json.js';
 import { messageOf } from '../../errors.js';
 import { contentField, contentOf } from '../record-format.js';
-import { NEWLINE } from './lines.js';
+import { newlineByte } from './lines.js';
 import { ignoreMissing } from './listing.js';
 
-const LINE_END = Buffer.of(NEWLINE);
+const lineEnd = Buffer.of(newlineByte);
 
 export const fileSink = defineSink({
   name: 'file-sink',
@@ -40,7 +40,7 @@ export const fileSink = defineSink({
       const contents = records.map((record) => contentOf(record, config.content));
       const parts = contents.flatMap((content) => [
         content instanceof Uint8Array ? content : Buffer.from(displayText(content)),
-        LINE_END,
+        lineEnd,
       ]);
       await appendDurably(await access.path(config.file), Buffer.concat(parts));
     },
@@ -64,7 +64,7 @@ async function appendDurably(path: string, lines: Buffer): Promise<void> {
 /** After a crash in the middle of a line, the repeated record must start on a line of its own. */
 async function endTornLine(file: FileHandle, size: number): Promise<void> {
   const { buffer } = await file.read(Buffer.alloc(1), 0, 1, size - 1);
-  if (buffer[0] !== NEWLINE) await file.appendFile(LINE_END);
+  if (buffer[0] !== newlineByte) await file.appendFile(lineEnd);
 }
 
 async function syncDirectory(path: string): Promise<void> {

@@ -31,9 +31,9 @@ const settings = {
 
 type Config = ConfigOf<typeof settings>;
 
-const STRING: Schema = { type: 'string', optional: false };
-const BYTES: Schema = { type: 'bytes', optional: false };
-const CONTINUES: readonly Header[] = [{ key: 'line.continues', value: 'true' }];
+const stringSchema: Schema = { type: 'string', optional: false };
+const bytesSchema: Schema = { type: 'bytes', optional: false };
+const continuationHeaders: readonly Header[] = [{ key: 'line.continues', value: 'true' }];
 
 export const fileSource = defineSource({
   name: 'file-source',
@@ -97,10 +97,10 @@ function batchOf({ path, lines, offsets }: Chunk, { topic, format }: Config): So
   const records = lines.map(({ bytes, continues }) => ({
     topic,
     key: path,
-    keySchema: STRING,
+    keySchema: stringSchema,
     value: format === 'text' ? bytes.toString() : bytes,
-    valueSchema: format === 'text' ? STRING : BYTES,
-    headers: continues ? CONTINUES : undefined,
+    valueSchema: format === 'text' ? stringSchema : bytesSchema,
+    headers: continues ? continuationHeaders : undefined,
   }));
   return { records, offsets };
 }
