@@ -89,6 +89,7 @@ export function subjectsUsing(state: RegistryState, versions: readonly SubjectVe
 /** Collects what the schema references. Each schema is visited once, however many paths lead to it. */
 export function sourceOf(state: RegistryState, content: SchemaContent, budget = new Budget()): SchemaSource {
   const dependencies = new Map<string, Dependency>();
+  const idsByName = new Map<string, number>();
 
   function visit(reference: SchemaReference): void {
     const { name, subject, version } = reference;
@@ -96,11 +97,17 @@ export function sourceOf(state: RegistryState, content: SchemaContent, budget = 
     const target = `the reference "${name}" is to version ${version} of subject '${subject}'`;
     const id = state.version(reference)?.id;
     if (id === undefined) throw invalidSchema(`${target}, which does not exist; register it first`);
-    if (dependencies.has(`${id} ${name}`)) return;
+    // Clients disagree about which of the two such a name means, and would silently drop the fields that only one has.
+    if ((idsByName.get(name) ?? id) !== id)
+      throw invalidSchema(
+        `${target}, but another direct or indirect reference gives that name to a different schema; make them all use one version`,
+      );
+    if (dependencies.has(name)) return;
+    idsByName.set(name, id);
     const { schemaType, schema, references = [] } = schemaOf(state, id);
     if (schemaType !== content.schemaType) throw invalidSchema(`${target}, which is ${schemaType} and not ${content.schemaType}`);
     budget.nested(() => references.forEach(visit));
-    dependencies.set(`${id} ${name}`, { name, text: schema });
+    dependencies.set(name, { name, text: schema });
     if (dependencies.size > registryLimits.dependencies)
       throw invalidSchema(`it references more than ${registryLimits.dependencies} schemas, directly or indirectly`);
   }

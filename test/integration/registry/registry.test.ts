@@ -25,6 +25,21 @@ test('a schema whose reference is deleted while it is checked is rejected', asyn
   await expect(registration).rejects.toThrow('is to a deleted version');
 });
 
+test('a schema that reaches two versions under one reference name is rejected', async () => {
+  const registry = new MemoryRegistry();
+  const protobuf = (text: string) => ({ schemaType: 'PROTOBUF', schema: `syntax = "proto3"; ${text}` }) as const;
+  const money = (version: number) => ({ name: 'money.proto', subject: 'money', version });
+  await registry.register('money', protobuf('message Money {}'));
+  await registry.register('money', protobuf('message Money { int32 cents = 1; }'));
+  await registry.register('user', { ...protobuf('import "money.proto"; message User { Money m = 1; }'), references: [money(1)] });
+  const order = (version: number) => ({
+    ...protobuf('import "money.proto"; import "user.proto"; message Order { Money m = 1; User u = 2; }'),
+    references: [money(version), { name: 'user.proto', subject: 'user', version: 1 }],
+  });
+  await expect(registry.register('order', order(2))).rejects.toThrow('make them all use one version');
+  await expect(registry.register('order', order(1))).resolves.toMatchObject({ version: 1 });
+});
+
 test('a graph of references with 2^40 paths costs work in proportion to its 80 schemas', async () => {
   const registry = new MemoryRegistry();
   for (let level = 0; level < 40; level++) {
