@@ -8,6 +8,7 @@ import { batchOf } from '../../ts/wire/records/build.js';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { recordsIn } from '../support/gateway/transactional-batches.js';
 import { eventually } from '../support/kafka/cluster.js';
+import { Site } from '../support/mirror.js';
 import { noFaults, transientFaults } from '../support/s3/fault-proxy.js';
 import { damageObject } from '../support/s3/server.js';
 import { asText, firstTimestamp, TieredCluster, valuesOf } from './tiered-cluster.js';
@@ -50,6 +51,19 @@ test('librdkafka reads the whole log while requests to the bucket fail, and star
   expect(await kcat('old', '-o', 'beginning')).toEqual(all);
   expect(await kcat('old', '-o', `s@${firstTimestamp + 425}`)).toEqual(all.slice(43));
 });
+
+test.each(['link', 'aggregate'] as const)(
+  'a mirror in %s mode copies the whole log to a cluster without a bucket',
+  async (mode) => {
+    await createFilled(mode);
+    const site = await Site.start();
+    await site.mirror(mode, { kafka: cluster.kafka.addressOf(3) }, { mode });
+    await site.caughtUp(mode);
+    await eventually(async () => expect(await site.values(mode)).toEqual(all));
+    await site.client.close();
+    await site.cluster.node(1).kill('SIGKILL');
+  },
+);
 
 test('a Kafka fetch reads remote offsets in a session and from a follower, and always reports the true log start', async () => {
   // Only a fetch of more than 32 partitions gets a session.

@@ -1,11 +1,11 @@
 import type { Sample } from '../metrics/registry.js';
+import { groupBy } from '../model/group-by.js';
 import { type MirrorProblem, type MirrorState, problemText } from '../model/mirror.js';
 import { Coordinator } from './control/coordinator.js';
 import { condensed } from './control/status.js';
 import { MirrorCopier } from './copy/mirror-copier.js';
 import { messageOf } from './errors.js';
 import type { metricsByMirror } from './metrics.js';
-import { groupBy } from './partitions.js';
 import { PeriodicTask } from './periodic-task.js';
 import type { MirrorPorts, NodePorts } from './ports.js';
 import { SourceCluster } from './source/cluster.js';

@@ -1,6 +1,7 @@
 import type { Logger } from 'pino';
 import type { HostResult } from '../../model/assignment.js';
 import { retryOf } from '../../model/errors.js';
+import { groupBy } from '../../model/group-by.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Clock } from '../../model/ports.js';
 import { LogDeduplicator } from './log-dedup.js';
@@ -50,17 +51,6 @@ export class ShardFailures {
 
 function isFailed(result: HostResult): result is Failed {
   return 'failure' in result;
-}
-
-function groupBy<T, K>(items: readonly T[], keyOf: (item: T) => K): ReadonlyMap<K, readonly T[]> {
-  const groups = new Map<K, T[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
-  }
-  return groups;
 }
 
 function messageFor(result: Failed): string {

@@ -1,9 +1,10 @@
 // A mirror's status. Positions and source ends are looked up for each request, so a lag of 0 is never an old report.
 
+import { groupBy } from '../../model/group-by.js';
 import type { MirroredPartition, MirrorProblem, MirrorStatus, MirrorSummary } from '../../model/mirror.js';
 import type { Clock } from '../../model/ports.js';
 import { localEnds } from '../local-logs.js';
-import { groupBy, keyOf } from '../partitions.js';
+import { keyOf } from '../partitions.js';
 import type { MirrorPorts } from '../ports.js';
 import { sourceOffsets } from '../source/logs.js';
 import { type CopiedPartition, type Definition, type MirrorStore, startOffsetOf } from '../store.js';

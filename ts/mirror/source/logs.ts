@@ -1,5 +1,6 @@
 // Requests to the leaders of the source's partitions. Each names the leader epoch, so that a new leader rejects it.
 
+import { groupBy } from '../../model/group-by.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Isolation } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
@@ -8,7 +9,7 @@ import { fetch } from '../../wire/kafka/schema/01-fetch.js';
 import { listOffsets } from '../../wire/kafka/schema/02-list-offsets.js';
 import { offsetForLeaderEpoch } from '../../wire/kafka/schema/23-offset-for-leader-epoch.js';
 import { messageOf } from '../errors.js';
-import { groupBy, keyOf, type PartitionResults, type TopicPartition } from '../partitions.js';
+import { keyOf, type PartitionResults, type TopicPartition } from '../partitions.js';
 import { leaderOf, type SourceCluster, type SourceMetadata } from './cluster.js';
 import type { SourceConnection } from './connection.js';
 import { checkCode, resultOfCode } from './error-codes.js';
