@@ -85,6 +85,6 @@ test('an imported log survives a failover and a lost disk, and its producer IDs 
 
 test('neither the scrub nor an offline check takes imported gaps for damage', async () => {
   await commandsAt(cluster.processes.node(2).gateway).out(['cluster', 'scrub', '--start', '--wait']);
-  await cluster.kill(3);
-  expect(await runCommand(['log', 'verify', '--data', cluster.processes.dataOf(3)])).toMatchObject({ status: 0 });
+  await cluster.kill(3, 'SIGTERM');
+  expect(await runCommand(['log', 'verify', cluster.processes.dataOf(3)])).toMatchObject({ status: 0 });
 });
