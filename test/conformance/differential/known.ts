@@ -70,6 +70,10 @@ export const knownDifferences: readonly KnownDifference[] = [
     lines: [/^Metadata: names with auto-creation allowed .topics\[auto-created\]/],
   },
   { why: 'Only Millrace lets a topic opt out of record validation.', lines: [/\[record\.validation\]: only we$/] },
+  {
+    why: 'Apache Kafka has neither read-only topics nor schema ID validation.',
+    lines: [/\[(read\.only|confluent\.(key|value)\.schema\.validation)\]: only we$/],
+  },
   { why: 'Millrace syncs by default.', lines: [/^DescribeConfigs: .*\[flush\.messages\].*value: "1"/] },
   {
     why: 'Millrace lists its millisecond broker setting as a synonym, whereas in Kafka that setting has no default.',
