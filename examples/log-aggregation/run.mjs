@@ -5,6 +5,7 @@ export async function run(example) {
   const { directory, millrace } = example;
   const gateway = await example.startNode();
   example.env['MILLRACE_BOOTSTRAP'] = gateway;
+  await example.start('the error monitor', ['errors.mjs'], { echo: true });
   await example.start('a Connect worker', [millrace, 'connect', '--listen', '127.0.0.1:0', '--allow-path', directory]);
 
   /** @param {string} name @param {string} plugin @param {string[]} settings */
@@ -21,7 +22,6 @@ export async function run(example) {
   await createConnector('collect', 'file-source', `file=${directory}/logs/*.log`, 'topic=logs');
   await createConnector('archive', 'file-sink', 'topics=logs', `file=${directory}/archive.log`);
 
-  await example.start('the error monitor', ['errors.mjs'], { echo: true });
   await example.start('the services', ['services.mjs']);
   await example.untilInterrupted({ Archive: `${directory}/archive.log`, Connectors: `http://${gateway}/#/connectors` });
 }

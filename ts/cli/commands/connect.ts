@@ -74,7 +74,7 @@ export const command = defineCommand({
 });
 
 async function runWorker(options: Omit<WorkerOptions, 'onFailure'>, terminal: Terminal): Promise<ExitReason> {
-  const { Worker } = await import('../../connect/worker/worker.js');
+  const { ConnectWorker } = await import('../../connect/worker/worker.js');
   let end: (reason: ExitReason) => void = () => undefined;
   const ended = new Promise<ExitReason>((resolve) => {
     end = resolve;
@@ -83,7 +83,7 @@ async function runWorker(options: Omit<WorkerOptions, 'onFailure'>, terminal: Te
     terminal.error(`millrace: ${messageOf(error)}\n`);
     end('failed');
   };
-  const worker = await Worker.start({ ...options, onFailure }).catch(onFailure);
+  const worker = await ConnectWorker.start({ ...options, onFailure }).catch(onFailure);
   if (worker === undefined) return 'failed';
   terminal.onInterrupt(() => end('done'));
   process.once('SIGTERM', () => end('done'));

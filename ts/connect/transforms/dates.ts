@@ -9,7 +9,6 @@ const isoRanges: Readonly<Record<string, readonly [number, number]>> = {
   ss: [17, 19],
   SSS: [20, 23],
   X: [23, 24],
-  XXX: [23, 24],
 };
 const quoteOrPattern = /'([^']*)'|([a-zA-Z])\2*/g;
 
@@ -18,7 +17,8 @@ export function formatTime(timeMs: number, format: string): string {
   const iso = new Date(timeMs).toISOString();
   return format.replace(quoteOrPattern, (pattern, quoted: string | undefined) => {
     if (quoted !== undefined) return quoted;
-    const range = isoRanges[pattern];
+    // Every length of the zone pattern gives Z in UTC.
+    const range = isoRanges[pattern.replace(/X+/, 'X')];
     if (range === undefined) throw new Error(`has the unsupported pattern ${pattern}; use ${Object.keys(isoRanges).join(', ')}`);
     return iso.slice(...range);
   });

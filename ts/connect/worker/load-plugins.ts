@@ -1,6 +1,5 @@
 import { execFile } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -52,9 +51,10 @@ async function locate(specifier: string, directory: string): Promise<string> {
   const path = resolve(directory, specifier);
   if (!existsSync(path)) return resolvePackage(specifier, directory);
   const manifestPath = join(path, 'package.json');
-  const manifest = existsSync(manifestPath) ? JSON.parse(readFileSync(manifestPath, 'utf8')) : {};
+  if (!existsSync(manifestPath)) return pathToFileURL(path).href;
+  const manifest = JSON.parse(readFileSync(manifestPath, 'utf8'));
   if (manifest.exports !== undefined) return resolvePackage(manifest.name, path);
-  return pathToFileURL(createRequire(import.meta.url).resolve(path)).href;
+  return pathToFileURL(join(path, manifest.main ?? 'index.js')).href;
 }
 
 /** Node applies its rules for `import` only relative to the importing module, so a process in that directory does the lookup. */

@@ -43,7 +43,7 @@ const controlTopicConfigs = {
   'segment.ms': '600000',
 };
 
-export class Worker {
+export class ConnectWorker {
   readonly #context: WorkerContext;
   readonly #server: RestServer;
   readonly #tasks: LocalTasks;
@@ -72,14 +72,14 @@ export class Worker {
   }
 
   /** Resolves once the worker has joined its group and serves requests. */
-  static async start(options: WorkerOptions): Promise<Worker> {
+  static async start(options: WorkerOptions): Promise<ConnectWorker> {
     const { gateways, ...security } = options.cluster;
     const server = await RestServer.listen(options.listen);
     let client: Client | undefined;
-    let worker: Worker | undefined;
+    let worker: ConnectWorker | undefined;
     try {
       client = await connect(gateways, { ...security, clientId: `connect-${server.address}` });
-      worker = new Worker(await openContext(client, server.address, options), server, options.onFailure);
+      worker = new ConnectWorker(await openContext(client, server.address, options), server, options.onFailure);
       await worker.#member.ready();
       return worker;
     } catch (error) {
