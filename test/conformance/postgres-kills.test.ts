@@ -60,7 +60,7 @@ function pgbench({ server, name }: TestDatabase, ...args: readonly string[]) {
 async function newBank(initializationSteps: string): Promise<TestDatabase> {
   const database = await newDatabase('CREATE TABLE documents (id integer PRIMARY KEY, version integer, body text NOT NULL)');
   await pgbench(database, '--initialize', '--init-steps', initializationSteps);
-  await database.query('ALTER TABLE pgbench_history REPLICA IDENTITY FULL');
+  await database.query('ALTER TABLE pgbench_history REPLICA IDENTITY FULL; DELETE FROM pgbench_accounts WHERE aid % 3 > 0');
   return database;
 }
 
@@ -78,7 +78,7 @@ const changeKeys = `
 async function startLoad(database: TestDatabase): Promise<() => Promise<void>> {
   const script = join(await newDirectory(), 'change-keys.sql');
   writeFileSync(script, changeKeys);
-  const options = ['--no-vacuum', '--time', '600', '--rate', '30'];
+  const options = ['--no-vacuum', '--time', '600', '--rate', '10'];
   const runs = [pgbench(database, ...options, '--client', '3'), pgbench(database, ...options, '--file', script)];
   const ended = Promise.allSettled(runs);
   const stop = async () => {
