@@ -270,3 +270,10 @@ groups:
         annotations:
           summary: "A connector has written bad records to its dead-letter topic."
           runbook: docs/OPERATING.md#millraceconnectdeadletters
+      - alert: MillraceConnectWalRetained
+        expr: max by (job, connector) (millrace_connect_task_postgres_retained_wal_bytes) > 10 * 1024 ^ 3
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "PostgreSQL keeps more than 10 GiB of WAL for a connector, which can fill the database's disk."
+          runbook: docs/OPERATING.md#millraceconnectwalretained

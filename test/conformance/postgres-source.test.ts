@@ -177,6 +177,20 @@ describe('the stream', () => {
     ]);
   });
 
+  test('reports a value that its schema cannot express, and leaves out skipped operations', async () => {
+    const database = await newDatabase(
+      `CREATE TABLE items (id integer PRIMARY KEY, n numeric); INSERT INTO items VALUES (1, 'NaN')`,
+    );
+    const strict = new SteppedSource(database, { 'event.converting.failure.handling.mode': 'fail' });
+    await expect(strict.drain()).rejects.toThrow('public.items.n holds NaN');
+    const source = new SteppedSource(database, { 'skipped.operations': 'u,t', 'tombstones.on.delete': 'false' });
+    await source.drain();
+    await database.query('UPDATE items SET n = 1; DELETE FROM items; TRUNCATE items');
+    await source.drain();
+    expect(source.events).toMatchObject([{ value: { after: { n: null } } }, { value: { op: 'd' } }]);
+    expect(source.observed.log).toEqual([expect.stringContaining('written as null')]);
+  });
+
   test.each([
     ['advanced', `SELECT pg_replication_slot_advance(current_database(), pg_current_wal_lsn())`, 'was advanced to'],
     ['dropped', 'SELECT pg_drop_replication_slot(current_database())', 'no longer exists'],

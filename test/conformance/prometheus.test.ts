@@ -4,6 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { TemporaryPostgres } from '../../ts/tools/temporary-postgres.js';
 import { freePort, root } from '../support/cli/command-wrapper.js';
 import { ProcessCluster } from '../support/cluster-process.mjs';
 import { killWorkers, startWorker } from '../support/connect.js';
@@ -94,7 +95,10 @@ interface Dashboard {
 test('a cluster exports every series that an alert selects, and every dashboard query returns data', async () => {
   const cluster = await ProcessCluster.start(await newDirectory());
   const worker = await startWorker(cluster.gateways.join());
-  await worker.put('idle', { 'connector.class': 'file-source', file: join(await newDirectory(), '*.log'), topic: 'logs' });
+  const postgres = await TemporaryPostgres.start();
+  onTestFinished(() => postgres.remove());
+  await postgres.query('CREATE TABLE items (id integer PRIMARY KEY)');
+  await worker.put('idle', { 'connector.class': 'postgres-source', ...postgres.connectorConfig(), 'topic.prefix': 'shop' });
   const prometheus = await openPrometheus([...cluster.gateways, new URL(worker.url).host]);
   const millrace = (...args: string[]) =>
     spawnSync(join(root, 'dist/cli/main.js'), [...args, '--bootstrap', cluster.gateways.join()], {

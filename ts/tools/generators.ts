@@ -12,7 +12,7 @@ import { serviceMetrics } from '../broker/services/metrics.js';
 import { threadMetrics } from '../broker/threads/thread-metrics.js';
 import { commandHelp } from '../cli/help.js';
 import { registry } from '../cli/registry.js';
-import { connectMetrics } from '../connect/worker/metrics.js';
+import { builtInTaskMetrics, connectMetrics } from '../connect/worker/metrics.js';
 import { coordinatorMetrics } from '../coordinator/metrics.js';
 import { gatewayMetricDefinitions } from '../gateway/metric-definitions.js';
 import { fullName, type MetricDefinitions } from '../metrics/definitions.js';
@@ -92,7 +92,7 @@ const metricSets: Readonly<Record<string, MetricDefinitions>> = {
   Balancing: balanceMetricDefinitions,
   'Topics, groups, disk and process': collectedMetrics,
   Bottleneck: { limitMetric },
-  'Connect workers': connectMetrics,
+  'Connect workers': { ...connectMetrics, ...builtInTaskMetrics },
 };
 
 function metricsPage(): string {

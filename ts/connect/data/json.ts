@@ -4,20 +4,35 @@ import { randomUUID } from 'node:crypto';
 import { isRawJson, rawJsonKey, type Schema } from '../api/records.js';
 import { bufferOf, isStruct, textOf } from './values.js';
 
-const longNumber = /\d{16}/;
+/** Matches every long integer value, and text inside a string that looks like one. */
+const longInteger = /(^|[:,[\s])(-?[1-9]\d{15,999})(?=\s*(?:[,}\]]|$))/g;
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** Marks an integer that is passed through JSON.parse as a string. Input cannot imitate it, because it is random. */
 const integerMark = randomUUID();
 
 /** Integers that a number cannot hold exactly become bigints. */
 export function parseJson(text: string): unknown {
-  const value: unknown = JSON.parse(text);
-  if (!longNumber.test(text)) return value;
-  const marked = text.replace(stringOrNumber, (token) => (isLargeInteger(token) ? `"${integerMark}${token}"` : token));
-  if (marked.length === text.length) return value;
-  return JSON.parse(marked, (_name, each: unknown) =>
-    typeof each === 'string' && each.startsWith(integerMark) ? BigInt(each.slice(integerMark.length)) : each,
-  );
+  const marked = text.replace(longInteger, (_, before: string, token: string) => before + markIfLarge(token));
+  if (marked.length === text.length) return JSON.parse(text);
+  try {
+    return restoreIntegers(JSON.parse(marked));
+  } catch {
+    // A mark inside a string is always a syntax error. If the text itself is valid, mark it again, skipping the strings.
+    JSON.parse(text);
+    return restoreIntegers(JSON.parse(text.replace(stringOrNumber, markIfLarge)));
+  }
+}
+
+function markIfLarge(token: string): string {
+  return isLargeInteger(token) ? `"${integerMark}${token}"` : token;
+}
+
+/** Replaces the marked strings in place, which is faster than a reviver. Every change event has such integers. */
+function restoreIntegers(value: unknown): unknown {
+  if (typeof value === 'string') return value.startsWith(integerMark) ? BigInt(value.slice(integerMark.length)) : value;
+  if (Array.isArray(value)) return value.map(restoreIntegers);
+  if (isStruct(value)) for (const name of Object.keys(value)) value[name] = restoreIntegers(value[name]);
+  return value;
 }
 
 function isLargeInteger(token: string): boolean {

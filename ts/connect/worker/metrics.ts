@@ -17,6 +17,32 @@ export const connectMetrics = {
   failures: counter('connect_task_failures', 'none', 'Failures after which the task was restarted.', [taskLabels]),
 };
 
+/** The gauges that built-in connectors report, by the names that their tasks use. */
+export const builtInTaskMetrics = {
+  postgres_retained_wal_bytes: gauge(
+    'connect_task_postgres_retained_wal',
+    'bytes',
+    "WAL that PostgreSQL keeps for the source's slot.",
+  ),
+  postgres_lag_bytes: gauge('connect_task_postgres_lag', 'bytes', 'WAL after the position that the source has confirmed.'),
+  postgres_snapshot_tables_remaining: gauge(
+    'connect_task_postgres_snapshot_tables_remaining',
+    'none',
+    'Tables whose snapshot is not complete.',
+  ),
+  postgres_snapshot_table_rows_read: gauge(
+    'connect_task_postgres_snapshot_table_rows_read',
+    'none',
+    'Rows that the snapshot has read from its current table.',
+  ),
+  postgres_snapshot_table_rows_estimated: gauge(
+    'connect_task_postgres_snapshot_table_rows_estimated',
+    'none',
+    "PostgreSQL's estimate of the rows in the snapshot's current table.",
+  ),
+};
+const knownGauges = new Map(Object.entries(builtInTaskMetrics));
+
 /** The metrics of a worker and its tasks, in the Prometheus text format. */
 export function metricsText(supervisors: readonly TaskSupervisor[], hasJoined: boolean): string {
   const tasks = supervisors.map(({ stored, status }) => ({
@@ -41,7 +67,7 @@ export function metricsText(supervisors: readonly TaskSupervisor[], hasJoined: b
     { metric: connectMetrics.deadLetters, samples: perTask((status) => status.dead_letters) },
     { metric: connectMetrics.failures, samples: perTask((status) => status.failures) },
     ...[...gaugeNames].map((name) => ({
-      metric: gauge(`connect_task_${name}`, 'none', 'Reported by the task.'),
+      metric: knownGauges.get(name) ?? gauge(`connect_task_${name}`, 'none', 'Reported by the task.'),
       samples: perTask((status) => status.gauges[name]),
     })),
   ]);

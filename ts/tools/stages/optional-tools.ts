@@ -91,8 +91,11 @@ export const optionalTools = {
     probe: ['sh', '-c', 'micromamba --version && "$0" --version', chromiumPath()],
     install: 'micromamba, from the Mamba project; apt-get install chromium',
   },
-  // The Prometheus server and promtool.
-  prometheus: { probe: ['promtool', '--version'], install: 'apt-get install prometheus' },
+  // The Prometheus server and promtool, and PostgreSQL for the metrics of its connector.
+  prometheus: {
+    probe: ['sh', '-c', 'promtool --version && "$0" --version', postgresProgram('initdb')],
+    install: 'apt-get install prometheus postgresql',
+  },
   // The binary of uWebSockets.js. Without it, HTTP is tested only on node:http and WebSockets only on native sockets.
   uwebsockets: {
     probe: [process.execPath, '-e', "import('uWebSockets.js')"],

@@ -3,6 +3,8 @@ import type { ConnectionOptions } from 'node:tls';
 import type pg from 'pg';
 import type { ConfigProblems } from '../../api/config.js';
 import type { ConnectorContext } from '../../api/connector.js';
+import { messageOf } from '../../errors.js';
+import { Mutex } from '../../waiting.js';
 import type { ConnectionConfig, connectionFields } from './connection-config.js';
 
 type Context = ConnectorContext<ConnectionConfig>;
@@ -27,8 +29,9 @@ export function errorCodeOf(error: unknown): string {
 export class Database {
   readonly client: pg.Client;
   readonly #signal: AbortSignal;
+  /** The driver expects one query at a time. */
+  readonly #queries = new Mutex();
   #failure: Error | undefined;
-  #previousQuery: Promise<unknown> = Promise.resolve();
 
   static async connect(context: Context, { isReplication = false } = {}): Promise<Database> {
     const { config, access, signal } = context;
@@ -107,14 +110,14 @@ export class Database {
     this.client.connection.stream.destroy();
   };
 
-  /** The driver expects one query at a time. */
-  #query(sql: string, parameters: readonly unknown[]): Promise<pg.QueryResult> {
-    const result = this.#previousQuery.then(() => {
+  async #query(sql: string, parameters: readonly unknown[]): Promise<pg.QueryResult> {
+    try {
+      return await this.#queries.run(() => this.client.query(sql, [...parameters]));
+    } catch (error) {
+      // The driver's own message for a lost connection does not name the cause.
       this.assertConnected();
-      return this.client.query(sql, [...parameters]);
-    });
-    this.#previousQuery = result.catch(() => undefined);
-    return result;
+      throw error;
+    }
   }
 }
 
@@ -142,7 +145,7 @@ export async function validateWithDatabase<Problems>(
   try {
     database = await Database.connect(context);
   } catch (error) {
-    const reason = (error as Error).message || errorCodeOf(error);
+    const reason = messageOf(error) || errorCodeOf(error);
     return { [settingAtFault(errorCodeOf(error), reason)]: `cannot connect to PostgreSQL: ${reason}` };
   }
   return check(database).finally(() => database.close());
