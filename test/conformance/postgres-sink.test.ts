@@ -12,7 +12,11 @@ import { SteppedSource } from '../support/postgres/stepped-source.js';
 
 const newDatabase = useDatabases();
 
-async function openSink(database: TestDatabase, config: RawConfig = {}, partitionCount = 1) {
+async function openSink(
+  database: TestDatabase,
+  config: RawConfig = {},
+  { topic = 'items', topicId = 'first', partitionCount = 1 } = {},
+) {
   const settings = await parseSettings(postgresSink.config, { ...database.config, 'table.name.format': `\${table}`, ...config });
   const context = testContext(settings, {}, new AbortController().signal, new TaskObservations());
   const rejected: Record<number, string> = {};
@@ -21,18 +25,18 @@ async function openSink(database: TestDatabase, config: RawConfig = {}, partitio
   };
   const task = await postgresSink.open({ ...context, reject });
   onTestFinished(() => task.close?.());
-  const partition = { topic: 'items', partition: 0 };
+  const partition = { topic, partition: 0 };
   const startOffset = (await task.assign?.([partition]))?.[0]?.offset;
   let nextOffset = startOffset ?? 0;
   const write = (...given: readonly Partial<SourceRecord>[]) => {
     const records = given.map((record) => ({
-      topic: 'items',
+      topic,
       key: null,
       value: null,
       ...record,
       origin: { ...partition, offset: nextOffset++ },
     }));
-    return task.write({ ...partition, partitionCount, records, nextOffset });
+    return task.write({ ...partition, topicId, partitionCount, records, nextOffset });
   };
   return { write, rejected, startOffset, close: () => task.close?.() };
 }
@@ -107,7 +111,7 @@ describe('change events', () => {
 
   test('that cannot be applied correctly fail the task with advice', async () => {
     const database = await newDatabase('CREATE TABLE items (id integer PRIMARY KEY)');
-    const sink = await openSink(database, { 'auto.create': 'true' }, 2);
+    const sink = await openSink(database, { 'auto.create': 'true' }, { partitionCount: 2 });
     const create = (after: object) => ({ op: 'c', source: {}, after });
     await expect(sink.write({ value: { op: 't', source: {} } })).rejects.toThrow('Use a topic with one partition');
     await expect(sink.write({ value: create({ id: 1, extra: 1 }) })).rejects.toThrow('set auto.evolve');
@@ -170,4 +174,26 @@ test('a new task resumes at the stored offset and fences the old one, and a fail
   await successor.close();
   expect([zombie, successor, await openSink(database)].map((sink) => sink.startOffset)).toEqual([undefined, 1, 2]);
   expect(await database.dump('items')).toEqual(['(0)', '(1)']);
+});
+
+test('a delete does not cascade to a row that an earlier record in its batch detached', async () => {
+  const database = await newDatabase(`
+    CREATE TABLE items (id integer PRIMARY KEY, parent integer REFERENCES items ON DELETE CASCADE);
+    INSERT INTO items VALUES (1, NULL), (2, 1), (3, 2)`);
+  await (await openSink(database)).write({ value: { id: 2, parent: null } }, { key: 1, value: null });
+  expect(await database.dump('items')).toEqual(['(2,)', '(3,2)']);
+});
+
+test('a truncate of a table that two topics share fails the task', async () => {
+  const database = await newDatabase('CREATE TABLE items (n integer)');
+  await (await openSink(database, {}, { topic: 'east.items' })).write({ value: { n: 1 } });
+  const west = await openSink(database, {}, { topic: 'west.items' });
+  await expect(west.write({ value: { op: 't', source: {} } })).rejects.toThrow('rows from east.items');
+});
+
+test('a recreated topic fails the task instead of resuming at the old offset', async () => {
+  const database = await newDatabase('CREATE TABLE items (n integer)');
+  await (await openSink(database)).write({ value: { n: 1 } });
+  const sink = await openSink(database, {}, { topicId: 'second' });
+  await expect(sink.write({ value: { n: 2 } })).rejects.toThrow('items was recreated');
 });

@@ -191,6 +191,15 @@ describe('the stream', () => {
     expect(source.observed.log).toEqual([expect.stringContaining('written as null')]);
   });
 
+  test('warns if the key of a table with REPLICA IDENTITY FULL was renamed after a change', async () => {
+    const database = await newDatabase(`${items}; ALTER TABLE items REPLICA IDENTITY FULL`);
+    const source = new SteppedSource(database);
+    await source.drain();
+    await database.query(`${fill(1)}; ALTER TABLE items RENAME id TO item_id`);
+    await source.drain();
+    expect(source.observed.log).toEqual([expect.stringContaining('changes of public.items have no key')]);
+  });
+
   test.each([
     ['advanced', `SELECT pg_replication_slot_advance(current_database(), pg_current_wal_lsn())`, 'was advanced to'],
     ['dropped', 'SELECT pg_drop_replication_slot(current_database())', 'no longer exists'],

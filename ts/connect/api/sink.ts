@@ -11,6 +11,8 @@ export interface SinkBatch extends TopicPartition {
   readonly nextOffset: number;
   /** How many partitions the topic has. Records are ordered only within one. */
   readonly partitionCount: number;
+  /** Changes when the topic is deleted and recreated, which makes stored offsets meaningless. */
+  readonly topicId: string;
 }
 
 export interface SinkContext<Config> extends TaskContext<Config> {

@@ -1,6 +1,7 @@
 // Runs a sink task. What arrives during one write is combined into the next, so a slow external system gets larger batches.
 
-import type { SinkTask } from '../api/sink.js';
+import type { TopicDescription } from '../../sdk/node/index.js';
+import type { SinkBatch, SinkTask } from '../api/sink.js';
 import type { SinkConfig } from '../config/connector-config.js';
 import { escapeRegExp } from '../config/patterns.js';
 import { isWorkerTopic } from '../control/status.js';
@@ -17,7 +18,7 @@ export class SinkRunner implements TaskRunner {
   /** Serializes the calls of the sink's methods. */
   readonly #calls = new Mutex();
   /** By topic. Cleared at every commit interval. */
-  readonly #partitionCounts = new Map<string, number>();
+  readonly #descriptions = new Map<string, TopicDescription>();
   #isWriting = false;
 
   constructor(attempt: Attempt<SinkConfig>) {
@@ -78,22 +79,16 @@ export class SinkRunner implements TaskRunner {
     const isInternal = isWorkerTopic(worker.group, assignment.topic);
     if (records.length > 0 && !isInternal) {
       const { topic, partition } = assignment;
-      await this.#delivery.deliver(
-        task,
-        { topic, partition, nextOffset, partitionCount: await this.#partitionCount(assignment) },
-        records,
-      );
+      await this.#delivery.deliver(task, { topic, partition, nextOffset, ...(await this.#describeTopic(assignment)) }, records);
     }
     assignment.writtenOffset = nextOffset;
   }
 
-  async #partitionCount({ topic, partition }: Assignment): Promise<number> {
-    const count =
-      this.#partitionCounts.get(topic) ??
-      (await this.#attempt.worker.client.admin.listTopics([topic]))[0]?.partitions.length ??
-      0;
-    this.#partitionCounts.set(topic, count);
-    return Math.max(count, partition + 1);
+  async #describeTopic({ topic, partition }: Assignment): Promise<Pick<SinkBatch, 'topicId' | 'partitionCount'>> {
+    const description = this.#descriptions.get(topic) ?? (await this.#attempt.worker.client.admin.listTopics([topic]))[0];
+    if (description === undefined) throw new Error(`the topic ${topic} was deleted while the sink was reading it`);
+    this.#descriptions.set(topic, description);
+    return { topicId: description.topicId, partitionCount: Math.max(description.partitions.length, partition + 1) };
   }
 
   /** Commits offsets, and tells an idle task from a stalled one. */
@@ -103,7 +98,7 @@ export class SinkRunner implements TaskRunner {
     await input.consumer.ready();
     health.started();
     while (!signal.aborted) {
-      this.#partitionCounts.clear();
+      this.#descriptions.clear();
       await unlessAborted(input.commit(), signal);
       // Without a response there is no heartbeat, so a lasting failure shows as a stall.
       await unlessAborted(this.#checkLag(input), signal).catch(() => undefined);

@@ -49,7 +49,13 @@ export class SinkTestDriver {
     const task = this.#task;
     const nextOffset = this.#records.length;
     if (task.nextOffset >= nextOffset) return;
-    await task.sink.write({ ...this.#partition, records: this.#records.slice(task.nextOffset), nextOffset, partitionCount: 1 });
+    await task.sink.write({
+      ...this.#partition,
+      records: this.#records.slice(task.nextOffset),
+      nextOffset,
+      partitionCount: 1,
+      topicId: 'test',
+    });
     task.nextOffset = nextOffset;
   }
 

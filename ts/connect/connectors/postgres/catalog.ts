@@ -34,6 +34,8 @@ export interface TableName {
 export interface Table extends TableName {
   readonly oid: number;
   readonly isPartitioned: boolean;
+  /** Foreign keys count as triggers. */
+  readonly hasTriggers: boolean;
   readonly columns: readonly Column[];
   /** The columns of the replica identity index or else of the primary key, in index order. A deferrable key does not count. */
   readonly key: readonly string[];
@@ -43,7 +45,7 @@ export const displayName = ({ schema, name }: TableName): string => `${schema}.$
 export const sqlName = ({ schema, name }: TableName): string => `${quoteName(schema)}.${quoteName(name)}`;
 
 const tableQuery = `
-  SELECT c.oid, n.nspname AS schema, c.relname AS name, c.relkind = 'p' AS "isPartitioned",
+  SELECT c.oid, n.nspname AS schema, c.relname AS name, c.relkind = 'p' AS "isPartitioned", c.relhastriggers AS "hasTriggers",
     ARRAY(
       SELECT a.attname::text FROM unnest(i.indkey) WITH ORDINALITY k(attnum, rank)
       JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = k.attnum

@@ -37,11 +37,16 @@ class NetEffect {
   }
 }
 
+/** A delete must not overtake a write if it can affect other rows, as with ON DELETE CASCADE. */
+function canCombine(previous: Operation | undefined, { target, kind }: Operation): boolean {
+  return previous?.target === target && (!target.hasTriggers || previous.kind === kind);
+}
+
 export function* groupsOf(operations: readonly Operation[]): Generator<Group> {
   const effect = new NetEffect();
   for (const [index, operation] of operations.entries()) {
     const isByKey = operation.kind === 'upsert' || operation.kind === 'patch' || operation.kind === 'delete';
-    if (!isByKey || operation.target !== operations[index - 1]?.target) yield* effect.take();
+    if (!isByKey || !canCombine(operations[index - 1], operation)) yield* effect.take();
     if (isByKey) effect.add(operation);
     else yield [operation];
   }

@@ -27,7 +27,7 @@ export class StoredOffsets {
   /** CREATE TABLE needs a privilege even if the table exists, so this checks first. */
   async createTable(): Promise<void> {
     if ((await this.#database.execute('SELECT WHERE to_regclass($1) IS NOT NULL', [table])) > 0) return;
-    const columns = 'connector text, topic text, partition integer, next_offset bigint, owner uuid NOT NULL';
+    const columns = 'connector text, topic text, partition integer, topic_id text, next_offset bigint, owner uuid NOT NULL';
     await define(this.#database, `CREATE TABLE IF NOT EXISTS ${table} (${columns}, PRIMARY KEY (connector, topic, partition))`);
   }
 
@@ -43,15 +43,26 @@ export class StoredOffsets {
   }
 
   /** Call this in the transaction that writes the batch. */
-  async advance({ topic, partition, records, nextOffset }: SinkBatch): Promise<void> {
+  async advance({ topic, topicId, partition, records, nextOffset }: SinkBatch): Promise<void> {
     const sql = `
-      UPDATE ${table} SET next_offset = $5
-      WHERE connector = $1 AND owner = $2 AND topic = $3 AND partition = $4 AND coalesce(next_offset, 0) <= $6`;
+      UPDATE ${table} SET next_offset = $5, topic_id = coalesce(topic_id, $6)
+      WHERE connector = $1 AND owner = $2 AND topic = $3 AND partition = $4 AND (coalesce(next_offset, 0) <= $7 OR topic_id <> $6)
+      RETURNING topic_id AS "topicId"`;
     const first = records[0]?.origin.offset ?? nextOffset;
-    if ((await this.#database.execute(sql, [this.#connector, this.#owner, topic, partition, nextOffset, first])) > 0) return;
-    const advice = `If the topic was recreated, delete its rows from ${table}`;
-    throw new Error(
-      `this task is fenced: another task has claimed ${topic}-${partition}, or offset ${first} is already written. ${advice}`,
-    );
+    const parameters = [this.#connector, this.#owner, topic, partition, nextOffset, topicId, first];
+    const [row] = await this.#database.rows<{ topicId: string }>(sql, parameters);
+    if (row === undefined)
+      throw new Error(
+        `this task is fenced: another task has claimed ${topic}-${partition}, or offset ${first} is already written`,
+      );
+    if (row.topicId === topicId) return;
+    const advice = `Delete its rows from ${table}, or set their topic_id to null if it is a copy with the same offsets`;
+    throw new Error(`the topic ${topic} was recreated after its offsets were stored. ${advice}`);
+  }
+
+  /** The topics that any task of the connector has claimed. */
+  async topics(): Promise<string[]> {
+    const sql = `SELECT DISTINCT topic FROM ${table} WHERE connector = $1`;
+    return (await this.#database.rows<{ topic: string }>(sql, [this.#connector])).map((row) => row.topic);
   }
 }

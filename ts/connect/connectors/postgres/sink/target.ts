@@ -13,12 +13,14 @@ export interface TargetColumn extends Column {
 export class Target {
   readonly name: string;
   readonly sqlName: string;
+  readonly hasTriggers: boolean;
   readonly key: readonly string[];
   readonly columns: ReadonlyMap<string, TargetColumn>;
 
   constructor(table: Table, config: SinkConfig) {
     this.name = displayName(table);
     this.sqlName = sqlName(table);
+    this.hasTriggers = table.hasTriggers;
     this.key = config['primary.key.fields'].length > 0 ? config['primary.key.fields'] : table.key;
     this.columns = new Map(
       table.columns.map((column) => [column.name, { ...column, assumedSchema: mappingOf(column.type, config).schema }]),

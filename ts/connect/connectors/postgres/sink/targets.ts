@@ -49,9 +49,11 @@ export class Targets {
     }
   }
 
-  /** Lists the transactions that last changed each column. */
+  /** Lists the transactions that last changed the table and each column. */
   async #versionOf(topic: string): Promise<string | null> {
-    const sql = `SELECT string_agg(xmin::text, ',' ORDER BY attnum) AS version FROM pg_attribute WHERE attrelid = to_regclass($1)`;
+    const sql = `
+      SELECT string_agg(c.xmin || '/' || a.xmin, ',' ORDER BY attnum) AS version
+      FROM pg_class c JOIN pg_attribute a ON attrelid = c.oid WHERE c.oid = to_regclass($1)`;
     return (await this.#database.row<{ version: string | null }>(sql, [this.#nameOf(topic)])).version;
   }
 

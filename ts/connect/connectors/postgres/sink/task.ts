@@ -5,7 +5,7 @@ import type { PartitionOffset, SinkRecord, TopicPartition } from '../../../api/r
 import type { SinkBatch, SinkContext, SinkTask } from '../../../api/sink.js';
 import { Database } from '../database.js';
 import { BadRecordError, isCausedByData } from './bad-record.js';
-import type { SinkConfig } from './config.js';
+import { type SinkConfig, tableNameOf } from './config.js';
 import { eventOf } from './event.js';
 import { groupsOf } from './grouping.js';
 import { StoredOffsets } from './offsets.js';
@@ -64,6 +64,7 @@ export class PostgresSinkTask implements SinkTask {
     for (const record of records) {
       try {
         const event = eventOf(record);
+        if (event.kind === 'truncate') await this.#assertTableIsNotShared(record);
         const target = await this.#targets.prepare(event);
         if (target) planned.push({ record, operations: operationsOf(event, target, this.#context.config, partitionCount === 1) });
       } catch (error) {
@@ -72,6 +73,16 @@ export class PostgresSinkTask implements SinkTask {
       }
     }
     return planned;
+  }
+
+  async #assertTableIsNotShared({ topic, origin }: SinkRecord): Promise<void> {
+    const { config } = this.#context;
+    if (!config['truncate.enabled']) return;
+    const tableOf = (name: string) => tableNameOf(config, name).join('.');
+    const other = (await this.#offsets.topics()).find((name) => name !== origin.topic && tableOf(name) === tableOf(topic));
+    if (other === undefined) return;
+    const advice = 'Give each topic its own table, or set truncate.enabled=false';
+    throw new Error(`a truncate event in ${topic} would also remove the rows from ${other}. ${advice}`);
   }
 
   /** If the database rejects the records' data, this applies each half in turn, until it has found the bad records. */

@@ -1,5 +1,5 @@
 import type { ConnectorContext } from '../../../api/connector.js';
-import type { Catalog } from '../catalog.js';
+import { type Catalog, displayName } from '../catalog.js';
 import { type SourceConfig, selectsTable } from './config.js';
 import type { Change, Transaction } from './events.js';
 import type { Message, Relation, RowMessage } from './pgoutput.js';
@@ -82,7 +82,12 @@ export class ChangeReader {
       const { isNotNull = false, hasDefault = false } = current?.columns.find((column) => column.name === name) ?? {};
       columns.push({ name, type: await this.#catalog.type(typeOid, modifier), isNotNull, hasDefault });
     }
-    return new TableFormat({ ...relation, columns, key: keyOf(relation, current?.key ?? []) }, this.#context);
+    const format = new TableFormat({ ...relation, columns, key: keyOf(relation, current?.key ?? []) }, this.#context);
+    if (format.keySchema === undefined && current?.key.length !== 0)
+      this.#context.log.warn(
+        `older changes of ${displayName(relation)} have no key, because the table was dropped or its key altered since`,
+      );
+    return format;
   }
 }
 
