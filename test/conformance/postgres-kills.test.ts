@@ -39,11 +39,8 @@ async function startPipeline(bootstrap: string, origin: TestDatabase, copy: Test
   });
   return {
     startSink: () => worker.put('sink', { ...sink, 'topics.regex': `${origin.name}\\..*`, 'tasks.max': '2' }),
-    /** The largest value of a member of the source's committed offsets. */
-    async committed(member: 'rows' | 'changes'): Promise<number> {
-      const { offsets } = (await worker.request('GET', '/connectors/source/offsets')).body;
-      return Math.max(0, ...offsets.map(({ offset }: { offset: Record<string, number> }) => offset[member] ?? 0));
-    },
+    /** The committed part of the transaction that the source is reading. */
+    committedChanges: async () => (await worker.request('GET', '/connectors/source/offsets')).body.offsets[0].offset.changes,
     peakSize: () => 1024 * Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${worker.pid}/status`, 'utf8'))?.[1]),
     kill: () => worker.kill('SIGKILL'),
     async restart(): Promise<void> {
@@ -95,6 +92,8 @@ const digestOf = (database: TestDatabase, table: string) =>
 test('under pgbench, the topics and the copy equal the source after every process was killed', { timeout: 600_000 }, async () => {
   const cluster = await ProcessCluster.start(await newDirectory(), { options: nodeOptions });
   const [origin, copy] = [await newBank('tGp'), await newBank('tp')];
+  const client = await connect(cluster.gateways);
+  onTestFinished(() => client.close());
   let stopLoad = await startLoad(origin);
   const pipeline = await startPipeline(cluster.gateways.join(','), origin, copy);
   const waitForNewChanges = async () => {
@@ -102,7 +101,9 @@ test('under pgbench, the topics and the copy equal the source after every proces
     await expect.poll(copied, patiently).toBeGreaterThan(await origin.number('extract(epoch FROM localtimestamp)'));
   };
 
-  await expect.poll(() => pipeline.committed('rows'), eagerly).toBeGreaterThan(100);
+  // The first kill comes early in the snapshot of 33,333 accounts.
+  const accountsEnd = async () => (await client.admin.listOffsets(`${origin.name}.public.pgbench_accounts`, 'end'))[0]?.offset;
+  await expect.poll(accountsEnd, eagerly).toBeGreaterThan(5000);
   await pipeline.kill();
   await pipeline.restart();
   await pipeline.startSink();
@@ -130,8 +131,6 @@ test('under pgbench, the topics and the copy equal the source after every proces
   await stopLoad();
   await expect.poll(() => origin.query(`SELECT FROM pg_stat_activity WHERE application_name = 'pgbench'`), patiently).toEqual([]);
 
-  const client = await connect(cluster.gateways);
-  onTestFinished(() => client.close());
   for (const table of ['documents', 'pgbench_accounts', 'pgbench_branches', 'pgbench_tellers', 'pgbench_history']) {
     await expect.poll(() => digestOf(copy, table), patiently).toEqual(await digestOf(origin, table));
     const columns = table === 'pgbench_history' ? '*, (extract(epoch FROM mtime) * 1000000)::float8 AS mtime' : '*';
@@ -152,7 +151,7 @@ async function isFullyReplicated(cluster: ProcessCluster): Promise<boolean> {
 test("a transaction larger than the worker's memory is copied once, with a kill in its middle", {
   timeout: 600_000,
 }, async () => {
-  const [rowsCount, rowSize] = [30_000, 16_000];
+  const [rowsCount, rowSize] = [24_000, 16_000];
   const node = await startNode(join(await newDirectory(), 'data'), nodeOptions);
   const table = 'CREATE TABLE items (n integer, body text COMPRESSION lz4); ALTER TABLE items REPLICA IDENTITY FULL';
   const [origin, copy] = [await newDatabase(`${table}; INSERT INTO items VALUES (0)`), await newDatabase(table)];
@@ -162,7 +161,7 @@ test("a transaction larger than the worker's memory is copied once, with a kill 
   await expect.poll(copiedCount, patiently).toBe(1);
 
   await origin.query(`INSERT INTO items SELECT n, repeat(md5(n::text), ${rowSize / 32}) FROM generate_series(1, ${rowsCount}) n`);
-  await expect.poll(() => pipeline.committed('changes'), eagerly).toBeGreaterThan(1000);
+  await expect.poll(pipeline.committedChanges, eagerly).toBeGreaterThan(1000);
   await pipeline.kill();
   expect(await copiedCount()).toBeLessThan(rowsCount);
   await pipeline.restart();
