@@ -2,6 +2,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { schemaRegistry } from '../../../ts/sdk/registry/node.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
 import { password, startSecuredNode } from '../../support/security/secured-node.js';
@@ -205,4 +206,18 @@ test('quotas are listed, set and deleted in the console, and an invalid limit ch
       { entity: { user: null, clientId: 'shop' }, values: { max_connections: 3 } },
     ],
   });
+});
+
+test('the Schemas page uses the login, and lists only the subjects that the user may describe', async () => {
+  const registry = schemaRegistry(node.url, { auth: { username: 'admin', password } });
+  await registry.register('salaries-value', { type: 'AVRO', schema: '"int"' });
+  for (const [user, text] of [
+    ['admin', 'salaries-value'],
+    ['alice', 'No schemas yet'],
+  ] as const) {
+    const page = await openLogin();
+    await submitLogin(page, user);
+    await page.getByRole('link', { name: 'Schemas', exact: true }).click();
+    await page.getByText(text).waitFor();
+  }
 });

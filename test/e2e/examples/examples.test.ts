@@ -245,18 +245,3 @@ test('the REST example creates, writes, reads and deletes a topic', async () => 
   expect(described).toContain('3600000');
   expect(deleted).toBeDefined();
 });
-
-test('the installed package has the serializers of all three formats', () => {
-  const program = `
-    import { schemaRegistry } from '@millrace/client/registry';
-    const avro = { type: 'map', values: 'int' };
-    for (const [type, schema] of [['AVRO', avro], ['PROTOBUF', 'syntax = "proto3"; message M { int32 n = 1; }'], ['JSON', {}]]) {
-      const { serialize, deserialize } = await schemaRegistry(process.argv[1]).serde({ subject: type, schema: { type, schema } });
-      console.log(JSON.stringify(deserialize(serialize({ n: 1 }))));
-    }`;
-  const output = execFileSync(process.execPath, ['--input-type=module', '-e', program, node.gateway], {
-    cwd: folder,
-    encoding: 'utf8',
-  });
-  expect(output).toBe('{"n":1}\n'.repeat(3));
-});

@@ -21,6 +21,8 @@ const run = (command: string, args: readonly string[], cwd: string) => execFileS
 
 const program = `
 import { connect, json, text, MillraceError, type RecordMetadata, version } from '@millrace/client';
+import { schemaRegistry } from '@millrace/client/registry';
+export const decoded: bigint = schemaRegistry().deserializer<bigint>()(null);
 export async function roundTrip(url: string): Promise<readonly [RecordMetadata, string | null]> {
   const client = await connect(url, { connectTimeoutMs: 1 });
   const producer = client.producer({ valueSerializer: json.serialize, compression: 'zstd' });
@@ -62,7 +64,7 @@ function readmeProgram(): string {
 const packageDirectory = join(folder, 'package');
 beforeAll(() => void run(process.execPath, [join(root, 'dist/tools/client-package.js'), packageDirectory], root));
 
-test('npm installs the package by folder path outside the clone, and the SDK and every codec load', () => {
+test('npm installs the package by folder path outside the clone, and the SDK and every codec and schema format load', () => {
   const project = join(folder, 'by-path');
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), '{"type":"module"}');
@@ -71,6 +73,10 @@ test('npm installs the package by folder path outside the clone, and the SDK and
     import { connect } from '@millrace/client';
     const { codecLoaders } = await import('./node_modules/@millrace/client/lib/sdk/core/compression/loaders.js');
     for (const load of Object.values(codecLoaders)) await (await load()).compress(new Uint8Array(8));
+    const { schemaRegistry } = await import('@millrace/client/registry');
+    const { loadFormat } = await import('./node_modules/@millrace/client/lib/sdk/registry/load.js');
+    for (const type of ['AVRO', 'PROTOBUF', 'JSON']) await loadFormat(type);
+    schemaRegistry().deserializer();
     console.log(await connect('127.0.0.1:1', { connectTimeoutMs: 1 }).catch(({ code }) => code));`;
   expect(run(process.execPath, ['--input-type=module', '-e', script], project)).toBe('connection-failed\n');
 });

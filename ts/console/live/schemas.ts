@@ -43,8 +43,14 @@ export class RecordDecoder {
 
   /** Fetches the schemas that `textOf` needs for these records. */
   async load(records: readonly Parts[]): Promise<void> {
-    const frames = records.flatMap((record) => [frameOf(record, 'key'), frameOf(record, 'value')]);
-    await Promise.all(new Set(frames.map((frame) => frame && this.#inspector.load(frame))));
+    const loads = new Set<Promise<void> | undefined>();
+    for (const part of ['key', 'value'] as const) {
+      for (const record of records) {
+        const frame = frameOf(record, part);
+        if (frame !== undefined) loads.add(this.#inspector.load(frame));
+      }
+    }
+    await Promise.all(loads);
   }
 
   readonly textOf = (record: Parts, part: RecordPart): string | undefined => {
