@@ -48,7 +48,7 @@ test('the examples of the connector commands run, and mistakes and missing worke
   );
   await out(['connector', 'create', 'hook', '--file', file]);
   const describe = () => out(['connector', 'describe', 'hook']);
-  await expect.poll(describe, { timeout: 60_000 }).toMatch(/^sink hook is RUNNING[\s\S]*headers +\[hidden\]/);
+  await expect.poll(describe, { timeout: 60_000 }).toMatch(/^sink hook is RUNNING[\s\S]*url +\[hidden\]\nheaders +\[hidden\]/);
   await worker.kill('SIGKILL');
   await expect.poll(describe, { timeout: 90_000 }).toMatch(/^sink hook is UNASSIGNED/);
   await expectMessage('connector pause hook', 1, 'start one with millrace connect');

@@ -3,6 +3,7 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { type Client, connect } from '../../../ts/sdk/node/index.js';
+import { schemaRegistry } from '../../../ts/sdk/registry/node.js';
 import { commandsAt } from '../../support/cli/command.js';
 import { committedRecords, killWorkers, type RunningWorker, startWorker, testPlugin } from '../../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -198,7 +199,7 @@ test('a source dead-letters what it cannot transform and what is too large for i
   await eventually(() => valuesOf('small')).toEqual(fitting);
   await eventually(() => committedRecords(client, 'rejects')).toMatchObject([
     { value: '{"b":1}', headers: { '__connect.errors.exception.message': 'transform pick: the record has no field a' } },
-    { headers: { '__connect.errors.stage': 'KAFKA_PRODUCE' } },
+    { value: 'x'.repeat(2_000), headers: { '__connect.errors.stage': 'KAFKA_PRODUCE' } },
   ]);
 });
 
@@ -253,6 +254,16 @@ test.each(['avro', 'protobuf', 'json-schema', 'json'])(
     expect(await valuesOf(`from-${name}-dead-letters`)).toHaveLength(1);
   },
 );
+
+test('a sink reads a record whose schema ID is in a header', async () => {
+  const serialize = await schemaRegistry(gateway).serializer({ topic: 'headed', schema: { type: 'AVRO', schema: '"string"' } });
+  const bytes = serialize('hello') as Uint8Array;
+  await client
+    .producer()
+    .send({ topic: 'headed', value: bytes.subarray(5), headers: [['__value_schema_id', bytes.subarray(0, 5)]] });
+  await worker.put('headed', { 'connector.class': 'log-sink', topics: 'headed', 'value.converter': 'avro' });
+  await eventually(() => writesOf('headed')).toMatchObject([{ json: '"hello"' }]);
+});
 
 test('a registry that does not work fails the task, and no record is dead-lettered', async () => {
   await produce('framed', ['\0\0\0\0z']);

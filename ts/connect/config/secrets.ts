@@ -50,7 +50,7 @@ export class Secrets {
 
   /** Errors may quote a secret in an escaped form, or only a part of it, such as the token of "Bearer TOKEN". */
   #add(secret: string): void {
-    const parts = secret.split(/[\s,:|]+/).filter((part) => part.length >= 8);
+    const parts = secret.split(/[\s,:|?&=]+/).filter((part) => part.length >= 8);
     const escaped = [JSON.stringify(secret).slice(1, -1), encodeURIComponent(secret)];
     for (const form of [secret, secret.trim(), ...escaped, ...parts]) {
       if (form !== '') this.#values.add(form);

@@ -10,7 +10,7 @@ import { messageOf } from '../errors.js';
 import { contentField, contentOf } from './record-format.js';
 
 const settings = {
-  url: field.string('Where the records are sent. Redirects are not followed.', {
+  url: field.secret('Where the records are sent. It is hidden, because it may hold a token. Redirects are not followed.', {
     check: (url) => (/^https?:\/\//.test(url) && URL.canParse(url) ? undefined : 'must be an http:// or https:// URL'),
   }),
   method: field.choice('The HTTP method.', ['POST', 'PUT', 'PATCH'], { default: 'POST' }),

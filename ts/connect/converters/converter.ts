@@ -1,4 +1,4 @@
-import type { ConnectOptions } from '../../sdk/node/index.js';
+import type { ConnectOptions, ConsumerRecord } from '../../sdk/node/index.js';
 import type { ConfigOf, Fields } from '../api/config.js';
 import type { Access } from '../api/connector.js';
 import type { Schema } from '../api/records.js';
@@ -8,7 +8,7 @@ import type { Data } from '../data/values.js';
 export interface Converter {
   /** The result does not share memory with `value`, which the connector may reuse. */
   encode(topic: string, value: unknown, schema: Schema | undefined): Uint8Array | Promise<Uint8Array>;
-  decode(bytes: Uint8Array): Data | Promise<Data>;
+  decode(bytes: Uint8Array, record: ConsumerRecord): Data | Promise<Data>;
 }
 
 /** How the worker reaches its cluster. */

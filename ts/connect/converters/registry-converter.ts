@@ -1,13 +1,16 @@
-import type {
-  SchemaDeserializer,
-  SchemaRegistry,
-  SchemaSerializer,
-  SchemaType,
-  SerializerOptions,
+import type { ConsumerRecord } from '../../sdk/node/index.js';
+import {
+  readFrame,
+  type SchemaDeserializer,
+  type SchemaId,
+  type SchemaRegistry,
+  type SchemaSerializer,
+  type SchemaType,
+  type SerializerOptions,
 } from '../../sdk/registry/node.js';
 import type { Schema } from '../api/records.js';
 import { parseJson, plainValue, restoreTypes, stringifyJson } from '../data/json.js';
-import { BoundedCache, bufferOf, type Data, isStruct, perSchema, textOf } from '../data/values.js';
+import { BoundedCache, type Data, isStruct, perSchema, textOf } from '../data/values.js';
 import { DependencyError, messageOf } from '../errors.js';
 import type { Converter } from './converter.js';
 import type { SchemaMapping } from './schema-mapping.js';
@@ -27,7 +30,6 @@ interface WriterSchema {
 
 /** A zero byte and the schema's ID. */
 const prefixSize = 5;
-const schemaNotFound = 40403;
 
 /** Converts through the schema registry. It waits only the first time that it meets a schema. */
 export class RegistryConverter implements Converter {
@@ -36,7 +38,7 @@ export class RegistryConverter implements Converter {
   readonly #textOf: (schema: Schema) => string;
   /** By the schema's text, and then by topic. Undefined stands for the subject's latest version. */
   readonly #serializers = new BoundedCache<string | undefined, BoundedCache<string, SchemaSerializer<unknown>>>();
-  readonly #writerSchemas = new BoundedCache<number, WriterSchema>();
+  readonly #writerSchemas = new BoundedCache<SchemaId, WriterSchema>();
 
   constructor(options: RegistryConverterOptions) {
     this.#options = options;
@@ -54,16 +56,24 @@ export class RegistryConverter implements Converter {
     return Buffer.concat([requireBytes(serialize(JSON.parse(json))).subarray(0, prefixSize), Buffer.from(json)]);
   }
 
-  decode(bytes: Uint8Array): Data | Promise<Data> {
-    if (bytes.length < prefixSize || bytes[0] !== 0 || bufferOf(bytes).readInt32BE(1) < 0)
-      throw new Error('it does not start with a schema ID, so it was not written by a schema registry serializer');
-    const id = bufferOf(bytes).readInt32BE(1);
+  decode(bytes: Uint8Array, record: ConsumerRecord): Data | Promise<Data> {
+    const frame = readFrame(bytes, record.headers, this.#part);
+    if (frame === undefined) throw new Error('it has no schema ID, so it was not written by a schema registry serializer');
+    const { id, payload } = frame;
     const writer = this.#writerSchemas.get(id);
-    if (writer === undefined) return this.#addWriterSchema(id, bytes).then(() => this.decode(bytes));
-    // In Protobuf, a zero after the prefix selects the first message, which is the one that the mapping describes.
-    const schema = writer.type === 'PROTOBUF' && bytes[prefixSize] !== 0 ? undefined : writer.schema;
-    if (writer.type === 'JSON') return { value: restoreTypes(parseJson(textOf(bytes.subarray(prefixSize))), schema), schema };
-    return { value: normalize(this.#deserialize(bytes), schema), schema };
+    if (writer === undefined) return this.#addWriterSchema(id, record).then(() => this.decode(bytes, record));
+    // In Protobuf, a leading zero selects the first message, which is the one that the mapping describes.
+    const schema = writer.type === 'PROTOBUF' && payload[0] !== 0 ? undefined : writer.schema;
+    if (writer.type === 'JSON') return { value: restoreTypes(parseJson(textOf(payload)), schema), schema };
+    return { value: normalize(this.#read(record), schema), schema };
+  }
+
+  get #part(): 'key' | 'value' {
+    return this.#options.serializer.isKey ? 'key' : 'value';
+  }
+
+  #read(record: ConsumerRecord): unknown {
+    return this.#deserialize(record[this.#part], record.topic, record.headers, this.#part);
   }
 
   /** A rejected schema fails the task, because all later records would be dead-lettered too. */
@@ -78,15 +88,15 @@ export class RegistryConverter implements Converter {
     this.#serializers.set(text, byTopic.set(topic, serialize));
   }
 
-  async #addWriterSchema(id: number, bytes: Uint8Array): Promise<void> {
-    try {
-      const { type, schema: text } = await this.#options.registry.getSchema(id);
-      await this.#deserialize.prepare([{ topic: '', key: null, value: bytes, headers: [] }], 'value');
-      this.#writerSchemas.set(id, { type, schema: type === this.#options.type ? this.#connectSchemaOf(text) : undefined });
-    } catch (error) {
-      if (Object(error).errorCode === schemaNotFound) throw error;
+  /** The deserializer decides what is at fault: the registry if `prepare` fails, and the record if reading it then fails. */
+  async #addWriterSchema(id: SchemaId, record: ConsumerRecord): Promise<void> {
+    const failTask = (error: unknown): never => {
       throw new DependencyError(`cannot fetch schema ${id}: ${messageOf(error)}`);
-    }
+    };
+    await Promise.resolve(this.#deserialize.prepare([record], this.#part)).catch(failTask);
+    this.#read(record);
+    const { type, schema: text } = await this.#options.registry.getSchema(id).catch(failTask);
+    this.#writerSchemas.set(id, { type, schema: type === this.#options.type ? this.#connectSchemaOf(text) : undefined });
   }
 
   /** Values of a type that Connect cannot describe are passed on without a schema. */

@@ -3,7 +3,6 @@
 import type { SchemaRegistry, SchemaType } from '../../sdk/registry/node.js';
 import { type ConfigOf, field } from '../api/config.js';
 import { type ConverterContext, defineConverter } from './converter.js';
-import { RegistryConverter } from './registry-converter.js';
 import type { SchemaMapping } from './schema-mapping.js';
 
 const settings = {
@@ -46,8 +45,9 @@ function registryConverter(
     name,
     aliases: [`io.confluent.connect.${javaClass}`],
     config: settings,
-    create: async (config, context) =>
-      new RegistryConverter({
+    async create(config, context) {
+      const { RegistryConverter } = await import('./registry-converter.js');
+      return new RegistryConverter({
         registry: await registryOf(config, context),
         type,
         mapping: (await load()).mapping,
@@ -57,7 +57,8 @@ function registryConverter(
           autoRegister: config['auto.register.schemas'],
           subjectNameStrategy: config['subject.name.strategy'],
         },
-      }),
+      });
+    },
   });
 }
 

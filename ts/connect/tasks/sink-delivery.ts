@@ -64,10 +64,10 @@ export class SinkDelivery {
     for (const consumed of batch) {
       let stage: Stage = 'KEY_CONVERTER';
       try {
-        let key = consumed.key === null ? nullData : keyConverter.decode(consumed.key);
+        let key = consumed.key === null ? nullData : keyConverter.decode(consumed.key, consumed);
         if (key instanceof Promise) key = await key;
         stage = 'VALUE_CONVERTER';
-        let value = consumed.value === null ? nullData : valueConverter.decode(consumed.value);
+        let value = consumed.value === null ? nullData : valueConverter.decode(consumed.value, consumed);
         if (value instanceof Promise) value = await value;
         stage = 'TRANSFORMATION';
         const record = sinkRecord(consumed, key, value);

@@ -37,9 +37,12 @@ export class SourceEncoder {
     const topics = new Set<string>();
     for (const original of records) {
       let stage: Stage = 'TRANSFORMATION';
+      // A dead letter must not bring back the fields that the transforms have masked.
+      let latest = original;
       try {
         const record = transform(original);
         if (record === null) continue;
+        latest = record;
         const { topic, key = null, value = null } = record;
         stage = 'KEY_CONVERTER';
         let keyBytes = key === null ? null : keyConverter.encode(topic, key, record.keySchema);
@@ -52,7 +55,7 @@ export class SourceEncoder {
         append(batch, encodedRecord(record, keyBytes, valueBytes), sizeMax);
         topics.add(topic);
       } catch (error) {
-        const record = encodedRecord(original, readableBytes(original.key), readableBytes(original.value));
+        const record = encodedRecord(latest, readableBytes(latest.key), readableBytes(latest.value));
         append(batch, await this.#deadLetters.letterFor({ record, stage, error }), Number.POSITIVE_INFINITY);
         batch.deadLetterCount++;
       }

@@ -4,6 +4,7 @@ export type { CompatibilityResult, ReadOptions } from './api.js';
 export type { SchemaRegistry, SchemaSerde, SerdeOptions } from './client.js';
 export type { DeserializerOptions, SchemaDeserializer } from './deserializer.js';
 export { RegistryError } from './errors.js';
+export { readFrame } from './framing.js';
 export type { RegistryOptions } from './http.js';
 export type {
   CompatibilityLevel,
