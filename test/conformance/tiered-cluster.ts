@@ -36,7 +36,13 @@ export class TieredCluster {
     for (const [name, value] of Object.entries(s3.env)) vi.stubEnv(name, value);
     const kafka = await KafkaCluster.start([
       ...['--remote-storage', s3.urlOf('cluster'), '--remote-storage-endpoint', s3.proxy.endpoint],
-      ...['--remote-log-manager-task-interval-ms', '100', '--auto-leader-rebalance-enable=false'],
+      ...[
+        '--remote-log-manager-task-interval-ms',
+        '100',
+        '--remote-storage-cache',
+        '32MiB',
+        '--auto-leader-rebalance-enable=false',
+      ],
       ...['--offsets-topic-num-partitions', '1', '--transaction-state-log-num-partitions', '1'],
     ]);
     return new TieredCluster(s3, kafka, await connect(kafka.processes.gateways));

@@ -176,6 +176,18 @@ test('a large segment is read with one GET per chunk, although its batches excee
   expect(gets.map(({ path }) => path.slice(-10))).toEqual(['index.json', '000000.log', '000005.log']);
 });
 
+test('two readers of a log that is larger than the cache get every byte, and the cache stays within its limit', async () => {
+  const topic = 'larger';
+  await cluster.createTopic(topic, [3], { 'segment.bytes': '50000000' });
+  const values = Array.from({ length: 101 }, (_, index) => ''.padEnd(500_000, `${index},`));
+  const producer = cluster.sdk.producer();
+  await Promise.all(values.map((value) => producer.send({ topic, value })));
+  await cluster.untilRemote(topic, 90);
+  for (const read of await Promise.all([kcat(topic, '-o', 'beginning'), cluster.read(topic)]))
+    expect(values.findIndex((value, index) => read[index] !== value)).toBe(-1);
+  expect(await cluster.metricOf(3, 'cache_bytes')).toBeLessThanOrEqual(32 << 20);
+});
+
 test('a slow GET outlasts many fetches, and holds up neither producers nor other partitions of the same fetch', async () => {
   await createFilled('slow');
   const held = cluster.hold('GET', /\.log$/);

@@ -7,7 +7,7 @@
 import { crc32 } from 'node:zlib';
 import type { StoredBatch } from '../wire/records/batches.js';
 import { noTimestamp } from '../wire/records/header.js';
-import type { Cancellable, ObjectStore } from './s3/client.js';
+import type { DownloadOptions, ObjectStore } from './s3/client.js';
 import { S3Error } from './s3/errors.js';
 
 /** A chunk is closed once it has reached this size, so it can be somewhat larger. */
@@ -83,10 +83,10 @@ export function appendPart(parts: Uint8Array[], bytes: Uint8Array): void {
 export const downloadsMax = 3;
 
 /** Downloads a chunk with one GET and checks it. Throws an S3Error of the kind `damaged` if it does not match its descriptor. */
-export async function readChunk(store: ObjectStore, chunk: StoredChunk, { signal }: Cancellable = {}): Promise<Buffer> {
+export async function readChunk(store: ObjectStore, chunk: StoredChunk, { signal, into }: DownloadOptions = {}): Promise<Buffer> {
   const range = { position: chunk.position ?? 0, size: chunk.size };
   for (let count = 1; ; count++) {
-    const bytes = await store.get(chunk.key, { range, signal });
+    const bytes = await store.get(chunk.key, { range, signal, into });
     if (bytes.length === chunk.size && crc32(bytes) === chunk.crc32) return bytes;
     if (count < downloadsMax) continue;
     const problem = bytes.length === chunk.size ? 'fail their checksum' : `have ${bytes.length} of ${chunk.size} bytes`;

@@ -45,7 +45,7 @@ export interface RemoteStatus extends Leadership {
   readonly lagSize: number;
 }
 
-/** Whole batches below the last stable offset. `bytes` has a buffer of its own, which moves to the receiving thread. */
+/** Whole batches below the last stable offset. Unless it is shared, the buffer of `bytes` moves to the receiving thread. */
 export interface StableBatches {
   readonly bytes: Uint8Array;
   readonly next: number;
@@ -72,8 +72,11 @@ export type RemoteRead = StableBatches | LargerBatch | { readonly isGap: true };
 
 /** The tier service, as shards call it. */
 export interface RemoteLogs {
-  /** Never waits for the bucket. If the batches are not in memory, it starts to download them and fails as pending. */
-  read(range: RemoteRange, sizeMax: number): Outcome<RemoteRead>;
+  /**
+   * Never waits for the bucket. If the batches are not in memory, it starts to download them and fails as pending. `into` is
+   * shared memory that receives them if they fit.
+   */
+  read(range: RemoteRange, sizeMax: number, into: Uint8Array | undefined): Outcome<RemoteRead>;
   find(range: RemoteRange, timestampMs: number): Outcome<FoundOffset | undefined>;
   /** Resolves once the new log start is durable. */
   deleteBefore(log: LocalLog, offset: number): Outcome<RemoteStatus>;

@@ -21,6 +21,11 @@ export interface Cancellable {
   readonly signal?: AbortSignal | undefined;
 }
 
+export interface DownloadOptions extends Cancellable {
+  /** Receives the body if that fits. Reusing a buffer saves its page faults, and most garbage collections. */
+  readonly into?: Buffer | undefined;
+}
+
 export interface ByteRange {
   readonly position: number;
   readonly size: number;
@@ -33,7 +38,7 @@ export interface ListedObject {
   readonly ageMs: number;
 }
 
-interface S3Request extends Cancellable {
+interface S3Request extends DownloadOptions {
   readonly method: 'GET' | 'PUT' | 'DELETE';
   /** Names the request in errors. */
   readonly action: string;
@@ -81,9 +86,12 @@ export class S3Client {
     await this.#send({ ...this.#objectRequest('PUT', key), headers, body, signal });
   }
 
-  async get(key: string, { range, signal }: Cancellable & { readonly range?: ByteRange | undefined } = {}): Promise<Buffer> {
+  async get(
+    key: string,
+    { range, signal, into }: DownloadOptions & { readonly range?: ByteRange | undefined } = {},
+  ): Promise<Buffer> {
     const headers = range === undefined ? {} : { range: `bytes=${range.position}-${range.position + range.size - 1}` };
-    const { status, body } = await this.#send({ ...this.#objectRequest('GET', key), headers, signal });
+    const { status, body } = await this.#send({ ...this.#objectRequest('GET', key), headers, signal, into });
     // HTTP allows a server to ignore the range.
     return range === undefined || status === 206 ? body : body.subarray(range.position, range.position + range.size);
   }
@@ -146,7 +154,7 @@ export class S3Client {
     }
   }
 
-  async #attempt({ method, action, target, headers = {}, body = [], signal }: S3Request): Promise<HttpResponse | S3Error> {
+  async #attempt({ method, action, target, headers = {}, body = [], signal, into }: S3Request): Promise<HttpResponse | S3Error> {
     const { bucketUrl, region, credentials } = this.#settings;
     const signing = { ...credentials, service: 's3', region, cache: this.#signingKeys };
     const signed = await new AwsV4Signer({ ...signing, method, url: bucketUrl + target, headers }).sign();
@@ -158,6 +166,7 @@ export class S3Client {
         headers: Object.fromEntries(signed.headers),
         body,
         signal,
+        into,
       });
       if (response.status < 300 && !isErrorDocument(response.body)) return response;
       const xml = response.body.toString('utf8', 0, 4096);

@@ -7,6 +7,7 @@ export interface HttpRequest {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: readonly Uint8Array[];
   readonly signal: AbortSignal | undefined;
+  readonly into?: Buffer | undefined;
 }
 
 export interface HttpResponse {
@@ -32,7 +33,7 @@ export class HttpTransport {
     this.#idleTimeoutMs = idleTimeoutMs;
   }
 
-  send({ method, url, headers, body, signal }: HttpRequest): Promise<HttpResponse> {
+  send({ method, url, headers, body, signal, into }: HttpRequest): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       const timeout = this.#idleTimeoutMs;
       const request = this.#library.request(url, { method, headers, agent: this.#agent, timeout, signal });
@@ -45,7 +46,7 @@ export class HttpTransport {
       request.on('close', () => clearTimeout(deadline));
       request.on('timeout', () => fail(new Error(`no response for ${timeout} ms`)));
       request.on('error', fail);
-      request.on('response', (response) => readResponse(response).then(resolve, fail));
+      request.on('response', (response) => readResponse(response, into).then(resolve, fail));
       for (const part of body) request.write(part);
       request.end();
     });
@@ -56,19 +57,21 @@ export class HttpTransport {
   }
 }
 
-function readResponse(response: http.IncomingMessage): Promise<HttpResponse> {
+function readResponse(response: http.IncomingMessage, into: Buffer | undefined): Promise<HttpResponse> {
+  const target = Number(response.headers['content-length']) <= (into?.length ?? 0) ? into : undefined;
   return new Promise((resolve, reject) => {
     const parts: Buffer[] = [];
     let size = 0;
     response.on('data', (part: Buffer) => {
-      parts.push(part);
+      if (target === undefined) parts.push(part);
+      else target.set(part, size);
       size += part.length;
       if (size > responseSizeMax) reject(new Error(`the response is larger than ${responseSizeMax} bytes`));
     });
     response.on('error', () => reject(new Error(`the connection closed after ${size} bytes of the response`)));
     response.on('end', () => {
       const dateMs = Date.parse(response.headers.date ?? '') || Date.now();
-      resolve({ status: response.statusCode ?? 0, dateMs, body: Buffer.concat(parts, size) });
+      resolve({ status: response.statusCode ?? 0, dateMs, body: target?.subarray(0, size) ?? Buffer.concat(parts, size) });
     });
   });
 }

@@ -38,11 +38,13 @@ const pending = failed(remoteReadPending);
 export class DownloadCache<T> {
   readonly #clock: Clock;
   readonly #sizeMax: number;
+  readonly #onEvicted: ((value: T) => void) | undefined;
   /** Least recently used first. */
   readonly #slots = new Map<string, Slot<T>>();
   #size = 0;
 
-  constructor(clock: Clock, sizeMax: number) {
+  constructor(clock: Clock, sizeMax: number, onEvicted?: (value: T) => void) {
+    this.#onEvicted = onEvicted;
     this.#clock = clock;
     this.#sizeMax = sizeMax;
   }
@@ -101,6 +103,7 @@ export class DownloadCache<T> {
       if (slot.loading !== undefined || !mayEvict(slot)) continue;
       this.#slots.delete(key);
       this.#size -= slot.size;
+      if (slot.result.ok) this.#onEvicted?.(slot.result.value);
     }
     return fits();
   }

@@ -35,7 +35,11 @@ export class LoadedChunk {
     });
   }
 
-  /** Copies the batches that overlap the offsets, up to `sizeMax` bytes. Returns `undefined` if there are none. */
+  get buffer(): ArrayBufferLike {
+    return this.#bytes.buffer;
+  }
+
+  /** Returns a view on the batches that overlap the offsets, up to `sizeMax` bytes. Returns `undefined` if there are none. */
   read(from: number, until: number, sizeMax: number): StableBatches | LargerBatch | undefined {
     const first = firstIndex(this.#nexts, (next) => next > from);
     const limit = firstIndex(this.#bases, (base) => base >= until);
@@ -45,8 +49,7 @@ export class LoadedChunk {
     if (fitting === first) return { sizeNeeded: this.#positionOf(first + 1) - position };
     const after = Math.min(limit, fitting);
     const next = this.#nexts[after - 1] ?? until;
-    const bytes = Buffer.allocUnsafeSlow(this.#positionOf(after) - position);
-    bytes.set(this.#bytes.subarray(position, position + bytes.length));
+    const bytes = this.#bytes.subarray(position, this.#positionOf(after));
     this.readsCount += 1;
     // A transaction that has ended must not be listed, or the reader would drop that producer's next one.
     const overlapping = this.#aborted.filter(({ transaction, marker }) => transaction.firstOffset < next && marker >= from);

@@ -1,7 +1,7 @@
 import type { Failure, FoundOffset } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type RemoteRange, type RemoteRead, remoteReadPending } from '../../model/tiering.js';
-import { readChunk } from '../chunk.js';
+import { chunkSizeTarget, readChunk } from '../chunk.js';
 import { S3Error, type S3ErrorKind } from '../s3/errors.js';
 import { firstIndex, type Segment } from './catalog.js';
 import { type Download, DownloadCache } from './download-cache.js';
@@ -12,6 +12,9 @@ import { chunkKeyOf, type IndexedChunk, readIndex } from './segment-index.js';
 const indexCacheSize = 16 * 2 ** 20;
 /** A reader has up to this many chunks downloaded ahead of it, or a quarter of the cache if that is less. */
 const readAheadChunksMax = 6;
+/** A full chunk exceeds its target by less than one read of the upload, unless it ends with a larger batch. */
+const bufferSize = chunkSizeTarget + 2 ** 20;
+const spareBuffersMax = 2;
 
 /** What a client is told. The node's log has the URL and the server's response. */
 const problems: Readonly<Record<S3ErrorKind, string>> = {
@@ -32,16 +35,21 @@ export class RemoteReader {
   readonly #indexes: DownloadCache<readonly IndexedChunk[]>;
   readonly #chunks: DownloadCache<LoadedChunk>;
   readonly #readAheadSizeMax: number;
+  /** The buffers of evicted chunks, for the downloads that have evicted them. */
+  readonly #spareBuffers: Buffer[] = [];
 
   constructor(ports: TierPorts, cacheSize: number, decompress: Decompress) {
     this.#ports = ports;
     this.#decompress = decompress;
     this.#indexes = new DownloadCache(ports.clock, indexCacheSize);
-    this.#chunks = new DownloadCache(ports.clock, cacheSize);
+    this.#chunks = new DownloadCache(ports.clock, cacheSize, ({ buffer }) => {
+      if (buffer.byteLength === bufferSize && this.#spareBuffers.length < spareBuffersMax)
+        this.#spareBuffers.push(Buffer.from(buffer));
+    });
     this.#readAheadSizeMax = cacheSize / 4;
   }
 
-  /** See `RemoteLogs.read`. */
+  /** See `RemoteLogs.read`. The bytes are a view on the cache, so the caller must copy them at once. */
   read(range: RemoteRange, sizeMax: number): Result<RemoteRead, Failure> {
     if (!this.#covers({ ...range, until: range.from + 1 })) return failed(remoteReadPending);
     for (const segment of this.#segmentsIn(range)) {
@@ -64,6 +72,7 @@ export class RemoteReader {
   dropIdle(): void {
     this.#indexes.dropIdle();
     this.#chunks.dropIdle();
+    this.#spareBuffers.length = 0;
     this.#ports.metrics.gauge('cacheSize').set(this.#chunks.size);
   }
 
@@ -147,7 +156,9 @@ export class RemoteReader {
   #chunkOf(segment: Segment, chunk: IndexedChunk): Download<LoadedChunk> {
     const key = chunkKeyOf(segment.key, chunk);
     return this.#download(key, chunk.size, async () => {
-      const bytes = await readChunk(this.#ports.bucket(), { ...chunk, key });
+      const isFull = chunk.size >= chunkSizeTarget && chunk.size <= bufferSize;
+      const into = isFull ? (this.#spareBuffers.pop() ?? Buffer.allocUnsafeSlow(bufferSize)) : undefined;
+      const bytes = await readChunk(this.#ports.bucket(), { ...chunk, key }, { into });
       this.#ports.metrics.counter('downloadedSize').add(bytes.length);
       return new LoadedChunk(bytes, chunk.aborted);
     });

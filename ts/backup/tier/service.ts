@@ -2,7 +2,8 @@
 
 import type { PartitionName } from '../../model/assignment.js';
 import { remoteSegmentsTopic } from '../../model/internal-topics.js';
-import { failed } from '../../model/result.js';
+import type { CopyInto } from '../../model/ports.js';
+import { failed, ok } from '../../model/result.js';
 import { type RemoteLogs, remoteReadPending } from '../../model/tiering.js';
 import { sleep } from '../../sdk/core/context.js';
 import type { ServiceContext } from '../../services/service.js';
@@ -22,6 +23,7 @@ import { folderOf } from './segment-index.js';
 /** What the tier service needs from its node, beyond what every service gets. */
 export interface TierNode extends Pick<ManagerPorts, 'shards' | 'isDeleted'> {
   readonly decompress: Decompress;
+  readonly copy: CopyInto;
 }
 
 const logIntervalMs = 60_000;
@@ -33,6 +35,7 @@ export class TierService implements RemoteLogs {
   readonly #ports: TierPorts;
   readonly #manager: TierManager;
   readonly #reader: RemoteReader;
+  readonly #copy: CopyInto;
   /** When each kind of failure was last logged. */
   readonly #loggedMs = new Map<string, number>();
   #bucket: ObjectStore | undefined;
@@ -44,6 +47,7 @@ export class TierService implements RemoteLogs {
     const { config, clock, metrics, cluster } = context;
     const catalog = new Catalog();
     this.#context = context;
+    this.#copy = node.copy;
     this.#ports = {
       catalog,
       topic: new StateTopic<Entry>(context, remoteSegmentsTopic, (key, entry, previous) => catalog.apply(key, entry, previous)),
@@ -63,7 +67,15 @@ export class TierService implements RemoteLogs {
     void this.#run();
   }
 
-  read: RemoteLogs['read'] = async (...args) => (this.#isLoaded ? this.#reader.read(...args) : failed(remoteReadPending));
+  read: RemoteLogs['read'] = async (range, sizeMax, into) => {
+    const result = this.#isLoaded ? this.#reader.read(range, sizeMax) : failed(remoteReadPending);
+    if (!result.ok || !('bytes' in result.value)) return result;
+    const { length } = result.value.bytes;
+    const bytes = into !== undefined && length <= into.length ? into.subarray(0, length) : Buffer.allocUnsafeSlow(length);
+    this.#copy(bytes, 0, result.value.bytes);
+    return ok({ ...result.value, bytes });
+  };
+
   find: RemoteLogs['find'] = async (...args) => (this.#isLoaded ? this.#reader.find(...args) : failed(remoteReadPending));
   deleteBefore: RemoteLogs['deleteBefore'] = (...args) => this.#manager.deleteBefore(...args);
 

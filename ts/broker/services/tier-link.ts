@@ -22,7 +22,7 @@ export function openTierLink<Other extends object>(port: MessagePort, own: () =>
     if ('outcome' in message) return requests.complete(message.id, message.outcome);
     const outcome: Outcome = await Reflect.apply(Reflect.get(own(), message.method), own(), message.args);
     const bytes = outcome.ok ? outcome.value?.bytes : undefined;
-    port.postMessage({ id: message.id, outcome } satisfies Message, bytes === undefined ? [] : [bytes.buffer as ArrayBuffer]);
+    port.postMessage({ id: message.id, outcome } satisfies Message, bytes?.buffer instanceof ArrayBuffer ? [bytes.buffer] : []);
   });
   port.on('close', () => {
     isClosed = true;

@@ -2,6 +2,7 @@ import { TierService } from '../../backup/tier/service.js';
 import type { TopicId } from '../../model/ids.js';
 import type { LocalLogs } from '../../model/tiering.js';
 import { decompressRecords } from '../../native/codec.js';
+import { copierOf } from '../../native/copy.js';
 import type { StartService } from '../../services/service.js';
 import type { ServiceStart } from './messages.js';
 import { openTierLink } from './tier-link.js';
@@ -15,6 +16,7 @@ export function tierStarter(ports: ServiceStart['shards'], deletedTopics: Readon
     const service: TierService = new TierService(context, {
       shards: ports.map((port) => openTierLink<LocalLogs>(port, () => service)),
       isDeleted: (topicId) => deletedTopics.has(topicId),
+      copy: copierOf(() => undefined),
       decompress: (batch) => {
         const records = decompressRecords(batch, recordsSizeMax);
         return records.ok ? records.value : undefined;

@@ -18,6 +18,10 @@ const limits = {
   deleteBefore: { countMax: 1024, waitMs: 20_000, failure: deletionTimedOut },
 } as const;
 
+/** The buffers hold a fetch of the default size. Larger and further reads get memory of their own, which is slower. */
+const readBufferSize = 1 << 20;
+const readBuffersCount = 4;
+
 /** A shard's calls to the tier service. Each ends in time, also while the service is starting or stalled. */
 export class RemoteCalls {
   /** Replaced whenever the service starts. */
@@ -26,6 +30,8 @@ export class RemoteCalls {
   readonly #clock: Clock;
   readonly #wake: () => void;
   readonly #inFlight = { read: 0, find: 0, deleteBefore: 0 };
+  /** The read buffers that the service is not using. Allocated at the first read. */
+  #freeBuffers: Uint8Array[] | undefined;
   #isClosed = false;
 
   constructor(store: LogStore, clock: Clock, wake: () => void) {
@@ -42,8 +48,12 @@ export class RemoteCalls {
     return from < until ? { ...partition.name, from, until } : undefined;
   }
 
+  /** The bytes are valid until `done` returns. */
   read(range: RemoteRange, sizeMax: number, done: Done<RemoteRead>): void {
-    this.#call('read', (service) => service.read(range, sizeMax), done);
+    this.#freeBuffers ??= Array.from({ length: readBuffersCount }, () => new Uint8Array(new SharedArrayBuffer(readBufferSize)));
+    const into = this.#freeBuffers.pop();
+    const onEnded = () => into && this.#freeBuffers?.push(into);
+    this.#call('read', (service) => service.read(range, sizeMax, into), done, onEnded);
   }
 
   find(range: RemoteRange, timestampMs: number, done: Done<FoundOffset | undefined>): void {
@@ -74,10 +84,17 @@ export class RemoteCalls {
     this.#isClosed = true;
   }
 
-  #call<T>(kind: keyof typeof limits, start: (service: RemoteLogs) => Promise<Result<T, Failure>>, done: Done<T>): void {
+  /** `onEnded` runs after `done`, once the service has finished with the call. After a timeout, that is later. */
+  #call<T>(
+    kind: keyof typeof limits,
+    start: (service: RemoteLogs) => Promise<Result<T, Failure>>,
+    done: Done<T>,
+    onEnded?: () => void,
+  ): void {
     const { countMax, waitMs, failure } = limits[kind];
     if (this.service === undefined || this.#inFlight[kind] >= countMax) {
       done(failed(failure));
+      onEnded?.();
       return;
     }
     let isDone = false;
@@ -93,6 +110,7 @@ export class RemoteCalls {
       this.#inFlight[kind] -= 1;
       cancel();
       finish(!result.ok && result.error.error === 'shutting-down' ? failed(failure) : result);
+      onEnded?.();
     });
   }
 }
