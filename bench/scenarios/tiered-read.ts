@@ -1,4 +1,4 @@
-// One Kafka consumer reads a partition that is only in the bucket, and rclone downloads the same objects. The case is the delay
+// kcat reads a partition that is only in the bucket, and rclone downloads the same objects. The case is the delay
 // that is added to every request. The partition is four times the size of the node's cache, so every run is cold.
 // ```
 // node dist/bench/scenarios/tiered-read.js --directory DIR --case "30 ms" [--quick]
@@ -12,10 +12,9 @@ import { promisify } from 'node:util';
 import { startServer } from '../harness/child-server.js';
 import { meter } from '../harness/meters/processes.js';
 import { metricOf, startMillrace } from '../harness/node.js';
-import { fetchApi, sdk } from '../harness/product.js';
+import { sdk } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, runCountOf, sleep } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
-import { KafkaConnection } from '../load/kafka/connection.js';
 import { installedCondaProgram } from '../peers/installed.js';
 import { startSeaweedFs } from '../peers/seaweedfs.js';
 
@@ -47,18 +46,11 @@ async function fill(): Promise<void> {
   await client.close();
 }
 
-/** Fetches with the Java consumer's default limits. */
+/** Reads every record with librdkafka's default limits, and prints only the offsets. */
 async function consume(): Promise<void> {
-  const connection = await KafkaConnection.open(node.kafka);
-  for (let fetchOffset = 0; fetchOffset < recordsCount; ) {
-    const topics = [{ topic, partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 1 << 20 }] }];
-    const { responses } = await connection.request(fetchApi, 12, { maxWaitMs: 500, minBytes: 1, topics });
-    const { errorCode, records } = responses[0]?.partitions[0] ?? {};
-    if (errorCode !== 0) throw new Error(`the fetch at offset ${fetchOffset} failed with error code ${errorCode}`);
-    // The framing of a whole response is smaller than one record.
-    fetchOffset += Math.floor((records?.length ?? 0) / recordSize);
-  }
-  connection.close();
+  const args = ['-C', '-b', node.kafka, '-t', topic, '-p', '0', '-o', '0', '-c', String(recordsCount), '-f', '%o,'];
+  const { stdout } = await promisify(execFile)('kcat', args);
+  if (!stdout.endsWith(`,${recordsCount - 1},`)) throw new Error(`kcat did not reach offset ${recordsCount - 1}`);
 }
 
 function rclone(...args: string[]): Promise<unknown> {
