@@ -1,6 +1,8 @@
+import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { SslOptions } from '../core/connection/ssl.js';
 import { type Dial, subprotocol } from '../core/connection/transport.js';
+import { largeMessageSizeMin, maskedFrameOf } from './masked-frame.js';
 import { adviceFor, tlsOptionsOf } from './tls.js';
 
 /** Larger than any push from a server that respects its own limits. */
@@ -26,6 +28,10 @@ function open(url: string, events: Parameters<Dial>[1], tlsOptions: object): Ret
     handshakeTimeout: handshakeTimeoutMs,
   });
   let failure = '';
+  let stream: Socket | undefined;
+  socket.on('upgrade', (response) => {
+    stream = response.socket;
+  });
   socket.on('open', () => events.onOpen());
   // Pass a plain Uint8Array. Views over a Buffer cost more, and values should have the same type in every runtime.
   socket.on('message', (bytes: Buffer) => events.onMessage(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)));
@@ -34,7 +40,12 @@ function open(url: string, events: Parameters<Dial>[1], tlsOptions: object): Ret
   });
   socket.on('close', (code, reason) => events.onClose({ code, reason: reason.toString() || failure }));
   return {
-    send: (bytes) => socket.send(bytes, { binary: true }),
+    send: (bytes) => {
+      // Without compression `ws` queues nothing, so a frame that bypasses it keeps its place.
+      const isLarge = bytes.length >= largeMessageSizeMin;
+      if (isLarge && stream !== undefined && socket.readyState === WebSocket.OPEN) stream.write(maskedFrameOf(bytes));
+      else socket.send(bytes, { binary: true });
+    },
     close: (code, reason) => {
       socket.removeAllListeners();
       // Closing a socket that is still connecting emits an error, which must not go unhandled.

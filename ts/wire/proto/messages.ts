@@ -64,6 +64,8 @@ class ExactWriter extends protobuf.Writer {
  */
 export const clientMessageLimits = { fieldsMax: 250_000, longStringLength: 16_384, longStringsMax: 16 } as const;
 
+const importFieldsSizeMax = 1024;
+
 class TooManyFields extends Error {}
 
 class ClientReader extends ExactReader {
@@ -119,7 +121,11 @@ export function decodeServerMessage(bytes: Uint8Array): Result<ServerMessage, Me
 }
 
 export function encodeClientMessage(message: Draft<ClientMessage>): Uint8Array {
-  return v1.ClientMessage.encode(message, new ExactWriter()).finish();
+  const writer = new ExactWriter();
+  const importSize = 'importBatches' in message ? (message.importBatches?.batches?.length ?? 0) : 0;
+  // Growing the buffer and trimming it would copy an import's batches two more times.
+  if (importSize > 0) writer.buf = new Uint8Array(importSize + importFieldsSizeMax);
+  return v1.ClientMessage.encode(message, writer).finish(importSize > 0);
 }
 
 export function encodeServerMessage(message: Draft<ServerMessage>): Uint8Array {
