@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { registry } from '../../ts/cli/registry.js';
 import { connect } from '../../ts/sdk/node/index.js';
 import { hashBulk, holdRequests, isUpload, writeBulk } from '../support/backup/bulk.js';
 import { expectNoOrphans, fewCoordinators } from '../support/backup/engine.js';
@@ -164,4 +165,15 @@ test('pruning spares a running backup, and that backup resumes after Ctrl-C', as
   await client.admin.deleteTopic('bulk');
   await cli.out(['backup', 'restore', ...from('running')]);
   expect(await hashBulk(client)).toBe(bulk);
+});
+
+test('the example in the --help of every backup command runs', async () => {
+  setEnvironment({ AWS_ENDPOINT_URL: s3.endpoint });
+  const { cli } = await startPlain();
+  await cli.out(['produce', 'orders'], 'a\n');
+  for (const { load } of registry.filter(({ commandName }) => commandName.startsWith('backup '))) {
+    const { example } = (await load()).command;
+    const line = example.replace('s3://backups/', s3.urlOf('')).replace('https://s3.example.com', s3.endpoint);
+    expect(await cli.out(line.split(' ').slice(1)), example).not.toBe('');
+  }
 });

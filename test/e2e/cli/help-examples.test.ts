@@ -78,12 +78,14 @@ const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json
 const withCluster = ['cluster drain', 'cluster remove', 'cluster recover'];
 /** These need a second cluster. mirror.long.test.ts runs them. */
 const withSource = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('mirror '));
+/** These need an S3 server. backup-cli.test.ts runs them. */
+const withBucket = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('backup '));
 
 /** These need a worker. connector.long.test.ts runs them. */
 const withWorker = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('connect'));
 
 test('the example in every --help runs successfully', { timeout: 120_000 }, async () => {
-  expect([...withNode, ...withoutNode, ...withCluster, ...withSource, ...withWorker, ...elsewhere].sort()).toEqual(
+  expect([...withNode, ...withoutNode, ...withCluster, ...withSource, ...withBucket, ...withWorker, ...elsewhere].sort()).toEqual(
     registry.map(({ commandName }) => commandName).sort(),
   );
   const directory = await newDirectory();

@@ -61,7 +61,7 @@ test('the files of a release are enough to run a node', async () => {
 test('the documented backup procedure produces a complete backup each time', async () => {
   const folder = await newDirectory();
   const [, block = ''] = /```sh\n(copy=[\s\S]*?)```/.exec(page('backup.md')) ?? [];
-  const backup = block.replaceAll('/var/lib/millrace', `${folder}/data`).replaceAll('/backup', `${folder}/backup`);
+  const backup = block.replaceAll('/var/lib/millrace', `${folder}/data`).replaceAll('=/backup', `=${folder}/backup`);
   const millrace = `"${process.execPath}" "${join(root, 'dist/cli/main.js')}"`;
   const append = `echo line | millrace log append --journal 1MiB --data "${folder}/data" > /dev/null`;
   // Sleep so that the second backup gets a different timestamped name.

@@ -24,7 +24,7 @@ export interface S3Address {
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-export function parseS3Url(url: string): S3Location {
+function parseS3Url(url: string): S3Location {
   const [, bucket, path = ''] = /^s3:\/\/([A-Za-z0-9][\w.-]*)(?:\/(.*))?$/.exec(url) ?? [];
   const folders = path.split('/').filter((folder) => folder !== '');
   if (bucket === undefined || folders.some((folder) => folder === '.' || folder === '..')) {
