@@ -521,6 +521,9 @@ fn plan(
     if !append.origin.keeps_leader_epoch() && leader_epoch < state.leader_epoch_min {
         return rejected(AppendError::LeaderEpochUsed { needed: state.leader_epoch_min, got: leader_epoch });
     }
+    if matches!(append.origin, AppendOrigin::Import { .. }) {
+        transaction_rules::check_imported(state, &header).map_err(Decision::Rejected)?;
+    }
     let marker = Marker::of(&header, append.slice.bytes());
     if !append.origin.is_copy() && header.has_producer() {
         // Coordinators do not number their markers, nor the records that they write in a producer's transaction.

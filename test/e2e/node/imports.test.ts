@@ -141,3 +141,12 @@ test('a search by time and a queue pass gaps and empty batches', async () => {
   }
   expect(offsets).toEqual([far, 2 * far]);
 });
+
+test('an import cannot open more than 4096 transactions, but can still continue and end them', async () => {
+  const log = await readOnlyLog('many');
+  const common = { producerEpoch: 0, baseSequence: 0, attributes: attributeBits.transactional };
+  const write = (offset: number, producerId: number) => batchAt(offset, 'v', { ...common, producerId: BigInt(producerId) });
+  const tooMany = Array.from({ length: 4097 }, (_, index) => write(index, index));
+  await expect(log.import(0, tooMany)).rejects.toThrow('already has 4096 open transactions');
+  expect(await log.import(4096, [write(4096, 0), abortMarkerAt(4097, 0, 0), write(4098, 4096)])).toBe(4099);
+});

@@ -38,6 +38,16 @@ pub fn check(state: &Partition, header: &BatchHeader, marker: Option<Marker>, or
     }
 }
 
+/// Checks an imported batch. Its source has applied the other rules, but may not limit its open transactions.
+pub fn check_imported(state: &Partition, header: &BatchHeader) -> Result<(), AppendError> {
+    let all = &state.producers.transactions;
+    let is_data = header.attributes.is_transactional() && !header.attributes.is_control() && header.records_count > 0;
+    if is_data && all.open_of(header.producer_id).is_none() && all.open().len() >= OPEN_TRANSACTIONS_MAX {
+        return Err(AppendError::TooManyTransactions);
+    }
+    Ok(())
+}
+
 /// Whether the producer wrote here before the partition became read-only, and has no imported transaction open. Only then may
 /// a coordinator's marker take an offset.
 fn is_local_producer(state: &Partition, producer_id: i64) -> bool {
