@@ -78,7 +78,7 @@ const samples: readonly (readonly [type: string, ...values: string[]])[] = [
 const nameOf = (type: string) => `a_${type.replace('[]', '_array').replace(/\W+/g, '_')}`;
 
 /** One more than the longest list of values, so that the last row has only nulls. */
-export const sampleRowsCount = Math.max(...samples.map((sample) => sample.length));
+const sampleRowsCount = Math.max(...samples.map((sample) => sample.length));
 
 export const createSamples = `
   CREATE EXTENSION citext; CREATE EXTENSION hstore; CREATE EXTENSION ltree;

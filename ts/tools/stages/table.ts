@@ -84,6 +84,8 @@ const mainClients: readonly Stage[] = [
   conformanceStage('conformance', ['python'], 'python'),
   conformanceStage('kafka-clients', ['kcat', 'kafkajs', 'both-protocols', 'broken-input', 'anomalies'], 'kcat'),
   conformanceStage('kafka-java', ['kafka-codec', 'java'], 'jvm'),
+  // Here the third party is the server, and the connectors are its clients.
+  conformanceStage('postgres', ['postgres-source', 'postgres-sink'], 'postgres'),
 ];
 
 const otherClients: readonly Stage[] = [
@@ -162,7 +164,6 @@ export const testStages: readonly Stage[] = [
   { name: 'browser', command: vitest('browser'), ...vitestResults, needs: 'chromium', secondsMax: 300 },
   { name: 'network', command: ['unshare', '--net', ...vitest('network')], ...vitestResults, needs: 'tc', secondsMax: 300 },
   ...mainClients,
-  conformanceStage('postgres', ['postgres-source', 'postgres-sink'], 'postgres'),
   // Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline. It runs
   // alone, because a slowed workload also counts more of what the node's timers allocate.
   { name: 'counts', command: [process.execPath, 'dist/bench/counts/counts.js'], count: byRuns, secondsMax: 300 },
