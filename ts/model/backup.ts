@@ -77,6 +77,8 @@ export interface ExportedUser {
 /** The cluster metadata that a backup holds besides its topics. */
 export interface ExportedMetadata {
   readonly clusterId: string;
+  /** The defaults of the topic configs that delete records. */
+  readonly retentionDefaults: Readonly<Record<string, string>>;
   readonly users: readonly ExportedUser[];
   readonly acls: readonly Acl[];
   readonly quotas: readonly QuotaEntry[];

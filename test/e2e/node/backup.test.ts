@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { keys } from '../../../ts/backup/bucket/layout.js';
 import { type Manifest, writeIndex } from '../../../ts/backup/bucket/manifest.js';
 import { pruneBackups } from '../../../ts/backup/bucket/prune.js';
@@ -198,6 +198,24 @@ describe('a compacted topic', () => {
     await expect(restore({ backupId: id, untilMs: 1 })).rejects.toThrow('prices was compacted before it was backed up');
   });
 
+  test('does not bring back a key that is deleted and removed while its first copy runs', async () => {
+    await client.admin.alterTopicConfigs('prices', { 'delete.retention.ms': '0' });
+    await prices.write(client, [{ key: 'deleted', value: 'old' }]);
+    await prices.write(client, [
+      { key: 'deleted', value: null },
+      { key: 'last', value: 'kept' },
+    ]);
+    const fetchBatches = client.admin.fetchBatches.bind(client.admin);
+    const spy = vi.spyOn(client.admin, 'fetchBatches').mockImplementation(async (options) => {
+      if (options.topic !== 'prices') return fetchBatches(options);
+      spy.mockRestore();
+      return fetchBatches({ ...options, maxBytes: 1 }).finally(compact);
+    });
+    await backUp();
+    await deleteAndRestore();
+    expect(await readRecords(client, 'prices')).toEqual(prices.live);
+  });
+
   test('shrinks in the backup when it shrinks in the cluster', async () => {
     await prices.write(client, updates(200, 3));
     await prices.write(client, [{ key: 'last', value: 'kept' }]);
@@ -248,6 +266,30 @@ describe('a restore', () => {
     await restore({ topics: ['orders'], untilMs });
     await write('orders', 'next');
     expect(await valuesOf('orders')).toEqual([`0:${value}`, `2:${value}`, '3:next']);
+  });
+
+  test.each([
+    ['recreated', () => deleteTopics().then(() => write('orders'))],
+    ['emptied', () => client.admin.deleteRecords('orders', 0, 1)],
+  ])('to a time before a topic was %s names the backup that still has its records', async (_, destroy) => {
+    await write('orders', 'a');
+    const { id, timeMs } = await backUp();
+    await destroy();
+    await backUp();
+    const request = { topics: ['orders'], newName: 'copy', untilMs: timeMs + 1 };
+    await expect(restore(request)).rejects.toThrow(`${id} has its old records`);
+    await restore({ ...request, backupId: id });
+    expect(await valuesOf('copy')).toEqual(['0:a']);
+  });
+
+  test("keeps the old cluster's retention where this cluster's default differs", async () => {
+    await write('orders', 'a');
+    const manifest = await backUp();
+    const unlimited: Manifest = { ...manifest, retentionDefaults: { ...manifest.retentionDefaults, 'retention.ms': '-1' } };
+    await writeIndex(jobOn(store), keys.manifest(manifest.id), unlimited);
+    await deleteAndRestore();
+    const { configs } = await client.admin.describeTopic('orders');
+    expect(configs.filter(({ source }) => source === 'topic')).toMatchObject([{ name: 'retention.ms', value: '-1' }]);
   });
 
   test('lets a share group continue at its oldest unfinished record', async () => {

@@ -28,7 +28,7 @@ const posting = (request: string, json: object, ...needs: readonly Acl[]): WebCa
 const listing = (request: WebCase['request'], lists: string, ...needs: readonly Acl[]): WebCase => ({ request, lists, needs });
 
 const backupRequests = Object.entries({
-  GET: ['pending-commits', 'metadata', 'restores/id'],
+  GET: ['pending-commits', 'retention-defaults', 'metadata', 'restores/id'],
   PUT: ['schedule', 'schemas-topic', 'restores/id'],
   POST: ['schedule/run', 'runs', 'users', 'groups'],
   DELETE: ['schedule', 'restores/id'],

@@ -4,6 +4,7 @@
 // 2. If compaction has removed a record before it was copied, that record may have been a tombstone or a marker which the older
 //    chunks need. The copy starts again, so no deleted key returns.
 // 3. A copy that meets such a gap continues to the high watermark, so it also has the record that replaced the missing one.
+//    If it has outlasted delete.retention.ms by then, it stands only if the log still has all that it copied before the gap.
 // 4. Chunks that retention has passed are dropped, and the copy of a compacted log starts again once it is twice the log's size.
 
 import type { PartitionUsage } from '../../sdk/core/descriptions.js';
@@ -55,6 +56,8 @@ export class PartitionCopy {
   #hasGap = false;
   /** Whether the chunks come from an earlier run, and have not been compared with the log yet. */
   #isInherited = true;
+  /** Copied records whose tombstones or markers may have been missed. No checkpoint includes them. */
+  #unconfirmed: { readonly baseOffset: number; readonly endOffset: number; readonly recordsCount: number } | undefined;
 
   constructor(ports: CopyPorts, source: SourcePartition, inherited: PartitionIndex = { chunks: [] }) {
     this.#ports = ports;
@@ -68,28 +71,23 @@ export class PartitionCopy {
   }
 
   get index(): PartitionIndex {
+    if (this.#unconfirmed !== undefined) return { chunks: [] };
     return { chunks: this.#chunks, compactedUntilMs: this.#compactedUntilMs };
   }
 
   /** Copies at least up to `endOffset`. Returns false if some records since the last call were gone before they were read. */
   async copy(request: CopyRequest): Promise<boolean> {
-    const startMs = performance.now();
     this.#hasGap = false;
     await this.#dropOutdated(request);
     for (let restartsCount = 0; !(await this.#readUntilEnd(request)); restartsCount++) {
       if (restartsCount === restartsMax) {
         throw new BackupError(
-          `${this.#name} loses records faster than they can be copied; raise its retention, or the upload rate`,
+          `${this.#name} loses records faster than they can be copied; raise its retention.ms or delete.retention.ms, or the upload rate`,
         );
       }
       this.#restartAt(await this.#ports.cluster.offsetOf(this.#source, 'beginning'));
     }
     await this.#closeChunk();
-    if (request.isCompacted && this.#hasGap && performance.now() - startMs > request.deleteRetentionMs) {
-      this.#ports.job.notify(
-        `copying ${this.#name} took longer than its delete.retention.ms, so a key deleted meanwhile may remain`,
-      );
-    }
     return !this.#hasGap;
   }
 
@@ -111,7 +109,10 @@ export class PartitionCopy {
   }
 
   /** Returns false if the copy has to start again. */
-  async #readUntilEnd({ endOffset: requestedEnd, isCompacted, onBatch }: CopyRequest): Promise<boolean> {
+  async #readUntilEnd({ endOffset: requestedEnd, isCompacted, deleteRetentionMs, onBatch }: CopyRequest): Promise<boolean> {
+    const tombstonesExpireMs = performance.now() + deleteRetentionMs;
+    const baseOffset = this.#nextOffset;
+    let recordsCount = 0;
     const hasOlderChunks = this.#chunks.length > 0;
     let endOffset = requestedEnd;
     let isThinned = false;
@@ -124,14 +125,32 @@ export class PartitionCopy {
       if (!(await this.#continuesHistory(batches[0]?.header))) return false;
       if (isCompacted && countRecords(batches) < fetched.nextOffset - this.#nextOffset) {
         if (hasOlderChunks) return false;
+        if (performance.now() > tombstonesExpireMs) this.#unconfirmed = { baseOffset, endOffset: this.#nextOffset, recordsCount };
         isThinned = true;
         this.#hasGap = true;
         endOffset = Math.max(endOffset, fetched.highWatermark);
       }
       if (isThinned) this.#compactedUntilMs = batches.reduce(laterTimestamp, this.#compactedUntilMs ?? 0);
       if (onBatch !== undefined) batches.forEach(onBatch);
+      recordsCount += countRecords(batches);
       await this.#append(batches, fetched.nextOffset);
     }
+    return this.#confirm();
+  }
+
+  /** Reads the unconfirmed range again. Returns false if compaction has removed records from it since they were copied. */
+  async #confirm(): Promise<boolean> {
+    if (this.#unconfirmed === undefined) return true;
+    const { baseOffset, endOffset, recordsCount } = this.#unconfirmed;
+    let count = 0;
+    for (let offset = baseOffset; offset < endOffset; ) {
+      const fetched = await this.#fetch(offset);
+      if (fetched === undefined) return false;
+      count += countRecords([...batchesOf(fetched.batches)].filter(({ header }) => header.baseOffset < endOffset));
+      offset = fetched.nextOffset;
+    }
+    if (count !== recordsCount) return false;
+    this.#unconfirmed = undefined;
     return true;
   }
 
@@ -193,6 +212,7 @@ export class PartitionCopy {
     this.#continueAfter([]);
     this.#nextOffset = logStartOffset;
     this.#compactedUntilMs = undefined;
+    this.#unconfirmed = undefined;
     this.#hasGap = true;
   }
 }

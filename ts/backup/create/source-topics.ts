@@ -28,9 +28,6 @@ const requestsMax = 32;
 /** The other internal topics describe work in progress, which means nothing to another cluster. */
 const savedInternalTopics: readonly string[] = [offsetsTopic, schemasTopic, auditTopic];
 
-/** These are saved even if they come from the node's settings, because another cluster's defaults could delete records. */
-const retentionConfigs: readonly string[] = ['cleanup.policy', 'retention.ms', 'retention.bytes'];
-
 export async function describeSourceTopics(cluster: ClusterClient): Promise<readonly SourceTopic[]> {
   const topics: SourceTopic[] = [];
   await forEachTopic(cluster, async ({ name }) => topics.push(await cluster.call((admin) => describe(admin, name))));
@@ -76,5 +73,5 @@ async function describe(admin: Admin, name: string): Promise<SourceTopic> {
 
 function isSaved({ name, source }: TopicConfig): boolean {
   // `durability` is an alias of flush.messages.
-  return name !== 'durability' && (source === 'topic' || (source === 'node' && retentionConfigs.includes(name)));
+  return name !== 'durability' && source === 'topic';
 }

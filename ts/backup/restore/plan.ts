@@ -44,19 +44,50 @@ export async function chooseBackup(job: Job, { backupId, topics = [], untilMs }:
   for (const { key } of manifests) {
     const manifest = await readManifest(job, key);
     if (!topics.every((name) => findTopic(manifest, name) !== undefined)) continue;
-    if (untilMs === undefined || manifest.timeMs < untilMs) return chosen ?? manifest;
+    if (untilMs === undefined || manifest.timeMs < untilMs) {
+      if (chosen !== undefined) checkDeletions(job, manifest, chosen, topics);
+      return chosen ?? manifest;
+    }
     chosen = manifest;
   }
   return chosen ?? readManifest(job, manifests[0].key);
 }
 
-export function planRestore(manifest: Manifest, options: RestoreOptions): RestorePlan {
+/** A deletion between two backups may have come after the point in time, and may be the very thing to undo. */
+function checkDeletions(job: Job, before: Manifest, after: Manifest, names: readonly string[]): void {
+  const laterTopics = new Map(after.topics.map((topic) => [topic.topicId, topic]));
+  const wanted = before.topics.filter(({ name }) => (names.length === 0 ? !isInternalTopic(name) : names.includes(name)));
+  for (const { name, topicId, partitions } of wanted) {
+    const later = laterTopics.get(topicId);
+    const laterStartOf = (index: number) => later?.partitions[index]?.logStartOffset ?? 0;
+    const isTrimmed = partitions.some(({ logStartOffset }, index) => laterStartOf(index) > logStartOffset);
+    const isEmptied = isTrimmed && partitions.every(({ endOffset }, index) => laterStartOf(index) >= endOffset);
+    if (later === undefined || isEmptied) {
+      throw new BackupError(
+        `${name} was deleted or emptied between the two backups around that time; name the one to restore: ` +
+          `${before.id} has its old records but ends earlier, and ${after.id} reaches that time without them`,
+      );
+    }
+    if (isTrimmed)
+      job.notify(`the oldest records of ${name} were deleted before backup ${after.id}; ${before.id} still has them`);
+  }
+}
+
+export function planRestore(manifest: Manifest, options: RestoreOptions, targetDefaults: TopicConfigs): RestorePlan {
+  // A different default of this cluster could delete the restored records.
+  const pinned = Object.fromEntries(
+    Object.entries(manifest.retentionDefaults).filter(([name, value]) => targetDefaults[name] !== value),
+  );
   const { topics: requested = [], newName } = options;
   const isWholeCluster = requested.length === 0;
   const sources = isWholeCluster
     ? manifest.topics.filter(({ name }) => name !== offsetsTopic && name !== auditTopic)
     : [...new Set(requested)].map((name) => requireTopic(manifest, name));
-  const all = sources.map((source) => ({ name: newName ?? source.name, source, configs: configsOf(source, options) }));
+  const all = sources.map((source) => ({
+    name: newName ?? source.name,
+    source,
+    configs: { ...pinned, ...configsOf(source, options) },
+  }));
   const schemas = all.find(({ name, source }) => name === schemasTopic && source.name === name);
   const topics = all.filter((topic) => topic !== schemas);
   const internal = topics.find(({ name }) => isInternalTopic(name));

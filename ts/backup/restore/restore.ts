@@ -32,7 +32,7 @@ export async function restoreBackup(job: Job, cluster: ClusterClient, options: R
   const earlier = await findEarlierAttempt(cluster, statePath);
   if (earlier !== undefined) job.notify(`resuming the unfinished restore of backup ${earlier.backupId}`);
   const manifest = await chooseBackup(job, { ...options, backupId: earlier?.backupId ?? options.backupId });
-  const plan = planRestore(manifest, options);
+  const plan = planRestore(manifest, options, await cluster.request('GET', '/retention-defaults'));
   const topics = new TargetTopics(job, cluster, plan.topics);
   await topics.check(earlier);
   notifyOfDifferences(job, manifest, plan, options);

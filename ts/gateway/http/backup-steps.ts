@@ -1,14 +1,15 @@
 // The routes that a running backup or restore calls, from the CLI or from the backup service. All are for super users only.
 
 import { backupsPath } from '../../model/backup.js';
-import { exportMetadata, listPendingCommits, restoreGroup, restoreUsers } from '../operations/backups.js';
+import { exportMetadata, listPendingCommits, restoreGroup, restoreUsers, retentionDefaultsOf } from '../operations/backups.js';
 import { audited, backupServiceOf, doneReply, isShortText, responseOf, toManageBackups } from './backups.js';
 import { checkedBody, isFields, isFlag, isListOf, isNonNegativeInteger, isText } from './body.js';
-import { badRequest } from './responses.js';
+import { badRequest, json } from './responses.js';
 import type { Parameter, Route } from './route.js';
 import { arrayOf, integers, objectOf, string } from './schemas.js';
 
 const objects = arrayOf({ type: 'object' });
+const configsSchema = { type: 'object', additionalProperties: string };
 const usersSchema = arrayOf(objectOf({ name: string, credentials: { type: 'object', description: 'SCRAM keys by mechanism' } }));
 const restoreSchema = objectOf({ backupId: string, topicIds: arrayOf(string) });
 const restorePath = `${backupsPath}/restores/{id}`;
@@ -31,10 +32,26 @@ const metadata: Route = {
   replies: {
     200: {
       description: 'The metadata',
-      schema: objectOf({ clusterId: string, users: usersSchema, acls: objects, quotas: objects, groupConfigs: objects }),
+      schema: objectOf({
+        clusterId: string,
+        retentionDefaults: configsSchema,
+        users: usersSchema,
+        acls: objects,
+        quotas: objects,
+        groupConfigs: objects,
+      }),
     },
   },
   handle: (context) => audited(context, 'export-credentials', {}, exportMetadata(context.operations, context.access)),
+};
+
+const retentionDefaults: Route = {
+  method: 'GET',
+  path: `${backupsPath}/retention-defaults`,
+  summary: 'List the defaults of the topic configs that delete records',
+  access: toManageBackups,
+  replies: { 200: { description: 'The values, by config name', schema: configsSchema } },
+  handle: ({ operations }) => json(200, retentionDefaultsOf(operations)),
 };
 
 const users: Route = {
@@ -121,6 +138,7 @@ const endRestore: Route = {
 export const backupStepRoutes: readonly Route[] = [
   pendingCommits,
   metadata,
+  retentionDefaults,
   users,
   groups,
   schemasTopic,

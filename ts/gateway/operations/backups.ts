@@ -3,6 +3,7 @@
 import type { ExportedMetadata, ExportedUser, RestoredGroup } from '../../model/backup.js';
 import { checkFeature } from '../../model/metadata-features.js';
 import { failed, ok } from '../../model/result.js';
+import { effectiveConfig } from '../../model/topic-config.js';
 import type { Access } from '../authorization/access.js';
 import { groupConfigsOf, keyOf, type Outcome, progressOf } from './group-admin.js';
 import { storeOffsets } from './group-reset.js';
@@ -19,6 +20,11 @@ export async function listPendingCommits(operations: Operations): Outcome<{ read
   return ok({ commits: listed.value.map((each) => `${each.producerId}/${each.producerEpoch}/${each.startedMs}`) });
 }
 
+export function retentionDefaultsOf({ routing }: Operations): ExportedMetadata['retentionDefaults'] {
+  const names = ['cleanup.policy', 'retention.ms', 'retention.bytes'] as const;
+  return Object.fromEntries(names.map((name) => [name, effectiveConfig({}, name, routing.view.topicDefaults)]));
+}
+
 /** Reads everything from one version of the cluster's metadata. */
 export function exportMetadata(operations: Operations, access: Access): Awaited<Outcome<ExportedMetadata>> {
   const { view } = operations.routing;
@@ -31,7 +37,14 @@ export function exportMetadata(operations: Operations, access: Access): Awaited<
     return { groupId, configs: Object.fromEntries(own.map(({ name, value }) => [name, value])) };
   });
   const users = operations.users.exportCredentials();
-  return ok({ clusterId: view.clusterId, users, acls: acls.value, quotas: quotas.value, groupConfigs });
+  return ok({
+    clusterId: view.clusterId,
+    retentionDefaults: retentionDefaultsOf(operations),
+    users,
+    acls: acls.value,
+    quotas: quotas.value,
+    groupConfigs,
+  });
 }
 
 /** Creates the users that do not exist. */
