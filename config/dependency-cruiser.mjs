@@ -34,7 +34,7 @@ const may = {
   connect: ['model', 'metrics', 'sdk'],
   services: ['model', 'metrics', 'wire', 'sdk'],
   registry: ['model', 'metrics', 'security', 'services'],
-  mirror: ['model', 'metrics', 'wire', 'native', 'peer', 'security', 'sdk', 'services'],
+  mirror: ['model', 'metrics', 'wire', 'native', 'security', 'sdk', 'services'],
   backup: ['model', 'metrics', 'wire', 'sdk', 'services'],
   cli: ['model', 'sdk', 'security'],
   console: ['model', 'sdk'],

@@ -1,6 +1,9 @@
 // Mirrors, as the REST API, the CLI and the console see them.
 
 export const mirrorsTopic = '__mirrors';
+export const mirrorPositionsTopic = '__mirror_positions';
+/** Begins the transactional IDs of aggregating mirrors, which are also the keys of their positions. */
+export const mirrorIdPrefix = '__mirror/';
 
 export const mirrorModes = ['link', 'aggregate'] as const;
 export type MirrorMode = (typeof mirrorModes)[number];

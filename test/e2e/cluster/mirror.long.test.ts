@@ -189,3 +189,22 @@ test.each(['link', 'aggregate'] as const)('%s: copies 300 partitions, and a reco
   await eventually(async () => expect((await site.values('wide', 7)).join() === `a,${large}`).toBe(true));
   await eventually(async () => expect(await site.values('wide', partitions - 1)).toEqual(['a']));
 });
+
+test.each(['link', 'aggregate'] as const)(
+  '%s: a backlog of many full fetches, which reuse their buffers, arrives intact',
+  async (mode) => {
+    const [source, site] = await Promise.all([Site.start(), Site.start()]);
+    await source.admin.createTopic('deep', { partitions: 2 });
+    const producer = source.client.producer();
+    for (let index = 0; index < 400; index++)
+      await producer.write({ topic: 'deep', partition: index % 2, value: randomBytes(25_000).toString('hex') });
+    await producer.close();
+    await site.mirror('deep', source, { mode });
+    await site.caughtUp('deep', 2);
+    for (const partition of [0, 1]) {
+      const expected = (await source.values('deep', partition)).join();
+      await eventually(async () => expect((await site.values('deep', partition)).join() === expected).toBe(true));
+    }
+    expect(site.cluster.node(1).log.join()).not.toMatch(/checksum|CRC|corrupt|malformed|record format/i);
+  },
+);

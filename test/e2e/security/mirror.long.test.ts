@@ -68,7 +68,13 @@ test('mirrors work between secured clusters with the documented ACLs, are audite
     { ...all, resourceType: 'topic', operation: 'describe-configs' },
     { ...all, resourceType: 'group', operation: 'describe' },
   ]);
-  await admin.admin.createAcls([{ ...all, resourceType: 'topic', operation: 'read' }]);
+  await admin.admin.createAcls([
+    { ...all, resourceType: 'topic', operation: 'all' },
+    { ...all, resourceType: 'transactional-id', operation: 'all' },
+  ]);
+  const denied = { code: expect.stringMatching(/authorization-failed$/) };
+  await expect(alice.admin.createTopic('__mirror_positions')).rejects.toMatchObject(denied);
+  await expect(alice.producer({ transactionalId: '__mirror/a/b/0' }).initTransactions()).rejects.toMatchObject(denied);
   const file = join(directory, 'password');
   const run = (...args: string[]) => commandsAt(node.gateway).out([...args, '--user', 'admin', '--password-file', file]);
   const login = ['--from', `SASL_SSL://${source.kafka}`, '--from-user', 'alice', '--from-password-file', file];
@@ -82,6 +88,8 @@ test('mirrors work between secured clusters with the documented ACLs, are audite
       expect([...(await alice.fetch({ topic: mode, partition: 0, offset: 0 })).records]).toHaveLength(1),
     );
   }
+  await expect(alice.admin.deleteTopic('__mirror_positions')).rejects.toMatchObject(denied);
+  await expect(alice.producer().send({ topic: '__mirror_positions', key: 'a', value: 'b' })).rejects.toMatchObject(denied);
   await atSource.admin.commitOffsets('billing', [{ topic: 'link', partition: 0, offset: 1 }]);
   await run('mirror', 'promote', 'link');
   expect((await admin.admin.fetchOffsets('billing')).get('link')?.get(0)?.offset).toBe(1);

@@ -42,9 +42,9 @@ export class GatewayLinks {
     queueMicrotask(() => events.onOpen());
     return {
       send: (bytes) => {
-        // Posting the view would copy the whole buffer that it is part of, twice.
-        const copy = new Uint8Array(bytes);
-        port.postMessage(copy, [copy.buffer]);
+        // The SDK encodes each message anew and does not use it again, so its buffer is handed over unless it may be pooled.
+        const owned = bytes.length > Buffer.poolSize ? bytes : new Uint8Array(bytes);
+        port.postMessage(owned, [owned.buffer as ArrayBuffer]);
       },
       close: (code, reason) => {
         closed = { code, reason };

@@ -11,6 +11,7 @@
 // An action with an alternative is allowed if either is. All functions here are pure.
 
 import { isServiceTopic } from '../../model/internal-topics.js';
+import { mirrorIdPrefix, mirrorPositionsTopic } from '../../model/mirror.js';
 import {
   type Acl,
   coversName,
@@ -45,7 +46,9 @@ export function evaluate(policy: AccessPolicy, principal: Principal, action: Act
 
 /** Service topics hold credentials, and state that has ACLs of its own, so an ACL on all topics must not reach them. */
 function needsSuperUser({ operation, resourceType, resourceName = '' }: Action): boolean {
-  return resourceType === 'topic' && isServiceTopic(resourceName) && operation !== 'describe' && operation !== 'describe-configs';
+  if (operation === 'describe' || operation === 'describe-configs') return false;
+  if (resourceType === 'transactional-id') return resourceName.startsWith(mirrorIdPrefix);
+  return resourceType === 'topic' && (isServiceTopic(resourceName) || resourceName === mirrorPositionsTopic);
 }
 
 function isInScope(scope: readonly ScopeEntry[], { operation, resourceType, resourceName, alternative }: Action): boolean {

@@ -15,7 +15,7 @@ export function explain(policy: AccessPolicy, principal: Principal, action: Acti
 function reasonOf({ reason, acl }: Verdict): string {
   if (acl !== undefined) return describeAcl(acl);
   if (reason === 'super-user') return 'it is listed in super.users';
-  if (reason === 'service-topic') return 'only super users have access to the topic of a node service';
+  if (reason === 'service-topic') return 'only super users have access to the state of a node service';
   if (reason === 'outside-scope') return "its token's scope does not cover that";
   if (reason === 'unprotected-resource') return 'no ACL covers the resource and allow.everyone.if.no.acl.found is set';
   return 'no ACL allows it';

@@ -3,11 +3,12 @@ import { deferred } from '../../sdk/core/deferred.js';
 import { keyOf, resultFor } from '../partitions.js';
 import type { MirrorPorts } from '../ports.js';
 import type { SourceConnection } from '../source/connection.js';
+import { recycle } from '../source/frame-reader.js';
 import { epochEnds, fetchPartitions, offsetsAtBroker } from '../source/logs.js';
 import type { Attachment } from './partition-copier.js';
 
 /** No fetch starts while the responses that are being written add up to this. */
-const bufferedSizeMax = 32 * 2 ** 20;
+const bufferedSizeMax = 64 * 2 ** 20;
 const idleWaitMs = 500;
 /** The wait of a fetch that leaves out partitions whose writes are behind, so that they are soon included again. */
 const busyWaitMs = 20;
@@ -95,13 +96,11 @@ export class BrokerFetcher {
     const response = await fetchPartitions(this.#connection, ready.map(requestOf), isolation, waitMs);
     const writes: unknown[] = [];
     const served = new Set<Attachment>();
-    let size = 0;
     forEachCurrent(ready, (attachment) => {
       const fetched = response.get(keyOf(attachment.copier.target));
       // A broker that throttles a fetch returns no partitions.
       if (fetched === undefined) return;
       const { fetchOffset } = attachment.cursor;
-      size = Math.max(size, fetched.records?.buffer.byteLength ?? 0);
       writes.push(attachment.copier.receive(attachment, fetched)?.then(() => this.#wakeUp.resolve()));
       const end = isolation === 'read_committed' ? fetched.lastStableOffset : fetched.highWatermark;
       if (attachment.cursor.fetchOffset > fetchOffset || fetchOffset >= end) served.add(attachment);
@@ -109,15 +108,17 @@ export class BrokerFetcher {
     // A broker fills its response in the order of the request, and returns an oversized batch only as the first. The
     // partitions that had records but got none therefore lead the next request.
     this.#attachments = [...this.#attachments.filter((each) => !served.has(each)), ...served];
-    void this.#holdUntilWritten(size, writes);
-    if (size < lingerBelowSize) await sleep(this.#ports.clock, lingerMs);
+    const buffer = [...response.values()].find(({ records }) => records?.length)?.records?.buffer;
+    if (buffer !== undefined) void this.#holdUntilWritten(buffer, writes);
+    if ((buffer?.byteLength ?? 0) < lingerBelowSize) await sleep(this.#ports.clock, lingerMs);
   }
 
-  /** The partitions of a response share one buffer, which is freed after the last write. */
-  async #holdUntilWritten(size: number, writes: readonly unknown[]): Promise<void> {
-    this.#bufferedSize += size;
+  /** The partitions of a response share one buffer, which is reused after the last write. */
+  async #holdUntilWritten(buffer: ArrayBufferLike, writes: readonly unknown[]): Promise<void> {
+    this.#bufferedSize += buffer.byteLength;
     await Promise.all(writes);
-    this.#bufferedSize -= size;
+    this.#bufferedSize -= buffer.byteLength;
+    recycle(buffer);
     this.#wakeUp.resolve();
   }
 }

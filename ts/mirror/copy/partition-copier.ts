@@ -67,8 +67,9 @@ export class PartitionCopier {
     return this.#isDue && this.#cursor === undefined && this.#queuedCount === 0;
   }
 
+  /** Requires `canFetch`, because a new fetcher is woken only by the writes that it has queued itself. */
   get needsLeader(): boolean {
-    return this.#isDue && this.#cursor !== undefined && this.attachment === undefined;
+    return this.#isDue && this.canFetch && this.#cursor !== undefined && this.attachment === undefined;
   }
 
   open(): Promise<void> {

@@ -1,6 +1,7 @@
 // The positions of aggregating mirrors, in a compacted topic that is written in the same transactions as their records.
 // Group offsets would expire while a partition is idle, and its records would then be copied again.
 
+import { mirrorIdPrefix, mirrorPositionsTopic } from '../../model/mirror.js';
 import { json, text } from '../../sdk/core/serde.js';
 import type { ServiceContext } from '../../services/service.js';
 import { localOffset } from '../local-logs.js';
@@ -12,13 +13,13 @@ interface StoredPosition extends Position {
   readonly restartCount: number | undefined;
 }
 
-const address = { topic: '__mirror_positions', partition: 0 };
+const address = { topic: mirrorPositionsTopic, partition: 0 };
 const configs = { 'cleanup.policy': 'compact', 'segment.bytes': String(8 * 2 ** 20), durability: 'fsync' };
 const readTimeoutMs = 60_000;
 
 /** The key of a partition's position, and the transactional ID that writes it. */
 export const positionKeyOf = ({ copy, topic, partition }: CopiedPartition) =>
-  `__mirror/${copy.sourceClusterId}/${topic}/${partition}`;
+  `${mirrorIdPrefix}${copy.sourceClusterId}/${topic}/${partition}`;
 
 export function positionRecord(target: CopiedPartition, { restart }: PartitionState, position: Position) {
   const value: StoredPosition = { ...position, copyId: target.copy.id, restartCount: restart?.count };
@@ -68,7 +69,8 @@ export class PositionLog {
   async #read(): Promise<void> {
     const options = { ...address, offset: this.#offset, minBytes: 1, maxWaitMs: 500, keyDeserializer: text.deserialize };
     const { records, next } = await this.#ports.client.fetch(options);
-    for (const { key, value } of records) this.#positions.set(key ?? '', json.deserialize<StoredPosition | null>(value));
+    for (const { key, value } of records)
+      if (key?.startsWith(mirrorIdPrefix)) this.#positions.set(key, json.deserialize<StoredPosition | null>(value));
     this.#offset = next.offset;
   }
 }

@@ -3,7 +3,6 @@ import { connect as connectTls } from 'node:tls';
 import type { MirrorSource, SourceLogin } from '../../model/mirror.js';
 import type { Clock } from '../../model/ports.js';
 import { type Address, formatAddress } from '../../model/quantities.js';
-import { FrameStream } from '../../peer/frame-stream.js';
 import type { Api, Versions } from '../../wire/kafka/api.js';
 import type { Decoded, Encodable, Fields } from '../../wire/kafka/field.js';
 import { encodeRequest, readResponseHeader } from '../../wire/kafka/frames.js';
@@ -13,12 +12,14 @@ import { apiVersions } from '../../wire/kafka/schema/18-api-versions.js';
 import { saslAuthenticate } from '../../wire/kafka/schema/36-sasl-authenticate.js';
 import { messageOf } from '../errors.js';
 import { checkCode } from './error-codes.js';
+import { FrameReader } from './frame-reader.js';
 import { logIn } from './sasl.js';
 
 const clientId = 'millrace-mirror';
-const frameLimits = { frameSizeMax: 128 * 2 ** 20, unsentSizeMax: 16 * 2 ** 20 };
+/** Shared by the thread's sockets, because each read is copied out at once. */
+const readBuffer = new Uint8Array(256 * 1024);
 const messageLimits = { ...defaultMessageLimits, stringSizeMax: 32_767, longStringsMax: 100 };
-const tlsAlertType = 21;
+const unsentSizeMax = 16 * 2 ** 20;
 const connectTimeoutMs = 10_000;
 /** Long enough for a full fetch response over a slow link, and for the delay that a quota imposes. */
 const requestTimeoutMs = 60_000;
@@ -30,7 +31,8 @@ export class SourceConnection {
   readonly #address: Address;
   readonly #login: SourceLogin | undefined;
   readonly #clock: Clock;
-  readonly #stream: FrameStream;
+  readonly #socket: Socket;
+  readonly #frames = new FrameReader();
   #versions: ReadonlyMap<number, Versions> | undefined;
   #loginDueMs = Number.NEGATIVE_INFINITY;
   #correlationId = 0;
@@ -42,14 +44,9 @@ export class SourceConnection {
     this.#address = address;
     this.#login = sasl;
     this.#clock = clock;
-    const socket = openSocket(address, ssl).once('data', (first: Buffer) => {
-      if (first[0] === tlsAlertType) this.close('it expects TLS');
-      else if (first.toString('latin1', 0, 4) === 'HTTP') this.close('it is an HTTP server');
-    });
-    this.#stream = new FrameStream(socket, frameLimits, {
-      onFrame: (frame) => this.#receive(frame),
-      onClose: (reason) => this.close(reason || 'cannot connect'),
-    });
+    this.#socket = openSocket(address, ssl, (chunk) => this.#receive(chunk))
+      .on('error', ({ message }) => this.close(message || 'cannot connect'))
+      .on('close', () => this.close('it closed the connection'));
   }
 
   get isClosed(): boolean {
@@ -78,7 +75,7 @@ export class SourceConnection {
 
   close(reason = 'the connection is no longer needed'): void {
     this.#failure ??= new Error(`source broker ${formatAddress(this.#address)}: ${reason}`);
-    this.#stream.close(reason);
+    this.#socket.destroy();
     this.#inFlight?.reject(this.#failure);
   }
 
@@ -120,13 +117,13 @@ export class SourceConnection {
     timeoutMs = requestTimeoutMs,
   ): Promise<Decoded<Response>> {
     if (this.#failure !== undefined) throw this.#failure;
+    if (this.#socket.writableLength > unsentSizeMax) throw new Error('it responds to requests without reading them');
     this.#correlationId = (this.#correlationId + 1) | 0;
     const { bytes } = encodeRequest(api, version, { correlationId: this.#correlationId, clientId }, body);
     const cancel = this.#clock.after(timeoutMs, () => this.close(`no response to ${api.name} within ${timeoutMs / 1000} s`));
     const frame = await new Promise<Uint8Array>((resolve, reject) => {
       this.#inFlight = { resolve, reject };
-      // The stream adds its own size prefix.
-      this.#stream.send(bytes.subarray(4));
+      this.#socket.write(bytes);
     }).finally(cancel);
     const reader = new Reader(frame);
     reader.limits = messageLimits;
@@ -135,15 +132,26 @@ export class SourceConnection {
     return api.response.decode(version, reader);
   }
 
-  #receive(frame: Uint8Array): void {
-    if (this.#inFlight === undefined) this.close('it sent a response without a request');
-    this.#inFlight?.resolve(frame);
-    this.#inFlight = undefined;
+  #receive(chunk: Uint8Array): void {
+    try {
+      for (const frame of this.#frames.read(chunk)) {
+        if (this.#inFlight === undefined) throw new Error('it sent a response without a request');
+        this.#inFlight.resolve(frame);
+        this.#inFlight = undefined;
+      }
+    } catch (error) {
+      this.close(messageOf(error));
+    }
   }
 }
 
-function openSocket({ host, port }: Address, ssl: MirrorSource['ssl']): Socket {
-  if (ssl === undefined) return connect({ host, port }).setNoDelay();
+function openSocket({ host, port }: Address, ssl: MirrorSource['ssl'], onChunk: (chunk: Uint8Array) => void): Socket {
+  const callback = (size: number) => {
+    onChunk(readBuffer.subarray(0, size));
+    return true;
+  };
+  const options = { host, port, onread: { buffer: readBuffer, callback } };
+  if (ssl === undefined) return connect(options).setNoDelay();
   const { ca, cert, key } = ssl;
-  return connectTls({ host, port, ca, cert, key, ...(isIP(host) === 0 && { servername: host }) }).setNoDelay();
+  return connectTls({ ...options, ca, cert, key, ...(isIP(host) === 0 && { servername: host }) }).setNoDelay();
 }
