@@ -141,3 +141,16 @@ test('the client replaces a rejected token, and a denial is not taken for an unk
   const records = [{ topic: 'secret', key: null, value: serialize({}), headers: [] }];
   await expect(prepare(records, 'value')).rejects.toMatchObject({ status: 403 });
 });
+
+test("a record with the ID of another tenant's schema fails alone", async () => {
+  const own = await registry.serializer({ topic: 'own', schema: countersSchema('own') });
+  const foreign = await registry.serializer({ topic: 'foreign', schema: countersSchema('foreign') });
+  const token = /^\S+\.\S+\.\S+$/m.exec(await millrace('token', 'create', '--read-topic', 'own'))?.[0] ?? '';
+  const deserialize = schemaRegistry(gateway, { ssl, auth: { token } }).deserializer();
+  await deserialize.prepare(
+    [foreign({}), own({})].map((value) => ({ topic: 'own', key: null, value, headers: [] })),
+    'value',
+  );
+  expect(() => deserialize(foreign({}))).toThrow('may not read');
+  expect(deserialize(own({}))).toEqual({ own: 0 });
+});

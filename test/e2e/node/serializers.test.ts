@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, connect } from '../../../ts/sdk/node/index.js';
 import { type SchemaRegistry, schemaRegistry } from '../../../ts/sdk/registry/node.js';
 import { schemaTypes } from '../../../ts/sdk/registry/schema.js';
@@ -67,6 +67,19 @@ test('an unknown ID fails only its own record, and is looked up again for a late
   await send(topic, { after: 1 });
   expect((await registry.getVersion('unknown-value')).id).toBe(nextId);
   expect((await records.next()).value).toMatchObject({ value: { after: 1 } });
+});
+
+test('a batch with thousands of unknown IDs costs a bounded number of lookups, and its valid record is read', async () => {
+  const valid = (await registry.serializer({ subject: 'among-junk', schema: countersSchema('valid') }))({ valid: 1 });
+  const junk = Array.from({ length: 5_000 }, (_, index) => Uint8Array.of(0, 1, 0, index >> 8, index));
+  const counted = schemaRegistry(node.gateway);
+  const [lookups, deserialize] = [vi.spyOn(counted, 'getSchema'), counted.deserializer()];
+  await deserialize.prepare(
+    [...junk, valid].map((value) => ({ topic: 'junk', key: null, value, headers: [] })),
+    'value',
+  );
+  expect(deserialize(valid)).toEqual({ valid: 1 });
+  expect(lookups).toHaveBeenCalledTimes(101);
 });
 
 test('a URL that is not a registry, or an invalid reader schema, stops a consumer at its position', async () => {

@@ -23,7 +23,7 @@ export class SchemaRegistry extends RegistryApi {
   /** Returns a deserializer for all three formats, which fetches each schema when a record first needs it. */
   deserializer<T = unknown>(options: DeserializerOptions = {}): SchemaDeserializer<T> {
     checkOptions('deserializer', options, deserializerShape);
-    return createDeserializer(new Decoders(this, options, options.readerSchema && schemaOf(options.readerSchema)));
+    return createDeserializer(this, new Decoders(this, options, options.readerSchema && schemaOf(options.readerSchema)));
   }
 
   /**
@@ -38,6 +38,6 @@ export class SchemaRegistry extends RegistryApi {
       const stored = await this.getVersion(serialize.subject, version, { deleted: true });
       await decoders.add(stored.id, stored);
     }
-    return { serialize, deserialize: createDeserializer(decoders) };
+    return { serialize, deserialize: createDeserializer(this, decoders) };
   }
 }

@@ -1,11 +1,13 @@
 import { aBoolean, anObject, oneOf, type Shape } from '../core/arguments.js';
 import { CorruptDataError } from '../core/errors.js';
 import type { ConsumerHeader, Prepare, RecordPart } from '../core/index.js';
+import type { RegistryApi } from './api.js';
 import type { Decoders } from './decoders.js';
 import { messageOf } from './errors.js';
 import type { ValueOptions } from './formats/values.js';
 import { readFrame } from './framing.js';
-import type { SchemaDefinition, SchemaId } from './schema.js';
+import { createPrepare } from './prepare.js';
+import type { SchemaDefinition } from './schema.js';
 
 export interface DeserializerOptions extends ValueOptions {
   /**
@@ -28,10 +30,7 @@ export interface SchemaDeserializer<T> {
   readonly prepare: Prepare;
 }
 
-export function createDeserializer<T>(decoders: Decoders): SchemaDeserializer<T> {
-  const prepare: Prepare = async (records, part, signal) => {
-    for (const id of missingIds(decoders, records, part)) await decoders.load(id, signal);
-  };
+export function createDeserializer<T>(api: RegistryApi, decoders: Decoders): SchemaDeserializer<T> {
   const deserialize = (
     bytes: Uint8Array | null,
     topic = '',
@@ -44,18 +43,7 @@ export function createDeserializer<T>(decoders: Decoders): SchemaDeserializer<T>
       throw new CorruptDataError('corrupt-data', `cannot read a ${part}${topic && ` of topic '${topic}'`}: ${messageOf(error)}`);
     }
   };
-  return Object.assign(deserialize, { prepare });
-}
-
-/** The IDs in the records for which there is no decoder yet. */
-function missingIds(decoders: Decoders, records: Parameters<Prepare>[0], part: RecordPart): Set<SchemaId> {
-  const missing = new Set<SchemaId>();
-  for (const record of records) {
-    const bytes = record[part];
-    const frame = bytes && readFrame(bytes, record.headers, part);
-    if (frame && decoders.get(frame.id) === undefined) missing.add(frame.id);
-  }
-  return missing;
+  return Object.assign(deserialize, { prepare: createPrepare(api, decoders) });
 }
 
 function decode(decoders: Decoders, bytes: Uint8Array, headers: readonly ConsumerHeader[], part: RecordPart): unknown {
@@ -63,7 +51,9 @@ function decode(decoders: Decoders, bytes: Uint8Array, headers: readonly Consume
   if (frame === undefined) throw new Error('it has no schema ID, so it was not written by a schema registry serializer');
   const decoder = decoders.get(frame.id);
   if (decoder === undefined)
-    throw new Error(`schema ${frame.id} is not in the registry, or prepare was not called for the record`);
+    throw new Error(
+      `schema ${frame.id} is not in the registry, belongs to a subject that this client may not read, or was not prepared`,
+    );
   try {
     return decoder.decode(frame.payload);
   } catch (error) {
