@@ -19,7 +19,8 @@ import {
   proxyRoles,
   redirectTargets,
   rejectionErrors,
-schemaVerdicts, } from './metric-definitions.js';
+  schemaVerdicts,
+} from './metric-definitions.js';
 import type { ProduceCounts } from './operations/produce.js';
 import type { ProxyCounts } from './proxy/channel.js';
 import { type QuotaCounts, rateQuotas } from './quotas/client-meter.js';

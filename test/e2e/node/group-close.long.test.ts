@@ -8,7 +8,9 @@ import { smallInternalTopics } from '../../support/transactions.js';
 removeDirectoriesAfterwards();
 afterAll(killAll);
 
-test('a consumer that closes while its node is down leaves its group once the client has reconnected', { timeout: 120_000 }, async () => {
+test('a consumer that closes while its node is down leaves its group once the client has reconnected', {
+  timeout: 120_000,
+}, async () => {
   const longSessions = ['--group-consumer-session-timeout-ms=600000', '--group-consumer-max-session-timeout-ms=600000'];
   const options = ['--gateway', `127.0.0.1:${await freePort()}`, ...longSessions, ...smallInternalTopics];
   const data = await newDirectory();
@@ -17,7 +19,9 @@ test('a consumer that closes while its node is down leaves its group once the cl
   onTestFinished(() => client.destroy());
   await client.admin.createTopic('orders');
   const closing = new AbortController();
-  await client.consumer({ group: 'shipping', topics: ['orders'], signal: closing.signal, onPartitionsLost: () => closing.abort() }).ready();
+  await client
+    .consumer({ group: 'shipping', topics: ['orders'], signal: closing.signal, onPartitionsLost: () => closing.abort() })
+    .ready();
 
   await node.kill('SIGKILL');
   await startNode(data, options);

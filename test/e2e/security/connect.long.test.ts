@@ -87,10 +87,10 @@ test("with TLS, logins and ACLs, a worker runs with the documented permissions a
   await out([...create, ...loginAs('bob')]);
 
   writeFileSync(at('in'), 'secured\n');
-  
+
   await expect.poll(() => readFileSync(at('out'), 'utf8'), { timeout: 60_000 }).toBe('secured\n');
 
-const withoutPaths = await startWorker(node.url, { args: loginAs('alice') });
-const { body } = await withoutPaths.request('PUT', '/connectors/other/config', source, { authorization: basic('admin') });
-expect(body.errors).toEqual([{ name: 'file', message: expect.stringContaining('--allow-path') }]);
+  const withoutPaths = await startWorker(node.url, { args: loginAs('alice') });
+  const { body } = await withoutPaths.request('PUT', '/connectors/other/config', source, { authorization: basic('admin') });
+  expect(body.errors).toEqual([{ name: 'file', message: expect.stringContaining('--allow-path') }]);
 });

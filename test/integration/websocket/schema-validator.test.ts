@@ -29,7 +29,10 @@ function setUp(part = 'value') {
     call: (_service, _method, [wanted]) =>
       new Promise((resolve) => lookups.push({ wanted, respond: (result) => resolve(ok(result)) })),
   };
-  const validator = new SchemaValidator({ services, clock, deadlines: new Deadlines(clock), recordWork, count: () => undefined }, 2000);
+  const validator = new SchemaValidator(
+    { services, clock, deadlines: new Deadlines(clock), recordWork, count: () => undefined },
+    2000,
+  );
   const topic = { name: 't', rules: produceRulesOf({ [`confluent.${part}.schema.validation`]: 'true' }, {}) };
   const results: (Failure | Uint8Array)[] = [];
   const check = (batch: Uint8Array, partition = 0) =>

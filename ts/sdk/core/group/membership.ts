@@ -40,16 +40,18 @@ export class Membership {
       // The group may still count the previous member, which would keep its partitions until its session expires.
       const leaveFailure = await this.current?.member.leave().then(() => undefined, toMillraceError);
       if (this.#isClosed && leaveFailure === undefined) return;
-this.#handleFailure(leaveFailure ?? (await this.#joinAndAwaitEnd())); }
-await this.#leaveLate(); }
+      this.#handleFailure(leaveFailure ?? (await this.#joinAndAwaitEnd()));
+    }
+    await this.#leaveLate();
+  }
 
-/** If an error has cut `close` short, the group has not been told yet. This ends when the client closes. */
-async #leaveLate(): Promise<void> {
-const { context } = this.#host;
-const member = this.current?.member;
-if (member === undefined || (await member.ended).code === 'closed') return;
-await withRetries(context, sessionWaitMsMax, (ms) => context.connection.opened(ms).then(() => member.leave()));
-}
+  /** If an error has cut `close` short, the group has not been told yet. This ends when the client closes. */
+  async #leaveLate(): Promise<void> {
+    const { context } = this.#host;
+    const member = this.current?.member;
+    if (member === undefined || (await member.ended).code === 'closed') return;
+    await withRetries(context, sessionWaitMsMax, (ms) => context.connection.opened(ms).then(() => member.leave()));
+  }
 
   /** Joins as a new member, and resolves with the reason when that membership ends. */
   async #joinAndAwaitEnd(): Promise<MillraceError> {
