@@ -109,8 +109,6 @@ export const tables: readonly Table[] = [
       'many-groups/1': 'Offset commits of 1 group, against Kafka',
       'many-groups/1000': 'Offset commits of 1000 groups, against Kafka',
       'kafka-connection-storm/5000': '5000 Kafka clients connect, against Kafka',
-      'tiered-read/0 ms': 'Cold read from tiered storage, against rclone',
-      'tiered-read/30 ms': 'The same with 30 ms of delay',
       'pipes/produce': '`millrace produce`, against kcat with Kafka',
       'end-to-end/buffered': 'WebSocket latency at 1000 records/s, against NATS core',
       'websocket-produce/page cache': 'WebSocket produce, against a bare server that writes to a file',

@@ -3,6 +3,9 @@
 //   TOPIC_ID/PARTITION                            head
 //   TOPIC_ID/PARTITION/BASE-LEADER_EPOCH-RANDOM   uploading ──► stored ──► discarded ──► (deleted)
 //                                                     └────────────────────────▲
+//
+// A segment that an unclean election has cut from its log becomes `detached`. It may be the only copy of its records, so it is
+// discarded only with its topic.
 
 import type { PartitionName } from '../../model/assignment.js';
 import type { EpochStart } from '../../model/tiering.js';
@@ -38,7 +41,7 @@ export interface DiscardedSegment {
   readonly dueMs: number;
 }
 
-export type Entry = Head | { readonly kind: 'uploading' } | StoredSegment | DiscardedSegment;
+export type Entry = Head | { readonly kind: 'uploading' | 'detached' } | StoredSegment | DiscardedSegment;
 export type Change = readonly [key: string, entry: Entry | null];
 export type Segment = StoredSegment & { readonly key: string };
 export type CatalogTopic = Pick<StateTopic<Entry>, 'sync' | 'update' | 'isLeader'>;
@@ -51,6 +54,7 @@ export interface RemoteLog {
   readonly size: number;
   /** The keys of the segments that are being uploaded. */
   readonly uploads: ReadonlySet<string>;
+  readonly detached: ReadonlySet<string>;
 }
 
 export function logKeyOf({ topicId, partition }: PartitionName): string {
@@ -74,18 +78,20 @@ class IndexedLog implements RemoteLog {
   readonly segments: Segment[] = [];
   size = 0;
   readonly uploads = new Set<string>();
+  readonly detached = new Set<string>();
 
   constructor(key: string) {
     this.key = key;
   }
 
   get isEmpty(): boolean {
-    return this.head === undefined && this.segments.length === 0 && this.uploads.size === 0;
+    return this.head === undefined && this.segments.length + this.uploads.size + this.detached.size === 0;
   }
 
   add(key: string, entry: Entry): void {
     if (entry.kind === 'head') this.head = entry;
     if (entry.kind === 'uploading') this.uploads.add(key);
+    if (entry.kind === 'detached') this.detached.add(key);
     if (entry.kind !== 'stored') return;
     this.segments.splice(this.#indexOf(key), 0, { ...entry, key });
     this.size += entry.size;
@@ -94,6 +100,7 @@ class IndexedLog implements RemoteLog {
   remove(key: string, entry: Entry): void {
     if (entry.kind === 'head') this.head = undefined;
     if (entry.kind === 'uploading') this.uploads.delete(key);
+    if (entry.kind === 'detached') this.detached.delete(key);
     if (entry.kind !== 'stored') return;
     this.segments.splice(this.#indexOf(key), 1);
     this.size -= entry.size;

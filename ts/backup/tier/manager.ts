@@ -72,8 +72,8 @@ export class TierManager {
     const { catalog, topic, clock, onRecordsLost } = this.#ports;
     if (locals.some((local) => ownHead(catalog.logOf(local), local) === undefined)) await topic.sync();
     for (const local of locals) {
-      const { head, segments } = catalog.logOf(local);
-      if (head === undefined || head.leaderEpoch > local.leaderEpoch || segments.length === 0) continue;
+      const { head } = catalog.logOf(local);
+      if (head === undefined || head.leaderEpoch > local.leaderEpoch) continue;
       const [from, until] = [commonEnd(head, local), Math.max(head.end, local.start)];
       if (from < until) onRecordsLost(local, from, until);
     }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { LocalLog } from '../../model/tiering.js';
 import type { Change, RemoteLog } from './catalog.js';
-import { advanceStart, divergedKeepMs, nextUpload, retentionStart, sortable, takeOver, trimOffset } from './rules.js';
+import { advanceStart, nextUpload, retentionStart, sortable, takeOver, trimOffset } from './rules.js';
 import { CatalogCopy, name, Replica } from './simulation.fixture.js';
 
 /** A remote log of epoch 1 whose segments have 10 offsets and 100 bytes each. A segment's newest timestamp is its end. */
@@ -62,11 +62,17 @@ test('a leader deletes nothing locally before it has taken over, and a deposed o
   expect([...takeOver(remote, deposed, 0), ...advanceStart(remote, deposed, 10, 0)]).toEqual([]);
 });
 
-test('an unclean election cuts hundreds of segments in several writes, and their objects stay for a week', () => {
+test('an unclean election cuts hundreds of segments in several writes, and their objects stay', () => {
   const { catalog, remote, repeat } = catalogOf(500);
   repeat((log) => takeOver(log, localOf(10, 25, { leaderEpoch: 2 }), 0));
   expect(remote).toMatchObject({ head: { leaderEpoch: 2, start: 0, end: 25 }, size: 250 });
-  expect([...catalog.discarded.values()].map(({ dueMs }) => dueMs)).toEqual(Array(497).fill(divergedKeepMs));
+  expect([remote.detached.size, catalog.discarded.size]).toEqual([497, 0]);
+});
+
+test('an upload is kept if the catalog is so outdated that its records have left the disk', () => {
+  const remote = { ...catalogOf(2).remote, uploads: new Set(['upload']) };
+  const fateWith = (localStart: number) => takeOver(remote, localOf(localStart, 50, { leaderEpoch: 2 }), 0)[0]?.[1]?.kind;
+  expect([20, 30].map(fateWith)).toEqual(['discarded', 'detached']);
 });
 
 test("a second unclean election drops the other branch's records, and keeps the common ones below the gap", () => {

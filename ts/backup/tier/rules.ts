@@ -8,8 +8,6 @@ import type { Change, Head, RemoteLog, Segment, StoredSegment } from './catalog.
 const discardsMax = 200;
 /** A consumer whose position is older than this many leader changes is not checked for divergence. */
 const epochsMax = 64;
-/** After an unclean election the bucket has the only copy of the lost records. The operator gets this long to save them. */
-export const divergedKeepMs = 7 * 86_400_000;
 
 /** The head, if this leader has taken over the remote log and no later one has. */
 export function ownHead({ head }: RemoteLog, { leaderEpoch }: Leadership): Head | undefined {
@@ -27,7 +25,8 @@ export function takeOver(remote: RemoteLog, local: LocalLog, nowMs: number): rea
   // Segments that end below the log start may still be listed, and must not become readable again.
   const diverged = common < head.start ? segments : segments.filter(({ base }) => base >= common);
   const dropped = diverged.slice(-discardsMax);
-  const changes = [...discard(uploads, nowMs), ...discard(keysOf(dropped), nowMs + divergedKeepMs)];
+  // If the catalog has lost its latest entries, an upload that it lists may be finished, and gone from the disks.
+  const changes = [...(head.end < local.start ? detach(uploads) : discard(uploads, nowMs)), ...detach(keysOf(dropped))];
   if (dropped.length < diverged.length) return [...changes, [key, cutAt(head, dropped[0]?.base ?? common)]];
   if (common < head.start) return [...changes, [key, blank]];
   const last = segments.at(-1 - dropped.length);
@@ -127,13 +126,14 @@ export function finishUpload(remote: RemoteLog, local: LocalLog, key: string, se
 
 /** A deposed leader may do this too, since it may have written objects after its successor deleted the earlier ones. */
 export function abandonUpload(remote: RemoteLog, key: string, nowMs: number): readonly Change[] {
-  return remote.segments.some((segment) => segment.key === key) ? [] : discard([key], nowMs);
+  return remote.detached.has(key) || remote.segments.some((segment) => segment.key === key) ? [] : discard([key], nowMs);
 }
 
 /** Discards the remote log of a deleted topic. */
-export function removeLog({ key, segments, uploads }: RemoteLog, nowMs: number): readonly Change[] {
-  const changes = discard([...uploads, ...keysOf(segments.slice(0, discardsMax))], nowMs);
-  return segments.length > discardsMax ? changes : [...changes, [key, null]];
+export function removeLog({ key, segments, uploads, detached }: RemoteLog, nowMs: number): readonly Change[] {
+  const keys = [...uploads, ...detached, ...keysOf(segments)];
+  const changes = discard(keys.slice(0, discardsMax), nowMs);
+  return keys.length > discardsMax ? changes : [...changes, [key, null]];
 }
 
 /** Bytes of sealed segments that wait for their upload. */
@@ -161,6 +161,10 @@ function sizeBelow({ base, end, size }: StoredSegment, offset: number): number {
 
 function discard(keys: Iterable<string>, dueMs: number): Change[] {
   return [...keys].map((key) => [key, { kind: 'discarded', dueMs }]);
+}
+
+function detach(keys: Iterable<string>): Change[] {
+  return [...keys].map((key) => [key, { kind: 'detached' }]);
 }
 
 function keysOf(segments: readonly Segment[]): readonly string[] {

@@ -17,7 +17,6 @@ import { type ManagerPorts, TierManager } from './manager.js';
 import { bucketMethods, tierErrorReasons } from './metrics.js';
 import type { Activity, TierPorts } from './ports.js';
 import { RemoteReader } from './reader.js';
-import { divergedKeepMs } from './rules.js';
 import { folderOf } from './segment-index.js';
 
 /** What the tier service needs from its node, beyond what every service gets. */
@@ -133,7 +132,7 @@ export class TierService implements RemoteLogs {
         until,
         folder: folderOf(logKeyOf(name)),
       },
-      `the leader's log does not continue the log in the bucket, as after an unclean election; the earlier records at these offsets are no longer served, and their segments are deleted in ${divergedKeepMs / 86_400_000} days`,
+      "the leader's log does not continue the log in the bucket, as after an unclean election; the earlier records at these offsets are no longer served, and their objects stay in the bucket",
     );
   }
 }

@@ -1,6 +1,5 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { divergedKeepMs } from './rules.js';
 import { folderOf } from './segment-index.js';
 import { batchAt, name, Replica, ServiceRun, type World } from './simulation.fixture.js';
 
@@ -76,7 +75,7 @@ class Simulation {
     for (const node of this.nodes) this.catchUp(node);
     for (let round = 0; round < 5; round++) {
       for (const { service } of this.nodes) service.catalog.catchUp(this.world.changes);
-      await this.run(divergedKeepMs);
+      await this.run(3_600_000);
     }
   }
 
@@ -120,7 +119,8 @@ test('through elections, deposed leaders, restarts and lost requests, no record 
     await simulation.check();
     const { replica, service } = simulation.leader;
     expect(replica.log.segments.length).toBeLessThanOrEqual(1);
-    const folders = service.catalog.logOf(name).segments.map(({ key }) => folderOf(key));
+    const { segments, detached } = service.catalog.logOf(name);
+    const folders = [...segments.map(({ key }) => key), ...detached].map(folderOf);
     expect([...world.objects.keys()].filter((key) => !folders.some((folder) => key.startsWith(folder)))).toEqual([]);
 
     world.isTopicDeleted = true;

@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
 import { type ClusterRecoveryReport, type RecoveredPartition, recoverDirectory } from '../../broker/cluster-recovery.js';
+import { remoteSegmentsTopic } from '../../model/internal-topics.js';
 import { columns, counted } from '../client/columns.js';
 import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
@@ -44,6 +45,15 @@ function lossOf({ copy, end }: RecoveredPartition): string {
   }
 }
 
+function tieringWarning(partitions: readonly RecoveredPartition[]): readonly string[] {
+  const catalog = partitions.find(({ topic }) => topic === remoteSegmentsTopic);
+  if (catalog === undefined) return [];
+  return [
+    `Tiered topics also depend on ${remoteSegmentsTopic}, whose copy is ${catalog.copy}. Records in the bucket are no longer served`,
+    'if that copy does not list them, or if they lie after the offsets kept. They are not deleted.',
+  ];
+}
+
 function describe(report: ClusterRecoveryReport): string {
   const { nodeId, peer = 'PEER_ADDRESS', clusterId, formerClusterId, metadataIndex, formerNodes, partitions } = report;
   const rows = partitions.map((each) => {
@@ -60,6 +70,7 @@ function describe(report: ClusterRecoveryReport): string {
     `If the cluster kept running after node ${nodeId} had stopped or was cut off, then what it did meanwhile is lost too:`,
     'records after the offsets above, committed offsets, and changes to topics, configs, users, ACLs and quotas.',
     'Records that were acknowledged with acks=1 may be lost in any partition that another node led.',
+    ...tieringWarning(partitions),
     '',
     ...(clusterId === undefined
       ? [`Dry run: node ${nodeId} still belongs to cluster ${formerClusterId}. Repeat without --dry-run to recover.`]
