@@ -2,6 +2,7 @@ import type { Clock, Failure, FoundOffset } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type RemoteLogs, type RemoteRange, type RemoteRead, remoteReadPending } from '../../model/tiering.js';
 import type { LogStore } from '../../native/log.js';
+import { ReplyBufferPool } from '../../ring/link/reply-buffer-pool.js';
 import type { Partition } from '../partition.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;
@@ -30,8 +31,7 @@ export class RemoteCalls {
   readonly #clock: Clock;
   readonly #wake: () => void;
   readonly #inFlight = { read: 0, find: 0, deleteBefore: 0 };
-  /** The read buffers that the service is not using. Allocated at the first read. */
-  #freeBuffers: Uint8Array[] | undefined;
+  readonly #readBuffers = new ReplyBufferPool(readBuffersCount * readBufferSize);
   #isClosed = false;
 
   constructor(store: LogStore, clock: Clock, wake: () => void) {
@@ -50,10 +50,9 @@ export class RemoteCalls {
 
   /** The bytes are valid until `done` returns. */
   read(range: RemoteRange, sizeMax: number, done: Done<RemoteRead>): void {
-    this.#freeBuffers ??= Array.from({ length: readBuffersCount }, () => new Uint8Array(new SharedArrayBuffer(readBufferSize)));
-    const into = this.#freeBuffers.pop();
-    const onEnded = () => into && this.#freeBuffers?.push(into);
-    this.#call('read', (service) => service.read(range, sizeMax, into), done, onEnded);
+    const into = this.#readBuffers.take(readBufferSize);
+    const onEnded = () => into && this.#readBuffers.release(into.index);
+    this.#call('read', (service) => service.read(range, sizeMax, into?.bytes), done, onEnded);
   }
 
   find(range: RemoteRange, timestampMs: number, done: Done<FoundOffset | undefined>): void {
