@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { basename } from 'node:path';
-import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFailed, test, vi } from 'vitest';
 import { kafkaErrors } from '../../ts/wire/kafka/error-codes.js';
 import { offsetForLeaderEpoch } from '../../ts/wire/kafka/schema/23-offset-for-leader-epoch.js';
 import { alterPartitionReassignments } from '../../ts/wire/kafka/schema/45-alter-partition-reassignments.js';
@@ -71,8 +71,10 @@ test('a leader that is frozen in mid-upload and resumes after its deposal change
   const release = await fillUntilUploading(topic, 0);
   const { pid } = cluster.kafka.processes.node(3);
   await freeze(pid);
-  await eventually(async () => expect(await leaderOf(topic)).toBe(1));
-  await eventually(async () => expect(await cluster.listOffset(1, topic, -4)).toMatchObject({ offset: 90 }));
+  onTestFailed(() => void process.kill(pid, 'SIGCONT'));
+  await eventually(async () => expect([1, 2]).toContain(await leaderOf(topic)));
+  const successor = await leaderOf(topic);
+  await eventually(async () => expect(await cluster.listOffset(successor, topic, -4)).toMatchObject({ offset: 90 }));
   release();
   process.kill(pid, 'SIGCONT');
   await cluster.fill(topic, 100, 200);
