@@ -21,7 +21,7 @@ import { mirrorMakerJars, startMirrorMaker } from '../peers/mirror-maker.js';
 import { isAvailable, missingPeersOf } from '../peers/outcome.js';
 
 const workloads = [
-  { name: '100 B lz4', size: 100, compression: 'lz4', fullCount: 9_000_000 },
+  { name: '100 B lz4', size: 100, compression: 'lz4', fullCount: 7_500_000 },
   { name: '1 KiB', size: 1024, compression: 'none', fullCount: 1_500_000 },
 ] as const;
 const topic = 'events';
@@ -74,10 +74,19 @@ async function untilCopied(admin: Admin, wanted: number): Promise<number> {
   }
 }
 
+/** A new node stalls once under load while it writes about 512 MiB besides the records, so both variants get a used one. */
+async function warmUp(destination: MillraceNode, admin: Admin): Promise<void> {
+  await createLink(destination);
+  await untilCopied(admin, recordsCount);
+  await fetch(`http://${destination.address}/api/v1/mirrors/bench`, { method: 'DELETE' });
+  await admin.deleteTopic(topic);
+}
+
 async function runOnce({ start, runs }: Variant): Promise<void> {
   const data = join(context.directory, 'destination');
   const destination = await startMillrace(data, '--group-initial-rebalance-delay-ms', '0');
   const client = await sdk.connect(destination.address);
+  await warmUp(destination, client.admin);
   const copier = await start(destination);
   const warmUpCount = await untilCopied(client.admin, recordsCount / 3);
   const [server, own] = [meter([destination.pid].concat(copier?.pid ?? [])), meter(process.pid)];
