@@ -57,6 +57,18 @@ describe.each(webSocketTransports)('%s sockets', (transport) => {
   });
 });
 
+test('a subscriber skips nothing when its follower starts above the leader, as one does before it learns of tiering', async () => {
+  const client = await start([2]);
+  for (const value of ['a', 'b', 'c']) await write(client, value);
+  const { shard, cluster } = nodes.node(1);
+  shard.lead(0, 1, nodes.logOf(0), 0);
+  await new Promise((resolve) => shard.raiseLogStart(0, undefined, resolve));
+  cluster.changePartition('t', 0, { followerHandle: 0 });
+  await subscribe(client, { beginning: {} });
+  await client.until(() => client.values.length === 3 || client.events().length > 0);
+  expect([client.values, client.events()]).toEqual([['a', 'b', 'c'], []]);
+});
+
 test.each([1, 2])(
   'batches that node %i commits in a new epoch, before the views show it, are not taken for a truncation',
   async (leader) => {

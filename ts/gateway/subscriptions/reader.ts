@@ -372,7 +372,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#raiseEpoch(batches?.leaderEpoch);
     if (logStart > this.#next) {
       batches?.file?.release?.();
-      this.#moveTo({ kind: 'offset-out-of-range', requested: this.#next, offset: logStart });
+      this.#onBelowLogStart(logStart);
       return;
     }
     if (batches === undefined) {
@@ -456,10 +456,19 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
 
   #resumeWithin({ logStart, highWatermark }: PartitionOffsets, end: Offset): void {
     const requested = this.#next;
-    if (requested < logStart) this.#moveTo({ kind: 'offset-out-of-range', requested, offset: logStart });
+    if (requested < logStart) this.#onBelowLogStart(logStart);
     else if (requested > end) this.#moveTo({ kind: 'truncated', requested, offset: highWatermark });
     else this.#pause();
     this.advance();
+  }
+
+  /** Only the leader may declare records gone. A follower can trim its log before it learns that the topic is tiered. */
+  #onBelowLogStart(logStart: Offset): void {
+    const { routed } = this.#feed;
+    if (isAtFollower(routed)) {
+      this.#ports.followerReads.avoid(routed);
+      this.#waitForLeader({ error: 'not-leader' });
+    } else this.#moveTo({ kind: 'offset-out-of-range', requested: this.#next, offset: logStart });
   }
 
   onTruncated(highWatermark: Offset): void {

@@ -87,6 +87,10 @@ export const optionalTools = {
     probe: ['sh', '-c', '"$0" --version && mvn --version', postgresProgram('initdb')],
     install: 'apt-get install postgresql maven default-jdk-headless',
   },
+  micromambaAndKcat: {
+    probe: ['sh', '-c', 'micromamba --version && kcat -V'],
+    install: 'micromamba, from the Mamba project; apt-get install kcat',
+  },
   micromambaAndChromium: {
     probe: ['sh', '-c', 'micromamba --version && "$0" --version', chromiumPath()],
     install: 'micromamba, from the Mamba project; apt-get install chromium',

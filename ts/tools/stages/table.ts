@@ -126,7 +126,7 @@ const otherClients: readonly Stage[] = [
   // The client suite again, on three nodes.
   conformanceStage('cluster-java', ['cluster-java', 'cluster-tools'], 'jvm'),
   conformanceStage('cluster-reassign', ['cluster-reassign'], 'jvm'),
-  conformanceStage('tiered-storage', ['tiered-storage', 'tiered-failover'], 'micromamba'),
+  conformanceStage('tiered-storage', ['tiered-storage', 'tiered-failover'], 'micromambaAndKcat'),
   conformanceStage('cluster-resize', ['cluster-resize'], 'jvm'),
   conformanceStage('cluster-node', ['cluster-node'], 'kcat'),
   conformanceStage('cluster-python', ['cluster-python'], 'python311'),
