@@ -64,3 +64,37 @@ test('a row that the database rejects goes to the dead-letter topic with the rea
     .poll(() => committedRecords(client, 'stock-dead-letters'), patiently)
     .toMatchObject([{ value: '{"id":-2}', headers }]);
 });
+
+test('a second source with the same slot is rejected until the first is deleted', async () => {
+  const database = await newDatabase('CREATE TABLE items (id integer PRIMARY KEY)');
+  const config = { 'connector.class': 'postgres-source', ...database.sourceConfig };
+  await worker.put('first', config);
+  await worker.put('first', { ...config, 'tombstones.on.delete': 'false' });
+  await expect(worker.put('second', config)).rejects.toThrow('slot.name: is already used by the connector first');
+  await worker.request('DELETE', '/connectors/first');
+  await worker.put('second', config);
+});
+
+test('column names are adjusted for Avro, and two that become the same fail the task', async () => {
+  const origin = await newDatabase(
+    `CREATE TABLE people ("1st" integer PRIMARY KEY, "full name" text); INSERT INTO people VALUES (1, 'Ann')`,
+  );
+  const copy = await newDatabase('CREATE TABLE people (_1st integer PRIMARY KEY, full_name text)');
+  const avro = { 'key.converter': 'avro', 'value.converter': 'avro' };
+  await worker.put(origin.name, {
+    'connector.class': 'postgres-source',
+    ...origin.sourceConfig,
+    ...avro,
+    'field.name.adjustment.mode': 'avro',
+  });
+  await worker.put(copy.name, {
+    'connector.class': 'postgres-sink',
+    ...copy.config,
+    ...avro,
+    topics: `${origin.name}.public.people`,
+    'table.name.format': 'people',
+  });
+  await expect.poll(() => copy.dump('people'), patiently).toEqual(['(1,Ann)']);
+  await origin.query('ALTER TABLE people ADD full_name text; INSERT INTO people VALUES (2)');
+  await expect.poll(() => worker.log.join('\n'), patiently).toContain('would become the field full_name');
+});

@@ -44,7 +44,7 @@ function digestOf({ schemaType, references = [] }: SchemaContent, text: string):
   return hash('sha256', JSON.stringify([schemaType, sorted, text]), 'base64url');
 }
 
-/** A serializer sends no metadata or rules, and must still find the version that has them. */
+/** Whether a stored schema equals the candidate. Metadata and rules count only if given, because serializers send none. */
 export function matches({ content, digest, normalizedDigest, isNormalized }: Candidate, stored: SchemaRecord): boolean {
   const isSameText = isNormalized ? normalizedDigest === stored.normalizedDigest : digest === stored.digest;
   const agreesOn = (key: 'metadata' | 'ruleSet') => content[key] === undefined || isDeepStrictEqual(content[key], stored[key]);

@@ -8,7 +8,7 @@ export type RunJob = <T>(job: (budget: Budget) => T) => Promise<T>;
 
 /** A transitive check has one job for each version and direction. */
 const stepsPerRequestMax = 40 * stepsMax;
-/** Small requests count as this large, so that the sizes below also bound their number: 256 and 768. */
+/** Small requests count as this large, so the limits below also allow at most 256 requests for each client and 768 in all. */
 const requestSizeMin = 64 << 10;
 const sizePerClientMax = 16 << 20;
 const sizeMax = 48 << 20;
@@ -39,6 +39,7 @@ export class WorkQueue {
     }
   }
 
+  /** Adds `change` to the bytes that are waiting, and returns the client's new total. */
   #account(client: string, change: number): number {
     const size = (this.#sizeByClient.get(client) ?? 0) + change;
     if (size === 0) this.#sizeByClient.delete(client);

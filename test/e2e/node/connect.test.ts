@@ -54,7 +54,10 @@ async function produce(topic: string, values: readonly string[]): Promise<void> 
 
 test('lines flow from a file to a sink that was created first, and pause, offsets and deletion work', async () => {
   await worker.put('copy', { 'connector.class': 'FileStreamSinkConnector', topics: 'lines', file: pathOf('copy.txt') });
-  await eventually(() => taskOf('copy')).toMatchObject({ state: 'RUNNING' });
+  await eventually(() => taskOf('copy')).toMatchObject({
+    state: 'RUNNING',
+    activity: expect.stringContaining('topics are missing'),
+  });
   writeFileSync(pathOf('app.log'), 'one\ntwo\n');
   const request = { name: 'tail', config: { 'connector.class': 'file-source', file: pathOf('*.log'), topic: 'lines' } };
   expect(await worker.request('POST', '/connectors', request)).toMatchObject({
@@ -274,6 +277,33 @@ test('a registry that does not work fails the task, and no record is dead-letter
     trace: expect.stringContaining('cannot fetch schema 122'),
   });
   expect(await valuesOf('framed-dead-letters')).toEqual([]);
+});
+
+test("schema.registry.url is used as it is given, because Confluent's registry has no path", async () => {
+  const source = { 'connector.class': 'list-source', topic: 'elsewhere', values: '["1"]', schema: '{"type":"int32"}' };
+  const useRegistry = (url: string) =>
+    worker.put('elsewhere', { ...source, 'value.converter': 'avro', 'value.converter.schema.registry.url': url });
+  await useRegistry(`http://${gateway}`);
+  await eventually(() => taskOf('elsewhere')).toMatchObject({ trace: expect.stringContaining('is under /registry') });
+  await useRegistry(`http://${gateway}/registry`);
+  await eventually(() => valuesOf('elsewhere')).toHaveLength(1);
+});
+
+test('a source that keeps failing on a record stays FAILED despite its heartbeats, until the record is written', async () => {
+  const source = { 'connector.class': 'list-source', topic: 'unregistered', values: '["1"]', 'value.converter': 'avro' };
+  await worker.put('retrying', { ...source, 'errors.retry.delay.max.ms': 100 });
+  const logged = (text: string) => worker.log.filter((line) => line.includes(`retrying task 0: ${text}`)).length;
+  await eventually(() => logged('failed and will restart')).toBeGreaterThan(2);
+  expect(logged('running')).toBe(1);
+  await schemaRegistry(gateway).register('unregistered-value', { type: 'AVRO', schema: '"int"' });
+  await eventually(() => taskOf('retrying')).toMatchObject({ state: 'RUNNING', records: 1 });
+});
+
+test('a JSON sink that meets a schema ID names the converters that can read it', async () => {
+  await produce('binary', ['\x00\x00\x00\x00\x01\x02']);
+  await worker.put('mistaken', { 'connector.class': 'log-sink', topics: 'binary' });
+  await eventually(() => taskOf('mistaken')).toMatchObject({ trace: expect.stringContaining('set the converter to avro') });
+  await worker.request('DELETE', '/connectors/mistaken');
 });
 
 test("connectors can neither read nor write the workers' own topics", async () => {

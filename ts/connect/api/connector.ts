@@ -52,6 +52,11 @@ export interface ConnectorDefinition<Declared extends Fields> {
   readonly defaults?: Readonly<Record<string, string>>;
   /** The most tasks that can share the work, whatever `tasks.max` says. The default is 1 for a source and no limit for a sink. */
   readonly maxTasks?: number;
+  /**
+   * Identifies something that only one connector may use, such as a replication slot. If another connector of the group has the same
+   * `id`, the worker rejects the configuration with an error for `setting`.
+   */
+  exclusiveResource?(config: ConfigOf<Declared>): { readonly setting: string; readonly id: string };
   /** Checks settings against each other and against the external system. It runs once every setting is valid by itself. */
   validate?(context: ConnectorContext<ConfigOf<Declared>>): Promise<ConfigProblems<Declared>> | ConfigProblems<Declared>;
 }

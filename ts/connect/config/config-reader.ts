@@ -1,7 +1,7 @@
-import { suggestion } from '../../model/nearest.js';
 import type { ConfigOf, Field, FieldError, Fields, RawConfig } from '../api/config.js';
 import { messageOf } from '../errors.js';
 import { hiddenText, type Secrets, shownValue } from './secrets.js';
+import { adviceFor } from './unsupported-settings.js';
 
 export interface DeclaredSetting {
   readonly field: Field<unknown>;
@@ -66,7 +66,7 @@ export class ConfigReader {
   rejectUndeclared(): void {
     for (const name of this.#given.keys()) {
       if (this.declared.has(name) || this.#ignoredPrefixes.some((prefix) => name.startsWith(prefix))) continue;
-      this.reject(name, `is not a setting of this connector${suggestion(name, [...this.declared.keys()])}`);
+      this.reject(name, `is not a setting of this connector${adviceFor(name, [...this.declared.keys()])}`);
     }
   }
 

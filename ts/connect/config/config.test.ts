@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { AccessPolicy } from './access.js';
 import { Secrets, shownValue } from './secrets.js';
+import { adviceFor } from './unsupported-settings.js';
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'millrace-access-')));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -46,4 +47,11 @@ test('responses show references, but neither literal secrets nor passwords in UR
   expect(shownValue(`\${env:A}`, true)).toBe(`\${env:A}`);
   expect(shownValue(`x\${env:A}`, true)).toBe('[hidden]');
   expect(shownValue('https://me:p@ss@host:1/a?token=t&b=c', false)).toBe('https://me:[hidden]@host:1/a?token=[hidden]&b=c');
+});
+
+test("the error for one of Debezium's old settings names its replacement, if the connector has it", () => {
+  const replacement = 'transforms.unwrap.delete.tombstone.handling.mode';
+  expect(adviceFor('transforms.unwrap.drop.tombstones', [replacement])).toBe(`; use ${replacement}`);
+  expect(adviceFor('database.server.name', ['topic.prefix'])).toBe('; use topic.prefix');
+  expect(adviceFor('database.server.name', ['file'])).toBe('');
 });

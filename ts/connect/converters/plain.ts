@@ -29,7 +29,7 @@ const stringConverter = defineConverter({
   config: {},
   create: () => ({
     encode: (_topic, value, schema) => Buffer.from(value instanceof Uint8Array ? value : displayText(plainValue(value, schema))),
-    decode: (bytes) => ({ value: textOf(bytes), schema: stringSchema }),
+    decode: (bytes) => ({ value: decodeText(bytes), schema: stringSchema }),
   }),
 });
 
@@ -42,9 +42,23 @@ const jsonConverter = defineConverter({
   create: (config) => (config['schemas.enable'] ? jsonWithSchemas() : jsonWithoutSchemas),
 });
 
+function decodeText(bytes: Uint8Array): string {
+  try {
+    return textOf(bytes);
+  } catch {
+    throw new Error('it is not UTF-8 text; set the converter to bytes, or to the format of the topic, such as avro');
+  }
+}
+
+function decodeJson(bytes: Uint8Array): unknown {
+  if (bytes[0] === 0)
+    throw new Error('it is not JSON, and seems to start with a schema ID; set the converter to avro, protobuf or json-schema');
+  return parseJson(decodeText(bytes));
+}
+
 const jsonWithoutSchemas: Converter = {
   encode: (_topic, value) => Buffer.from(isRawJson(value) ? value[rawJsonKey] : stringifyJson(value)),
-  decode: (bytes) => ({ value: parseJson(textOf(bytes)) }),
+  decode: (bytes) => ({ value: decodeJson(bytes) }),
 };
 
 /** A schema that a transform took out of a struct still has its field name. */
@@ -65,7 +79,7 @@ function jsonWithSchemas(): Converter {
     encode: (_topic, value, schema) =>
       Buffer.from(`{"schema":${schema ? schemaText(schema) : 'null'},"payload":${stringifyJson(value)}}`),
     decode(bytes) {
-      const envelope = parseJson(textOf(bytes));
+      const envelope = decodeJson(bytes);
       if (!isStruct(envelope) || !('schema' in envelope && 'payload' in envelope))
         throw new Error(
           'with schemas.enable=true, a record needs "schema" and "payload" fields; for plain JSON, set it to false',

@@ -6,11 +6,14 @@ import { type ConverterContext, defineConverter } from './converter.js';
 import type { SchemaMapping } from './schema-mapping.js';
 
 const settings = {
-  'schema.registry.url': field.list("The URLs of another registry. The default is the cluster's own, with the worker's login.", {
-    default: [],
-    check: (urls) =>
-      urls.every((url) => /^https?:\/\//.test(url) && URL.canParse(url)) ? undefined : 'must be http:// or https:// URLs',
-  }),
+  'schema.registry.url': field.list(
+    "The URLs of another registry; Millrace's end in /registry. The default is the cluster's own, with the worker's login.",
+    {
+      default: [],
+      check: (urls) =>
+        urls.every((url) => /^https?:\/\//.test(url) && URL.canParse(url)) ? undefined : 'must be http:// or https:// URLs',
+    },
+  ),
   'basic.auth.user.info': field.optional(field.secret('USER:PASSWORD for that registry.')),
   'basic.auth.credentials.source': field.choice('Has no effect.', ['USER_INFO'], { default: 'USER_INFO' }),
   'auto.register.schemas': field.boolean("Whether a source's schemas are registered. Otherwise they must exist.", {
@@ -32,7 +35,8 @@ async function registryOf(config: ConfigOf<typeof settings>, { cluster, access }
   if (urls.length === 0) return schemaRegistry(gateways, security);
   for (const url of urls) access.host(new URL(url).hostname);
   const [username, ...password] = config['basic.auth.user.info']?.split(':') ?? [];
-  return schemaRegistry(urls, username === undefined ? {} : { auth: { username, password: password.join(':') } });
+  const login = username === undefined ? {} : { auth: { username, password: password.join(':') } };
+  return schemaRegistry(urls, { ...login, standalone: true });
 }
 
 function registryConverter(

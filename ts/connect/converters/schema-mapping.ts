@@ -60,6 +60,7 @@ export function noEquivalent(): never {
 export class StructNames {
   readonly #contentsByName = new Map<string, string>();
 
+  /** `isNew` is false if an equal struct already has the name. The caller then refers to it instead of defining it again. */
   assign(wanted: string, fields: readonly SchemaField[] = []): { readonly name: string; readonly isNew: boolean } {
     const base = wanted.replace(/[^\w.]/g, '_').replace(/(^|\.)(?=\d)/g, '$1_');
     const contents = JSON.stringify(fields);

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { RawConfig } from '../api/config.js';
 import { connectorNameError } from '../config/common-settings.js';
@@ -56,6 +57,7 @@ export class Connectors {
     const saved = await configs.update(name, signal, async (current): Promise<StoredConnector> => {
       if (!isDeepStrictEqual(current?.rawConfig, expected?.rawConfig)) throw changedMeanwhile(name);
       if (current !== undefined && isDeepStrictEqual(current.rawConfig, validated.rawConfig)) return current;
+      this.#rejectSharedResource(name, validated.exclusiveResource);
       const tasks = placeTasks(taskCount, current?.tasks ?? [], configs.all());
       await this.#addControlPartitions(tasks);
       return { name, state: current?.state ?? initialState, tasks, ...validated, ...nextGeneration(group, current) };
@@ -103,7 +105,19 @@ export class Connectors {
     const { config, reader } = await validateConfig(rawConfig, this.#worker);
     if (config === undefined) throw new InvalidConfigError(reader.errors);
     const { kind, maxTasks = kind === 'source' ? 1 : Number.POSITIVE_INFINITY } = config.connector;
-    return { type: kind, rawConfig, config: reader.shown, taskCount: Math.min(config.common['tasks.max'], maxTasks) };
+    const taskCount = Math.min(config.common['tasks.max'], maxTasks);
+    const resource = config.connector.exclusiveResource?.(config.own);
+    const exclusiveResource = resource && { setting: resource.setting, idHash: hash('sha256', resource.id) };
+    return { type: kind, rawConfig, config: reader.shown, taskCount, exclusiveResource };
+  }
+
+  #rejectSharedResource(name: string, resource: StoredConnector['exclusiveResource']): void {
+    if (resource === undefined) return;
+    const others = this.#worker.configs.all().filter((other) => other.name !== name);
+    const owner = others.find((other) => other.exclusiveResource?.idHash === resource.idHash);
+    if (owner === undefined) return;
+    const message = `is already used by the connector ${owner.name}; give each connector its own`;
+    throw new InvalidConfigError([{ name: resource.setting, message }]);
   }
 
   async #addControlPartitions(tasks: readonly TaskPlacement[]): Promise<void> {

@@ -14,6 +14,8 @@ import type { CompactedTopic } from './compacted-topic.js';
 export interface StoredConnector extends ConnectorSummary {
   /** The configuration as it was given. References to secrets are not resolved. */
   readonly rawConfig: RawConfig;
+  /** The ID is hashed, because it may be made from secrets. */
+  readonly exclusiveResource?: { readonly setting: string; readonly idHash: string } | undefined;
   /** The transactional ids of earlier generations that are not known to be fenced. */
   readonly unfencedIds: readonly string[];
 }

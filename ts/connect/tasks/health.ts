@@ -6,6 +6,8 @@ const textLengthMax = 4_000;
 /** Derives a task's state from its progress. A task that has failed stays FAILED through its restarts until it makes progress. */
 export class TaskHealth {
   stallTimeoutMs = Number.POSITIVE_INFINITY;
+  /** Set while a source's latest records could not be encoded. The heartbeats of its restart do not show that it has recovered. */
+  hasFailedBatch = false;
   readonly #nowMs: () => number;
   readonly #onStateChange: () => void;
   readonly #gauges = new Map<string, number>();
@@ -44,6 +46,7 @@ export class TaskHealth {
     this.#recordCount += recordCount;
     this.#deadLetterCount += deadLetterCount;
     this.#progressAtMs = this.#nowMs();
+    if (this.hasFailedBatch) return;
     this.#trace = undefined;
     this.#enter('RUNNING');
   }
@@ -61,6 +64,7 @@ export class TaskHealth {
 
   finished(): void {
     this.stallTimeoutMs = Number.POSITIVE_INFINITY;
+    this.hasFailedBatch = false;
     this.#activity = 'finished';
     this.progressed();
   }

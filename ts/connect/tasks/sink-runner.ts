@@ -11,6 +11,7 @@ import { SinkDelivery } from './sink-delivery.js';
 import { type Assignment, type InputBatch, SinkInput } from './sink-input.js';
 
 const commitIntervalMs = 1_000;
+const unassignedActivity = 'has no partitions: its topics are missing or unreadable, or other tasks have them all';
 
 export class SinkRunner implements TaskRunner {
   readonly #attempt: Attempt<SinkConfig>;
@@ -107,9 +108,11 @@ export class SinkRunner implements TaskRunner {
   }
 
   async #checkLag({ consumer, queue }: SinkInput): Promise<void> {
-    const { context } = this.#attempt;
+    const { context, health } = this.#attempt;
     const partitions = await consumer.lag();
     const lag = partitions.reduce((sum, partition) => sum + partition.lag, 0);
+    if (partitions.length === 0) health.setActivity(unassignedActivity);
+    else if (health.status.activity === unassignedActivity) health.setActivity(undefined);
     context.gauge('assigned_partitions', partitions.length);
     context.gauge('unread_offsets', lag);
     if (lag === 0 && queue.isEmpty && !this.#isWriting && consumer.memberId !== undefined) context.heartbeat();

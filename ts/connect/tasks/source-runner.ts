@@ -10,7 +10,7 @@
 
 import { setImmediate } from 'node:timers/promises';
 import type { Transaction, TransactionalProducer } from '../../sdk/node/index.js';
-import type { SourceOffset } from '../api/source.js';
+import type { SourceBatch, SourceOffset } from '../api/source.js';
 import type { SourceConfig } from '../config/connector-config.js';
 import { offsetLookup, partitionKey, type StoredOffsets } from '../data/offsets.js';
 import { transactionalIdOf } from '../storage/generations.js';
@@ -75,7 +75,7 @@ export class SourceRunner implements TaskRunner {
   }
 
   async #read(offsets: StoredOffsets): Promise<void> {
-    const { config, context, health, fail } = this.#attempt;
+    const { config, context, health } = this.#attempt;
     const encoder = new SourceEncoder(this.#attempt);
     // While a transaction is open, only its commit is progress: a healthy source must not hide a stuck commit.
     const heartbeat = (activity?: string) => {
@@ -84,12 +84,23 @@ export class SourceRunner implements TaskRunner {
     };
     const onCommit = (listener: (offsets: readonly SourceOffset[]) => void) => void this.#commitListeners.push(listener);
     for await (const batch of config.connector.read({ ...context, ...offsetLookup(offsets), heartbeat, onCommit })) {
-      // Leaving the loop waits for the source's cleanup, which may need the signal to abort first.
-      await encoder.encode(batch).then((encoded) => this.#queue.add(encoded), fail);
+      await this.#enqueue(batch, encoder);
       await this.#queue.waitForSpace();
       // A source that never waits for I/O would otherwise block heartbeats and the other tasks.
       await setImmediate();
       if (context.signal.aborted) return;
+    }
+  }
+
+  /** Fails the task instead of throwing. A throw would wait for the source's cleanup, which may itself wait for the signal to abort. */
+  async #enqueue(batch: SourceBatch, encoder: SourceEncoder): Promise<void> {
+    const { context, health, fail } = this.#attempt;
+    try {
+      this.#queue.add(await encoder.encode(batch));
+      if (batch.records.length > 0) health.hasFailedBatch = false;
+    } catch (error) {
+      if (!context.signal.aborted) health.hasFailedBatch = true;
+      fail(error);
     }
   }
 

@@ -153,7 +153,7 @@ export class HttpHandler {
     if (allowed.length > 0) return notAllowed(allowed, isRegistry);
     if (isRegistry) return registryError({ code: 404, message: 'HTTP 404 Not Found' });
     const file = staticFile(this.#files, request);
-    if (file === undefined) return text(404, 'not found\n');
+    if (file === undefined) return notFound(request.path);
     return method === 'GET' ? file : notAllowed(['GET']);
   }
 
@@ -213,4 +213,13 @@ function decodedSegment(segment: string): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Kafka users expect the registry and Connect at the root of an address. */
+function notFound(path: string): HttpResponse {
+  if (/^\/(subjects|schemas|compatibility)(\/|$)/.test(path))
+    return registryError({ code: 404, message: 'The schema registry is under /registry; add that to its URL' });
+  if (/^\/(connectors|connector-plugins)(\/|$)/.test(path))
+    return text(404, 'not found; "millrace connect" serves the Connect API, by default on port 8083\n');
+  return text(404, 'not found\n');
 }

@@ -1,4 +1,4 @@
-import { aNumber, checkOptions, checkRange, requestTimeoutMsMax } from '../core/arguments.js';
+import { aBoolean, aNumber, checkOptions, checkRange, requestTimeoutMsMax } from '../core/arguments.js';
 import type { ConnectOptions, GatewayAddresses } from '../core/client.js';
 import { systemClock } from '../core/clock.js';
 import { anAuthOption, CredentialSource, checkAuthOptions } from '../core/connection/credentials.js';
@@ -9,7 +9,10 @@ import { AuthenticationError, ConnectionError, type MillraceError, ProtocolError
 import { messageOf, RegistryError } from './errors.js';
 import { toBase64 } from './formats/values.js';
 
-export type RegistryOptions = Pick<ConnectOptions, 'ssl' | 'auth' | 'requestTimeoutMs'>;
+export interface RegistryOptions extends Pick<ConnectOptions, 'ssl' | 'auth' | 'requestTimeoutMs'> {
+  /** Set this for a registry that is served at the root of its address, as Confluent's is, and not under /registry. */
+  readonly standalone?: boolean | undefined;
+}
 
 export interface HttpRequest {
   readonly method: string;
@@ -30,9 +33,12 @@ const attemptTimeoutMs = 10_000;
 const retries = { clock: systemClock, random: Math.random, retryBackoff: { initialMs: 50, maxMs: 2_000 } };
 
 /** A gateway serves the registry at /registry. A URL with a path of its own is taken as the registry's base URL. */
-function baseUrlsOf(addresses: GatewayAddresses, requiresTls: boolean): readonly string[] {
-  return gatewayUrls(addresses, requiresTls).map((url) =>
-    url.replace(/^ws/, 'http').replace(/\/v1$/, '/registry').replace(/\/$/, ''),
+function baseUrlsOf(addresses: GatewayAddresses, { ssl, standalone }: RegistryOptions): readonly string[] {
+  return gatewayUrls(addresses, Boolean(ssl)).map((url) =>
+    url
+      .replace(/^ws/, 'http')
+      .replace(/\/v1$/, standalone ? '' : '/registry')
+      .replace(/\/$/, ''),
   );
 }
 
@@ -46,9 +52,14 @@ export class RegistryHttp {
   #index = 0;
 
   constructor(addresses: GatewayAddresses, options: RegistryOptions, send: Send) {
-    checkOptions('schemaRegistry', options, { ssl: anSslOption, auth: anAuthOption, requestTimeoutMs: aNumber });
+    checkOptions('schemaRegistry', options, {
+      ssl: anSslOption,
+      auth: anAuthOption,
+      requestTimeoutMs: aNumber,
+      standalone: aBoolean,
+    });
     if (options.auth !== undefined) checkAuthOptions(options.auth);
-    this.#urls = baseUrlsOf(addresses, Boolean(options.ssl));
+    this.#urls = baseUrlsOf(addresses, options);
     this.#send = send;
     this.#timeoutMs = checkRange('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
     this.#credentials = options.auth && new CredentialSource(options.auth, systemClock, this.#timeoutMs);

@@ -40,6 +40,11 @@ export const sourceFields = {
   'table.exclude.list': patterns('Regular expressions for the tables to leave out, as SCHEMA.TABLE.'),
   'column.include.list': patterns('Regular expressions for the columns in values, as SCHEMA.TABLE.COLUMN.'),
   'column.exclude.list': patterns('Regular expressions for the columns to leave out of values, as SCHEMA.TABLE.COLUMN.'),
+  'field.name.adjustment.mode': field.choice(
+    'With avro, "_" replaces the characters of column names that Avro and Protobuf do not allow.',
+    ['none', 'avro'],
+    { default: 'none' },
+  ),
   'snapshot.mode': field.choice('Whether to read the existing rows first.', ['initial', 'no_data', 'never'], {
     default: 'initial',
   }),

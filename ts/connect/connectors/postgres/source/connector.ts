@@ -11,6 +11,11 @@ export const postgresSource = defineSource({
   config: sourceFields,
   // Truncates and key changes are in order with other changes only within one partition.
   defaults: { 'topic.creation.default.partitions': '1' },
+  // A second reader would advance the slot past changes that the first has not read.
+  exclusiveResource: (config) => ({
+    setting: 'slot.name',
+    id: `postgres://${config['database.hostname']}:${config['database.port']}/${config['slot.name']}`,
+  }),
   validate: (context) => validateWithDatabase(context, (database) => findProblems(database, context.config)),
   read: capture,
 });

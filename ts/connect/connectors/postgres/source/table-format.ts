@@ -31,6 +31,10 @@ export function topicOf(config: SourceConfig, table: TableName): string {
   return `${config['topic.prefix']}.${displayName(table)}`.replace(/[^\w.-]/g, '_');
 }
 
+function fieldNameOf(config: SourceConfig, column: string): string {
+  return config['field.name.adjustment.mode'] === 'avro' ? column.replace(/\W|^(?=\d)/g, '_') : column;
+}
+
 /** Writes the rows of one table as JSON. Everything that does not depend on the values is computed once. */
 export class TableFormat {
   readonly layout: TableLayout;
@@ -88,15 +92,20 @@ export class TableFormat {
   }
 
   #fieldsOf(columns: TableLayout['columns']): FieldFormat[] {
+    const names = new Set<string>();
     return columns.map((column, rank) => {
+      const name = fieldNameOf(this.#context.config, column.name);
+      if (names.has(name))
+        throw new Error(`two columns of ${displayName(this.layout)} would become the field ${name}. Exclude one of them`);
+      names.add(name);
       const mapping = mappingOf(column.type, this.#context.config);
       // A column with a default is optional, so that adding one is a compatible change for the schema registry.
       const isRequired = column.isNotNull && (!column.hasDefault || this.layout.key.includes(column.name));
-      const schema = { ...mapping.schema, optional: !isRequired, field: column.name };
+      const schema = { ...mapping.schema, optional: !isRequired, field: name };
       return {
         index: this.layout.columns.indexOf(column),
         schema,
-        prefix: [rank === 0 ? '' : ',', JSON.stringify(column.name), ':'].join(''),
+        prefix: [rank === 0 ? '' : ',', JSON.stringify(name), ':'].join(''),
         toJson: mapping.toJson,
         nullJson: JSON.stringify(zeroValueOf(schema)),
         placeholderJson: JSON.stringify(placeholderOf(schema, column.type)),
