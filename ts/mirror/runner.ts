@@ -13,9 +13,10 @@ import { type CopiedPartition, type Definition, keys } from './store.js';
 
 const reportIntervalMs = 1_000;
 
-/** This node's part of one mirror. */
+/** Runs one mirror on this node: copies the partitions that the node leads, and coordinates while it leads `__mirrors`. */
 export class MirrorRunner {
   readonly ports: MirrorPorts;
+  /** Partitions led by this node that wait for an operator. */
   stoppedCount = 0;
   readonly #copier: MirrorCopier;
   readonly #reporter: PeriodicTask;
@@ -37,6 +38,7 @@ export class MirrorRunner {
     this.#copier.tick(state === 'running' || state === 'draining' ? healthy : []);
     this.#coordinator = store.isCoordinator ? (this.#coordinator ?? new Coordinator(this.ports)) : undefined;
     this.#coordinator?.tick(state);
+    // A promotion waits until every node has reported `isHalted`.
     this.#reporter.startIfDue(state === 'promoting' ? 0 : reportIntervalMs);
   }
 

@@ -23,7 +23,7 @@ const cleanUpIntervalMs = 3_000;
 
 export const startMirrors: StartService = async (context) => {
   const store = new MirrorStore(context);
-  // A prefix of the log could show a promoted mirror as running.
+  // Read all of `__mirrors` first, or an old record could restart a mirror that has since been promoted.
   await store.sync();
   return new Mirrors(context, store);
 };

@@ -60,6 +60,13 @@ test.concurrent('an open transaction holds up a planned promotion, and a forced 
   expect(await west.values('open')).toEqual(['before', 'after']);
 });
 
+test.concurrent('a link that matches no topic is not promoted', async () => {
+  await west.mirror('misspelled', east);
+  await west.request('POST', '/misspelled/promote', {});
+  await west.reports('misspelled', 'warning', /the promotion is waiting: the mirror has no topics/);
+  expect(await west.status('misspelled')).toMatchObject({ state: 'draining' });
+});
+
 test.concurrent('aggregating in both directions stores each committed record once on each side, with its origin', async () => {
   await east.write('clicks', ['e1']);
   await writeAborted(east, 'clicks', 'aborted');
@@ -125,6 +132,7 @@ test.concurrent('a mirror that cannot work is not created', async () => {
   await expect(west.mirror('bad', west)).rejects.toThrow(/the source is this cluster/);
   await expect(west.mirror('bad', { kafka: '127.0.0.1:1' })).rejects.toThrow(/ECONNREFUSED/);
   await expect(west.mirror('bad', east, { topics: '*' })).rejects.toThrow(/not a valid regular expression/);
+  await expect(west.mirror('bad', east, { topics: 'a,b' })).rejects.toThrow('not a list');
   const source = { bootstrap: [east.kafka], ssl: { key: '/etc/passwd' } };
   await expect(west.mirror('bad', east, { source })).rejects.toThrow(/not PEM text/);
   await expect(west.status('bad')).rejects.toThrow(/404.*does not exist/);

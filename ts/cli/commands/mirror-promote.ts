@@ -29,10 +29,12 @@ export const command = defineCommand({
       }
       // Left draining, the mirror would be promoted at some later time that the operator has not chosen.
       if (state === 'draining') await changeMirror(address, name, { action: 'resume', acceptLoss: false });
+      const advice =
+        problems.length > 0 ? "resolve the problems above, stop the source's producers" : "stop the source's producers";
       const outcome =
         state === 'promoting'
           ? 'the promotion continues in the background; see millrace mirror status'
-          : "the promotion was called off; stop the source's producers and try again, or use --force if the source is gone";
+          : `the promotion was called off; ${advice} and try again, or use --force if the source is gone`;
       terminal.error(`${problems.map(problemLine).join('')}millrace: ${outcome}\n`);
       return 'failed';
     });

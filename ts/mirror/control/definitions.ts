@@ -12,6 +12,8 @@ import { groupSelector, topicSelector } from './selection.js';
 
 const addressesMax = 10;
 const definitionLengthMax = 512 * 1024;
+/** The parts of a regular expression such as `{1,3}` and `[^,]`. */
+const countsAndClasses = /\{.*?\}|\[.*?\]/g;
 
 export const invalidRequest = (message: string) => errorForName('invalid-request', message);
 
@@ -23,6 +25,9 @@ export function checkNewMirror(mirror: NewMirror): void {
   if (mode === 'aggregate' && groups !== undefined) throw invalidRequest('only link mode copies group offsets');
   if (mode === 'link' && directOnly) throw invalidRequest('only aggregate mode can leave out records');
   topicSelector(mirror);
+  // MirrorMaker takes a list with commas. Here it would match nothing, because no topic name has a comma.
+  if (mirror.topics.replace(countsAndClasses, '').includes(','))
+    throw invalidRequest("the topic pattern is a regular expression, not a list; separate names with '|' instead of ','");
   groupSelector(mirror);
   checkSource(mirror.source);
 }

@@ -21,6 +21,8 @@ export async function checkDrained(ports: MirrorPorts, metadata: SourceMetadata)
   const ends = await localEnds(client.admin, store.copiesOf(mirror));
   const sourceEnds = await sourceOffsets(source, metadata, partitions, 'end');
   const obstacles: MirrorProblem[] = [];
+  // A mistyped pattern must not pass for a finished migration.
+  if (partitions.length === 0) obstacles.push({ kind: 'warning', message: 'the promotion is waiting: the mirror has no topics' });
   for (const each of partitions) {
     const { topic, partition } = each;
     const sourceEnd = sourceEnds.get(keyOf(each));

@@ -30,7 +30,13 @@ export class TopicSync {
   async run(metadata: SourceMetadata): Promise<readonly MirrorProblem[]> {
     const { mirror, source, positions } = this.#ports;
     const selected = new Map([...metadata.topics].filter(([name]) => this.#isSelected(name)));
-    if (selected.size === 0) return [{ kind: 'warning', message: `no topic that the source shows matches ${mirror.topics}` }];
+    if (selected.size === 0)
+      return [
+        {
+          kind: 'warning',
+          message: `no topic at the source matches ${mirror.topics}; check the pattern, which must match whole names, and the source's ACLs`,
+        },
+      ];
     const count = [...selected.values()].reduce((sum, { partitionsCount }) => sum + partitionsCount, 0);
     if (count > partitionsMax) throw new Error(`${count} partitions match, but a mirror can have ${partitionsMax}; use several`);
     if (mirror.mode === 'aggregate') await positions.createTopic();
@@ -55,6 +61,7 @@ export class TopicSync {
     return state === 'running' || state === 'draining';
   }
 
+  /** `found` is the topic at the source, `local` the topic here, and a `TopicCopy` the stored record that ties the two together. */
   async #syncTopic(topic: string, found: SourceTopic, configs: SourceConfigs, metadata: SourceMetadata): Promise<void> {
     const { client, cluster, mirror, store } = this.#ports;
     const stored = store.copy(mirror.sourceClusterId, topic);
