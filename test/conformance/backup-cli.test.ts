@@ -112,6 +112,14 @@ test('schemas keep their IDs, and a registry with other schemas stops the restor
   expect(await occupied.client.admin.listTopics(['orders'])).toEqual([]);
 });
 
+test('a point in time in seconds is rejected, instead of restoring the empty topics of 1970', async () => {
+  const { cli } = await startPlain();
+  expect(await cli.run(['backup', 'restore', ...from('seconds'), '--until', '1700000000'])).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining('milliseconds rather than seconds'),
+  });
+});
+
 test('wrong credentials and damaged objects are named, and a full backup replaces a damaged one', async () => {
   const { node, cli } = await startPlain();
   const bucket = s3.clientOf('damage');

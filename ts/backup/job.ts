@@ -14,6 +14,7 @@ export class JobProgress {
   doneCount = 0;
   totalCount = 0;
 
+  /** The fraction of the work that is done, from 0 to 1. */
   get part(): number {
     return Math.min(1, this.doneCount / Math.max(1, this.totalCount));
   }

@@ -48,6 +48,7 @@ export class StateTopic<Value> {
   #topicId: TopicId | undefined;
   /** The next offset to apply. */
   #offset = 0;
+  /** This node's latest write. `isApplied` is set when its ID is read back from the log. */
   #write: { readonly id: string; isApplied: boolean } | undefined;
   #lastUpdate: Promise<unknown> = Promise.resolve();
   #queuedCount = 0;

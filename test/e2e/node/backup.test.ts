@@ -282,6 +282,25 @@ describe('a restore', () => {
     expect(await valuesOf('copy')).toEqual(['0:a']);
   });
 
+  test('of a recreated topic names the last backup of the deleted one, and survives damage to that backup', async () => {
+    const noticesOf = async (newName: string) => {
+      const job = jobOn(store);
+      await restoreBackup(job, cluster, { topics: ['orders'], newName });
+      return job.notices;
+    };
+    await write('orders', 'old');
+    await backUp();
+    const { id } = await backUp();
+    expect(await noticesOf('first')).toEqual([]);
+    await deleteTopics();
+    await backUp();
+    await write('orders', 'new');
+    await backUp();
+    expect(await noticesOf('second')).toEqual([expect.stringContaining(`restore backup ${id}`)]);
+    await store.put(keys.manifest(id), []);
+    expect(await noticesOf('third')).toEqual([expect.stringContaining('deleted and recreated')]);
+  });
+
   test("keeps the old cluster's retention where this cluster's default differs", async () => {
     await write('orders', 'a');
     const manifest = await backUp();

@@ -4,8 +4,10 @@ import { auditTopic, isInternalTopic, offsetsTopic } from '../../model/internal-
 import { suggestion } from '../../model/nearest.js';
 import { schemasTopic } from '../../model/schema-registry.js';
 import type { TopicConfigs } from '../../model/topic-config.js';
+import type { RunObject } from '../bucket/layout.js';
 import { findManifests, type Manifest, readManifest, type TopicBackup } from '../bucket/manifest.js';
 import { BackupError, type Job } from '../job.js';
+import { S3Error } from '../s3/errors.js';
 
 export interface RestoreOptions {
   readonly backupId?: string | undefined;
@@ -37,20 +39,49 @@ export interface RestorePlan {
 /** Configs that refer to the mirrors, nodes or bucket of the cluster that was backed up. */
 const clusterBoundConfig = /^(read\.only$|remote\.|local\.retention\.)|\.replication\.throttled\.replicas$/;
 
+/** Bounds the manifests that are downloaded only for a notice. It covers the 48 that a schedule keeps by default. */
+const olderBackupsMax = 50;
+
 /** Picks the newest backup that has the topics. For a point in time it picks the first one after it, which has lost the least. */
 export async function chooseBackup(job: Job, { backupId, topics = [], untilMs }: RestoreOptions): Promise<Manifest> {
   const manifests = await findManifests(job, backupId);
   let chosen: Manifest | undefined;
-  for (const { key } of manifests) {
+  for (const [index, { key }] of manifests.entries()) {
     const manifest = await readManifest(job, key);
     if (!topics.every((name) => findTopic(manifest, name) !== undefined)) continue;
     if (untilMs === undefined || manifest.timeMs < untilMs) {
       if (chosen !== undefined) checkDeletions(job, manifest, chosen, topics);
+      if (untilMs === undefined) await notifyOfRecreation(job, manifest, manifests.slice(index + 1), topics);
       return chosen ?? manifest;
     }
     chosen = manifest;
   }
   return chosen ?? readManifest(job, manifests[0].key);
+}
+
+/** Running producers recreate a topic that was deleted by accident, so its newest backup may be of the wrong topic. */
+async function notifyOfRecreation(
+  job: Job,
+  chosen: Manifest,
+  older: readonly RunObject[],
+  names: readonly string[],
+): Promise<void> {
+  const unreported = new Set(names);
+  for (const { key } of older.slice(0, olderBackupsMax)) {
+    if (unreported.size === 0) return;
+    // An older backup that is damaged or being pruned must not stop this restore.
+    const manifest = await readManifest(job, key).catch((error) => {
+      if (!(error instanceof S3Error && (error.kind === 'damaged' || error.kind === 'no-object'))) throw error;
+    });
+    if (manifest === undefined) continue;
+    for (const { name, topicId } of manifest.topics) {
+      if (!unreported.has(name) || topicId === findTopic(chosen, name)?.topicId) continue;
+      unreported.delete(name);
+      job.notify(
+        `${name} was deleted and recreated, and this restores the new topic; for the deleted one, restore backup ${manifest.id}`,
+      );
+    }
+  }
 }
 
 /** A deletion between two backups may have come after the point in time, and may be the very thing to undo. */

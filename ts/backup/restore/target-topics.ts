@@ -108,6 +108,6 @@ function alreadyExist(names: readonly string[]): BackupError {
       ? `topic ${names[0]} already exists`
       : `topics ${names.slice(0, namesShownMax).join(', ')}${more} already exist`;
   return new BackupError(
-    `${subject}, and a restore never overwrites a topic; choose others with --topic, or a new name with --topic NAME --as NEW`,
+    `${subject}, and a restore never overwrites a topic; restore under a new name with --topic NAME --as NEW, choose other topics with --topic, or stop a topic's clients and delete it first`,
   );
 }

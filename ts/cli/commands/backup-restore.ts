@@ -8,6 +8,9 @@ import { defineCommand } from '../command.js';
 import { parseTime } from '../consume/from.js';
 import { UsageError } from '../usage-error.js';
 
+/** As milliseconds, smaller numbers are before 1974. They are almost certainly seconds, and would restore empty topics. */
+const untilMsMin = 1e11;
+
 export const command = defineCommand({
   summary: 'Restore a whole cluster or some topics from a backup, with the same offsets',
   example: 'millrace backup restore --from s3://backups/production --topic orders --as orders-restored',
@@ -25,7 +28,7 @@ export const command = defineCommand({
   run({ options, positionals: [backupId] }, terminal) {
     const { topic: topics, as: newName, until } = options;
     if (newName !== undefined && topics.length !== 1) throw new UsageError('--as needs exactly one --topic');
-    const untilMs = until === undefined ? undefined : parseTime('--until', until.replace(/^@?/, '@'));
+    const untilMs = until === undefined ? undefined : parseUntil(until);
     const configs = parseRecord('config', options.config);
     const request = { backupId, topics, newName, untilMs, configs, allowsCompacted: options['allow-compacted'] };
     return withJob(bucketAddressOf(options, 'from'), terminal, (job, output) =>
@@ -37,6 +40,12 @@ export const command = defineCommand({
     );
   },
 });
+
+function parseUntil(text: string): number {
+  const timeMs = parseTime('--until', text);
+  if (timeMs >= untilMsMin) return timeMs;
+  throw new UsageError(`--until ${text} means ${timeText(timeMs)}; give milliseconds rather than seconds, or an ISO 8601 time`);
+}
 
 function restoredText({ backupId, timeMs, topics, groups }: RestoreResult): string {
   return `restored ${counted(topics.length, 'topic')} and ${counted(groups, 'group')} as of ${timeText(timeMs)} from backup ${backupId}\n`;

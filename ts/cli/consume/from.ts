@@ -19,13 +19,16 @@ export function parseFrom(text: string): From {
   throw new UsageError(`--from must be ${forms}, not "${text}"`);
 }
 
-/** Parses `@MILLISECONDS` or `@ISO8601`. */
+/** Parses `@MILLISECONDS` or `@ISO8601`. The `@` is optional. */
 export function parseTime(option: string, text: string): number {
-  const written = text.slice(1);
+  const prefix = text.startsWith('@') ? '@' : '';
+  const written = text.slice(prefix.length);
   const time = parseCount(written) ?? (/^\d{4}-\d{2}/.test(written) ? Date.parse(written) : Number.NaN);
   if (Number.isSafeInteger(time) && time >= 0) return time;
   const example = new Date(1_700_000_000_000).toISOString();
-  throw new UsageError(`invalid time in ${option} ${text}: expected a value such as @1700000000000 or @${example}`);
+  throw new UsageError(
+    `invalid time in ${option} ${text}: expected a value such as ${prefix}1700000000000 or ${prefix}${example}`,
+  );
 }
 
 export function isLast(from: From): from is { readonly last: number } {

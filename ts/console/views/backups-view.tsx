@@ -71,7 +71,7 @@ function Schedule({ schedule, running, nextRunMs = 0, runs }: BackupStatus) {
         <Fact name="Destination" value={schedule.url} />
         <Fact name="Every" value={duration(schedule.intervalMs)} />
         <Fact name="Keeps" value={counted(schedule.keep, 'backup')} />
-        <Fact name="Reads each back" value={schedule.verify ? 'Yes' : 'No'} />
+        <Fact name="Verifies backups" value={schedule.verify ? 'Yes' : 'No'} />
         {running === undefined && <Fact name="Next backup in" value={duration(Math.max(0, nextRunMs - Date.now()))} />}
         {running !== undefined && <Fact name={`Running on node ${running.nodeId}`} value={progress} />}
       </dl>
