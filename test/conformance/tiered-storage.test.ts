@@ -5,6 +5,7 @@ import { connect } from '../../ts/sdk/node/index.js';
 import { kafkaErrors } from '../../ts/wire/kafka/error-codes.js';
 import { createTopics } from '../../ts/wire/kafka/schema/19-create-topics.js';
 import { batchOf } from '../../ts/wire/records/build.js';
+import { commandsAt, linesOf, waitForOutput } from '../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { recordsIn } from '../support/gateway/transactional-batches.js';
 import { eventually } from '../support/kafka/cluster.js';
@@ -222,6 +223,19 @@ test('during an outage reads fail with a retriable error and nothing leaves the 
   expect(await subscribed).toEqual(valuesOf(0, 300));
   expect(await consumed).toEqual(valuesOf(0, 300));
   await cluster.untilRemote(topic, 270);
+});
+
+test.each([
+  ['alone', []],
+  ['grouped', ['--group', 'waiting']],
+])('millrace consume, %s, says why it waits during an outage, and then prints everything', async (topic, options) => {
+  await createFilled(topic);
+  cluster.s3.proxy.rule = () => 'cut-request';
+  const cli = commandsAt(cluster.kafka.processes.node(1).url);
+  const { child, result } = cli.start(['consume', topic, '--from', 'beginning', '--max', '200', ...options]);
+  await waitForOutput(child.stderr, /waiting for tiered storage/);
+  cluster.s3.proxy.rule = noFaults;
+  expect(linesOf((await result).stdout)).toEqual(all);
 });
 
 test('a damaged chunk or index is reported and never delivered, and the rest of the log stays readable', async () => {

@@ -6,6 +6,7 @@ import { withClient } from '../client/client-session.js';
 import { Progress } from '../client/progress.js';
 import { checkedPartition, existingTopic } from '../client/topics.js';
 import { defineCommand, type Invocation, type Terminal } from '../command.js';
+import { watchBucket } from '../consume/bucket-watch.js';
 import { ConsumeTracker } from '../consume/consume-tracker.js';
 import { type From, isLast, offsetRanges, parseFrom } from '../consume/from.js';
 import { Output } from '../consume/output.js';
@@ -115,6 +116,7 @@ async function consume(client: Client, name: string, settings: ConsumeSettings, 
     () => tracker.startIdleTimer(),
     () => undefined,
   );
+  void watchBucket(client, name, source, tracker, terminal);
   let isInterrupted = false;
   terminal.onInterrupt(() => {
     isInterrupted = true;

@@ -54,6 +54,10 @@ export class ConsumeTracker {
     this.startIdleTimer();
   }
 
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
   get signal(): AbortSignal {
     return this.#abort.signal;
   }

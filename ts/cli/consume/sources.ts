@@ -8,6 +8,8 @@ import type { Printer } from './printer.js';
 /** Where `millrace consume` gets its records: from a consumer of its own, or as a member of a group. */
 export interface Source {
   readonly ready: Promise<void>;
+  /** The next offset to read, if it reads this partition. */
+  offsetOf(partition: number): number | undefined;
   /** Whether every partition that it reads has reached its end offset. */
   isAtEnd(): Promise<boolean>;
   printAll(printer: Printer, tracker: ConsumeTracker, output: Output): Promise<void>;
@@ -39,6 +41,7 @@ export function plainSource(
   for (const { partition, start } of starts) consumer.seek(topic, partition, { offset: start });
   return {
     ready: consumer.ready(),
+    offsetOf: (partition) => consumer.position(topic, partition)?.offset,
     async isAtEnd() {
       const ends = await client.admin.listOffsets(topic, 'end', partitions, { isolation: options.isolation });
       return ends.every((end) => (consumer.position(topic, end.partition)?.offset ?? end.offset) >= end.offset);
@@ -69,6 +72,7 @@ export function groupSource(client: Client, { topic, ...options }: Reading, grou
   });
   return {
     ready: consumer.ready(),
+    offsetOf: (partition) => consumer.position(topic, partition)?.offset,
     async isAtEnd() {
       // While the group rebalances, more partitions may be on their way to this member.
       const [{ state }, lags] = await Promise.all([client.admin.describeGroup(group), consumer.lag()]);
