@@ -43,6 +43,8 @@ export interface PartitionState {
   readonly restart?: { readonly count: number; readonly offset: number };
   /** A time at which the copy of a compacted partition had no lag. */
   readonly caughtUpMs?: number;
+  /** The source's leader epoch of a link's last batch, provided that the copy has reached `offset`. */
+  readonly sourceEpoch?: { readonly leaderEpoch: number; readonly offset: number } | undefined;
 }
 
 export interface NodeReport {

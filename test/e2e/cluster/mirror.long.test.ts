@@ -154,7 +154,7 @@ test('after an accepted loss, a transaction whose marker was trimmed does not ho
 });
 
 test('an unclean election at the source stops the partition, and an aggregate can continue where the logs diverged', async () => {
-  const [source, link, aggregate] = await Promise.all([Site.start(3), Site.start(), Site.start()]);
+  const [source, link, restarted, aggregate] = await Promise.all([Site.start(3), Site.start(), Site.start(), Site.start()]);
   const configs = { 'min.insync.replicas': '1', 'unclean.leader.election.enable': 'true' };
   await source.admin.createTopic('orders', { replicationFactor: 2, configs });
   const partition = async () => (await source.admin.describeTopic('orders')).partitions[0];
@@ -163,7 +163,11 @@ test('an unclean election at the source stops the partition, and an aggregate ca
   await source.cluster.node(follower).kill('SIGTERM');
   await source.write('orders', ['lost']);
   await Promise.all([link.mirror('orders', source), aggregate.mirror('orders', source, { mode: 'aggregate' })]);
-  for (const site of [link, aggregate]) await site.caughtUp('orders');
+  await restarted.mirror('orders', source);
+  for (const site of [link, restarted, aggregate]) await site.caughtUp('orders');
+  // This link has no batch left to compare, so only the leader epoch that it stored shows the truncation.
+  await restarted.admin.deleteRecords('orders', 0, 2);
+  await restarted.cluster.node(1).kill('SIGKILL');
   await source.cluster.node(leader).kill('SIGKILL');
   await source.cluster.start(follower);
   await eventually(async () => expect((await partition())?.leaderId).toBe(follower));
@@ -173,6 +177,8 @@ test('an unclean election at the source stops the partition, and an aggregate ca
   // If the lost record had a leader epoch of its own, the mirror cannot tell where the logs diverged, and starts over.
   await eventually(async () => expect((await aggregate.values('orders')).join()).toMatch(/^a,lost,(a,)?b,c$/));
   expect(await link.values('orders')).toEqual(['a', 'lost']);
+  await restarted.cluster.start(1);
+  await restarted.reports('orders', 'stopped', /the source was truncated to offset 1/);
 });
 
 test.each(['link', 'aggregate'] as const)('%s: copies 300 partitions, and a record larger than a fetch', async (mode) => {

@@ -35,7 +35,7 @@ export async function acceptLoss(ports: MirrorPorts): Promise<void> {
       // Without its copy, a recreated topic is discovered as a new one.
       if (start === undefined) return canContinue(mirror, stop) ? [[keys.copy(each.copy), null]] : [];
       const restart = { count: (state.restart?.count ?? 0) + 1, offset: Math.max(start, stop.commonEnd ?? 0) };
-      return [[keys.partition(each), { ...kept, restart }]];
+      return [[keys.partition(each), { ...kept, restart, sourceEpoch: undefined }]];
     }),
   );
 }

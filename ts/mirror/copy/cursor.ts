@@ -4,7 +4,7 @@
 // 1. Batches are accepted in offset order, each once.
 // 2. After a start, an error or a change of leader, nothing is accepted until `validate` has checked the source's log start and
 //    leader epochs, and the last copied batch has been fetched again and compared. The comparison works without a leader epoch,
-//    which a link does not store, and finds a source that was rolled back and has reused an epoch. The epoch works when the
+//    and also finds a source that was rolled back and has reused an epoch. The epoch works when the
 //    source no longer has the batch.
 // 3. The position passes over an offset only if the source returns a later batch for it, which means that it was compacted.
 

@@ -9,7 +9,7 @@ import { StopError } from '../errors.js';
 import { abortOpenTransactions, localOffset } from '../local-logs.js';
 import type { NodePorts } from '../ports.js';
 import type { FetchedPartition } from '../source/logs.js';
-import { type CopiedPartition, startOffsetOf } from '../store.js';
+import { type CopiedPartition, keys, startOffsetOf } from '../store.js';
 import { CompactionGuard } from './compaction-guard.js';
 import { type Accepted, identityOf, type Position } from './cursor.js';
 import type { Sink } from './sink.js';
@@ -31,11 +31,15 @@ export class LinkSink implements Sink {
     const { client, store } = this.#ports;
     this.#logStart = await localOffset(client.admin, this.#target, 'beginning');
     this.#logEnd = await localOffset(client.admin, this.#target, 'end');
-    const offset = Math.max(this.#logEnd, startOffsetOf(this.#target, store.partition(this.#target)));
-    if (offset > this.#logEnd || offset === this.#logStart) return { offset };
+    await store.sync();
+    const state = store.partition(this.#target);
+    const offset = Math.max(this.#logEnd, startOffsetOf(this.#target, state));
+    if (offset > this.#logEnd) return { offset };
+    const leaderEpoch = state.sourceEpoch && offset >= state.sourceEpoch.offset ? state.sourceEpoch.leaderEpoch : undefined;
+    if (offset === this.#logStart) return { offset, leaderEpoch };
     const { batches } = await client.admin.fetchBatches({ ...this.#address, offset: offset - 1, maxBytes: 1 });
     const [last] = wholeBatchesOf(batches);
-    return { offset, lastBatch: last && identityOf(last.header) };
+    return { offset, leaderEpoch, lastBatch: last && identityOf(last.header) };
   }
 
   async write(accepted: Accepted, { highWatermark, logStartOffset }: FetchedPartition): Promise<void> {
@@ -43,6 +47,7 @@ export class LinkSink implements Sink {
     const isAtSourceEnd = next.offset >= highWatermark;
     if (this.#logEnd === 0) this.#guard.markEmpty();
     else if (hasGaps) await this.#guard.checkGap();
+    await this.#saveSourceEpoch(next);
     if (batches.length > 0) await this.#import(from, batches);
     else if (isAtSourceEnd && this.#logEnd < from) await this.#import(from, emptyBatchAt(from - 1));
     await this.#followLogStart(Math.min(logStartOffset, this.#logEnd));
@@ -56,6 +61,20 @@ export class LinkSink implements Sink {
   get #address() {
     const { topic, partition, copy } = this.#target;
     return { topic, partition, topicId: copy.topicId };
+  }
+
+  /**
+   * Imports replace the leader epoch, so each new one of the source is stored for this partition's next leader. That precedes the
+   * import, because a copy that went beyond the end of its stored epoch would look truncated.
+   */
+  async #saveSourceEpoch({ offset, leaderEpoch = -1 }: Position): Promise<void> {
+    const { store } = this.#ports;
+    const isNew = () => leaderEpoch > (store.partition(this.#target).sourceEpoch?.leaderEpoch ?? -1);
+    if (!isNew()) return;
+    const sourceEpoch = { leaderEpoch, offset };
+    await store.update(() =>
+      isNew() ? [[keys.partition(this.#target), { ...store.partition(this.#target), sourceEpoch }]] : [],
+    );
   }
 
   async #import(from: number, fetched: Uint8Array): Promise<void> {
