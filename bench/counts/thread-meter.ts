@@ -2,7 +2,7 @@
 // the JavaScript heap and by Millrace's native code.
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { GCProfiler, getHeapStatistics } from 'node:v8';
+import { GCProfiler, getHeapSpaceStatistics } from 'node:v8';
 import { isMainThread, threadId } from 'node:worker_threads';
 
 const reportIntervalMs = 500;
@@ -14,19 +14,33 @@ function startProfiler(): GCProfiler {
 }
 
 /**
+ * Objects are allocated in the young generation. The other spaces also grow when V8 compiles code, and are reported in steps of
+ * 256 KiB, which would add more than half a KiB per batch to a short workload at random.
+ */
+function youngSizeOf(spaces: readonly { readonly spaceName: string; readonly spaceUsedSize: number }[]): number {
+  return spaces.filter(({ spaceName }) => spaceName.startsWith('new_')).reduce((sum, space) => sum + space.spaceUsedSize, 0);
+}
+
+function currentYoungSize(): number {
+  return youngSizeOf(
+    getHeapSpaceStatistics().map((space) => ({ spaceName: space.space_name, spaceUsedSize: space.space_used_size })),
+  );
+}
+
+/**
  * Meters heap allocation. The usage before a collection, minus what the previous collection left, was allocated between the
  * two.
  */
 function meterHeap(): () => number {
-  let [allocated, used, profiler] = [0, getHeapStatistics().used_heap_size, startProfiler()];
+  let [allocated, used, profiler] = [0, currentYoungSize(), startProfiler()];
   return () => {
     const { statistics } = profiler.stop();
     profiler = startProfiler();
     for (const { beforeGC, afterGC } of statistics) {
-      allocated += beforeGC.heapStatistics.usedHeapSize - used;
-      used = afterGC.heapStatistics.usedHeapSize;
+      allocated += youngSizeOf(beforeGC.heapSpaceStatistics) - used;
+      used = youngSizeOf(afterGC.heapSpaceStatistics);
     }
-    const now = getHeapStatistics().used_heap_size;
+    const now = currentYoungSize();
     allocated += now - used;
     used = now;
     return allocated;
