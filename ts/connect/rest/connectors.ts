@@ -8,8 +8,12 @@ import { InvalidConfigError, RequestError } from '../errors.js';
 import type { StoredConnector } from '../storage/config-store.js';
 import { nextGeneration, placeTasks } from '../storage/generations.js';
 import type { WorkerContext } from '../tasks/context.js';
+import { sleep } from '../waiting.js';
 
 const groupTaskCountMax = 1_024;
+
+const metadataPollMs = 50;
+const metadataPollsMax = 40;
 
 export function requireConnector(name: string, connector: StoredConnector | undefined): StoredConnector {
   if (connector === undefined) throw new RequestError(404, `Connector ${name} not found`);
@@ -59,7 +63,7 @@ export class Connectors {
       if (current !== undefined && isDeepStrictEqual(current.rawConfig, validated.rawConfig)) return current;
       this.#rejectSharedResource(name, validated.exclusiveResource);
       const tasks = placeTasks(taskCount, current?.tasks ?? [], configs.all());
-      await this.#addControlPartitions(tasks);
+      await this.#addControlPartitions(tasks, signal);
       return { name, state: current?.state ?? initialState, tasks, ...validated, ...nextGeneration(group, current) };
     });
     log.info(`${name}: ${expected === undefined ? 'created' : 'configured'}`);
@@ -120,7 +124,7 @@ export class Connectors {
     throw new InvalidConfigError([{ name: resource.setting, message }]);
   }
 
-  async #addControlPartitions(tasks: readonly TaskPlacement[]): Promise<void> {
+  async #addControlPartitions(tasks: readonly TaskPlacement[], signal: AbortSignal): Promise<void> {
     const { admin } = this.#worker.client;
     const { control } = topicsOf(this.#worker.group);
     const needed = Math.max(...tasks.map(({ partition }) => partition)) + 1;
@@ -132,8 +136,11 @@ export class Connectors {
     const hasEnough = async () => ((await admin.listTopics([control]))[0]?.partitions.length ?? 0) >= needed;
     if (await hasEnough()) return;
     await admin.createPartitions(control, needed).catch(async (error: unknown) => {
-      // Another worker may have added them.
-      if (!(await hasEnough())) throw error;
+      // Another worker may have added them, and this worker's node may learn of that only after the controller's response.
+      for (let attempt = 0; !(await hasEnough()); attempt++) {
+        if (attempt === metadataPollsMax) throw error;
+        await sleep(metadataPollMs, signal);
+      }
     });
   }
 }
