@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { cpSync, renameSync } from 'node:fs';
 import { afterEach, expect, test, vi } from 'vitest';
+import { batchesOf } from '../../../ts/wire/records/batches.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { endSites, eventually, Site, writeAborted } from '../../support/mirror.js';
 import { Load, sdkTransactions } from '../../support/mirror-load.js';
@@ -112,6 +113,12 @@ test('a link that lagged beyond delete.retention.ms warns of missed tombstones, 
     await source.write(topic, ['key', 'key', 'key', 'last']);
     await eventually(async () => expect((await source.values(topic)).filter((value) => value === 'key')).toHaveLength(1));
   }
+  // Only a later pass of the cleaner removes the marker. Until then the link can copy it, and has no reason to stop.
+  await eventually(async () => {
+    await source.write('transactional', [randomBytes(4).toString('hex')]);
+    const [first] = batchesOf((await source.admin.fetchBatches({ topic: 'transactional', partition: 0, offset: 1 })).batches);
+    expect(first?.header).not.toMatchObject({ baseOffset: 1, recordsCount: 1 });
+  });
   await site.resume('all');
   await site.reports('all', 'warning', /may keep keys that were deleted/);
   await site.reports('all', 'stopped', /the marker of the transaction at offset 0 may be gone/);
