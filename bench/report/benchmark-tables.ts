@@ -125,6 +125,21 @@ export const tables: readonly Table[] = [
   },
 ];
 
+export const shardCounts: Table = {
+  title: 'One, two and four shards, against Apache Kafka',
+  description:
+    'Kafka’s performance tools, with the client’s default settings, write 750,000 records of 1 KiB to 8 partitions and read them once. CPU is in microseconds per record. More shards than cores exaggerate the cost of waking another thread.',
+  columns: { ...ratios, 'Millrace CPU': 'ours_cpu_per_million', 'Kafka CPU': 'kafka_cpu_per_million' },
+  rows: {
+    'kafka-shards/1 shard produce': 'produce, 1 shard',
+    'kafka-shards/2 shards produce': 'produce, 2 shards',
+    'kafka-shards/4 shards produce': 'produce, 4 shards',
+    'kafka-shards/1 shard consume': 'consume, 1 shard',
+    'kafka-shards/2 shards consume': 'consume, 2 shards',
+    'kafka-shards/4 shards consume': 'consume, 4 shards',
+  },
+};
+
 export const mirroring: Table = {
   title: 'Mirroring: a link, against MirrorMaker 2',
   description:

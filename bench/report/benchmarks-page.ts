@@ -14,6 +14,7 @@ import {
   consume,
   mirroring,
   produce,
+  shardCounts,
   streams,
   type Table,
   tables,
@@ -55,7 +56,7 @@ export function committedBaselines(): readonly Baseline[] {
   return baselines.toSorted((a, b) => b.measurements.length - a.measurements.length);
 }
 
-/** Shows every table for the first baseline, and only produce, consume, the cluster and Streams for the others. */
+/** Shows every table for the first baseline, and only produce, consume, shard counts, the cluster and Streams for the others. */
 export function benchmarksPage(
   baselines = committedBaselines(),
   notes = readFileSync(join(benchFolder, 'baselines/notes.md'), 'utf8'),
@@ -63,7 +64,9 @@ export function benchmarksPage(
   const [first = [], ...others] = baselines.map((baseline, index) => [
     ...machineHeading(baseline),
     ...(index === 0 ? tables : [produce, consume]).flatMap((table) => sectionOf(table, baseline, index === 0)),
-    ...[...clusterTables, streams, changeDataCapture, mirroring].flatMap((table) => sectionOf(table, baseline, true)),
+    ...[shardCounts, ...clusterTables, streams, changeDataCapture, mirroring].flatMap((table) =>
+      sectionOf(table, baseline, true),
+    ),
     ...unmetGoals(baseline),
   ]);
   return `${[introduction, ...first, notes.trim(), ...others.flat()].join('\n\n')}\n`;

@@ -117,6 +117,29 @@ export const kafkaScenarios: readonly Scenario[] = [
       secondsMax: 1200,
     }),
   ),
+  ...[
+    { names: ['1 shard produce', '1 shard consume'], cpuRatio: 1 },
+    { names: ['2 shards produce', '4 shards produce'], cpuRatio: 0.5 },
+    { names: ['2 shards consume', '4 shards consume'], cpuRatio: 0.7 },
+  ].map(
+    ({ names, cpuRatio }): Scenario => ({
+      name: 'kafka-shards',
+      program: 'kafka-shards.js',
+      cases: cases(...names),
+      sharesProcess: true,
+      growsWith: 'shards',
+      coresAwake: ['none'],
+      headline: { ours: 'ours_cpu_per_million', peer: 'kafka_cpu_per_million', unit: 'us CPU per record' },
+      goals: [atMost('cpu_ratio', cpuRatio)],
+      remarks: [
+        remark('ours_krecords_per_s', 'k records/s'),
+        remark('kafka_krecords_per_s', 'Kafka'),
+        remark('process_cpu_ratio', 'of its CPU excluding kernel threads'),
+        ...clients,
+      ],
+      secondsMax: 300,
+    }),
+  ),
   {
     name: 'kafka-secured',
     program: 'kafka-secured.js',

@@ -68,6 +68,8 @@ export async function perfConsume(
   configFile?: string,
 ): Promise<PerfConsumed> {
   const args = ['--bootstrap-server', address, '--topic', topic, '--num-records', String(count), '--hide-header'];
+  // By default the tool gives up after 10 s without a record, and a first group join can take that long on a busy machine.
+  args.push('--timeout', '60000');
   if (configFile !== undefined) args.push('--command-config', configFile);
   const run = await runJava(jars, 'org.apache.kafka.tools.ConsumerPerformance', args, secondsMax);
   // The columns are: start, end, MB, MB/s, records, records/s, rebalance ms, fetch ms, fetch MB/s and fetch records/s.

@@ -35,7 +35,10 @@ export function curveOf(
 function drawChart(lines: readonly Line[], units: { readonly x: string; readonly y: string }): Markup {
   const points = lines.flatMap(({ pieces }) => pieces.flat());
   const counts = points.map(([count]) => count);
-  const x = logarithmic(Math.min(...counts), Math.max(...counts), area.x);
+  const [min, max] = [Math.min(...counts), Math.max(...counts)];
+  const scale = logarithmic(min, max, area.x);
+  // Less than a decade has too few round numbers to label the axis.
+  const x = max < 10 * min ? { ...scale, ticks: [...new Set(counts)] } : scale;
   return lineChart(lines, {
     x,
     y: linear(Math.max(...points.map(([, value]) => value)), area.y),

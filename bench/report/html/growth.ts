@@ -12,7 +12,8 @@ export function growthPlots(measurements: readonly Result[]): readonly Plot[] {
     const [, count = '', rest = ''] = /^(\d+)(.*)$/.exec(measurement.case) ?? [];
     if (measurement.growsWith === undefined || count === '') continue;
     const mode = measurement.coresAwake === 'on' ? ', cores awake' : '';
-    const title = `${measurement.scenario}${singular(rest) === singular(` ${measurement.growsWith}`) ? '' : rest}${mode}`;
+    const quantity = new RegExp(`^ ${singular(measurement.growsWith)}s?\\b`);
+    const title = `${measurement.scenario}${rest.replace(quantity, '')}${mode}`;
     curves.set(title, [...(curves.get(title) ?? []), { count: Number(count), measurement }]);
   }
   return [...curves].flatMap(([title, curvePoints]) => {

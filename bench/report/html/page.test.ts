@@ -74,6 +74,21 @@ test('draws one scaling curve per varied quantity', () => {
   expect(page).toContain('Millrace: 1: 30.0, 10000: 33.0');
 });
 
+test('plots CPU per record against the shard count, with a line for Kafka and a tick for each count', () => {
+  const [measurement = expect.fail()] = results.measurements;
+  const measurements = ['1 shard consume', '2 shards consume', '4 shards consume'].map((name, index) => ({
+    ...measurement,
+    ...{ scenario: 'kafka-shards', case: name, coresAwake: 'none' as const, growsWith: 'shards', latencies: {} },
+    headline: { ours: 'ours_cpu_per_million', peer: 'kafka_cpu_per_million', unit: 'us CPU per record' },
+    numbers: { ours_cpu_per_million: 10 + index, kafka_cpu_per_million: 20 },
+  }));
+  const page = pageOf({ ...results, measurements });
+  expect(page).toContain('<h3>kafka-shards consume</h3>');
+  expect(page).toContain('Millrace: 1: 10.0, 2: 11.0, 4: 12.0');
+  expect(page).toContain('Apache Kafka: 1: 20.0, 2: 20.0, 4: 20.0');
+  expect(page).toContain('text-anchor="middle">4</text>');
+});
+
 test('escapes text that comes from the results file', () => {
   expect(textOf(tag('b', { title: '"<i>"' }, '<script>&'))).toBe('<b title="&quot;&lt;i&gt;&quot;">&lt;script&gt;&amp;</b>');
   const [measurement] = results.measurements;

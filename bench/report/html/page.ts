@@ -92,7 +92,7 @@ function sectionsOf(measurements: readonly Result[]): readonly Section[] {
     {
       id: 'growth',
       title: 'Scaling',
-      description: 'The same work spread over more partitions or groups, or sent to more subscribers.',
+      description: 'The same work spread over more shards, partitions or groups, or sent to more subscribers.',
       legend: legendBy(
         /./,
         measurements.filter(({ growsWith }) => growsWith !== undefined),
