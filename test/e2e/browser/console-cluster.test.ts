@@ -82,5 +82,12 @@ test("the console shows a topic's replicas, points to the other nodes when its o
   expect(await column(nodes, 'State')).toEqual([expect.stringMatching(/^Fenced/), 'Active', 'Active']);
   const unhealthy = page.getByRole('table', { name: 'Unhealthy partitions' });
   expect(await column(unhealthy, 'Health')).toEqual(Array(lostCount).fill('Below minimum ISR'));
+
+  // The other pages show the problem in the header, which must stay on one line.
+  const header = page.getByRole('banner');
+  const withoutWarning = await header.boundingBox();
+  await header.getByRole('link', { name: 'Topics' }).click();
+  await header.getByRole('link', { name: 'rejecting writes' }).waitFor();
+  expect(await header.boundingBox()).toEqual(withoutWarning);
   expect(problems).toEqual([]);
 });
