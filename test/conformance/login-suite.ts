@@ -83,7 +83,7 @@ export function loginSuite(open: (kafka: string) => Promise<Driver>): () => Driv
       });
 
       test("shows the node's reason for rejecting wrong credentials", async () => {
-        const driver = await openAs(mechanism, mechanism === 'OAUTHBEARER' ? 'stranger' : 'alice', 'wrong');
+        const driver = await openAs(mechanism, mechanism === 'OAUTHBEARER' ? 'other-app' : 'alice', 'wrong');
         const reason = mechanism === 'OAUTHBEARER' ? "the token's aud claim" : 'Invalid username or password';
         await expect(driver.call('send', { topic: 'logins' })).rejects.toThrow(reason);
         await driver.call('close');

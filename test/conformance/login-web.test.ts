@@ -52,17 +52,17 @@ describe.each([
   });
 
   test("a provider's token has its subject's access over WebSocket and HTTP, and one for another audience has none", async () => {
-    const [erin, stranger] = [await tokenOf('erin'), await tokenOf('stranger')];
+    const [erin, wrongAudience] = [await tokenOf('erin'), await tokenOf('other-app')];
     const client = await logIn(node.gateway, erin);
     expect(fieldsIn(client.messages, /^principal$/)).toEqual(['User:erin']);
     expect(errorNamesIn(await client.request({ fetch: { topic: 'prices', offset: 0 } }))).toEqual([]);
     expect(errorNamesIn(await client.produce('prices', batchWith('forged')))).toEqual(['topic-authorization-failed']);
-    expect((await logIn(node.gateway, stranger)).closed?.code).toBe(4115);
+    expect((await logIn(node.gateway, wrongAudience)).closed?.code).toBe(4115);
     const read = 'GET /api/v1/topics/prices/partitions/0/records?offset=0';
     const responses = [
       await rest(node.url, erin, read),
       await rest(node.url, erin, 'DELETE /api/v1/topics/prices'),
-      await rest(node.url, stranger, read),
+      await rest(node.url, wrongAudience, read),
     ];
     expect(responses.map(({ status }) => status)).toEqual([200, 403, 401]);
     expect(node.log.join('\n')).not.toContain('eyJ');

@@ -1,5 +1,5 @@
 // Decides which listeners need `--insecure`: those that other machines can reach, unless they are encrypted and keep
-// strangers out.
+// unauthenticated clients out.
 
 import type { BrokerConfig } from './broker-config.js';
 import { formatListener, type ListenerAddress, usesTls } from './listeners.js';

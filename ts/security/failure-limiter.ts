@@ -34,7 +34,7 @@ export function networkOf(host: string): string {
 /**
  * There is one limit for each user name from each network, and a wider one for the network. A client with an outdated
  * password only reaches the first, so it does not lock out its neighbours. There is no limit for a name alone, which would let
- * any stranger lock a user out.
+ * any client lock a user out.
  */
 export class FailureLimiter {
   readonly #seed: Uint8Array;

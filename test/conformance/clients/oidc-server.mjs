@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { respondToAll } from './lines.mjs';
 
 // An OpenID Connect provider for test/conformance/identity-provider.ts. Argument: the directory where it is installed. A token's
-// subject is the client ID. The client "stranger" gets tokens for another audience, and "page" gets tokens that last 5 s.
+// subject is the client ID. The client "other-app" gets tokens for another audience, and "page" gets tokens that last 5 s.
 
 const installed = createRequire(join(process.argv[2] ?? '', 'package.json'));
 const { OAuth2Server } = await import(pathToFileURL(installed.resolve('oauth2-mock-server')).href);
@@ -13,7 +13,7 @@ const server = new OAuth2Server();
 await server.issuer.keys.generate('RS256');
 server.service.on('beforeTokenSigning', (/** @type {any} */ token, /** @type {any} */ request) => {
   const [sub] = atob(request.headers.authorization.replace('Basic ', '')).split(':');
-  Object.assign(token.payload, { sub, aud: sub === 'stranger' ? 'shop' : 'millrace' });
+  Object.assign(token.payload, { sub, aud: sub === 'other-app' ? 'shop' : 'millrace' });
   if (sub === 'page') token.payload.exp = token.payload.iat + 5;
 });
 await server.start(0, '127.0.0.1');

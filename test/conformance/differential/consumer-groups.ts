@@ -70,7 +70,7 @@ export async function reconciliation(broker: BrokerProbe): Promise<void> {
   for (const request of [commit, fetch]) {
     await request('the current epoch', 'a', epochOf('a'));
     await request('an epoch from the future', 'a', 100);
-    await request('an unknown member', 'stranger', epochOf('a'));
+    await request('an unknown member', 'non-member', epochOf('a'));
   }
   await commit('no member', '', -1);
   await fetch('no member', null, -1);
@@ -111,9 +111,9 @@ export async function staticConsumers(broker: BrokerProbe): Promise<void> {
 export async function probeOtherGroupApis(broker: BrokerProbe, groupId: string, type: 'consumer' | 'share'): Promise<void> {
   const label = `a ${type} group`;
   const describing = { groupIds: [groupId], includeAuthorizedOperations: false };
-  const join = { groupId, memberId: 'stranger', memberEpoch: 0, subscribedTopicNames: [groupId] };
+  const join = { groupId, memberId: 'non-member', memberEpoch: 0, subscribedTopicNames: [groupId] };
   await broker.probe(label, describeGroups, { groups: [groupId], includeAuthorizedOperations: false });
-  await broker.probe(label, heartbeat, { groupId, memberId: 'stranger', generationId: 1 });
+  await broker.probe(label, heartbeat, { groupId, memberId: 'non-member', generationId: 1 });
   await broker.probe(label, offsetDelete, { groupId, topics: [{ name: groupId, partitions: [{ partitionIndex: 0 }] }] });
   if (type === 'consumer') {
     await broker.probe(label, shareGroupHeartbeat, join);
@@ -129,7 +129,7 @@ export async function probeOtherGroupApis(broker: BrokerProbe, groupId: string, 
 export async function rejectedHeartbeats(broker: BrokerProbe): Promise<void> {
   await broker.topic('joined', 2);
   const join = {
-    ...{ groupId: 'newer', memberId: 'stranger', memberEpoch: 0, rebalanceTimeoutMs: 60_000 },
+    ...{ groupId: 'newer', memberId: 'non-member', memberEpoch: 0, rebalanceTimeoutMs: 60_000 },
     ...{ subscribedTopicNames: ['joined'], topicPartitions: [] },
   };
   await broker.send(consumerGroupHeartbeat, { ...join, memberId: 'first', instanceId: 'static' });

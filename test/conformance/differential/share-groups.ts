@@ -63,11 +63,11 @@ export async function shareMembers(broker: BrokerProbe): Promise<void> {
     'an empty member ID': { ...join, memberId: '' },
     'an empty rack ID': { rackId: '' },
     'a join without topics': { ...join, subscribedTopicNames: [] },
-    'an unknown member': { memberId: 'stranger' },
+    'an unknown member': { memberId: 'non-member' },
     'an unknown group': { groupId: 'unknown' },
     'an epoch from the future': { memberEpoch: 100 },
     'a static leave': { memberEpoch: -2 },
-    'a leave of an unknown member': { memberId: 'stranger', memberEpoch: -1 },
+    'a leave of an unknown member': { memberId: 'non-member', memberEpoch: -1 },
     'a second member': { ...join, rackId: 'rack' },
     'after a second member has joined': {},
   };

@@ -186,7 +186,7 @@ export async function transactionalIds(broker: BrokerProbe): Promise<void> {
   await new Producer(broker, 'unknown id', 'classic').init('with an epoch', { producerId: 999_999, producerEpoch: 3 });
 }
 
-const strangers = ({ producerEpoch }: Producer): Readonly<Record<string, Overrides>> => ({
+const wrongIdentities = ({ producerEpoch }: Producer): Readonly<Record<string, Overrides>> => ({
   'an unknown transactional id': { transactionalId: 'never used' },
   'an empty transactional id': { transactionalId: '' },
   'another producer id': { producerId: 999_999 },
@@ -195,8 +195,8 @@ const strangers = ({ producerEpoch }: Producer): Readonly<Record<string, Overrid
 });
 
 /** Requests from the wrong producer, during an open transaction in partition 0. */
-async function probeStrangers(producer: Producer): Promise<void> {
-  for (const [label, overrides] of Object.entries(strangers(producer))) {
+async function probeWrongIdentities(producer: Producer): Promise<void> {
+  for (const [label, overrides] of Object.entries(wrongIdentities(producer))) {
     for (const version of [1, addVersion]) await producer.add(`${label} in version ${version}`, [2], overrides, version);
     await producer.addOffsets(label, overrides);
     await producer.send(`${label} in an unused partition`, 0, { ...overrides, index: 2 });
@@ -227,9 +227,9 @@ export async function classicTransactions(broker: BrokerProbe): Promise<void> {
   await producer.addOffsets('the group');
   await producer.commitOffset('an offset', 1);
   await producer.commitOffset('an unknown partition', 1, {}, 9);
-  await producer.commitOffset('an unknown member', 1, { memberId: 'stranger', generationId: 1 });
+  await producer.commitOffset('an unknown member', 1, { memberId: 'non-member', generationId: 1 });
   await producer.commitOffset('a generation without a member', 1, { generationId: 7 });
-  await probeStrangers(producer);
+  await probeWrongIdentities(producer);
   await producer.observe('open');
   await producer.end('a commit', true);
   await producer.end('the commit again', true);
@@ -268,7 +268,7 @@ export async function newTransactions(broker: BrokerProbe): Promise<void> {
   await producer.send('the second batch', 3);
   await producer.send('an unknown partition', 0, { index: 9 });
   await producer.commitOffset('an offset', 1);
-  await probeStrangers(producer);
+  await probeWrongIdentities(producer);
   await producer.observe('open');
   for (const offset of [3, 6, 7]) await producer.read(`committed from ${offset}, beyond the stable offset`, offset, 1);
   const first = { producerEpoch: producer.producerEpoch };

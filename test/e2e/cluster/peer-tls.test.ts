@@ -82,7 +82,7 @@ test('metadata, replication and proxied requests cross the network encrypted', a
   expect(nodes.flatMap(({ log }) => log).filter((line) => /bypass|chmod|insecure|link failed/.test(line))).toEqual([]);
 });
 
-test('a stranger on the peer port sees a certificate that names no node or address, and is logged', async () => {
+test('an unauthenticated client on the peer port sees a certificate that names no node or address, and is logged', async () => {
   const socket = await connectWithTls(`${host}:19301`, { rejectUnauthorized: false });
   expect(socket.getPeerX509Certificate()).toMatchObject({ subject: 'CN=peer', subjectAltName: 'DNS:peer.millrace.internal' });
   await eventually(async () => expect(nodes[0]?.log.join()).toContain('presented no certificate'));

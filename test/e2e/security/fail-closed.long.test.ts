@@ -25,7 +25,7 @@ test('a founder without security does not start if the others have it', async ()
   await Promise.all([expect(cluster.start(1)).rejects.toThrow(refusal), cluster.start(2), cluster.start(3)]);
 });
 
-test('a secured node that waits for its cluster does not tell strangers about the other nodes', async () => {
+test('a secured node that waits for its cluster does not tell unauthenticated clients about the other nodes', async () => {
   const cluster = await ProcessCluster.plan(await newDirectory(), { votersCount: 1, options: await securityOptions() });
   cluster.start(2).catch(() => undefined);
   const url = `http://${cluster.addressesOf(2).gateway}`;
@@ -112,7 +112,7 @@ test('a node that is cut off for too long serves no client, and then none that w
 }, 120_000);
 
 test.each(['native', 'library'])(
-  'with %s WebSockets, a stranger cannot make the node receive a large message',
+  'with %s WebSockets, an unauthenticated client cannot make the node receive a large message',
   async (sockets) => {
     const node = await startSecuredNode(['--websocket-implementation', sockets, '--login-timeout-ms', '1000', '--shards', '1']);
     const { hostname: host, port } = new URL(node.url);

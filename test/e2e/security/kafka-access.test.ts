@@ -207,12 +207,12 @@ test('a request with too long a string, or with too many long ones, closes its c
 });
 
 test('an anonymous client without any permission cannot send a request with many elements', async () => {
-  const stranger = await KafkaSocket.open(node.listeners[1] ?? '');
+  const anonymous = await KafkaSocket.open(node.listeners[1] ?? '');
   await setAcls(admin, [aclOf('topic', topic.name, 'read', { principal: 'User:ANONYMOUS' })]);
-  expect((await findGroups(stranger, 10_001)).coordinators).toHaveLength(10_001);
+  expect((await findGroups(anonymous, 10_001)).coordinators).toHaveLength(10_001);
   await setAcls(admin, []);
-  expect(errorsIn(await stranger.request(produce, 12, produceTo(topic, 'x'.repeat(50_000))))).toEqual(denied);
-  await expect(findGroups(stranger, 10_001)).rejects.toThrow('closed');
+  expect(errorsIn(await anonymous.request(produce, 12, produceTo(topic, 'x'.repeat(50_000))))).toEqual(denied);
+  await expect(findGroups(anonymous, 10_001)).rejects.toThrow('closed');
 });
 
 test('a fetch that can read none of its partitions opens no session', async () => {

@@ -36,7 +36,7 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
   });
 
   test('wrong credentials, an oversized hello and a request before the welcome all close the connection', async () => {
-    const wrong = [{ username: 'alice', password: 'wrong' }, userAuth('nobody'), { token: 'a.b.c' }];
+    const wrong = [{ username: 'alice', password: 'wrong' }, userAuth('unknown'), { token: 'a.b.c' }];
     const rejected = await Promise.all(wrong.map((auth) => logIn(node.gateway, auth)));
     expect(rejected.map(({ closed }) => closed?.code)).toEqual([4115, 4115, 4115]);
     expect(rejected[0]?.messages).toEqual(rejected[1]?.messages);
@@ -159,7 +159,7 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
     expect(JSON.stringify(client.messages.at(-1))).toContain('at most 250000 fields');
   });
 
-  test('a stranger is rejected before its large body has arrived, and no browser is invited to remember a password', async () => {
+  test('an unauthenticated client is rejected before its large body has arrived, and no browser is invited to remember a password', async () => {
     const response = await new Promise((resolve, reject) => {
       const request = httpRequest(`${node.url}/api/v1/topics`, { method: 'POST', headers: { 'content-length': 500_000 } });
       request.on('error', reject).write(Buffer.alloc(100_000));

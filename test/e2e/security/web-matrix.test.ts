@@ -80,7 +80,7 @@ describe.each([
       expect(requestNames.filter((name) => !titles.includes(name))).toEqual(['credit']);
       const { paths } = (await rest(node.url, undefined, 'GET /openapi.json')).body as { paths: Record<string, object> };
       const routes = Object.entries(paths).flatMap(([path, item]) =>
-        Object.keys(item).map((verb) => `${verb.toUpperCase()} ${path}`),
+        Object.keys(item).map((method) => `${method.toUpperCase()} ${path}`),
       );
       const hasCase = (route: string) =>
         titles.some((title) => new RegExp(`^${route.replace(/{\w+}/g, '[^/]+')}(\\?|$)`).test(title));
@@ -89,10 +89,10 @@ describe.each([
     });
 
   test('while no ACL allows anonymous clients anything, they are told to log in', async () => {
-    const stranger = await senderWith();
-    expect(stranger.socket.closed).toEqual({ code: 4115, reason: 'authentication-failed' });
+    const anonymous = await senderWith();
+    expect(anonymous.socket.closed).toEqual({ code: 4115, reason: 'authentication-failed' });
     for (const each of cases.filter(({ request }) => typeof request === 'string'))
-      expect(await send(stranger, each), titleOf(each)).toMatchObject({
+      expect(await send(anonymous, each), titleOf(each)).toMatchObject({
         status: publicRoutes.includes(titleOf(each)) ? 200 : 401,
       });
   });

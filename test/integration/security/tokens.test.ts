@@ -161,7 +161,7 @@ describe('tokens of an identity provider', () => {
     ES256: generateKeyPairSync('ec', { namedCurve: 'P-256' }),
     EdDSA: generateKeyPairSync('ed25519'),
   };
-  const stranger = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const unknownKey = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const jwk = (kid: string, key: KeyObject) => ({ ...key.export({ format: 'jwk' }), kid });
   const published = Object.entries(pairs).map(([kid, { publicKey }]) => jwk(kid, publicKey));
   const claims = { iss: 'https://idp.example', aud: 'millrace', sub: 'erin', exp: now + 7200 };
@@ -219,10 +219,10 @@ describe('tokens of an identity provider', () => {
     ['no signature', () => `${encode({ alg: 'none' })}.${encode(claims)}.`, 'algorithm'],
     ['the public key as an HMAC secret', () => signWithSecret({ kid: 'RS256' }, claims, publicPem), 'algorithm'],
     ['the algorithm of another key', () => sign({}, { kid: 'RS256' }), 'no key'],
-    ["a stranger's signature", () => sign({}, {}, stranger.privateKey), 'signature'],
+    ["an unknown key's signature", () => sign({}, {}, unknownKey.privateKey), 'signature'],
     [
-      "a stranger's key in the header",
-      () => sign({}, { jwk: jwk('ES256', stranger.publicKey) }, stranger.privateKey),
+      'an unknown key in the header',
+      () => sign({}, { jwk: jwk('ES256', unknownKey.publicKey) }, unknownKey.privateKey),
       'signature',
     ],
     ["the type of this cluster's tokens", () => sign({}, { typ: 'millrace+jwt' }), 'signature'],
@@ -240,9 +240,9 @@ describe('tokens of an identity provider', () => {
 
   test('with unknown key IDs cause one load in five seconds, which finds a new key', async () => {
     const { use, clock } = trusting();
-    const rotated = await sign({}, { kid: 'new' }, stranger.privateKey);
+    const rotated = await sign({}, { kid: 'new' }, unknownKey.privateKey);
     for (let count = 0; count < 5; count++) expect(errorIn(await use(rotated))).toBe('authentication-failed');
-    respond = publish([jwk('new', stranger.publicKey)]);
+    respond = publish([jwk('new', unknownKey.publicKey)]);
     clock.advance(5_000);
     valueIn(await use(rotated));
     expect(loadsCount).toBe(2);

@@ -138,7 +138,7 @@ const onCluster = (operation: Operation) => aclOf('cluster', 'kafka-cluster', op
 
 const timeoutMs = 10_000;
 /** No broker has issued this ID. */
-const stranger = { producerId: 1 << 30, producerEpoch: 0 };
+const unknownProducer = { producerId: 1 << 30, producerEpoch: 0 };
 
 export function kafkaCases(resources: Resources): readonly KafkaCase[] {
   return [recordCases, topicCases, configCases, groupCases, offsetCases, shareCases, transactionCases, clusterCases].flatMap(
@@ -367,15 +367,15 @@ function shareCases({ topic: { name, topicId }, shareGroup: groupId }: Resources
 function transactionCases({ topic, group: groupId, transactionalId }: Resources): readonly KafkaCase[] {
   const { name } = topic;
   const [write, describe] = [onTransaction(transactionalId, 'write'), onTransaction(transactionalId, 'describe')];
-  const producer = { transactionalId, ...stranger };
+  const producer = { transactionalId, ...unknownProducer };
   const records = batchOf('a', {
-    producerId: BigInt(stranger.producerId),
+    producerId: BigInt(unknownProducer.producerId),
     producerEpoch: 0,
     baseSequence: 0,
     attributes: attributeBits.transactional,
   });
   const topicData = [{ ...topic, partitionData: [{ index: 0, records }] }];
-  const marker = { ...stranger, transactionResult: false, coordinatorEpoch: 0, topics: [{ name, partitionIndexes: [0] }] };
+  const marker = { ...unknownProducer, transactionResult: false, coordinatorEpoch: 0, topics: [{ name, partitionIndexes: [0] }] };
   return [
     caseOf(findCoordinator, [describe], findOf(1, transactionalId), { variant: 'transaction', from: 1 }),
     caseOf(initProducerId, [write], { transactionalId, transactionTimeoutMs: timeoutMs }),
@@ -393,7 +393,7 @@ function transactionCases({ topic, group: groupId, transactionalId }: Resources)
     ),
     caseOf(addPartitionsToTxn, [write, onTopic(name, 'write')], {
       v3AndBelowTransactionalId: transactionalId,
-      v3AndBelowProducerId: stranger.producerId,
+      v3AndBelowProducerId: unknownProducer.producerId,
       v3AndBelowProducerEpoch: 0,
       v3AndBelowTopics: [{ name, partitions: [0] }],
     }),

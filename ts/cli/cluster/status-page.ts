@@ -59,7 +59,7 @@ function summary({ cluster, node }: StatusReport): string {
 function controllerLine({ controllerId, quorum }: ClusterStatus, nodeId: number): string {
   if (controllerId === 0)
     return (
-      `controller: none; node ${nodeId} cannot reach a majority of the voters, or an election is under way\n` +
+      `controller: none; node ${nodeId} cannot reach a majority of the voters, or an election is in progress\n` +
       `leaders and in-sync replicas cannot change until there is one; what follows is the last state that node ${nodeId} learned`
     );
   if (quorum === undefined) return `controller: node ${controllerId}, which did not respond in time`;

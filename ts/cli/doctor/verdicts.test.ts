@@ -171,7 +171,7 @@ test('the advice for a slow sync depends on the other sync measurements', () => 
 test('the table prints advice below its row', () => {
   const rows: Row[] = [
     { check: 'a', value: '1', verdict: 'ok', advice: '' },
-    { check: 'long', value: '2', verdict: 'fail', advice: 'mend it' },
+    { check: 'long', value: '2', verdict: 'fail', advice: 'fix it' },
   ];
-  expect(table(rows)).toBe('ok    a     1\nFAIL  long  2\n            → mend it\n');
+  expect(table(rows)).toBe('ok    a     1\nFAIL  long  2\n            → fix it\n');
 });

@@ -42,7 +42,7 @@ export function issueNodeFiles(authority: CertificateAuthority, nodeId: number, 
   const nowMs = Date.now();
   return {
     [fileNames.node]: authority.issue({ commonName: `Millrace node ${nodeId}`, hosts, usages: ['server'] }, nowMs),
-    // TLS shows this certificate to any stranger on the peer port, so it names neither the node nor its addresses.
+    // TLS shows this certificate to any client on the peer port, so it names neither the node nor its addresses.
     [fileNames.peer]: authority.issue({ commonName: 'peer', hosts: [defaultPeerName], usages: ['server', 'client'] }, nowMs),
   };
 }

@@ -84,7 +84,7 @@ function Health({ status, damagedCount }: StatusProps & { readonly damagedCount:
 function NoController() {
   return (
     <div class="banner" role="alert">
-      <strong>This node cannot reach a majority of the voters, or an election is under way.</strong> Topics, leaders and in-sync
+      <strong>This node cannot reach a majority of the voters, or an election is in progress.</strong> Topics, leaders and in-sync
       replicas cannot change without a controller. This page shows the last state that the node learned.
     </div>
   );

@@ -29,7 +29,7 @@ export function QuotasView() {
     <SecurityList
       title="Quotas"
       noun="quota"
-      verb="Set"
+      action="Set"
       headings={['User', 'Client id', 'IP address', 'Quota', 'Limit on each node']}
       cellsOf={({ entity, name, value }) => [...namesOf(entity).map((each) => each ?? '–'), name, kinds[name].format(value)]}
       nameOf={sentenceOf}

@@ -15,7 +15,7 @@ interface SecurityListProps<T> {
   /** Such as "user". */
   readonly noun: string;
   /** The label for adding an item. Default: "Create". */
-  readonly verb?: 'Create' | 'Set';
+  readonly action?: 'Create' | 'Set';
   readonly headings: readonly string[];
   readonly cellsOf: (item: T) => readonly string[];
   readonly nameOf: (item: T) => string;
@@ -38,7 +38,7 @@ const participles = { Create: 'created', Set: 'set' };
 
 /** A table that can be filtered, with dialogs to create and delete its items. */
 export function SecurityList<T>(props: SecurityListProps<T>) {
-  const { title, noun, verb = 'Create', load } = props;
+  const { title, noun, action = 'Create', load } = props;
   const app = useConsole();
   const items = useSignal<Loaded<readonly T[]>>(loading);
   const filter = useSignal('');
@@ -58,7 +58,7 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
   const create = async (value: (name: string) => string) => {
     await props.create(value);
     warnings.value = (await props.warningsFor?.(value)) ?? [];
-    await finish(`The ${noun} was ${participles[verb]}.`);
+    await finish(`The ${noun} was ${participles[action]}.`);
   };
   const remove = async (item: T) => {
     await props.remove(item);
@@ -84,7 +84,7 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
         />
         <span class="grow" />
         <button type="button" class="main" disabled={loaded.is !== 'ready'} onClick={() => app.open('add')}>
-          {verb} {noun}
+          {action} {noun}
         </button>
       </div>
       {warnings.value.map((warning) => (
@@ -101,7 +101,7 @@ export function SecurityList<T>(props: SecurityListProps<T>) {
       )}
       {loaded.is === 'ready' && <Rows {...props} items={loaded.value} filter={filter.value} onDelete={confirmDelete} />}
       {app.dialog.value === 'add' && (
-        <ActionDialog title={`${verb} ${noun}`} action={verb} onSubmit={create}>
+        <ActionDialog title={`${action} ${noun}`} action={action} onSubmit={create}>
           {props.children}
         </ActionDialog>
       )}

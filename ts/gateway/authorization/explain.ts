@@ -22,6 +22,6 @@ function reasonOf({ reason, acl }: Verdict): string {
 }
 
 function describeAcl({ permission, operation, principal, host, patternType, resourceType, resourceName }: Acl): string {
-  const verb = permission === 'allow' ? 'allows' : 'denies';
-  return `an ACL ${verb} ${operation} to ${principal} from ${host} on ${patternType} ${resourceType} ${resourceName}`;
+  const effect = permission === 'allow' ? 'allows' : 'denies';
+  return `an ACL ${effect} ${operation} to ${principal} from ${host} on ${patternType} ${resourceType} ${resourceName}`;
 }

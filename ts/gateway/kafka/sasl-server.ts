@@ -45,7 +45,7 @@ interface Awaiting {
 
 type State = Awaiting | { readonly step: 'idle' | 'checking' | 'closed' };
 
-/** The longest login takes five requests. The limit keeps a stranger from making the node buffer responses. */
+/** The longest login takes five requests. The limit keeps an unauthenticated client from making the node buffer responses. */
 const requestsBeforeLoginMax = 16;
 /** Java clients convert the lifetime to nanoseconds, so a huge one would overflow. */
 const lifetimeMsMax = 2 ** 31 - 1;

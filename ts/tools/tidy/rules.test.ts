@@ -136,8 +136,8 @@ const cases: Readonly<Record<string, Case>> = {
     rule: repositoryRules.citedTestsExist,
     violations: {},
     allowed: {
-      'docs/a.md': '`test/a.test.ts` "a stranger is", "with %s"; `native/src/a.rs` "a_frame"',
-      'test/a.test.ts': "test('a stranger is denied', f);\ntest.each([1])(\n  'with %s it fails', f);",
+      'docs/a.md': '`test/a.test.ts` "a client is", "with %s"; `native/src/a.rs` "a_frame"',
+      'test/a.test.ts': "test('a client is denied', f);\ntest.each([1])(\n  'with %s it fails', f);",
       'native/src/a.rs': '#[test]\nfn a_frame_is_bounded() {}',
     },
   },

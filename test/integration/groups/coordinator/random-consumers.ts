@@ -221,7 +221,7 @@ export class RandomConsumers {
       ? (['shareHeartbeat', 'consumerHeartbeat'] as const)
       : (['consumerHeartbeat', 'shareHeartbeat'] as const);
     const member = { memberId: client.memberId, memberEpoch: client.epoch, clientId: 'other', clientHost: '/h', topics: ['x1'] };
-    const joining = { ...member, memberId: 'stranger', memberEpoch: 0, rebalanceTimeoutMs: 1, owned: [] };
+    const joining = { ...member, memberId: 'non-member', memberEpoch: 0, rebalanceTimeoutMs: 1, owned: [] };
     const done = ({ ok }: { readonly ok: boolean }) => {
       server.check(!ok, `invalid request ${amount} succeeded`);
       this.reached.rejection += 1;
@@ -230,7 +230,7 @@ export class RandomConsumers {
     const topics = [{ topic: 'a', partitions: [{ partition: 0, offset: 0, metadata: '' }] }];
     const requests = [
       () => server.send(own, { ...member, memberEpoch: 1_000_000 }, done),
-      () => server.send(own, { ...member, memberId: 'stranger' }, done),
+      () => server.send(own, { ...member, memberId: 'non-member' }, done),
       () => server.send(own, { ...joining, topics: ['t'.repeat(250)] }, done),
       () => server.send(other, joining, done),
       () => server.send('consumerHeartbeat', { ...member, regex: '[' }, done),

@@ -56,7 +56,7 @@ function validatorOf({ root, lookup }: ParsedJsonSchema): (value: unknown) => vo
   };
 }
 
-/** Decoding never evaluates the writer's schema, so a stranger's patterns cannot slow a consumer down. */
+/** Decoding never evaluates the writer's schema, so untrusted patterns cannot slow a consumer down. */
 export const jsonSchema: Format = {
   encoder(source) {
     const parsed = parseJsonSchema(source);
