@@ -1,5 +1,6 @@
 // Counts, instead of timing, what a node does for a fixed amount of work: calls between JavaScript and Rust, system calls,
 // copies and writes per byte, and allocations. It is part of `npm test`, and bench/counts/kept.json holds the baseline.
+// The workloads of workloads.ts run on one shard, and those of shards/workloads.ts on 1, 2 and 4.
 // ```
 // node dist/bench/counts/counts.js [--io fallback] [--keep]
 // ```
@@ -13,6 +14,7 @@ import { sleep } from '../harness/scenario.js';
 import { formatNumber } from '../report/results.js';
 import { columnsOf } from '../report/table.js';
 import { type Counts, compareCounts, isFailure } from './growth.js';
+import { countWithShards } from './shards/measure.js';
 import { meterThreads, readThreadCounts, type ThreadCounts } from './threads.js';
 import { type WorkDone, workloads } from './workloads.js';
 
@@ -22,14 +24,20 @@ const baselineFile = fileURLToPath(new URL('../../../bench/counts/kept.json', im
  * A shard writes a workload's last batches to their segment up to a second later, and its thread publishes its counters every
  * five seconds. With a shorter wait, that write would sometimes be counted for the next workload.
  */
-const metricsDelayMs = 1200 + 5000;
+const [writeDelayMs, publishIntervalMs] = [1200, 5000];
+/** For how much of that wait further workloads start on other nodes. The rest is left for the last one to finish. */
+const overlapMs = 3500;
 
 type Totals = Readonly<Record<'copied' | 'journal' | 'segments' | 'systemCalls' | 'crossings' | 'wakes', number>>;
 
-async function totalsOf(node: MillraceNode, directory: string): Promise<Totals> {
-  await sleep(metricsDelayMs);
+/** Waits until the node has published what it does in the next `delayMs`. */
+async function untilPublished(node: MillraceNode, directory: string, delayMs: number): Promise<void> {
+  await sleep(delayMs + publishIntervalMs);
   // A thread runs its timers in order. Once it has reported, it has also published its counters, however late it is.
   await readThreadCounts(node.pid, directory);
+}
+
+async function totalsOf(node: MillraceNode): Promise<Totals> {
   const sites = ['kafka-receive', 'waiting', 'shard', 'frame', 'library', 'kafka-send'] as const;
   const copied = await Promise.all(sites.map((site) => copiedAt(node, site)));
   const sum = async (...names: readonly string[]) => {
@@ -76,11 +84,11 @@ type Io = 'uring' | 'fallback';
  * syncs, small writes go through io_uring at about four system calls each instead of one. Checkpoints that the amount of data
  * triggers still run.
  */
-const nodeOptions = ['--shards', '1', '--checkpoint-interval-ms', '3600000'];
+const nodeOptions = ['--checkpoint-interval-ms', '3600000'];
 
 /** Starts a node, falling back to the other backend if needed, because many containers forbid io_uring. */
 async function startNode(data: string, requested: Io): Promise<{ readonly node: MillraceNode; readonly io: Io }> {
-  const start = async (io: Io) => ({ node: await startMillrace(data, ...nodeOptions, '--io', io), io });
+  const start = async (io: Io) => ({ node: await startMillrace(data, ...nodeOptions, '--shards', '1', '--io', io), io });
   if (requested === 'fallback') return start(requested);
   return start(requested).catch((error: Error) => {
     console.log(`io_uring is not available, using the fallback backend: ${error.message.trim()}`);
@@ -88,24 +96,46 @@ async function startNode(data: string, requested: Io): Promise<{ readonly node: 
   });
 }
 
+/** Collects counts from `source` until it ends or `ms` have passed. It always lets a workload finish. */
+async function collectFor(ms: number, source: AsyncIterator<Counts>, counts: Counts): Promise<void> {
+  for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
+    const { done, value } = await source.next();
+    if (done) return;
+    Object.assign(counts, value);
+  }
+}
+
+/** Runs the workloads of workloads.ts. `meanwhile` runs during each wait for the metrics, but never beside a workload. */
+async function countPerBatch(node: MillraceNode, directory: string, meanwhile: () => Promise<void>): Promise<Counts> {
+  const counts: Record<string, Counts[string]> = {};
+  await Promise.all([untilPublished(node, directory, 0), meanwhile()]);
+  for (const { name, run } of workloads) {
+    const before = await totalsOf(node);
+    // Read the thread counters separately from the metrics, because requesting metrics also allocates.
+    const counted = await readThreadCounts(node.pid, directory);
+    const done = await run(node);
+    const [countedAfter, after] = await Promise.all([
+      readThreadCounts(node.pid, directory).finally(meanwhile),
+      untilPublished(node, directory, writeDelayMs).then(() => totalsOf(node)),
+    ]);
+    counts[name] = countsBetween({ ...before, ...counted }, { ...after, ...countedAfter }, done);
+  }
+  return counts;
+}
+
 async function countAll(requested: Io): Promise<{ readonly io: Io; readonly counts: Counts }> {
   const directory = mkdtempSync(join(tmpdir(), 'millrace-counts-'));
   try {
     meterThreads(directory);
     const { node, io } = await startNode(join(directory, 'data'), requested);
-    const counts: Record<string, Counts[string]> = {};
-    let before = await totalsOf(node, directory);
-    for (const { name, run } of workloads) {
-      // Read the thread counters separately from the metrics, because requesting metrics also allocates.
-      const counted = await readThreadCounts(node.pid, directory);
-      const done = await run(node);
-      const countedAfter = await readThreadCounts(node.pid, directory);
-      const after = await totalsOf(node, directory);
-      counts[name] = countsBetween({ ...before, ...counted }, { ...after, ...countedAfter }, done);
-      before = after;
-    }
+    const withShards = countWithShards(directory, (shards) =>
+      startMillrace(join(directory, `data-${shards}`), ...nodeOptions, '--shards', String(shards), '--io', io),
+    );
+    const perMegabyte: Counts = {};
+    const perBatch = await countPerBatch(node, directory, () => collectFor(overlapMs, withShards, perMegabyte));
     await node.end();
-    return { io, counts };
+    await collectFor(Number.POSITIVE_INFINITY, withShards, perMegabyte);
+    return { io, counts: { ...perBatch, ...perMegabyte } };
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

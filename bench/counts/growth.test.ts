@@ -23,6 +23,20 @@ test('allows more allocation variance when JavaScript wakes up for every batch',
   expect(verdictsOf(baseline, { wakes_per_batch: 1.01, native_allocations_per_batch: 61 })).toEqual(['as kept', 'GREW!']);
 });
 
+test.each([
+  { count: 'javascript_wakes_per_mb', kept: 0, noisy: 25, regressed: 100 },
+  { count: 'crossings_per_mb', kept: 0, noisy: 200, regressed: 1000 },
+  { count: 'thread_wakes_per_mb', kept: 400, noisy: 600, regressed: 700 },
+  { count: 'system_calls_per_mb', kept: 500, noisy: 800, regressed: 1300 },
+])(
+  'at 100 rounds per MB, allows $count to go from $kept to $noisy but not to $regressed',
+  ({ count, kept, noisy, regressed }) => {
+    const countsOf = (value: number) => ({ [count]: value, rounds_per_mb: 100 });
+    expect(verdictsOf(countsOf(kept), countsOf(noisy))).toEqual(['as kept', 'as kept']);
+    expect(verdictsOf(countsOf(kept), countsOf(regressed))).toEqual(['GREW!', 'as kept']);
+  },
+);
+
 test('reports a decrease without failing', () => {
   expect(verdictsOf({ copies_per_byte: 1 }, { copies_per_byte: 0.5 })).toEqual(['fell']);
 });

@@ -30,6 +30,18 @@ const heap: Slack = { share: 0.15, absolute: 1 };
 const native: Slack = { share: 0, absolute: 0.9 };
 /** Allocations that Node itself makes on each JavaScript wake-up. The number of wake-ups varies by `calls.share`. */
 const allocationsPerWake = 40;
+/**
+ * The slack of the counts per megabyte, with `absolute` per round of the workload. Scheduling decides whether the replies of
+ * three other shards wake a thread once or three times, so a round with 4 thread wake-ups may also have 6. A wake-up for each of
+ * 8 partitions makes that at least 7, and on two shards 5 instead of 2. A round that falls back to JavaScript adds at least one
+ * JavaScript wake-up and 10 crossings. System calls vary most, because each I/O completion may take its own poll.
+ */
+const perRound: Readonly<Record<string, Slack>> = {
+  crossings_per_mb: { share: 0.35, absolute: 3 },
+  javascript_wakes_per_mb: { share: 0.5, absolute: 0.5 },
+  thread_wakes_per_mb: { share: 0.5, absolute: 0.5 },
+  system_calls_per_mb: { share: 0.6, absolute: 4 },
+};
 
 /**
  * Compares every count in either set. A new or missing count fails like an increase, so that a mistake cannot silently
@@ -51,6 +63,8 @@ export function compareCounts(kept: Counts, now: Counts): readonly Outcome[] {
 }
 
 function slackOf(count: string, kept: Counts[string]): Slack {
+  const slack = perRound[count];
+  if (slack !== undefined) return { ...slack, absolute: slack.absolute * (kept['rounds_per_mb'] ?? 0) };
   if (count === 'native_allocations_per_batch') {
     const wakes = kept['wakes_per_batch'] ?? 0;
     return { ...native, absolute: native.absolute + wakes * calls.share * allocationsPerWake };

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { basename, join } from 'node:path';
+import { benchFolder } from '../harness/bench-folder.js';
 import { sleep } from '../harness/scenario.js';
 
 /**
@@ -16,13 +16,16 @@ type ThreadReport = ThreadCounts & { readonly time: number };
 const pollIntervalMs = 20;
 const secondsMax = 30;
 
-/** The compiled file is in dist/bench/counts. */
-const nativeMeterSource = fileURLToPath(new URL('../../../bench/counts/native-meter.c', import.meta.url));
+/** Compiles a C file of bench/counts into a shared library in `directory`, and returns its path. */
+export function buildMeter(source: string, directory: string): string {
+  const library = join(directory, `${basename(source, '.c')}.node`);
+  execFileSync('cc', ['-O2', '-shared', '-fPIC', '-o', library, join(benchFolder, 'counts', source), '-ldl']);
+  return library;
+}
 
 /** Makes nodes started after this call write their data threads' counts to `directory` twice per second. */
 export function meterThreads(directory: string): void {
-  const native = join(directory, 'native-meter.node');
-  execFileSync('cc', ['-O2', '-shared', '-fPIC', '-o', native, nativeMeterSource, '-ldl']);
+  const native = buildMeter('native-meter.c', directory);
   const meter = new URL('./thread-meter.js', import.meta.url);
   meter.searchParams.set('directory', directory);
   meter.searchParams.set('native', native);

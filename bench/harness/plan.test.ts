@@ -47,7 +47,7 @@ test('every scaling curve has at least two points', () => {
   const curves = new Map<string, number>();
   for (const { name, growsWith, cases } of scenarios) {
     for (const row of growsWith === undefined ? [] : cases) {
-      const curve = `${name}${row.name.replace(/^\d+/, '').replace(/s$/, '')}`;
+      const curve = `${name}${row.name.replace(/^\d+/, '').replace(/^( \w+)s\b/, '$1')}`;
       curves.set(curve, (curves.get(curve) ?? 0) + 1);
     }
   }
