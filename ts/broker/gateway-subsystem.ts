@@ -184,9 +184,9 @@ export class GatewaySubsystem {
    * Opens the fast path between this thread's sockets and the shards. The shard on this thread has the same number as the
    * gateway.
    */
-  #openFastPath({ gateway, links }: GatewayWiring, { localShard, settings }: GatewaySubsystemOptions): void {
-    const subsystem = localShard(gateway);
-    if (subsystem !== undefined) this.#kafka?.openFastPath(subsystem, gateway, links, settings);
+  #openFastPath(wiring: GatewayWiring, { localShard, settings }: GatewaySubsystemOptions): void {
+    const subsystem = localShard(wiring.gateway);
+    if (subsystem !== undefined) this.#kafka?.openFastPath(subsystem, wiring, settings);
   }
 
   /** The gateway's operations, for other listeners on this thread. */

@@ -6,16 +6,15 @@ import type { FastPathSockets } from '../gateway/sockets/fast-path-results.js';
 import { latencyBounds } from '../metrics/definitions.js';
 import { assert } from '../model/assert.js';
 import { errorRow } from '../model/errors.js';
-import type { Clock, Random } from '../model/ports.js';
+import type { Clock } from '../model/ports.js';
 import { formatAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
 import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { Net } from '../native/net.js';
 import { allocateShared, ringBytes } from '../ring/memory.js';
-import { systemRandom } from './clock.js';
 import type { ShardSubsystem } from './shard-subsystem.js';
 import type { TickLoop } from './threads/tick-loop.js';
-import type { LinkEndWiring } from './threads/wiring.js';
+import type { GatewayWiring } from './threads/wiring.js';
 
 /** Read errors, in the order in which native code expects their codes. */
 const readFailures = ['unknown-partition', 'offset-out-of-range', 'corrupt-log', 'storage-failed', 'not-leader'] as const;
@@ -24,7 +23,6 @@ const readFailures = ['unknown-partition', 'offset-out-of-range', 'corrupt-log',
 export class KafkaListener {
   readonly net: Net;
   readonly wake: () => void;
-  readonly random: Random = systemRandom;
   readonly #settings: KafkaSettings;
   readonly #loop: TickLoop;
   readonly #clock: Clock;
@@ -50,27 +48,28 @@ export class KafkaListener {
     this.#watches.push(this.net.watch(() => loop.wake()));
   }
 
-  /** Opens the fast path between these sockets and the shards. `number` identifies the shard on this thread. */
+  /** Opens the fast path between these sockets and the shards. This thread's shard has the gateway's number. */
   openFastPath(
     { shard, store }: ShardSubsystem,
-    number: number,
-    links: readonly LinkEndWiring[],
+{ gateway, links, hotRings }: GatewayWiring,
     settings: GatewaySettings,
   ): void {
-    const rings = links.map(({ memory }) => ringBytes(memory.batches));
+    const rings = hotRings.map((ofShard) => ofShard.map(ringBytes));
     const fastPath = this.net.openFastPath(store, rings, {
-      shard: number,
+      shard: gateway,
       doorbells: links.map(({ doorbell }) => doorbell),
       responseSizeMax: Math.min(fetchResponseSizeMax, settings.fetchMemoryMax / 4),
       readSizeMax: settings.fetchMemoryMax,
       sendsFiles: settings.sendsFiles,
       requestSizeMax: this.#settings.fastPathMemoryMax,
+sessionsMax: this.#settings.fetchSessions.countMax,
+sessionsSizeMax: this.#settings.fetchSessions.sizeMax,
       produceTimeoutMsMin,
       readErrorCodes: readFailures.map((error) => errorRow(error).kafka),
       bounds: latencyBounds,
     });
     this.#watches.push(...fastPath.watch(() => this.#loop.wake()));
-    this.#fastPath = { fastPath, shard: number, failureOf: (reason) => shard.failureOf(reason) };
+    this.#fastPath = { fastPath, failureOf: (reason) => shard.failureOf(reason) };
   }
 
   get fastPath(): FastPathSockets | undefined {

@@ -79,8 +79,8 @@ export class MetricsSampler {
     metrics.set('stalled', sendBudget.stalledCount);
     metrics.set('kafkaRequestMemory', kafkaServer?.requestMemorySize ?? 0);
     metrics.set('kafkaMemoryBlocked', kafkaServer?.postponedCount ?? 0);
-    metrics.set('kafkaFetchSessions', kafkaServer?.sessions.count ?? 0);
-    metrics.set('kafkaFetchSessionsSize', kafkaServer?.sessions.size ?? 0);
+    metrics.set('kafkaFetchSessions', fastPath?.sessions ?? 0);
+    metrics.set('kafkaFetchSessionsSize', fastPath?.sessionsSize ?? 0);
     metrics.set('sharePartitions', this.#sources.sharePartitions.count);
     metrics.set('delayedFetches', fetch.waiting.size + (fastPath?.waiting ?? 0));
     metrics.set(

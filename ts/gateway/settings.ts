@@ -2,7 +2,6 @@ import type { GatewayProtocol, KafkaProtocol, ListenerAddress } from '../model/l
 import type { NodePolicy } from '../model/security/node-policies.js';
 import type { ClientAuth } from '../model/tls-config.js';
 import { defaultLoginSettings, type LoginSettings } from '../security/settings.js';
-import type { FetchSessionsLimits } from './kafka/fetch-sessions.js';
 import type { QuotaSettings } from './quotas/quota-enforcer.js';
 import type { SessionLimits } from './websocket/session.js';
 
@@ -48,7 +47,7 @@ export interface KafkaSettings {
   readonly oversizeMemoryMax: number;
   /** Memory budget for in-flight requests and unsent responses, excluding record data. */
   readonly requestMemoryMax: number;
-  readonly fetchSessions: FetchSessionsLimits;
+  readonly fetchSessions: { readonly countMax: number; readonly sizeMax: number };
   readonly requestSizeMax: number;
   readonly idleMs: number;
   readonly socketBuffers: SocketBuffers;

@@ -18,9 +18,7 @@ export interface TailFollower {
    */
   onOpened(ends: Result<PartitionOffsets, Failure>): void;
   onTail(tail: Tail): void;
-  /**
-   * Whether `ends` may be newer than the offsets that `onTail` delivered. At most one follower per partition may say so.
-   */
+  /** Whether `ends` may be newer than the offsets that `onTail` delivered. */
   readonly isOffsetSource?: boolean;
   readonly ends?: PartitionOffsets | undefined;
 }
@@ -30,7 +28,9 @@ class TailWatch {
   readonly routed: RoutedPartition;
   readonly followers = new Set<TailFollower>();
   ends: PartitionOffsets | undefined;
-  #offsetSource: TailFollower | undefined;
+  readonly #offsetSources = new Set<TailFollower>();
+  /** Set while `ends` came from an offset source. Tails that the shard sent before then may still arrive. */
+  isAheadOfTails = false;
   /** The number of sweeps that the watch survives without followers. */
   sweepsLeft = 0;
   isClosed = false;
@@ -43,21 +43,24 @@ class TailWatch {
 
   add(follower: TailFollower): void {
     this.followers.add(follower);
-    if (follower.isOffsetSource === true) this.#offsetSource = follower;
+    if (follower.isOffsetSource === true) this.#offsetSources.add(follower);
   }
 
   /** Removes a follower, keeping any newer offsets that it knew. Returns false if it was not following. */
   remove(follower: TailFollower): boolean {
     if (!this.followers.delete(follower)) return false;
-    if (follower !== this.#offsetSource) return true;
+    if (!this.#offsetSources.has(follower)) return true;
     this.newestEnds();
-    this.#offsetSource = undefined;
+    this.#offsetSources.delete(follower);
     return true;
   }
 
   newestEnds(): PartitionOffsets | undefined {
-    const ends = this.#offsetSource?.ends;
-    if (ends !== undefined && this.ends !== undefined && hasAdvanced(ends, this.ends)) this.ends = ends;
+for (const { ends } of this.#offsetSources) {
+if (ends === undefined || this.ends === undefined || !hasAdvanced(ends, this.ends)) continue;
+this.ends = ends;
+this.isAheadOfTails = true;
+}
     return this.ends;
   }
 }
@@ -203,6 +206,8 @@ export class Tails {
     // Ignore tails until `watch` has responded. Such a tail either belongs to an earlier watch or is already covered by the
     // offsets in the response.
     if (watch.isClosed || watch.ends === undefined) return;
+    if (watch.isAheadOfTails && hasAdvanced(watch.ends, tail)) return;
+    watch.isAheadOfTails = false;
     watch.ends = offsetsOf(tail);
     for (const follower of [...watch.followers]) follower.onTail(tail);
   }

@@ -1,3 +1,4 @@
+import { failed, ok, type Result } from '../model/result.js';
 import { assert } from '../model/assert.js';
 import type {
   BindingFastPath,
@@ -6,12 +7,13 @@ import type {
   DelegatedFeed,
   FastPathCounters,
   FeedProgress,
+  SessionFetch,
   TopicPolicy,
 } from './generated/addon.js';
 import { decodeRejectionReason, type RejectionReason } from './log-events.js';
 import { wakeupOrThrow } from './wakeup.js';
 
-export type { FastPathCounters, MessageLimits, ProducePolicy, TopicPolicy } from './generated/addon.js';
+export type { FastPathCounters, MessageLimits, ProducePolicy, SessionFetch, TopicPolicy } from './generated/addon.js';
 
 /** The outcome of one batch of a request. */
 export type FastPathOutcome =
@@ -176,8 +178,8 @@ export class FastPath {
   }
 
   /**
-   * Pushes the partition's new batches natively until the feed is recalled. Returns false if the partition has advanced
-   * beyond `feed.next`, which the reader is notified of separately.
+   * Pushes the partition's new batches natively until the feed is recalled. Returns false if native code cannot push
+   * from `feed.next` now.
    */
   delegateFeed(feed: DelegatedFeed): boolean {
     return this.#native.delegateFeed(feed);
@@ -194,6 +196,17 @@ export class FastPath {
    */
   stalled(stalledMs: number): number | undefined {
     return this.#native.stalled(stalledMs) ?? undefined;
+  }
+
+  /** Passes the frame of a Fetch request through the connection's session. Fails with a Kafka error code. */
+  acceptFetch(connection: number, frame: Uint8Array): Result<SessionFetch, number> {
+    const accepted = this.#native.acceptFetch(connection, frame);
+    return typeof accepted === 'number' ? failed(accepted) : ok(accepted);
+  }
+
+  /** Returns the indexes of the partitions to leave out of the response. See `BindingFastPath.recordFetchResponse`. */
+  recordFetchResponse(connection: number, { sessionId, revision }: SessionFetch, reports: Float64Array): readonly number[] {
+    return this.#native.recordFetchResponse(connection, sessionId, revision, reports);
   }
 
   /** Starts no new requests and completes all delayed fetches immediately. */

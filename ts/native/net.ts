@@ -220,8 +220,8 @@ export class Net {
    * Opens the fast path between these sockets and the logs. `rings` holds the ring into each shard, and `store` is this
    * thread's store.
    */
-  openFastPath(store: LogStore, rings: readonly Uint8Array[], options: BindingFastPathOptions): FastPath {
-    this.#memories.push(...rings);
+  openFastPath(store: LogStore, rings: readonly (readonly Uint8Array[])[], options: BindingFastPathOptions): FastPath {
+    this.#memories.push(...rings.flat());
     return new FastPath(store.withFastPath((native) => this.#native.openFastPath(native, rings, options)));
   }
 

@@ -185,7 +185,6 @@ pub(super) fn encode(event: Event, words: &mut [f64], keep: &mut impl FnMut(u32,
             let (code, details) = read_failure(&error);
             put_failure(words, 13, partition, request_id.0, index_of(&STORE_CODES, code), details);
         }
-        Event::LeadershipEnded { .. } => unreachable!("JavaScript sets the roles, so it is not told about them"),
         Event::Recalled { partition, lease } => put(words, 8, partition, lease, &[]),
         Event::Offline { error, cause } => {
             let by = match cause {

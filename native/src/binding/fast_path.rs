@@ -15,7 +15,6 @@ use super::net::ThreadNet;
 use super::replication::ReplicationSlot;
 use super::shared_memory::SharedMemory;
 use super::wakeup::{mailbox_of, BindingWakeup};
-use crate::fast_path::feeds::Feed;
 use crate::fast_path::routing::{PartitionRoute, ProducePolicy, TopicPolicy};
 use crate::fast_path::{
     Access, FastPath, FastPathSettings, InFlightUsage, Link, Links, Mailbox, MessageRejection, Outcome, Protocol, ReadErrorCodes,
@@ -24,7 +23,7 @@ use crate::fast_path::{
 use crate::io::Timer;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::NetEvent;
-use crate::ring::RingWriter;
+use crate::ring::{LeaseHolder, RingWriter};
 use crate::storage::types::{Durability, TopicId};
 use crate::storage::Store;
 use napi::bindgen_prelude::{Either, Env, Function, Uint8Array};
@@ -162,7 +161,7 @@ fn run_both(fast_path: &mut FastPath, net: &mut ThreadNet, web_sockets: &mut Thr
     loop {
         fast_path.dispatch_messages(web_sockets, clocks.now(), clocks.now_us());
         fast_path.run(net, store, clocks.now(), clocks.now_us());
-        fast_path.serve_messages(web_sockets, store);
+        fast_path.serve_messages(web_sockets);
         if web_sockets.events().is_empty() {
             return;
         }
@@ -183,6 +182,9 @@ pub struct BindingFastPathOptions {
     pub sends_files: bool,
     /// Memory budget for in-flight requests across all connections.
     pub request_size_max: f64,
+    /// Limits on the number and the total memory of fetch sessions.
+    pub sessions_max: f64,
+    pub sessions_size_max: f64,
     /// Lower bound on the timeout of a Kafka Produce request.
     pub produce_timeout_ms_min: f64,
     /// Kafka error codes for an unknown partition, an offset out of range, a corrupt batch, a failed disk and a partition that
@@ -256,34 +258,6 @@ pub struct BindingMessageRejection {
     pub outcomes: Vec<f64>,
 }
 
-/// A partition whose new batches the fast path is to push to subscribers.
-#[napi(object, js_name = "DelegatedFeed")]
-pub struct BindingFeed {
-    pub channel: u32,
-    /// The topic id as 32 hexadecimal digits.
-    pub topic: String,
-    pub partition: u32,
-    pub handle: u32,
-    pub next: f64,
-    /// Bytes of credit that every subscriber has been granted.
-    pub credit: f64,
-    /// JavaScript is notified when the credit falls below this.
-    pub credit_min: f64,
-}
-
-/// Progress of a feed since it was delegated.
-#[napi(object, js_name = "FeedProgress")]
-pub struct BindingFeedProgress {
-    pub next: f64,
-    pub high_watermark: f64,
-    pub last_stable: f64,
-    pub log_start: f64,
-    /// Batch bytes pushed, counted once regardless of the number of subscribers.
-    pub size: f64,
-    pub pushes: f64,
-    pub deliveries: f64,
-}
-
 /// Cumulative counters since the fast path was opened.
 #[napi(object, js_name = "FastPathCounters")]
 pub struct BindingFastPathCounters {
@@ -294,6 +268,9 @@ pub struct BindingFastPathCounters {
     pub messages_size: f64,
     /// Current number of delayed fetches.
     pub waiting: u32,
+    /// Current number and memory of fetch sessions.
+    pub sessions: u32,
+    pub sessions_size: f64,
     /// Produce latencies since the last call: the count in each bucket, followed by the sum of all latencies.
     pub times: Vec<f64>,
 }
@@ -307,10 +284,11 @@ pub struct BindingFastPath {
 impl BindingFastPath {
     pub(super) fn open(
         options: &BindingFastPathOptions,
-        rings: &[SharedMemory],
+        rings: &[Vec<SharedMemory>],
         create_driver: impl FnOnce(FastPath, Timer) -> FastPathDriver,
     ) -> Result<(Self, Rc<FastPathDriver>), String> {
-        let by_shard = rings.iter().zip(&options.doorbells).map(|(ring, doorbell)| link_to(*ring, *doorbell));
+        let by_shard =
+            rings.iter().zip(&options.doorbells).map(|(rings, doorbell)| link_to(rings, options.shard as usize, *doorbell));
         let links = Links::new(options.shard, by_shard.collect::<Result<_, _>>()?);
         let own = options.doorbells.get(options.shard as usize).and_then(|doorbell| mailbox_of(*doorbell));
         let mailbox = own.ok_or("this thread has no doorbell")?;
@@ -324,6 +302,8 @@ impl BindingFastPath {
             read_size_max: options.read_size_max as usize,
             sends_files: options.sends_files,
             request_size_max: options.request_size_max as usize,
+            sessions_max: options.sessions_max as usize,
+            sessions_size_max: options.sessions_size_max as usize,
             produce_timeout_min_ms: options.produce_timeout_ms_min as u64,
             read_error_codes: ReadErrorCodes {
                 not_leader: code(not_leader),
@@ -488,35 +468,6 @@ impl BindingFastPath {
         guarded(|| self.driver.fast_path.borrow().messages.in_flight_count() as u32)
     }
 
-    /// Delegates a feed to the fast path. Returns false if the partition has advanced beyond the offset that JavaScript knows.
-    #[napi]
-    pub fn delegate_feed(&mut self, feed: BindingFeed) -> bool {
-        guarded(|| {
-            let (Some(topic), Some(store)) = (TopicId::from_hex(&feed.topic), &*self.driver.store.borrow()) else { return false };
-            let BindingFeed { channel, partition, handle, .. } = feed;
-            let (next, credit, credit_min) = (feed.next as u64, feed.credit as usize, feed.credit_min as usize);
-            let feed = Feed { channel, topic, partition, handle, next, credit, credit_min };
-            self.driver.fast_path.borrow_mut().messages.feeds.delegate(store, feed)
-        })
-    }
-
-    #[napi]
-    pub fn recall_feed(&mut self, channel: u32) -> Option<BindingFeedProgress> {
-        guarded(|| {
-            let store = self.driver.store.borrow();
-            let progress = self.driver.fast_path.borrow_mut().messages.feeds.recall(store.as_ref()?, channel)?;
-            Some(BindingFeedProgress {
-                next: exact(progress.next),
-                high_watermark: exact(progress.high_watermark),
-                last_stable: exact(progress.last_stable),
-                log_start: exact(progress.log_start),
-                size: exact(progress.size as u64),
-                pushes: exact(progress.pushes),
-                deliveries: exact(progress.deliveries),
-            })
-        })
-    }
-
     #[napi]
     pub fn take_rejection(&mut self) -> Option<BindingRejection> {
         guarded(|| self.driver.fast_path.borrow_mut().take_rejection().map(binding_rejection))
@@ -562,6 +513,8 @@ impl BindingFastPath {
                 messages: exact(counters.messages),
                 messages_size: exact(counters.messages_size),
                 waiting: fast_path.waiting_count() as u32,
+                sessions: fast_path.sessions.count() as u32,
+                sessions_size: exact(fast_path.sessions.size() as u64),
                 times: fast_path.times.take(),
             }
         })
@@ -597,12 +550,20 @@ fn protocol_of(is_web_socket: bool) -> Protocol {
     }
 }
 
-fn link_to(ring: SharedMemory, doorbell: u32) -> Result<Link, String> {
+/// `rings` are the shard's batch rings, one for each thread. `own` is the index of this thread's ring, and of its leases.
+fn link_to(rings: &[SharedMemory], own: usize, doorbell: u32) -> Result<Link, String> {
+    let ring = rings.get(own).ok_or("the shard has no ring for this thread")?;
     // SAFETY: JavaScript keeps the memory alive until the network layer and the store are released. The ring's other
     // producer runs on this thread too, and both publish or abort their claims within one call.
     let ring = unsafe { RingWriter::attach(ring.pointer(), ring.size()) }.map_err(|error| error.to_string())?;
     let mailbox = mailbox_of(doorbell).ok_or("the doorbell no longer exists")?;
-    Ok(Link::new(ring, mailbox))
+    let leases = rings.iter().map(|ring| {
+        // SAFETY: the memory stays alive as above, and only this thread uses this lease index.
+        let lease = unsafe { LeaseHolder::attach(ring.pointer(), ring.size(), own) }.map_err(|error| error.to_string())?;
+        Ok(lease.with_doorbell(Arc::clone(mailbox.doorbell())))
+    });
+    let leases = leases.collect::<Result<_, String>>()?;
+    Ok(Link::new(ring, mailbox, leases))
 }
 
 fn policy_of(id: TopicId, policy: BindingTopicPolicy) -> TopicPolicy {

@@ -16,6 +16,7 @@ pub mod doctor;
 pub mod event_abi;
 pub mod failure;
 pub mod fast_path;
+pub mod fast_path_reads;
 pub mod handover;
 pub mod inspection;
 pub mod net;

@@ -472,13 +472,13 @@ impl BindingNet {
         })
     }
 
-    /// Opens the fast path between these sockets, this thread's store and, for Produce requests, the stores of other
-    /// threads. `rings` holds this thread's ring into each store, indexed by shard.
+    /// Opens the fast path between these sockets and the stores of all threads. `rings` holds every batch ring, indexed by its
+    /// shard and then by the thread that writes to it.
     #[napi]
     pub fn open_fast_path(
         &mut self,
         store: &BindingStore,
-        rings: Vec<SharedMemory>,
+        rings: Vec<Vec<SharedMemory>>,
         options: BindingFastPathOptions,
     ) -> Either<BindingFastPath, String> {
         guarded(|| {

@@ -643,9 +643,10 @@ impl BindingStore {
 fn is_for_javascript(store: &Store, event: &Event) -> bool {
     match event {
         Event::Appended { ack, .. } => !is_fast_path(ack.request_id.0),
-        Event::Rejected { request_id, .. } | Event::Read { request_id, .. } => !is_fast_path(request_id.0),
+        Event::Rejected { request_id, .. } | Event::Read { request_id, .. } | Event::AbortedFound { request_id, .. } => {
+            !is_fast_path(request_id.0)
+        }
         Event::HighWatermark { partition } => store.watchers_count(*partition) > 0,
-        Event::LeadershipEnded { .. } => false,
         _ => true,
     }
 }

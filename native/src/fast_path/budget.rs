@@ -30,6 +30,12 @@ impl Budget {
         self.used.get()
     }
 
+    /// Like `reserve`, but never exceeds the budget.
+    #[must_use]
+    pub fn reserve_strictly(&self, size: usize) -> Option<Reservation> {
+        self.reserve(size).filter(|_| size <= self.size_max)
+    }
+
     #[must_use]
     pub fn reserve(&self, size: usize) -> Option<Reservation> {
         if !self.has_capacity(size) {
@@ -41,6 +47,15 @@ impl Budget {
 }
 
 impl Reservation {
+    /// Returns everything above `size` to the budget.
+    #[must_use]
+    pub fn shrunk_to(mut self, size: usize) -> Self {
+        let excess = self.size.saturating_sub(size);
+        self.used.set(self.used.get() - excess);
+        self.size -= excess;
+        self
+    }
+
     #[must_use]
     pub fn size(&self) -> usize {
         self.size

@@ -48,8 +48,6 @@ pub struct Client {
     pub reservations: VecDeque<Reservation>,
     /// Later frames that have not been started yet.
     pub held: VecDeque<NetEvent>,
-    /// Partitions whose delayed-fetch lists contain this connection.
-    pub awaited_partitions: Vec<u32>,
     /// Whether the socket's send buffer is full, and since when.
     pub is_blocked: bool,
     pub blocked_ms: u64,
@@ -74,7 +72,7 @@ impl Client {
 
     #[must_use]
     pub fn is_waiting(&self) -> bool {
-        matches!(self.requests.front(), Some(Request::Fetch(fetch)) if fetch.reads_count == 0)
+        matches!(self.requests.front(), Some(Request::Fetch(fetch)) if !fetch.collector.has_lookups())
     }
 
     /// Returns `None` if the request was already responded to because it timed out.

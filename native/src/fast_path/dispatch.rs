@@ -5,7 +5,6 @@ use super::FastPath;
 use crate::io::socket::Sockets;
 use crate::net::{ConnectionNumber, Net, NetEvent};
 use crate::protocol::kafka::{api_of, FETCH, PRODUCE};
-use crate::storage::Store;
 use std::collections::HashMap;
 
 /// API keys of requests that complete as soon as the log or the metadata has a result: Produce, ListOffsets, Metadata,
@@ -14,10 +13,10 @@ use std::collections::HashMap;
 const QUICK_APIS: [i16; 9] = [0, 2, 3, 8, 9, 10, 12, 18, 22];
 
 impl FastPath {
-    pub(super) fn dispatch<S: Sockets>(&mut self, net: &mut Net<S>, store: &Store, event: NetEvent) {
+    pub(super) fn dispatch<S: Sockets>(&mut self, net: &mut Net<S>, event: NetEvent) {
         self.grants.observe(&event);
         match event {
-            NetEvent::Frame { connection, .. } => self.dispatch_frame(net, store, connection, event),
+            NetEvent::Frame { connection, .. } => self.dispatch_frame(net, connection, event),
             NetEvent::Accepted { connection, listener } if self.authenticating_listeners.contains(&listener) => {
                 self.clients.entry(connection).or_default().is_unauthenticated = true;
                 self.js_events.push_back(event);
@@ -31,7 +30,7 @@ impl FastPath {
         }
     }
 
-    fn dispatch_frame<S: Sockets>(&mut self, net: &mut Net<S>, store: &Store, number: ConnectionNumber, event: NetEvent) {
+    fn dispatch_frame<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber, event: NetEvent) {
         let client = self.clients.entry(number).or_default();
         if client.is_unauthenticated {
             self.hand_to_js(net, number, event);
@@ -46,7 +45,7 @@ impl FastPath {
         if is_js_idle_soon && self.may_defer(net) && self.is_eligible(net, &event) {
             client_of(&mut self.clients, number).held.push_back(event);
             self.deferred.push(number);
-        } else if is_js_idle && self.start_request(net, store, event) {
+        } else if is_js_idle && self.start_request(net, event) {
             self.update_deadline(number);
             self.schedule(number);
         } else if client_of(&mut self.clients, number).requests.is_empty() {
@@ -64,12 +63,12 @@ impl FastPath {
     }
 
     /// Dispatches held frames again once JavaScript's earlier responses have been sent.
-    pub(super) fn dispatch_deferred<S: Sockets>(&mut self, net: &mut Net<S>, store: &Store) {
+    pub(super) fn dispatch_deferred<S: Sockets>(&mut self, net: &mut Net<S>) {
         for number in std::mem::take(&mut self.deferred) {
             let Some(client) = self.clients.get_mut(&number) else { continue };
             if client.js_in_flight.is_empty() && net.is_output_idle(number) {
                 let held = std::mem::take(&mut client.held);
-                held.into_iter().for_each(|event| self.dispatch(net, store, event));
+                held.into_iter().for_each(|event| self.dispatch(net, event));
             } else if self.may_defer(net) {
                 self.deferred.push(number);
             } else {
@@ -87,7 +86,7 @@ impl FastPath {
     }
 
     /// Starts the request on the fast path. Returns false, leaving the frame untouched, if it must take the slow path.
-    fn start_request<S: Sockets>(&mut self, net: &mut Net<S>, store: &Store, event: NetEvent) -> bool {
+    fn start_request<S: Sockets>(&mut self, net: &mut Net<S>, event: NetEvent) -> bool {
         let NetEvent::Frame { connection, buffer_id: recv_buffer, memory: 0, position, size, .. } = event else { return false };
         if self.is_stopping {
             return false;
@@ -99,7 +98,7 @@ impl FastPath {
         let request = match api_of(frame) {
             Some((key, _)) if key == PRODUCE.key && is_slow_path_forced => None,
             Some((key, _)) if key == PRODUCE.key => self.start_produce(connection, number, frame),
-            Some((key, _)) if key == FETCH.key => self.start_fetch(store, connection, frame),
+            Some((key, _)) if key == FETCH.key => self.start_fetch(connection, frame),
             _ => None,
         };
         let Some((request, reservation)) = request else { return false };
@@ -139,12 +138,9 @@ impl FastPath {
     fn remove_client<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber) {
         let Some(client) = self.clients.remove(&number) else { return };
         self.deadlines.remove(number, client.due_ms);
-        self.read_memory.leave(number);
-        for handle in client.awaited_partitions {
-            if let Some(waiting) = self.delayed_fetches.get_mut(&handle) {
-                waiting.retain(|other| *other != number);
-            }
-        }
+        self.lookups.memory.leave(number);
+        self.delayed_fetches.remove_connection(number);
+        self.sessions.close(number);
         for event in client.held {
             if let NetEvent::Frame { buffer_id: recv_buffer, .. } = event {
                 net.release(recv_buffer);

@@ -1,22 +1,36 @@
-//! Pushes a partition's new batches to its live subscribers without entering JavaScript.
+//! Pushes a partition's new batches to its live subscribers without entering JavaScript. The batches come from the partition's
+//! published tail (`tails.rs`), so the partition may belong to any shard.
 //!
 //! ```text
-//!   feed.ts ── delegate: start offset, credit ──► push batches as they are committed ───┬─► credit is low, or a batch must be
-//!      ▲                                                                                │   read from disk ─► notify JavaScript
+//!   feed.ts ── delegate: start offset, credit ──► push batches as they are committed ───┬─► credit is low, or the tail cannot
+//!      ▲                                                                                │   serve a batch ─► notify JavaScript
 //!      └─────────────── recall: offset reached ◄────────────────────────────────────────┘
 //! ```
 //! JavaScript decides which subscribers are live and grants each of them credit for everything pushed here
 //! (ts/gateway/subscriptions/live-set.ts). It recalls a feed before using it, so the side that owns the feed always knows
-//! its current position. Subscribers may be committed readers, so an open or aborted transaction also stops the pushes.
+//! its current position.
 
+use super::links::Links;
+use super::tails::{PartitionKey, Tail};
 use super::FastPath;
 use crate::io::socket::Sockets;
 use crate::net::{ChannelNumber, Net, NetEvent};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::websocket::{write_push_head, Push};
 use crate::storage::types::{Offset, TopicId};
-use crate::storage::{HotSlice, Store, TryRead};
-use std::collections::HashMap;
+use crate::storage::{HotSlice, LeaderOffsets};
+use rustc_hash::FxHashMap;
+use std::sync::Arc;
+
+/// The isolation level of a feed's subscribers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FeedIsolation {
+    Uncommitted,
+    /// The feed follows the last stable offset, and stops at an aborted transaction, whose batches JavaScript must empty.
+    Committed,
+    /// The feed stops at an open or aborted transaction, so that JavaScript can separate the subscribers.
+    Mixed,
+}
 
 /// A feed as JavaScript delegates it.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +38,8 @@ pub struct Feed {
     pub channel: ChannelNumber,
     pub topic: TopicId,
     pub partition: u32,
-    pub handle: u32,
+    pub key: PartitionKey,
+    pub isolation: FeedIsolation,
     pub next: u64,
     /// Remaining bytes of credit that every subscriber has been granted.
     pub credit: usize,
@@ -47,124 +62,137 @@ pub struct FeedProgress {
 
 struct DelegatedFeed {
     feed: Feed,
+    tail: Arc<Tail>,
+    /// As of the last read of the tail.
+    offsets: LeaderOffsets,
     progress: FeedProgress,
     is_js_notified: bool,
     /// The fast path has stopped pushing. JavaScript must deliver the next batch.
     is_stopped: bool,
 }
 
+impl DelegatedFeed {
+    /// Returns the batches for the next push, or `None` if only JavaScript can continue. If there are no batches yet, the tail
+    /// will notify this thread.
+    fn read_tail(&mut self, links: &Links, size_max: usize) -> Option<Vec<HotSlice>> {
+        let mut tail = self.tail.lock();
+        self.offsets = tail.offsets_since(&self.offsets).ok()?;
+        let LeaderOffsets { local_start, high_watermark, last_stable, aborted_end, .. } = self.offsets;
+        let (from, end) = (Offset(self.feed.next), self.offsets.end(self.feed.isolation == FeedIsolation::Committed));
+        let is_visible = match self.feed.isolation {
+            FeedIsolation::Uncommitted => true,
+            FeedIsolation::Committed => from >= aborted_end,
+            FeedIsolation::Mixed => from >= aborted_end && last_stable == high_watermark,
+        };
+        if !is_visible || from < local_start {
+            return None;
+        }
+        if from == end {
+            tail.notify_on_change(links.local_shard);
+            return Some(Vec::new());
+        }
+        let slices = tail.batches(from..end, size_max, links.ring_floors(self.feed.key.shard));
+        (1..=size_max.min(self.feed.credit)).contains(&size_of_all(&slices)).then_some(slices)
+    }
+
+    /// Advances the feed past the batches, which must be leased, and returns the header of their push.
+    fn record_push(&mut self, slices: &[HotSlice], subscribers_count: usize) -> Push {
+        let (first, last, size) = (slices[0], slices[slices.len() - 1], size_of_all(slices));
+        self.feed.next = last.next.0;
+        self.feed.credit -= size;
+        self.progress.size += size;
+        self.progress.pushes += 1;
+        self.progress.deliveries += subscribers_count as u64;
+        Push {
+            topic: self.feed.topic.0,
+            partition: self.feed.partition,
+            base: first.base.0,
+            next: last.next.0,
+            leader_epoch: BatchHeader::parse(last.slice.bytes()).map_or(0, |header| header.leader_epoch),
+            high_watermark: self.offsets.high_watermark.0,
+        }
+    }
+}
+
+fn size_of_all(slices: &[HotSlice]) -> usize {
+    slices.iter().map(|slice| slice.slice.size()).sum()
+}
+
 #[derive(Default)]
 pub struct Feeds {
-    /// Keyed by partition handle. A partition has at most one delegated feed.
-    delegated: HashMap<u32, DelegatedFeed>,
-    handles: HashMap<ChannelNumber, u32>,
-    /// Handles of the delegated partitions whose end offset has advanced.
-    advanced: Vec<u32>,
+    /// A partition has at most one delegated feed on each thread.
+    delegated: FxHashMap<PartitionKey, DelegatedFeed>,
+    partitions: FxHashMap<ChannelNumber, PartitionKey>,
+    /// The delegated partitions that may have new batches.
+    advanced: Vec<PartitionKey>,
 }
 
 impl Feeds {
-    /// Returns false if the partition has advanced beyond the offset that JavaScript knows. JavaScript is notified of that
-    /// advance separately. Also returns false while a transaction is open, because JavaScript must learn when it ends.
-    pub fn delegate(&mut self, store: &Store, feed: Feed) -> bool {
-        if store.partition(feed.handle).is_none_or(|partition| {
-            !partition.replica.is_leader()
-                || partition.high_watermark() != Offset(feed.next)
-                || partition.last_stable() != Offset(feed.next)
-        }) {
-            return false;
-        }
-        self.handles.insert(feed.channel, feed.handle);
-        self.delegated.insert(
-            feed.handle,
-            DelegatedFeed { feed, progress: FeedProgress::default(), is_js_notified: false, is_stopped: false },
-        );
-        true
-    }
-
-    /// Ends the delegation and returns the feed's progress, or `None` if the feed is not delegated.
-    pub fn recall(&mut self, store: &Store, channel: ChannelNumber) -> Option<FeedProgress> {
-        let handle = self.handles.remove(&channel)?;
-        let DelegatedFeed { feed, progress, .. } = self.delegated.remove(&handle)?;
-        let ends = store.partition(handle).map(|log| [log.high_watermark().0, log.last_stable().0, log.earliest_offset().0]);
-        let [high_watermark, last_stable, log_start] = ends.unwrap_or([feed.next, feed.next, 0]);
+    /// Ends the delegation and returns the feed's progress, or `None` if the feed is not delegated. From now on the shard
+    /// notifies JavaScript of every advance beyond the returned offsets.
+    pub fn recall(&mut self, channel: ChannelNumber) -> Option<FeedProgress> {
+        let key = self.partitions.remove(&channel)?;
+        let DelegatedFeed { feed, tail, offsets, progress, .. } = self.delegated.remove(&key)?;
+        let mut tail = tail.lock();
+        tail.feeds_count -= 1;
+        let offsets = tail.offsets_since(&offsets).unwrap_or(offsets);
+        let [high_watermark, last_stable, log_start] = [offsets.high_watermark.0, offsets.last_stable.0, offsets.log_start.0];
         Some(FeedProgress { next: feed.next, high_watermark, last_stable, log_start, ..progress })
     }
 
-    /// Whether the fast path pushes this partition's batches, so that JavaScript needs no notification when it advances.
-    #[must_use]
-    pub fn covers(&self, handle: u32) -> bool {
-        self.delegated.get(&handle).is_some_and(|delegated| !delegated.is_stopped)
-    }
-
-    pub fn on_advanced(&mut self, handle: u32) {
-        if self.covers(handle) {
-            self.advanced.push(handle);
+    pub(super) fn on_advanced(&mut self, key: PartitionKey) {
+        if self.delegated.contains_key(&key) {
+            self.advanced.push(key);
         }
     }
 }
 
 impl FastPath {
-    pub(super) fn push_feeds<S: Sockets>(&mut self, net: &Net<S>, store: &mut Store) {
-        for handle in std::mem::take(&mut self.messages.feeds.advanced) {
-            while self.push_next(net, store, handle) {}
+    /// Returns false if the fast path cannot push from the feed's offset now.
+    pub fn delegate_feed(&mut self, feed: Feed) -> bool {
+        let feeds = &mut self.messages.feeds;
+        let Some(tail) = self.links.tail(feed.key).filter(|_| !feeds.delegated.contains_key(&feed.key)) else { return false };
+        let Ok(offsets) = tail.lock().offsets.clone() else { return false };
+        let mut delegated =
+            DelegatedFeed { feed, tail, offsets, progress: FeedProgress::default(), is_js_notified: false, is_stopped: false };
+        let Some(backlog) = delegated.read_tail(&self.links, self.messages.limits.push_size_max) else { return false };
+        if !backlog.is_empty() {
+            feeds.advanced.push(feed.key);
+            self.links.wake_local();
+        }
+        delegated.tail.lock().feeds_count += 1;
+        feeds.partitions.insert(feed.channel, feed.key);
+        feeds.delegated.insert(feed.key, delegated);
+        true
+    }
+
+    /// Queues the pushes. The caller must send them and then release the ring leases.
+    pub(super) fn push_feeds<S: Sockets>(&mut self, net: &Net<S>) {
+        while let Some(key) = self.messages.feeds.advanced.pop() {
+            while self.push_next(net, key) {}
         }
     }
 
     /// Pushes the next batches of the feed. Returns true if there may be more.
-    fn push_next<S: Sockets>(&mut self, net: &Net<S>, store: &mut Store, handle: u32) -> bool {
+    fn push_next<S: Sockets>(&mut self, net: &Net<S>, key: PartitionKey) -> bool {
         let messages = &mut self.messages;
-        let Some(delegated) = messages.feeds.delegated.get_mut(&handle).filter(|delegated| !delegated.is_stopped) else {
+        let Some(delegated) = messages.feeds.delegated.get_mut(&key).filter(|delegated| !delegated.is_stopped) else {
             return false;
         };
-        let size_max = messages.limits.push_size_max;
-        let from = Offset(delegated.feed.next);
-        let (slices, size) = match store.try_read(handle, from, Offset::MAX, size_max, false) {
-            TryRead::Empty => return false,
-            TryRead::Hot(slices)
-                if store.partition(handle).is_some_and(|state| state.is_committed(from, state.high_watermark())) =>
-            {
-                let size = slices.iter().map(|slice| slice.slice.size()).sum();
-                (slices, size)
+        let channel = delegated.feed.channel;
+        match delegated.read_tail(&self.links, messages.limits.push_size_max) {
+            Some(slices) if slices.is_empty() => return false,
+            Some(slices) if self.links.lease(key.shard, &slices) => {
+                let push = delegated.record_push(&slices, net.subscriber_count(channel));
+                let write_head = |frame: &mut Vec<u8>| write_push_head(&push, size_of_all(&slices), frame);
+                messages.out.publish(channel, write_head, slices.iter().map(|slice| slice.slice));
             }
-            _ => (Vec::new(), 0),
-        };
-        delegated.is_stopped = size == 0 || size > delegated.feed.credit.min(size_max);
-        if !delegated.is_stopped {
-            let push = push_of(store, &delegated.feed, &slices);
-            let slices = slices.iter().map(|slice| slice.slice);
-            messages.out.publish(delegated.feed.channel, |frame| write_push_head(&push, size, frame), slices);
-            delegated.record_push(push.next, size, net.subscriber_count(delegated.feed.channel));
+            _ => delegated.is_stopped = true,
         }
-        if (delegated.is_stopped || delegated.feed.credit < delegated.feed.credit_min)
-            && !std::mem::replace(&mut delegated.is_js_notified, true)
-        {
-            let channel = delegated.feed.channel;
+        let needs_js = delegated.is_stopped || delegated.feed.credit < delegated.feed.credit_min;
+        if needs_js && !std::mem::replace(&mut delegated.is_js_notified, true) {
             messages.forward_to_js(NetEvent::FeedWanted { channel });
         }
         true
-    }
-}
-
-impl DelegatedFeed {
-    fn record_push(&mut self, next: u64, size: usize, subscribers_count: usize) {
-        self.feed.next = next;
-        self.feed.credit -= size;
-        self.progress.size += size;
-        self.progress.pushes += 1;
-        self.progress.deliveries += subscribers_count as u64;
-    }
-}
-
-fn push_of(store: &Store, feed: &Feed, slices: &[HotSlice]) -> Push {
-    let (first, last) = (slices.first().expect("a batch"), slices.last().expect("a batch"));
-    let leader_epoch = BatchHeader::parse(last.slice.bytes()).map_or(0, |header| header.leader_epoch);
-    let high_watermark = store.partition(feed.handle).map_or(last.next, |partition| partition.high_watermark());
-    Push {
-        topic: feed.topic.0,
-        partition: feed.partition,
-        base: first.base.0,
-        next: last.next.0,
-        leader_epoch,
-        high_watermark: high_watermark.0,
     }
 }

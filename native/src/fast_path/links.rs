@@ -1,13 +1,13 @@
-//! Channels from this thread's connections to the shards of all threads: batches go out through rings, and append results
-//! come back through mailboxes.
+//! Channels from this thread's connections to the shards of all threads. Batches go out through rings, messages travel through
+//! mailboxes, and consumers read from the shards' published tails and ring memory.
 
-use super::mailbox::{AppendResult, Mailbox};
-use super::pending_ops::origin_shard_of;
+use super::mailbox::{Mailbox, Message};
+use super::tails::{PartitionKey, ShardTails, Tail};
 use crate::io::prefetch;
 use crate::protocol::records::masked::Masked;
-use crate::ring::{Claim, RingWriter};
+use crate::ring::{Claim, LeaseHolder, RingWriter};
 use crate::storage::types::Acks;
-use crate::storage::FLAG_ACKS_LEADER;
+use crate::storage::{HotSlice, FLAG_ACKS_LEADER};
 use std::sync::Arc;
 
 /// The channel to one thread: its shard's batch ring and its mailbox.
@@ -15,8 +15,10 @@ pub struct Link {
     /// The ring into the shard. This thread's JavaScript also writes to it, and the two writers alternate.
     ring: RingWriter,
     mailbox: Arc<Mailbox>,
-    /// Append results to deliver to that thread's mailbox at the next wake-up.
-    results: Vec<AppendResult>,
+    /// This thread's lease on each ring of the shard, in the store's order.
+    leases: Vec<LeaseHolder>,
+    /// Messages to deliver to that thread's mailbox at the next wake-up.
+    outbox: Vec<Message>,
     /// The shard is asleep and has batches to read.
     needs_wakeup: bool,
     /// JavaScript is sending the shard a batch too large for any ring, and only JavaScript knows which batches may overtake it.
@@ -25,8 +27,8 @@ pub struct Link {
 
 impl Link {
     #[must_use]
-    pub fn new(ring: RingWriter, mailbox: Arc<Mailbox>) -> Self {
-        Self { ring, mailbox, results: Vec::new(), needs_wakeup: false, is_paused: false }
+    pub fn new(ring: RingWriter, mailbox: Arc<Mailbox>, leases: Vec<LeaseHolder>) -> Self {
+        Self { ring, mailbox, leases, outbox: Vec::new(), needs_wakeup: false, is_paused: false }
     }
 
     pub fn set_paused(&mut self, is_paused: bool) {
@@ -75,12 +77,15 @@ pub struct Links {
     /// The shard of this thread.
     pub local_shard: u32,
     by_shard: Vec<Link>,
+    /// The shard and the ring of each lease that is held.
+    leased: Vec<(u32, u32)>,
 }
 
 impl Links {
     #[must_use]
     pub fn new(local_shard: u32, by_shard: Vec<Link>) -> Self {
-        Self { local_shard, by_shard }
+        assert!(by_shard.len() <= u64::BITS as usize, "a tail has one bit for each thread");
+        Self { local_shard, by_shard, leased: Vec::new() }
     }
 
     pub fn to(&mut self, shard: u32) -> &mut Link {
@@ -94,27 +99,64 @@ impl Links {
         self.by_shard.iter().all(|link| !link.is_paused && !link.ring.has_waiter())
     }
 
-    /// Moves the results that other threads delivered since the last call into `results`, which must be empty.
-    pub fn take_results(&self, results: &mut Vec<AppendResult>) {
-        self.by_shard[self.local_shard as usize].mailbox.take(results);
+    pub(super) fn tails(&self, shard: u32) -> &Arc<ShardTails> {
+        &self.by_shard[shard as usize].mailbox.tails
     }
 
-    /// Queues an append result for the thread that issued the request.
-    pub fn queue_result(&mut self, result: AppendResult) {
-        self.to(origin_shard_of(result.request_id)).results.push(result);
+    pub(super) fn tail(&self, key: PartitionKey) -> Option<Arc<Tail>> {
+        self.tails(key.shard).get(key.handle)
+    }
+
+    /// Returns a function from the number of one of the shard's rings to its floor.
+    pub(super) fn ring_floors(&self, shard: u32) -> impl Fn(u32) -> u64 + '_ {
+        move |ring| self.by_shard[shard as usize].leases[ring as usize].floor()
+    }
+
+    /// Protects the slices until `release_leases`. Returns false if one of them may already have been overwritten.
+    pub(super) fn lease(&mut self, shard: u32, slices: &[HotSlice]) -> bool {
+        slices.iter().all(|slice| {
+            let lease = &mut self.by_shard[shard as usize].leases[slice.ring as usize];
+            if lease.held().is_none() {
+                self.leased.push((shard, slice.ring));
+            }
+            lease.extend_to(slice.ring_position).is_ok()
+        })
+    }
+
+    pub(super) fn release_leases(&mut self) {
+        for (shard, ring) in self.leased.drain(..) {
+            self.by_shard[shard as usize].leases[ring as usize].release();
+        }
+    }
+
+    /// Queues a message for the thread of a shard, which may be this thread.
+    pub(super) fn send(&mut self, shard: u32, message: Message) {
+        self.to(shard).outbox.push(message);
+    }
+
+    /// Makes the messages from other threads available to `take_messages`.
+    pub(super) fn receive(&mut self) {
+        let Link { mailbox, outbox, .. } = self.to(self.local_shard);
+        mailbox.take(outbox);
+    }
+
+    /// Moves the messages for this thread into `messages`. Returns false if there are none.
+    pub(super) fn take_messages(&mut self, messages: &mut Vec<Message>) -> bool {
+        messages.append(&mut self.to(self.local_shard).outbox);
+        !messages.is_empty()
     }
 
     pub fn wake_local(&mut self) {
         self.by_shard[self.local_shard as usize].mailbox.doorbell().ring();
     }
 
-    /// Wakes each thread once for all batches and results queued since the last call. Waking another thread costs more than
+    /// Wakes each thread once for all batches and messages queued since the last call. Waking another thread costs more than
     /// handling a batch.
     pub fn wake_others(&mut self) {
-        for (link, shard) in self.by_shard.iter_mut().zip(0..) {
-            let needs_wakeup = std::mem::take(&mut link.needs_wakeup) && shard != self.local_shard;
-            if !link.results.is_empty() {
-                link.mailbox.put(&mut link.results);
+        for (link, _) in self.by_shard.iter_mut().zip(0..).filter(|(_, shard)| *shard != self.local_shard) {
+            let needs_wakeup = std::mem::take(&mut link.needs_wakeup);
+            if !link.outbox.is_empty() {
+                link.mailbox.put(&mut link.outbox);
             } else if needs_wakeup {
                 link.mailbox.doorbell().ring();
             }

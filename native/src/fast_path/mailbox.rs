@@ -1,7 +1,8 @@
-//! Returns append results across threads. A shard puts each result into the mailbox of the thread whose connection sent the
-//! batch.
+//! Carries messages between the fast paths of different threads.
 
+use super::lookups::{Lookup, LookupResult};
 use super::rejection::Outcome;
+use super::tails::{PartitionKey, ShardTails};
 use crate::io::{Doorbell, IoResult};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -14,35 +15,53 @@ pub struct AppendResult {
     pub log_start: u64,
 }
 
-/// Any thread may put results, and only the owning thread takes them. The size is bounded by the owner's in-flight requests.
+#[derive(Debug)]
+pub enum Message {
+    Appended(AppendResult),
+    /// A tail that the receiving thread waits for has changed.
+    Advanced(PartitionKey),
+    Lookup {
+        request_id: u64,
+        lookup: Lookup,
+    },
+    LookedUp {
+        request_id: u64,
+        result: LookupResult,
+    },
+}
+
+/// Any thread may put messages, and only the owning thread takes them. Their number is bounded by the appends and lookups in
+/// flight, plus one for each awaited partition.
 pub struct Mailbox {
-    results: Mutex<Vec<AppendResult>>,
+    messages: Mutex<Vec<Message>>,
     doorbell: Arc<Doorbell>,
+    /// What the owning thread's shard has published.
+    pub(super) tails: Arc<ShardTails>,
 }
 
 impl Mailbox {
     pub fn new() -> IoResult<Self> {
-        Ok(Self { results: Mutex::default(), doorbell: Arc::new(Doorbell::new()?) })
+        Ok(Self { messages: Mutex::default(), doorbell: Arc::new(Doorbell::new()?), tails: Arc::default() })
     }
 
-    /// Wakes the owning thread's native code, both for results in this mailbox and for batches in its rings.
+    /// Wakes the owning thread's native code, both for messages in this mailbox and for batches in its rings.
     #[must_use]
     pub fn doorbell(&self) -> &Arc<Doorbell> {
         &self.doorbell
     }
 
-    /// Moves all of `results` into the mailbox and rings the doorbell.
-    pub fn put(&self, results: &mut Vec<AppendResult>) {
-        self.lock().append(results);
+    /// Moves all of `messages` into the mailbox and rings the doorbell.
+    pub(super) fn put(&self, messages: &mut Vec<Message>) {
+        self.lock().append(messages);
         self.doorbell.ring();
     }
 
-    /// Swaps the mailbox's contents with `results`, which must be empty and whose allocation is reused.
-    pub fn take(&self, results: &mut Vec<AppendResult>) {
-        std::mem::swap(&mut *self.lock(), results);
+    /// Moves the mailbox's contents to the end of `messages`.
+    pub(super) fn take(&self, messages: &mut Vec<Message>) {
+        messages.append(&mut self.lock());
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<AppendResult>> {
-        self.results.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Vec<Message>> {
+        self.messages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -29,7 +29,7 @@ use crate::protocol::kafka::TopicName;
 use crate::protocol::records::masked::Masked;
 use crate::protocol::websocket::{write_produce_reply, ProduceMessage, StoredBatch};
 use crate::storage::types::Acks;
-use crate::storage::{Now, Store};
+use crate::storage::Now;
 use std::collections::{HashMap, VecDeque};
 
 /// Must match the values in ts/gateway/websocket/messages/produce.ts.
@@ -220,11 +220,12 @@ impl FastPath {
     }
 
     /// Sends pushes and responses. Call after `run`.
-    pub fn serve_messages<S: Sockets>(&mut self, net: &mut Net<S>, store: &mut Store) {
-        self.push_feeds(net, store);
+    pub fn serve_messages<S: Sockets>(&mut self, net: &mut Net<S>) {
+        self.push_feeds(net);
         self.respond_to_messages();
         let messages = &mut self.messages;
         messages.out.send_buffered(net, &mut messages.js_events);
+        self.links.release_leases();
     }
 
     fn dispatch_message<S: Sockets>(&mut self, net: &mut Net<S>, event: NetEvent) {

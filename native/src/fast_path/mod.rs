@@ -7,7 +7,7 @@
 //!
 //! ```text
 //!   sockets ─► frames ─► dispatch ─┬─► produce.rs ─► ring ─► store ─► commit ──┐
-//!                 ▲                ├─► fetch.rs ◄─── committed batches ◄───────┤
+//!                 ▲                ├─► fetch.rs ◄─── tails.rs, lookups.rs ◄────┤
 //!                 │                └─► JavaScript                              ▼
 //!   sockets ◄─────┴── sending.rs ◄── response.rs: encoded bytes, plus records left in place
 //! ```
@@ -22,22 +22,28 @@
 mod allowances;
 mod budget;
 mod client;
+mod collecting;
 mod deadlines;
+mod delayed_fetches;
 mod dispatch;
 pub mod feeds;
 mod fetch;
+pub mod fetch_sessions;
 mod grants;
 mod links;
+mod lookup_client;
+mod lookups;
 mod mailbox;
 mod messages;
 mod pending_ops;
 mod produce;
 mod read_memory;
-mod reading;
 mod rejection;
 mod response;
 pub mod routing;
 mod sending;
+mod store_events;
+mod tails;
 #[cfg(test)]
 mod tests;
 mod websocket_output;
@@ -48,24 +54,30 @@ pub use mailbox::Mailbox;
 pub use messages::{InFlightUsage, MessageLimits, MessageRejection, Messages};
 pub use pending_ops::is_fast_path;
 pub use rejection::{Outcome, Rejection};
+pub use tails::PartitionKey;
 
 use crate::io::socket::Sockets;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ConnectionNumber, Net, NetEvent};
 use crate::protocol::kafka::{FetchRequest, ProduceRequest};
-use crate::storage::{Event, Now, ReadError, Store};
+use crate::storage::{Now, ReadError, Store};
 use allowances::Allowances;
 use budget::Budget;
 use client::Client;
 use deadlines::Deadlines;
+use delayed_fetches::DelayedFetches;
+use fetch_sessions::FetchSessions;
 use grants::Grants;
-use mailbox::AppendResult;
-use pending_ops::{origin_shard_of, PendingOps};
-use read_memory::ReadMemory;
+use lookup_client::LookupClient;
+use lookups::LookupServer;
+use mailbox::Message;
+use pending_ops::PendingOps;
 use routing::RoutingTable;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashSet;
 use sending::SendRound;
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::sync::Arc;
+use tails::TailPublisher;
 
 #[derive(Clone, Copy, Debug)]
 pub struct FastPathSettings {
@@ -78,6 +90,9 @@ pub struct FastPathSettings {
     /// Memory budget for in-flight requests across all connections. Requests beyond it go to the slow path, which has its
     /// own budget.
     pub request_size_max: usize,
+    /// Limits on the number and the total memory of fetch sessions.
+    pub sessions_max: usize,
+    pub sessions_size_max: usize,
     /// Lower bound on the timeout of a Produce request that does not wait for followers, or that has no timeout.
     pub produce_timeout_min_ms: u64,
     /// Kafka error codes for failed reads, supplied by TypeScript.
@@ -136,11 +151,13 @@ pub struct FastPath {
     ready_queue: VecDeque<ConnectionNumber>,
     pending_ops: PendingOps,
     /// Scratch buffer, reused across calls.
-    results: Vec<AppendResult>,
-    /// Connections with a delayed fetch, by partition handle.
-    delayed_fetches: FxHashMap<u32, Vec<ConnectionNumber>>,
+    inbox: Vec<Message>,
+    pub sessions: FetchSessions,
+    delayed_fetches: DelayedFetches,
     deadlines: Deadlines,
-    read_memory: ReadMemory,
+    lookups: LookupClient,
+    lookup_server: LookupServer,
+    publisher: TailPublisher,
     /// Memory budget for the state of in-flight requests.
     request_budget: Budget,
     has_appended: bool,
@@ -155,7 +172,7 @@ pub struct FastPath {
     // Output for JavaScript.
     js_events: VecDeque<NetEvent>,
     rejections: VecDeque<Rejection>,
-    /// Partitions that advanced while a delegated feed was their only watcher. JavaScript is told without being woken.
+    /// Partitions that advanced while delegated feeds were their only watchers. JavaScript is told without being woken.
     pub quiet_advances: FxHashSet<u32>,
     pub times: LatencyHistogram,
     pub counters: FastPathCounters,
@@ -170,8 +187,11 @@ impl FastPath {
             routing: RoutingTable::default(),
             pending_ops: PendingOps::new(links.local_shard),
             messages: Messages::new(links.local_shard),
+            lookups: LookupClient::new(links.local_shard, settings.read_size_max),
+            lookup_server: LookupServer::new(settings.sends_files),
+            publisher: TailPublisher::new(Arc::clone(links.tails(links.local_shard))),
             links,
-            results: Vec::new(),
+            inbox: Vec::new(),
             now: Now::default(),
             now_us: 0,
             clients: HashMap::new(),
@@ -180,9 +200,9 @@ impl FastPath {
             allowances: Allowances::default(),
             deferred: Vec::new(),
             ready_queue: VecDeque::new(),
-            delayed_fetches: FxHashMap::default(),
+            delayed_fetches: DelayedFetches::default(),
             deadlines: Deadlines::default(),
-            read_memory: ReadMemory::new(settings.read_size_max),
+            sessions: FetchSessions::new(settings.sessions_max, settings.sessions_size_max),
             request_budget: Budget::new(settings.request_size_max),
             has_appended: false,
             has_unsubmitted_reads: false,
@@ -202,14 +222,15 @@ impl FastPath {
     /// socket events through `take_events`, store events in the store's own queue.
     pub fn run<S: Sockets>(&mut self, net: &mut Net<S>, store: &mut Store, now: Now, now_us: u64) {
         (self.now, self.now_us) = (now, now_us);
+        self.publish_tails(store);
         self.handle_events_before_timeout(store, now);
         self.expire();
         loop {
             for _ in 0..net.events().len() {
                 let Some(event) = net.events().pop_front() else { break };
-                self.dispatch(net, store, event);
+                self.dispatch(net, event);
             }
-            self.dispatch_deferred(net, store);
+            self.dispatch_deferred(net);
             // Wake the other shards first, because the local store's tick can take a while.
             self.links.wake_others();
             if std::mem::take(&mut self.has_appended) && store.tick(now) {
@@ -231,13 +252,10 @@ impl FastPath {
         self.links.wake_others();
     }
 
-    /// Handles the mailbox doorbell: other threads have delivered append results or written batches into this store's rings.
+    /// Handles the mailbox doorbell: other threads have delivered messages or written batches into this store's rings.
     /// Call before `run`.
     pub fn drain_mailbox(&mut self) {
-        let mut results = std::mem::take(&mut self.results);
-        self.links.take_results(&mut results);
-        results.drain(..).for_each(|result| self.on_appended(result));
-        self.results = results;
+        self.links.receive();
         self.has_appended = true;
     }
 
@@ -245,64 +263,28 @@ impl FastPath {
     pub fn handle_events_before_timeout(&mut self, store: &mut Store, now: Now) {
         if self.deadline_ms().is_some_and(|due_ms| due_ms <= now.monotonic_ms) {
             self.handle_store_events(store);
-        }
-    }
-
-    /// Consumes the store events that belong to fast-path requests, from this thread or any other, and puts the rest back.
-    fn handle_store_events(&mut self, store: &mut Store) {
-        let events = store.take_events();
-        if events.is_empty() {
-            return;
-        }
-        let others: Vec<Event> = events.into_iter().filter_map(|event| self.handle_store_event(store, event)).collect();
-        store.put_back_events(others);
-        self.links.wake_others();
-    }
-
-    fn handle_store_event(&mut self, store: &Store, event: Event) -> Option<Event> {
-        match event {
-            Event::Appended { partition, ack } if is_fast_path(ack.request_id.0) => {
-                self.deliver_result(store, partition, ack.request_id.0, Outcome::Stored(ack));
-            }
-            Event::HighWatermark { partition } => {
-                self.on_partition_advanced(partition);
-                match store.watchers_count(partition) {
-                    0 => {}
-                    1 if self.messages.feeds.covers(partition) => drop(self.quiet_advances.insert(partition)),
-                    _ => return Some(event),
-                }
-            }
-            // The waiting fetches fail when they read again, and a feed goes back to JavaScript.
-            Event::LeadershipEnded { partition } => self.on_partition_advanced(partition),
-            Event::Rejected { partition, request_id, error } if is_fast_path(request_id.0) => {
-                self.deliver_result(store, partition, request_id.0, Outcome::Rejected(error));
-            }
-            Event::Read { request_id, result, .. } if is_fast_path(request_id.0) => self.on_read_complete(request_id.0, result),
-            other => return Some(other),
-        }
-        None
-    }
-
-    fn deliver_result(&mut self, store: &Store, partition: u32, request_id: u64, outcome: Outcome) {
-        let log_start = store.partition(partition).map_or(0, |state| state.earliest_offset().0);
-        let result = AppendResult { request_id, outcome, log_start };
-        if origin_shard_of(request_id) == self.links.local_shard {
-            self.on_appended(result);
-        } else {
-            self.links.queue_result(result);
+            self.handle_inbox(store);
         }
     }
 
     /// Serves the connections in the ready queue and sends their responses, until none can make progress.
     fn run_ready_queue<S: Sockets>(&mut self, net: &mut Net<S>, store: &mut Store) {
-        self.grant_read_memory();
-        while !self.ready_queue.is_empty() {
+        loop {
+            self.handle_inbox(store);
+            while let Some(connection) = self.lookups.memory.grant_next() {
+                self.schedule(connection);
+            }
+            if self.ready_queue.is_empty() {
+                return;
+            }
             for _ in 0..self.ready_queue.len() {
                 let Some(connection) = self.ready_queue.pop_front() else { break };
-                self.serve(net, store, connection);
+                self.serve(net, connection);
             }
+            // Other threads can work on their messages while this one sends.
+            self.links.wake_others();
             self.send(net);
-            self.grant_read_memory();
+            self.links.release_leases();
         }
     }
 
@@ -345,6 +327,12 @@ impl FastPath {
     #[must_use]
     pub fn rejections_count(&self) -> usize {
         self.rejections.len()
+    }
+
+    /// Whether the connection has sent a request and has not closed.
+    #[must_use]
+    pub fn has_connection(&self, connection: ConnectionNumber) -> bool {
+        self.clients.contains_key(&connection)
     }
 
     /// Number of delayed fetches waiting for new records.

@@ -54,6 +54,10 @@ impl PendingOps {
         Self { kind_bit: MESSAGE_BIT, ..Self::new(shard) }
     }
 
+    pub fn count(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+
     pub fn register(&mut self, op: PendingOp) -> u64 {
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);

@@ -54,7 +54,7 @@ impl ReadMemory {
         self.in_flight.insert(request_id, reservation);
     }
 
-    /// Returns the completed read's reservation. A wait for read-ahead has none.
+    /// Returns the completed read's reservation. A lookup that does not read has none.
     pub fn finish_read(&mut self, request_id: u64) -> Option<Reservation> {
         self.in_flight.remove(&request_id)
     }

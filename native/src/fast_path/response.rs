@@ -2,9 +2,12 @@
 //! memory or in their segment file.
 
 use super::budget::Reservation;
-use crate::storage::types::Generation;
-use crate::storage::{ReadBytes, TryRead};
+use super::lookup_client::HeldBatches;
+use super::lookups::{Batches, Location, Lookup, LookupResult, READ_SIZE};
+use super::tails::PartitionKey;
+use crate::storage::types::{Generation, Offset};
 use std::collections::VecDeque;
+use std::ops::Range;
 
 pub struct Response {
     bytes: Vec<u8>,
@@ -13,34 +16,93 @@ pub struct Response {
     ranges: VecDeque<RecordRange>,
 }
 
-/// Consecutive whole batches of one partition, identified by offset and looked up when they are sent.
+/// Consecutive whole batches of one partition. They are identified by offset, so they can be looked up again at any time.
 pub struct RecordRange {
     /// Position in the response's encoded bytes at which the records are inserted.
-    pub position: usize,
-    pub handle: u32,
-    /// The generation of the log when the records were first found. Compaction may have rewritten them since.
-    pub generation: Generation,
-    /// Offset of the first batch not yet fully sent, and the offset after the last batch.
-    pub from: u64,
-    pub until: u64,
-    /// Bytes already sent and bytes remaining, counted from the start of the batch at `from`.
+    position: usize,
+    pub key: PartitionKey,
+    /// These identify the log in which the records were first found. Compaction may have rewritten them since.
+    generation: Generation,
+    truncation_count: u32,
+    offsets: Range<Offset>,
+    /// Bytes already sent and bytes remaining, counted from the first batch of `offsets`.
     pub sent: usize,
     pub remaining: usize,
     pub source: Source,
-    /// Size needed to read the next batch, if it is larger than the default read size. Otherwise 0.
-    pub read_size: usize,
+    has_file_failed: bool,
 }
 
+/// Where the first batches of a range are.
 pub enum Source {
-    Log,
-    /// Just looked up. Valid only for the current send round.
-    Found(TryRead),
-    /// The records must be read from disk first.
-    NeedsIo,
-    Reading,
-    Read(ReadBytes, Reservation),
+    Found(HeldBatches),
+    NeedsLookup,
+    /// See `LookupResult::NeedsRead`.
+    NeedsRead {
+        size_min: usize,
+    },
+    AwaitsLookup,
     /// The records no longer exist.
     Lost,
+}
+
+impl RecordRange {
+    pub fn new(position: usize, key: PartitionKey, truncation_count: u32, from: Offset, held: HeldBatches) -> Self {
+        let Batches { size, next, generation, .. } = held.batches;
+        let (offsets, source) = (from..next, Source::Found(held));
+        Self { position, key, generation, truncation_count, offsets, sent: 0, remaining: size, source, has_file_failed: false }
+    }
+
+    /// The lookup that the range needs before it can be sent, if any.
+    pub fn needed_lookup(&self) -> Option<Lookup> {
+        let size = self.sent + self.remaining;
+        let (size_max, must_read) = match self.source {
+            Source::NeedsLookup => (size, false),
+            Source::NeedsRead { size_min } => (size.min(READ_SIZE).max(size_min), true),
+            Source::Found(_) | Source::AwaitsLookup | Source::Lost => return None,
+        };
+        Some(Lookup {
+            handle: self.key.handle,
+            range: self.offsets.clone(),
+            size_max,
+            truncation_count: self.truncation_count,
+            generation: Some(self.generation),
+            lists_aborted: false,
+            must_read,
+        })
+    }
+
+    pub fn on_lookup_result(&mut self, result: LookupResult, memory: Option<Reservation>) {
+        self.source = match result {
+            LookupResult::Found(batches, _) => Source::Found(HeldBatches::new(batches, memory)),
+            LookupResult::NeedsRead { size_min } => Source::NeedsRead { size_min },
+            LookupResult::Empty | LookupResult::Failed(_) => Source::Lost,
+        };
+        self.skip_sent_batches();
+    }
+
+    /// Handles a file region that could not be sent. The shard may merely have closed the file, so one more lookup is tried
+    /// before the batches are read.
+    pub fn on_file_unreadable(&mut self) {
+        let has_failed_before = std::mem::replace(&mut self.has_file_failed, true);
+        self.source = if has_failed_before { Source::NeedsRead { size_min: 0 } } else { Source::NeedsLookup };
+    }
+
+    /// Moves the start of the range past the located batches, if they have been sent completely.
+    fn skip_sent_batches(&mut self) {
+        let Source::Found(HeldBatches { batches, .. }) = &self.source else { return };
+        if batches.size <= self.sent {
+            self.sent -= batches.size;
+            self.offsets.start = batches.next;
+            self.source = Source::NeedsLookup;
+        }
+    }
+
+    /// Drops a read buffer or a list of ring slices. A file region costs nothing, so it stays.
+    pub fn release_memory(&mut self) {
+        if matches!(&self.source, Source::Found(held) if !matches!(held.batches.location, Location::File(_))) {
+            self.source = Source::NeedsLookup;
+        }
+    }
 }
 
 impl Response {
@@ -87,8 +149,8 @@ impl Response {
         gather_bytes(sink, &self.bytes[at..]);
     }
 
-    /// Advances by `size` sent bytes and returns how many of them belong to later responses. Drops lookups and read buffers,
-    /// so that a slow consumer holds no memory.
+    /// Advances by `size` sent bytes and returns how many of them belong to later responses. Releases the memory of the
+    /// unsent ranges, so that a slow consumer holds none.
     pub fn advance(&mut self, size: usize) -> usize {
         let mut size = size;
         loop {
@@ -102,15 +164,12 @@ impl Response {
             range.remaining -= records;
             size -= records;
             if range.remaining > 0 {
+                range.skip_sent_batches();
                 break;
             }
             self.ranges.pop_front();
         }
-        for range in &mut self.ranges {
-            if matches!(range.source, Source::Found(_) | Source::Read(..)) {
-                range.source = Source::Log;
-            }
-        }
+        self.ranges.iter_mut().for_each(RecordRange::release_memory);
         size
     }
 }

@@ -17,7 +17,7 @@ enum Source {
     Memory(RawSlice),
 }
 
-/// Filled and sent between two store ticks, so the ring memory it refers to cannot be reclaimed in the meantime.
+/// The ring memory that it refers to must stay leased until it has been sent.
 #[derive(Default)]
 pub struct Outgoing {
     queued: Vec<(Receiver, Source)>,

@@ -219,12 +219,19 @@ impl Header {
 
     // Readers. Each has its own lease word.
 
-    /// Takes a lease at `position`. This is the reader's side of durability.md rule 17.
+    /// The leased position, or `LEASE_NONE`. Only the lease's own thread may call this.
+    pub fn lease(&self, index: usize) -> u64 {
+        self.leases.words[index].position.load(Ordering::Relaxed)
+    }
+
+    /// Takes a lease at `position`. This is the reader's side of durability.md rule 17. A lease that is held at a later position
+    /// is extended back, and stays as it was if that is denied.
     pub fn acquire_lease(&self, index: usize, position: u64, fence: impl Fn()) -> Result<(), LeaseDenied> {
+        let held = self.lease(index);
         self.leases.words[index].position.store(position, Ordering::Release);
         fence();
         if self.floor() > position {
-            return Err(LeaseDenied { must_wake_owner: self.release_lease(index, fence) });
+            return Err(LeaseDenied { must_wake_owner: self.move_lease(index, held, fence) });
         }
         Ok(())
     }

@@ -1,3 +1,4 @@
+use super::layout::LEASE_NONE;
 use super::memory::RingMemory;
 use super::sync::full_fence;
 use super::{BelowFloor, RingError};
@@ -7,18 +8,21 @@ use std::sync::Arc;
 /// One reader thread's lease on one ring (durability.md rule 17). While it holds a position, no byte at or after that
 /// position is overwritten. It is acquired and released once per wake-up, not once per batch.
 ///
-/// Used by a single thread. Lease words are assigned to threads when the threads are started.
+/// Used by a single thread. Lease words are assigned to threads when the threads are started. The thread's JavaScript uses the same
+/// word, and may hold its lease during a native call, so `release` restores what the word held before.
 pub struct LeaseHolder {
     memory: RingMemory,
     index: usize,
     held: Option<u64>,
+    /// The value of the lease word before this holder acquired it.
+    outer: u64,
     acquire_count: u64,
     owner: Option<Arc<Doorbell>>,
 }
 
 impl LeaseHolder {
     /// # Safety
-    /// The requirements of `RingMemory::attach` apply. No other holder may use this index while this one exists.
+    /// The requirements of `RingMemory::attach` apply. No other thread may use this index while this one exists.
     pub unsafe fn attach(memory: *mut u8, size: usize, index: usize) -> Result<Self, RingError> {
         // SAFETY: guaranteed by the caller.
         unsafe { Self::new(RingMemory::attach(memory, size)?, index) }
@@ -30,7 +34,7 @@ impl LeaseHolder {
         if index >= memory.lease_count() {
             return Err(RingError::BadLease);
         }
-        Ok(Self { memory, index, held: None, acquire_count: 0, owner: None })
+        Ok(Self { memory, index, held: None, outer: LEASE_NONE, acquire_count: 0, owner: None })
     }
 
     /// Sets the owner's doorbell. It is rung when this lease frees memory while the producer is waiting and the owner is asleep.
@@ -44,6 +48,19 @@ impl LeaseHolder {
     /// published.
     pub fn acquire(&mut self, position: u64) -> Result<(), BelowFloor> {
         assert!(self.held.is_none(), "cannot acquire a lease that is already held; move or release it");
+        self.extend_to(position)
+    }
+
+    /// Like `acquire`, but the lease may already be held. If it fails, what was protected stays protected.
+    pub fn extend_to(&mut self, position: u64) -> Result<(), BelowFloor> {
+        let protected = self.memory.header().lease(self.index);
+        if self.held.is_none() {
+            self.outer = protected;
+        }
+        if protected <= position {
+            self.held = Some(protected);
+            return Ok(());
+        }
         self.acquire_count += 1;
         match self.memory.header().acquire_lease(self.index, position, full_fence) {
             Ok(()) => {
@@ -61,13 +78,19 @@ impl LeaseHolder {
     pub fn move_to(&mut self, position: u64) {
         assert!(self.held.is_some_and(|held| held <= position), "a lease must be held and can only move forward");
         self.held = Some(position);
-        self.ring_if(self.memory.header().move_lease(self.index, position, full_fence));
+        self.ring_if(self.memory.header().move_lease(self.index, position.min(self.outer), full_fence));
     }
 
     pub fn release(&mut self) {
         if self.held.take().is_some() {
-            self.ring_if(self.memory.header().release_lease(self.index, full_fence));
+            self.ring_if(self.memory.header().move_lease(self.index, self.outer, full_fence));
         }
+    }
+
+    /// Bytes below this position may already be overwritten.
+    #[must_use]
+    pub fn floor(&self) -> u64 {
+        self.memory.header().floor()
     }
 
     #[must_use]

@@ -36,6 +36,15 @@ impl OwnedRing {
     }
 }
 
+#[cfg(test)]
+impl RingReader {
+    /// A holder for one of this ring's leases. All holders of one index must be used on the same thread.
+    pub fn lease_holder(&self, index: usize) -> LeaseHolder {
+        // SAFETY: the tests that call this run on one thread.
+        unsafe { LeaseHolder::new(self.memory().clone(), index).expect("the index is below the lease count") }
+    }
+}
+
 /// The kind of writer that claims space in a shard's internal ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriterKind {

@@ -5,7 +5,7 @@ use crate::protocol::records::decode::RecordError;
 use crate::storage::log::partition::Ack;
 use crate::storage::log::transactions::aborted::AbortedList;
 use crate::storage::types::{FilePosition, Generation, Offset, RequestId};
-use std::rc::Rc;
+use std::sync::Arc;
 
 /// Events that the store reports to its owner, in the order they occurred.
 #[derive(Debug)]
@@ -18,10 +18,6 @@ pub enum Event {
     /// The high watermark of a partition that is led here has moved. Several moves may share one event. Only this event means
     /// that readers have something new.
     HighWatermark {
-        partition: u32,
-    },
-    /// This node no longer leads the partition, so its waiting readers will get nothing more.
-    LeadershipEnded {
         partition: u32,
     },
     /// `Store::take_isr_proposals` has something new.
@@ -202,7 +198,7 @@ impl From<IoError> for StoreError {
 /// Whole batches read from segment files, exactly as stored.
 #[derive(Debug)]
 pub struct ReadBytes {
-    pub buffer: Rc<AlignedBuffer>,
+    pub buffer: Arc<AlignedBuffer>,
     pub size: usize,
     /// The offset after the last batch.
     pub next: Offset,
@@ -217,7 +213,7 @@ pub struct ReadBytes {
 impl ReadBytes {
     pub(super) fn none(next: Offset, required_size: usize) -> Self {
         Self {
-            buffer: Rc::new(AlignedBuffer::new(1)),
+            buffer: Arc::new(AlignedBuffer::new(1)),
             size: 0,
             next,
             required_size,

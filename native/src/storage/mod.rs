@@ -57,7 +57,8 @@ pub use event::{AppendError, Event, OfflineCause, ReadBytes, ReadError, StoreErr
 pub use handover::{Handover, HandoverStep};
 pub use partition_ops::{PartitionOp, NO_REQUEST_ID};
 pub use read::follower::{FollowerRead, StoredBatch};
-pub use read::hot::{HotSlice, Tail};
+pub use read::hot::{hot_slices, HotSlice, Tail};
+pub use read::leader_offsets::LeaderOffsets;
 pub use read::zero_copy::FileRegion;
 pub use read::{ReadOutcome, TryRead};
 pub use recovery::{recover, shard_of, Catalog, OpenError, OpenOptions, Recovered, RecoveredShard, RecoveryReport};

@@ -1,6 +1,7 @@
 //! A shard's partitions, indexed by handle. Handles are never reused, because a stale handle would write to another topic.
 
 use super::environment::Environment;
+use super::handle_set::HandleSet;
 use super::StoreError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::open_files::FileKey;
@@ -13,6 +14,8 @@ use std::collections::HashMap;
 pub struct Partitions {
     slots: Vec<Option<Box<Partition>>>,
     by_id: HashMap<PartitionId, u32>,
+    /// Every partition that was added, removed or borrowed mutably, so that no change can go unpublished.
+    changed: HandleSet,
 }
 
 impl Partitions {
@@ -21,6 +24,7 @@ impl Partitions {
         let handle = self.slots.len() as u32;
         partition.appended_ms = now_ms;
         self.by_id.insert(partition.id, handle);
+        self.changed.insert(handle);
         self.slots.push(Some(Box::new(partition)));
         handle
     }
@@ -47,7 +51,9 @@ impl Partitions {
     }
 
     pub fn get_mut(&mut self, handle: u32) -> Option<&mut Partition> {
-        self.slots.get_mut(handle as usize)?.as_deref_mut()
+        let partition = self.slots.get_mut(handle as usize)?.as_deref_mut()?;
+        self.changed.insert(handle);
+        Some(partition)
     }
 
     /// The partition of a handle that the caller knows to be valid. Panics otherwise.
@@ -58,6 +64,7 @@ impl Partitions {
     /// Removes and returns the partition. Panics if the handle is not valid.
     pub fn take(&mut self, handle: u32) -> Partition {
         let partition = *self.slots[handle as usize].take().expect("the partition handle must be valid");
+        self.changed.insert(handle);
         self.by_id.remove(&partition.id);
         partition
     }
@@ -67,7 +74,14 @@ impl Partitions {
     }
 
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (u32, &mut Partition)> {
-        self.slots.iter_mut().enumerate().filter_map(|(handle, slot)| Some((handle as u32, slot.as_deref_mut()?)))
+        let partitions =
+            self.slots.iter_mut().enumerate().filter_map(|(handle, slot)| Some((handle as u32, slot.as_deref_mut()?)));
+        partitions.inspect(|(handle, _)| self.changed.insert(*handle))
+    }
+
+    /// See `Store::take_changed_partitions`.
+    pub fn take_changed(&mut self) -> impl Iterator<Item = u32> + '_ {
+        self.changed.drain()
     }
 
     /// See `Store::set_leader_epoch`.

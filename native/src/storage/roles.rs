@@ -82,7 +82,7 @@ pub fn assign(
     if state.replica.is_stale(assignment) {
         return Ok(());
     }
-    let (is_new_role, was_leader) = (state.replica.is_new_role(node, assignment), state.replica.is_leader());
+    let is_new_role = state.replica.is_new_role(node, assignment);
     let used = state.leader_epoch_used();
     if is_new_role && assignment.leader == node && assignment.leader_epoch <= used {
         assign(env, partitions, rings, handle, node, &RoleAssignment { leader: NO_NODE, ..assignment.clone() })?;
@@ -98,9 +98,6 @@ pub fn assign(
     if let (false, Some(before), Some(after)) = (is_new_role, isr_before, state.replica.isr_count()) {
         env.counters.isr_shrinks += u64::from(after < before);
         env.counters.isr_expands += u64::from(after > before);
-    }
-    if was_leader && !state.replica.is_leader() {
-        env.events.push(Event::LeadershipEnded { partition: handle });
     }
     if !state.replica.is_replicated() {
         state.producers.keep_history_from(i64::MAX);

@@ -18,7 +18,7 @@ afterAll(killAll);
 
 type Request = Encodable<typeof fetch.request.fields>;
 
-const partitionsCount = 6;
+const partitionsCount = 40;
 const code = (name: keyof typeof kafkaErrors) => kafkaErrors[name].code;
 
 let node: RunningNode;
@@ -27,9 +27,8 @@ beforeAll(async () => {
   node = await newNode();
 });
 
-/** Starts a node with one data thread, so that all connections share one session cache. */
 async function newNode(options: readonly string[] = []): Promise<RunningNode> {
-  return startNode(join(await newDirectory(), 'data'), ['--shards', '1', '--fast-path', 'false', ...options]);
+  return startNode(join(await newDirectory(), 'data'), ['--shards', '3', ...options]);
 }
 
 async function withTopic(name: string, on = node) {
@@ -67,6 +66,7 @@ async function sendFetch(client: KafkaSocket, version: number, given: Partial<Re
   return { errorCode, sessionId, returned };
 }
 
+// Version 7 takes the slow path.
 test.each([7, 11, 13, 18])(
   'Fetch v%i: a session keeps fetching omitted partitions and returns only those with new data',
   async (version) => {
@@ -92,8 +92,9 @@ test.each([7, 11, 13, 18])(
     // A waiting fetch is woken by a partition that is only in its session, not in the request.
     const forgottenTopicsData = [{ ...name, partitions: [5] }];
     const other = await KafkaSocket.open(node.kafka);
-    const waiting = sendFetch(other, version, { sessionId, sessionEpoch: 3, maxWaitMs: 60_000, forgottenTopicsData });
-    await append(client, topic, 0);
+    expect((await sendFetch(other, version, { sessionId, sessionEpoch: 3 })).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
+    const waiting = sendFetch(client, version, { sessionId, sessionEpoch: 3, maxWaitMs: 60_000, forgottenTopicsData });
+    await append(other, topic, 0);
     expect((await waiting).returned).toEqual([[0, true]]);
     expect(await sendFetch(client, version, { sessionId, sessionEpoch: 3 })).toEqual({
       errorCode: code('INVALID_FETCH_SESSION_EPOCH'),
@@ -101,9 +102,9 @@ test.each([7, 11, 13, 18])(
       returned: [],
     });
     const hasOneSession = async () => /^millrace_gateway_kafka_fetch_sessions\S* 1$/m.test(await textAt(`${node.url}/metrics`));
-    expect(await hasOneSession()).toBe(true);
+    await expect.poll(hasOneSession, { timeout: 20_000 }).toBe(true);
     await sendFetch(client, version, { sessionId, sessionEpoch: -1 });
-    expect(await hasOneSession()).toBe(false);
+    await expect.poll(hasOneSession, { timeout: 20_000 }).toBe(false);
     expect((await sendFetch(client, version, { sessionId, sessionEpoch: 4 })).errorCode).toBe(code('FETCH_SESSION_ID_NOT_FOUND'));
   },
 );
@@ -123,13 +124,13 @@ test('a failing partition is reported in every response until it is corrected or
       topic: 'failing',
       partitions: partitionsAt([
         [0, 7],
-        [1, 0],
+...fromStart.slice(1),
         [99, 0],
       ]),
     },
   ];
   const { sessionId, returned } = await sendFetch(client, 12, { sessionEpoch: 0, topics });
-  expect(returned).toHaveLength(3);
+  expect(returned).toHaveLength(partitionsCount + 1);
   const next = async (sessionEpoch: number, given: Partial<Request> = {}) => {
     const request = { maxWaitMs: 0, minBytes: 1, sessionId, sessionEpoch, topics: [], forgottenTopicsData: [], ...given };
     const { responses } = await client.request(fetch, 12, request);

@@ -106,20 +106,20 @@ export class Fetcher extends Consumer {
   }
 }
 
-/** Publishes committed batches before any tail reports them, and stops at the first other one, as native code does. */
+/** Publishes batches before any tail reports them, and stops at the first that the feed's readers may not see, as native code does. */
 class Delegate implements FeedDelegate {
   readonly sizeMin = 50;
   pushesCount = 0;
   readonly #harness: IsolationHarness;
-  #feed: { channel: number; next: number; left: number; size: number; pushes: number } | undefined;
+  #feed: { channel: number; next: number; left: number; size: number; pushes: number; seesAll: boolean } | undefined;
 
   constructor(harness: IsolationHarness) {
     this.#harness = harness;
   }
 
-  takeOver(...[routed, channel, next, left]: Parameters<FeedDelegate['takeOver']>): boolean {
+  takeOver(...[routed, channel, next, left, isolation]: Parameters<FeedDelegate['takeOver']>): boolean {
     if (this.#harness.partition.end !== next || !this.#harness.tails.hasOneFollower(routed)) return false;
-    this.#feed = { channel, next, left, size: 0, pushes: 0 };
+    this.#feed = { channel, next, left, size: 0, pushes: 0, seesAll: isolation === 'read_uncommitted' };
     return true;
   }
 
@@ -132,7 +132,7 @@ class Delegate implements FeedDelegate {
   onStored({ base, next, bytes }: StoredBatch): void {
     const feed = this.#feed;
     if (feed === undefined) return;
-    if (base !== feed.next || bytes.length > feed.left || !this.#harness.partition.isCommitted(base, next)) {
+    if (base !== feed.next || bytes.length > feed.left || !(feed.seesAll || this.#harness.partition.isCommitted(base, next))) {
       queueMicrotask(() => this.#harness.subscriptions.onRecallRequested(feed.channel));
       return;
     }

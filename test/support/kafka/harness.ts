@@ -14,7 +14,7 @@ import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
 import { anonymousIdentity } from '../../../ts/gateway/kafka/authentication.js';
 import { dispatch } from '../../../ts/gateway/kafka/dispatch.js';
-import { FetchSessions } from '../../../ts/gateway/kafka/fetch-sessions.js';
+import { FetchSession } from '../../../ts/gateway/kafka/fetch-session.js';
 import type { FinishedResponse, Task } from '../../../ts/gateway/kafka/pipeline.js';
 import { ShareSessionBudget, ShareSessions } from '../../../ts/gateway/kafka/share-sessions.js';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
@@ -81,7 +81,6 @@ export class KafkaHarness implements Peer {
   readonly advertised = { host: 'broker.example', port: 19092 };
   readonly operations: Operations;
   readonly thread: HarnessThread;
-  readonly #sessions = new FetchSessions({ countMax: 10, sizeMax: 1 << 20, partitionsMin: 1 }, systemRandom);
   /** If set, the node rejects writes with this failure. */
   rejection: Failure | undefined;
   autoCreateTopics = true;
@@ -253,7 +252,7 @@ export class KafkaHarness implements Peer {
         grants: noGrants,
         assignment: new VisibleAssignment(),
         runInOrder,
-        sessions: this.#sessions,
+        fetchSession: new FetchSession(undefined, 0),
         shareSessions: new ShareSessions(operations.localShares, new ShareSessionBudget()),
         sequenceGuard,
       };

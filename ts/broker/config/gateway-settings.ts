@@ -9,9 +9,6 @@ import { loginSettingsOf } from '../../security/settings.js';
 import type { MemoryPlan } from './memory.js';
 import { nodePolicyOf } from './node-policy.js';
 
-/** Maximum number of partitions in a fast path fetch. Must match `native/src/fast_path/fetch.rs`. */
-const fastPathPartitionsMax = 32;
-
 /**
  * Derives one gateway's settings from the broker config, the memory plan, the largest batch that the journals can hold and the
  * id of the TLS credentials.
@@ -72,7 +69,6 @@ export function gatewaySettings(
       fetchSessions: {
         countMax: Math.ceil(config['max.incremental.fetch.session.cache.slots'] / gatewaysCount),
         sizeMax: memory.fetchSessionsSize,
-        partitionsMin: config['fast-path'] ? fastPathPartitionsMax + 1 : 1,
       },
       requestSizeMax: config['socket.request.max.bytes'],
       idleMs: config['connections.max.idle.ms'],

@@ -1,3 +1,4 @@
+import { FetchSession } from './fetch-session.js';
 import type { ErrorName } from '../../model/errors.js';
 import type { ClusterWatch, TopicRoute } from '../../model/ports.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
@@ -72,6 +73,10 @@ export class KafkaFastPath {
   allowanceOf(connection: FastPathConnection): ReplaceAllowance {
     return (access, size) => this.#ports.fastPath.replaceAllowance(connection, access, size);
   }
+
+  fetchSessionOf(connection: number): FetchSession {
+return new FetchSession(this.#ports.fastPath, connection);
+}
 
   /** Enables or disables writes on the fast path, according to the node's health. */
   setAcceptsWrites(acceptsWrites: boolean): void {

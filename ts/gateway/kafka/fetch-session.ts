@@ -1,190 +1,86 @@
+import { failed, ok, type Result } from '../../model/result.js';
+import { topicNameLengthMax } from '../../model/topic-name.js';
+import type { FastPath, SessionFetch } from '../../native/fast-path.js';
+import { kafkaErrors } from '../../wire/kafka/error-codes.js';
 import type { Decoded, Encodable } from '../../wire/kafka/field.js';
-import type { fetch } from '../../wire/kafka/schema/01-fetch.js';
+import { encodeRequest, readRequestHeader } from '../../wire/kafka/frames.js';
+import { Reader } from '../../wire/kafka/reader.js';
+import { fetch } from '../../wire/kafka/schema/01-fetch.js';
 
-export type FetchRequest = Decoded<typeof fetch.request.fields>;
-export type FetchResponse = Encodable<typeof fetch.response.fields>;
+type FetchRequest = Decoded<typeof fetch.request.fields>;
+type FetchResponse = Encodable<typeof fetch.response.fields>;
 export type TopicRequest = FetchRequest['topics'][number];
 export type PartitionRequest = TopicRequest['partitions'][number];
 export type TopicResponse = FetchResponse['responses'][number];
 export type PartitionResponse = TopicResponse['partitions'][number];
-type ForgottenTopic = FetchRequest['forgottenTopicsData'][number];
 
-/** Identifies a topic. A session uses either names or ids for all of its topics. */
-type TopicName = Pick<TopicRequest, 'topic' | 'topicId'>;
+const [initialEpoch, finalEpoch] = [0, -1];
+const notFound = failed(kafkaErrors.FETCH_SESSION_ID_NOT_FOUND.code);
 
-interface Topic extends TopicName {
-  readonly partitions: Map<number, Partition>;
-}
-
-interface Partition {
-  readonly parent: Topic;
-  request: PartitionRequest;
-  /** The values last sent to the client. */
-  highWatermark: number;
-  logStart: number;
-}
-
-/** Estimated bytes of memory per topic and per partition, including their map entries. */
-const topicSize = 768;
-const partitionSize = 384;
-
-/** An upper estimate of the memory that a session for these topics would use. */
-export function sessionSizeOf(topics: readonly TopicRequest[]): number {
-  return topics.reduce((sum, { topic, partitions }) => sum + sizeOfTopic(topic) + partitions.length * partitionSize, 0);
-}
-
-function sizeOfTopic(name: string): number {
-  return topicSize + 2 * name.length;
+/** A fetch request resolved against its session: the partitions to read and how to build the response. */
+interface FetchContext {
+  readonly topics: readonly TopicRequest[];
+  /** Builds the response from the results for `topics`, in the same order. Call it only once. */
+  buildResponse(responses: readonly TopicResponse[]): FetchResponse;
 }
 
 /**
- * An incremental fetch session (KIP-227). Remembers the partitions that a client fetches and the offsets last reported for
- * each, so that requests and responses need to carry only changes.
+ * The slow path's access to a connection's fetch session. Native code keeps the session and its rules
+ * (native/src/fast_path/fetch_sessions.rs), so consecutive requests may take different paths. Without a fast path there are no
+ * sessions, and clients send full requests.
  */
 export class FetchSession {
-  readonly id: number;
-  readonly isById: boolean;
-  /** The name of the principal that opened the session. */
-  readonly owner: string;
-  readonly createdMs: number;
-  usedMs: number;
-  /** The epoch that the next request must carry. */
-  epoch = 1;
-  #size = 0;
-  readonly #topics = new Map<string, Topic>();
-  /**
-   * The fetch order. A partition that returns records moves to the end, so that a few busy partitions cannot starve the
-   * others.
-   */
-  readonly #order = new Set<Partition>();
+  readonly #fastPath: FastPath | undefined;
+  readonly #connection: number;
 
-  constructor(id: number, isById: boolean, nowMs: number, owner: string) {
-    this.id = id;
-    this.owner = owner;
-    this.isById = isById;
-    this.createdMs = nowMs;
-    this.usedMs = nowMs;
+  constructor(fastPath: FastPath | undefined, connection: number) {
+    this.#fastPath = fastPath;
+    this.#connection = connection;
   }
 
-  get isEmpty(): boolean {
-    return this.#order.size === 0;
+  /** Returns a Kafka error code if the session rejects the request. A full request opens its session only with its response. */
+  resolve(request: FetchRequest, version: number): Result<FetchContext, number> {
+    if (request.sessionEpoch === initialEpoch || request.sessionEpoch === finalEpoch)
+      return ok({ topics: request.topics, buildResponse: (responses) => this.#fullResponse(request, version, responses) });
+    const accepted = this.#accept(request, version);
+    if (!accepted.ok) return accepted;
+    const reader = new Reader(accepted.value.frame);
+    readRequestHeader(reader);
+    const { topics } = fetch.request.decode(version, reader);
+    return ok({ topics, buildResponse: (responses) => this.#recordResponse(accepted.value, responses) });
   }
 
-  /** Estimated memory use, in bytes. */
-  get size(): number {
-    return this.#size;
+  #fullResponse(request: FetchRequest, version: number, responses: readonly TopicResponse[]): FetchResponse {
+    const isSessionless = request.sessionEpoch === finalEpoch && request.sessionId === 0;
+    const accepted = isSessionless ? notFound : this.#accept(request, version);
+    return accepted.ok ? this.#recordResponse(accepted.value, responses) : { sessionId: 0, responses };
   }
 
-  /** Adds partitions to the session, or updates the fetch offsets of those already in it. */
-  addOrUpdate(topics: readonly TopicRequest[]): void {
-    for (const { topic, topicId, partitions } of topics) {
-      if (partitions.length === 0) continue;
-      const entry = this.#topic({ topic, topicId });
-      for (const wanted of partitions) this.#addOrUpdate(entry, wanted);
-    }
+  #accept(request: FetchRequest, version: number): Result<SessionFetch, number> {
+    const { sessionId, sessionEpoch, topics, forgottenTopicsData } = request;
+    // A long name that is not valid UTF-8 grows when it is decoded, and might not be encodable again.
+    const hasOverlongName = [...topics, ...forgottenTopicsData].some(({ topic }) => topic.length > topicNameLengthMax);
+    if (this.#fastPath === undefined || hasOverlongName) return notFound;
+    const changes = { maxWaitMs: 0, minBytes: 0, sessionId, sessionEpoch, topics, forgottenTopicsData };
+    const { bytes } = encodeRequest(fetch, version, { correlationId: 0, clientId: null }, changes);
+    return this.#fastPath.acceptFetch(this.#connection, bytes.subarray(4));
   }
 
-  #topic({ topic, topicId }: TopicName): Topic {
-    const key = this.#keyOf({ topic, topicId });
-    const existing = this.#topics.get(key);
-    if (existing !== undefined) return existing;
-    const added = { topic, topicId, partitions: new Map() };
-    this.#topics.set(key, added);
-    this.#size += sizeOfTopic(topic);
-    return added;
-  }
-
-  #keyOf({ topic, topicId }: TopicName): string {
-    return this.isById ? topicId : topic;
-  }
-
-  #addOrUpdate(parent: Topic, wanted: PartitionRequest): void {
-    const existing = parent.partitions.get(wanted.partition);
-    if (existing !== undefined) {
-      existing.request = wanted;
-      return;
-    }
-    const added = { parent, request: wanted, highWatermark: notSent, logStart: notSent };
-    parent.partitions.set(wanted.partition, added);
-    this.#order.add(added);
-    this.#size += partitionSize;
-  }
-
-  forget(topics: readonly ForgottenTopic[]): void {
-    for (const { topic, topicId, partitions } of topics) {
-      const key = this.#keyOf({ topic, topicId });
-      const existing = this.#topics.get(key);
-      if (existing === undefined) continue;
-      for (const partition of partitions) this.#forget(existing, partition);
-      if (existing.partitions.size > 0) continue;
-      this.#topics.delete(key);
-      this.#size -= sizeOfTopic(existing.topic);
-    }
-  }
-
-  #forget({ partitions }: Topic, number: number): void {
-    const partition = partitions.get(number);
-    if (partition === undefined) return;
-    partitions.delete(number);
-    this.#order.delete(partition);
-    this.#size -= partitionSize;
-  }
-
-  /** Returns all partitions of the session in fetch order, in the form of a full request. */
-  toFullRequest(): readonly TopicRequest[] {
-    const topics: { readonly parent: Topic; readonly partitions: PartitionRequest[] }[] = [];
-    for (const { parent, request } of this.#order) {
-      const last = topics.at(-1);
-      if (last?.parent === parent) last.partitions.push(request);
-      else topics.push({ parent, partitions: [request] });
-    }
-    return topics.map(({ parent: { topic, topicId }, partitions }) => ({ topic, topicId, partitions }));
-  }
-
-  /** Filters a response down to the partitions that have something new for the client. */
-  changesIn(topics: readonly TopicResponse[]): readonly TopicResponse[] {
-    return topics.flatMap((topicResponse) => {
-      const { partitions } = this.#topics.get(this.#keyOf(topicResponse as TopicName)) ?? {};
-      const changed = topicResponse.partitions.filter((response) =>
-        hasChanged(partitions?.get(response.partitionIndex), response),
-      );
-      return changed.length === 0 ? [] : [{ ...topicResponse, partitions: changed }];
-    });
-  }
-
-  /** Records the partition responses that are being sent to the client. */
-  recordSent(topics: readonly TopicResponse[]): void {
-    for (const topicResponse of topics) {
-      const { partitions } = this.#topics.get(this.#keyOf(topicResponse as TopicName)) ?? {};
-      for (const response of topicResponse.partitions) this.#recordSent(partitions?.get(response.partitionIndex), response);
-    }
-  }
-
-  #recordSent(partition: Partition | undefined, response: PartitionResponse): void {
-    if (partition === undefined) return;
-    const { errorCode, highWatermark, logStartOffset = notSent, records } = response;
-    partition.highWatermark = highWatermark;
-    partition.logStart = logStartOffset;
-    // A failed partition also moves to the end, because it may have used up response space at the expense of others.
-    if (errorCode === 0 && !hasRecords(records)) return;
-    this.#order.delete(partition);
-    this.#order.add(partition);
+  /** Leaves out the partitions that have nothing new for the client. */
+  #recordResponse(accepted: SessionFetch, responses: readonly TopicResponse[]): FetchResponse {
+    const { sessionId } = accepted;
+    const all = responses.flatMap(({ partitions }) => partitions);
+    if (sessionId === 0 || all.length === 0) return { sessionId, responses };
+    const indexes = this.#fastPath?.recordFetchResponse(this.#connection, accepted, Float64Array.from(all.flatMap(reportOf)));
+    const unchanged = new Set(indexes?.map((index) => all[index]));
+    const changed = responses.map((topic) => ({ ...topic, partitions: topic.partitions.filter((each) => !unchanged.has(each)) }));
+    return { sessionId, responses: changed.filter(({ partitions }) => partitions.length > 0) };
   }
 }
 
-/**
- * Marks an offset that the client has not been sent. Error responses also set it, so the first response after an error is
- * always included.
- */
-const notSent = -1;
-
-function hasChanged(partition: Partition | undefined, response: PartitionResponse): boolean {
-  const { errorCode, highWatermark, logStartOffset = notSent, records, divergingEpoch } = response;
-  if (partition === undefined || errorCode !== 0 || divergingEpoch !== undefined || hasRecords(records)) return true;
-  if ((response.preferredReadReplica ?? -1) >= 0) return true;
-  return highWatermark !== partition.highWatermark || logStartOffset !== partition.logStart;
-}
-
-function hasRecords(records: PartitionResponse['records']): boolean {
-  return records !== null && (records instanceof Uint8Array ? records.length : records.size) > 0;
+function reportOf(response: PartitionResponse): readonly number[] {
+  const { errorCode, highWatermark, logStartOffset = -1, records, divergingEpoch, preferredReadReplica = -1 } = response;
+  const recordsSize = records instanceof Uint8Array ? records.length : (records?.size ?? 0);
+  const hasContent = errorCode !== 0 || recordsSize > 0 || divergingEpoch !== undefined || preferredReadReplica >= 0;
+  return [highWatermark, logStartOffset, hasContent ? 1 : 0];
 }

@@ -1,6 +1,6 @@
 import { assert } from '../../model/assert.js';
 import { type ClientTransport, type KafkaProtocol, usesTls } from '../../model/listeners.js';
-import type { ClusterWatch, ConnectionUsage, DebugLog, HeldChunk, Random, SystemClock } from '../../model/ports.js';
+import type { ClusterWatch, ConnectionUsage, DebugLog, HeldChunk, SystemClock } from '../../model/ports.js';
 import type { Address } from '../../model/quantities.js';
 import type { Net, NetCounters, NetEvents } from '../../native/net.js';
 import type { RejectCode } from '../../native/net-abi.js';
@@ -30,7 +30,7 @@ import {
 import { type ConnectionPorts, KafkaConnection } from './connection.js';
 import { FailoverWaits } from './failover-waits.js';
 import type { KafkaFastPath } from './fast-path.js';
-import { FetchSessions, type FetchSessionsLimits } from './fetch-sessions.js';
+import { FetchSession } from './fetch-session.js';
 import { RequestMemoryLimiter } from './request-memory.js';
 import { ShareSessionBudget, ShareSessions } from './share-sessions.js';
 import { KafkaThrottle } from './throttle.js';
@@ -49,7 +49,6 @@ export interface KafkaSockets {
   readonly net: Net;
   /** Schedules a tick. Called when responses are ready and no tick is in progress to send them. */
   readonly wake: () => void;
-  readonly random: Random;
   /** If absent, every request takes the slow path through this server. */
   readonly fastPath?: FastPathSockets | undefined;
 }
@@ -70,7 +69,6 @@ export interface KafkaServerPorts extends Omit<KafkaSockets, 'fastPath'> {
   /** Memory budget for frames that are too large for the receive pool. */
   readonly oversizeMemoryMax: number;
   readonly requestMemoryMax: number;
-  readonly fetchSessions: FetchSessionsLimits;
   /** Memory budget for batches read from files and waiting to be sent. */
   readonly fetchMemory: MemoryBudget;
   /** A connection must be stalled for at least this long before it may be closed to free memory. */
@@ -101,7 +99,6 @@ export class KafkaServer implements NetEvents, TrafficSource {
   readonly #connections = new Map<number, KafkaConnection>();
   readonly #connectionPorts: ConnectionPorts;
   readonly #oversizeBuffers: OversizeBuffers;
-  readonly sessions: FetchSessions;
   readonly #shareSessionBudget = new ShareSessionBudget();
   readonly #failoverWaits: FailoverWaits;
   readonly #requestMemory: RequestMemoryLimiter;
@@ -118,7 +115,6 @@ export class KafkaServer implements NetEvents, TrafficSource {
     this.#ports = ports;
     this.#oversizeBuffers = new OversizeBuffers(ports.net, ports.oversizeMemoryMax, ports.wake);
     this.#requestMemory = new RequestMemoryLimiter(ports.requestMemoryMax);
-    this.sessions = new FetchSessions(ports.fetchSessions, ports.random);
     this.#failoverWaits = new FailoverWaits(ports.cluster, ports.clock);
     this.#connectionPorts = {
       handlers,
@@ -322,7 +318,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
       grants: this.fastPath?.grants.of({ protocol: 'kafka', number }, () => identity.principal) ?? noGrants,
       throttle: this.#throttleOf(number),
       assignment: new VisibleAssignment(),
-      sessions: this.sessions,
+      fetchSession: this.fastPath?.fetchSessionOf(number) ?? new FetchSession(undefined, number),
       shareSessions: new ShareSessions(operations.localShares, this.#shareSessionBudget),
       failoverWaits: this.#failoverWaits,
       sequenceGuard,

@@ -9,8 +9,6 @@ import type { StoredBatch } from '../operations/produce.js';
 /** What the hosting thread provides to a server that uses the fast path. */
 export interface FastPathSockets {
   readonly fastPath: FastPath;
-  /** The number of the shard on this thread. */
-  readonly shard: number;
   /** Converts a shard's rejection reason to the error for the client. */
   readonly failureOf: (reason: RejectionReason) => Failure;
 }

@@ -3,7 +3,7 @@ import type { Batches, Failure, Isolation, PartitionOffsets, ReadResult, Tail } 
 import type { Result } from '../../model/result.js';
 import { isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';
-import { offsetsOf, visibleEndOf } from '../isolation.js';
+import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';
 import { remoteShard } from '../leaders.js';
 import { hasAborted, withoutAborted } from '../operations/aborted-batches.js';
 import type { RoutedPartition } from '../routing.js';
@@ -45,6 +45,9 @@ export interface FeedPorts {
   readonly directMax: number;
 }
 
+/** The isolation level of a feed's readers. A feed with readers of both levels must stop at a transaction. */
+export type FeedIsolation = Isolation | 'mixed';
+
 /**
  * Native code that publishes on a feed's behalf while no flow control decision is needed
  * (docs/decisions/0034-websocket-messages-without-javascript.md).
@@ -53,7 +56,7 @@ export interface FeedDelegate {
   /** The fewest bytes worth delegating. With fewer, the feed would be recalled too soon to pay off. */
   readonly sizeMin: number;
   /** Delegates publishing of up to `size` bytes from offset `next`. Returns false if the feed cannot be delegated now. */
-  takeOver(routed: RoutedPartition, channel: number, next: Offset, size: number): boolean;
+  takeOver(routed: RoutedPartition, channel: number, next: Offset, size: number, isolation: FeedIsolation): boolean;
   /** Ends the delegation and returns its progress, or `undefined` if the feed was not delegated. */
   recall(channel: number): DelegationProgress | undefined;
 }
@@ -83,14 +86,16 @@ const delegatedPushesMin = 8;
  * tail without batches, or too large   ─► read from `next`, then publish
  * ```
  *
- * A partition has up to two feeds. The shared one is `read_uncommitted`. It also serves committed readers, and may be
- * delegated to native code, until it finds a transaction that is open or aborted. Before it publishes or skips anything of
+ * A partition has up to two feeds. The shared one is `read_uncommitted`. It also serves committed readers,
+ * until it finds a transaction that is open or aborted. Before it publishes or skips anything of
  * that transaction, those readers move to the `read_committed` feed, which follows the last stable offset.
  */
 export class Feed implements TailFollower {
   readonly routed: RoutedPartition;
   readonly isolation: Isolation;
   readonly channel: number;
+  /** Native code sees new batches before their tails arrive. */
+readonly isOffsetSource = true;
   readonly #ports: FeedPorts;
   readonly #live = new LiveSet<FeedMember>();
   readonly #members = new Set<FeedMember>();
@@ -104,8 +109,8 @@ export class Feed implements TailFollower {
   /** Whether native code is publishing. The feed must be recalled before its state is read or changed. */
   #isDelegated = false;
   #isFlushScheduled = false;
-  /** The feed's offset when it was last recalled. Tails for batches that native code already published may still arrive. */
-  #recalledAt: Offset | undefined;
+  /** The offsets that the last recall returned, until a tail has reached them. Older tails may still be on their way. */
+  #recalledEnds: PartitionOffsets | undefined;
   /** The leader epoch of the last batch that this class published. Native code does not report that of its pushes. */
   #publishedEpoch = -1;
   /** Size of the most recent push. */
@@ -121,11 +126,6 @@ export class Feed implements TailFollower {
     this.isolation = isolation;
     this.channel = channel;
     this.#ports = ports;
-  }
-
-  /** Native code sees new batches before their tails arrive. Only the shared feed is ever delegated. */
-  get isOffsetSource(): boolean {
-    return this.isolation === 'read_uncommitted';
   }
 
   /** The partition's offsets, or `undefined` until the feed has opened. */
@@ -191,8 +191,6 @@ export class Feed implements TailFollower {
     }
     this.#ends = result.value;
     this.#next = visibleEndOf(result.value, this.isolation);
-    // A committed feed may open with the offsets at which the shared feed was recalled.
-    if (this.isolation === 'read_committed') this.#recalledAt = this.#next;
     if (hasOpenTransaction(result.value)) this.#onTransactionFound();
     for (const reader of [...this.#members]) reader.onOpened();
   }
@@ -201,7 +199,8 @@ export class Feed implements TailFollower {
     // While the feed is delegated, native code sees new batches itself and requests a recall if it cannot publish them.
     if (this.isClosed || this.#isDelegated) return;
     const { batches, highWatermark, isCommitted = false } = tail;
-    if (highWatermark < this.#next && (this.#next === this.#recalledAt || this.#isInCluster)) return;
+    if (this.#isOutdated(tail)) return;
+this.#recalledEnds = undefined;
     this.#ends = offsetsOf(tail);
     if (hasOpenTransaction(tail) || (batches !== undefined && !isCommitted)) this.#onTransactionFound();
     if (highWatermark < this.#next) {
@@ -217,6 +216,11 @@ export class Feed implements TailFollower {
       this.#publish(batches);
       this.#readBacklog();
     } else this.#readBacklog();
+  }
+
+  #isOutdated(tail: Tail): boolean {
+    if (this.#recalledEnds !== undefined && hasAdvanced(this.#recalledEnds, tail)) return true;
+    return tail.highWatermark < this.#next && this.#isInCluster;
   }
 
   #onTransactionFound(): void {
@@ -242,8 +246,10 @@ export class Feed implements TailFollower {
     const { next, size, pushes, deliveries } = progress;
     this.#live.onPublished(size);
     this.#next = next;
-    this.#recalledAt = next;
     this.#ends = offsetsOf(progress);
+    this.#recalledEnds = this.#ends;
+    // The shard may have sent no tail for batches that native code had yet to publish.
+    if (next < this.#end) this.#scheduleFlush();
     if (pushes === 0) return;
     this.#pushSize = size / pushes;
     this.#ports.countPublished(size, deliveries, pushes);
@@ -274,14 +280,13 @@ export class Feed implements TailFollower {
     const { delegate } = this.#ports;
     if (delegate === undefined || this.#live.count === 0 || this.#ahead.size > 0) return;
     // Native code pushes from ring memory, which holds no follower's batches.
-    if (isAtFollower(this.routed) || this.#isReading || this.#next !== this.#ends?.highWatermark) return;
-    // Native code stops at every batch that is not committed yet.
-    if (this.hasTransactions || this.isolation === 'read_committed') return;
+    if (isAtFollower(this.routed) || this.#isReading || this.#next !== this.#end) return;
     // With so many readers that each gets only a small grant, the feed would be recalled after every push.
     const sizeMin = 2 * delegate.sizeMin;
     const size = this.#live.grantAhead(sizeMin);
     if (size < sizeMin || size < this.#pushSize * delegatedPushesMin) return;
-    this.#isDelegated = delegate.takeOver(this.routed, this.channel, this.#next, size);
+    const isMixed = this.isolation === 'read_uncommitted' && !this.hasTransactions;
+    this.#isDelegated = delegate.takeOver(this.routed, this.channel, this.#next, size, isMixed ? 'mixed' : this.isolation);
   }
 
   #unfollow(reader: FeedMember): void {

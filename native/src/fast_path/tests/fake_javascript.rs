@@ -81,7 +81,14 @@ fn empty_fetch_response(fixture: &mut Fixture, frame: &[u8]) -> Vec<u8> {
     let partitions = request.partitions.iter().map(|partition| {
         let handle = fixture.store().handle(&PartitionId { topic: TOPIC, index: partition.index as u32 }).expect("a partition");
         let end = fixture.store().partition(handle).expect("live").local_durable_offset().signed();
-        FetchPartitionResult { error_code: 0, high_watermark: end, last_stable: end, log_start: 0, records_size: 0 }
+        Some(FetchPartitionResult {
+            error_code: 0,
+            high_watermark: end,
+            last_stable: end,
+            log_start: 0,
+            aborted: &[],
+            records_size: 0,
+        })
     });
     let (partitions, mut response): (Vec<_>, _) = (partitions.collect(), Vec::new());
     write_fetch_response(&request, frame, 0, &partitions, &mut response, &mut Vec::new());

@@ -145,18 +145,16 @@ fn offset_that_moves_to_tiered_storage_while_a_fetch_waits_is_not_out_of_range()
     fixture.run_until(|fixture| fixture.js_frames.len() == 1);
 }
 
-/// Error responses, fetch sessions and epoch validation are handled in TypeScript.
+/// Error responses and epoch validation are handled in TypeScript.
 #[test]
 fn ineligible_fetches_take_the_slow_path() {
     let mut fixture = Fixture::standard(8);
-    let many: Vec<(i32, i64)> = (0..40).map(|_| (0, 0)).collect();
     let frames = [
         fetch(1, DEFAULT_FETCH, "t", &[(0, 7)]),
         fetch(1, DEFAULT_FETCH, "t", &[(0, -1)]),
         fetch(1, DEFAULT_FETCH, "t", &[(5, 0)]),
         fetch(1, DEFAULT_FETCH, "u", &[(0, 0)]),
-        fetch(1, DEFAULT_FETCH, "t", &many),
-        fetch(1, FetchOptions { session_id: 5, ..DEFAULT_FETCH }, "t", &[(0, 0)]),
+        fetch(1, FetchOptions { session_id: 5, session_epoch: 1, ..DEFAULT_FETCH }, "t", &[(0, 0)]),
     ];
     for (index, frame) in frames.iter().enumerate() {
         let client = fixture.connect();
@@ -270,10 +268,10 @@ fn read_memory_is_granted_in_fifo_order_skipping_closed_connections() {
         client.send(&fetch(1, FetchOptions { partition_size_max: size, wait_ms: 300_000, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
         (0..50).for_each(|_| fixture.run());
     }
-    assert_eq!(fixture.fast_path.read_memory.used(), 600 << 10);
+    assert_eq!(fixture.fast_path.lookups.memory.used(), 600 << 10);
     clients.remove(1).reset();
     (0..50).for_each(|_| fixture.run());
-    assert_eq!(fixture.fast_path.read_memory.used(), 900 << 10);
+    assert_eq!(fixture.fast_path.lookups.memory.used(), 900 << 10);
     fixture.is_disk_stalled = false;
     for client in &mut clients {
         assert_eq!(contents_of(&fixture.await_fetch_response(client).1[0].records)[..3], [0, 1, 2]);

@@ -10,7 +10,7 @@ use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::io::AlignedBuffer;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ChannelNumber, ConnectionNumber, Net, NetEvent, NetSettings, RecvBufferId};
-use crate::ring::{OwnedRing, RingReader};
+use crate::ring::OwnedRing;
 use crate::storage::log::config::LogConfig;
 use crate::storage::types::{PartitionId, RequestId, TopicId};
 use crate::storage::{Event, Now, Store};
@@ -27,7 +27,7 @@ pub struct Fixture {
     pub sim: SimSockets,
     pub net: Net<SimSockets>,
     pub fast_path: FastPath,
-    mailbox: Arc<Mailbox>,
+    pub mailbox: Arc<Mailbox>,
     pub harness: Harness,
     instance: RunningShard,
     pub handles: Vec<u32>,
@@ -53,6 +53,8 @@ pub const SETTINGS: FastPathSettings = FastPathSettings {
     read_size_max: 8 << 20,
     sends_files: true,
     request_size_max: 1 << 20,
+    sessions_max: 4,
+    sessions_size_max: 1 << 20,
     produce_timeout_min_ms: 5_000,
     read_error_codes: ReadErrorCodes { unknown_partition: 3, out_of_range: 1, corrupt: 2, storage: 56, not_leader: 6 },
 };
@@ -63,25 +65,43 @@ impl Fixture {
     }
 
     pub fn over(harness: Harness, seed: u64, settings: FastPathSettings) -> Self {
-        let (ring, reader) = OwnedRing::new(256 << 10, 1).expect("the ring capacity is valid").split();
-        let mailbox = Arc::new(Mailbox::new().expect("an eventfd can be created"));
-        let links = Links::new(0, vec![Link::new(ring, Arc::clone(&mailbox))]);
-        Self::linked(harness, seed, settings, links, (vec![reader], mailbox))
+        let [fixture] = Self::threads([harness], seed, settings, 256 << 10);
+        fixture
     }
 
-    /// Creates one of several threads from its links, the readers of the rings into its shard, and its mailbox.
-    pub fn linked(
-        mut harness: Harness,
+    /// Creates one thread for each harness, with a link between every two of them.
+    pub fn threads<const N: usize>(
+        harnesses: [Harness; N],
+        seed: u64,
+        settings: FastPathSettings,
+        ring_size: usize,
+    ) -> [Self; N] {
+        let mut links = [(); N].map(|()| Vec::new());
+        let shards = harnesses.map(|mut harness| {
+            let mut instance = harness.open().expect("a fresh directory opens");
+            let mailbox = Arc::new(Mailbox::new().expect("an eventfd can be created"));
+            let writers = [(); N].map(|()| {
+                let (writer, mut reader) = OwnedRing::new(ring_size, N).expect("the ring capacity is valid").split();
+                assert!(reader.before_sleep(), "the reader always counts as asleep");
+                instance.store.attach_ring(reader);
+                writer
+            });
+            for (thread, writer) in writers.into_iter().enumerate() {
+                let leases = (0..=N as u32).map(|ring| instance.store.ring(ring).lease_holder(thread)).collect();
+                links[thread].push(Link::new(writer, Arc::clone(&mailbox), leases));
+            }
+            (harness, instance, mailbox)
+        });
+        let mut links = links.into_iter().zip(0..).map(|(by_shard, own)| Links::new(own, by_shard));
+        shards.map(|shard| Self::linked(shard, seed, settings, links.next().expect("each thread has links")))
+    }
+
+    fn linked(
+        (harness, instance, mailbox): (Harness, RunningShard, Arc<Mailbox>),
         seed: u64,
         settings: FastPathSettings,
         links: Links,
-        (readers, mailbox): (Vec<RingReader>, Arc<Mailbox>),
     ) -> Self {
-        let mut instance = harness.open().expect("a fresh directory opens");
-        for mut reader in readers {
-            assert!(reader.before_sleep(), "the reader always counts as asleep");
-            instance.store.attach_ring(reader);
-        }
         let sim = SimSockets::seeded(seed);
         let memory = AlignedBuffer::new(POOL);
         let net_settings = NetSettings { chunk_size: 4096, ..NetSettings::default() };
@@ -201,15 +221,15 @@ impl Fixture {
 
     /// Serves the WebSocket sockets. Call after `run`.
     pub fn serve_messages(&mut self, net: &mut Net<SimSockets>) {
-        self.fast_path.serve_messages(net, &mut self.instance.store);
+        self.fast_path.serve_messages(net);
     }
 
     pub fn delegate(&mut self, feed: Feed) -> bool {
-        self.fast_path.messages.feeds.delegate(&self.instance.store, feed)
+        self.fast_path.delegate_feed(feed)
     }
 
     pub fn recall(&mut self, channel: ChannelNumber) -> Option<FeedProgress> {
-        self.fast_path.messages.feeds.recall(&self.instance.store, channel)
+        self.fast_path.messages.feeds.recall(channel)
     }
 
     fn run_fast_path(&mut self, now: Now) {

@@ -11,7 +11,7 @@ impl Frame {
         Self(Vec::new()).i16(key).i16(version).i32(correlation_id).text("me")
     }
 
-    fn raw(mut self, bytes: &[u8]) -> Self {
+    pub fn raw(mut self, bytes: &[u8]) -> Self {
         self.0.extend_from_slice(bytes);
         self
     }
@@ -50,18 +50,26 @@ pub struct FetchOptions {
     pub size_max: i32,
     pub wait_ms: i32,
     pub session_id: i32,
+    pub session_epoch: i32,
     pub partition_size_max: i32,
     pub isolation: u8,
 }
 
-pub const DEFAULT_FETCH: FetchOptions =
-    FetchOptions { size_min: 1, size_max: 1 << 20, wait_ms: 500, session_id: 0, partition_size_max: 1 << 20, isolation: 0 };
+pub const DEFAULT_FETCH: FetchOptions = FetchOptions {
+    size_min: 1,
+    size_max: 1 << 20,
+    wait_ms: 500,
+    session_id: 0,
+    session_epoch: 0,
+    partition_size_max: 1 << 20,
+    isolation: 0,
+};
 
 pub fn fetch(correlation_id: i32, options: FetchOptions, topic: &str, offsets: &[(i32, i64)]) -> Vec<u8> {
-    let FetchOptions { size_min, size_max, wait_ms, session_id, partition_size_max, isolation } = options;
+    let FetchOptions { size_min, size_max, wait_ms, session_id, session_epoch, partition_size_max, isolation } = options;
     let head =
         Frame::request(1, FETCH_VERSION, correlation_id).i32(-1).i32(wait_ms).i32(size_min).i32(size_max).raw(&[isolation]);
-    let topics = head.i32(session_id).i32(0).i32(1).text(topic).i32(offsets.len() as i32);
+    let topics = head.i32(session_id).i32(session_epoch).i32(1).text(topic).i32(offsets.len() as i32);
     let put = |frame: Frame, (index, offset): &(i32, i64)| frame.i32(*index).i32(-1).i64(*offset).i64(-1).i32(partition_size_max);
     offsets.iter().fold(topics, put).i32(0).text("").0
 }
@@ -123,6 +131,8 @@ pub struct Fetched {
     pub high_watermark: i64,
     pub last_stable: i64,
     pub log_start: i64,
+    /// The producer id and first offset of each aborted transaction.
+    pub aborted: Vec<(i64, i64)>,
     /// Whole record batches.
     pub records: Vec<u8>,
 }
@@ -135,9 +145,18 @@ pub fn decode_fetch_response(response: &[u8]) -> (i32, Vec<Fetched>) {
     let partitions = (0..decoder.i32()).map(|_| {
         let (index, error_code, high_watermark) = (decoder.i32(), decoder.i16(), decoder.i64());
         let (last_stable, log_start) = (decoder.i64(), decoder.i64());
-        assert_eq!((decoder.i32(), decoder.i32()), (-1, -1), "no aborted transactions and no preferred read replica");
+        let aborted = (0..decoder.i32()).map(|_| (decoder.i64(), decoder.i64())).collect();
+        assert_eq!(decoder.i32(), -1, "no preferred read replica");
         let size = decoder.i32();
-        Fetched { index, error_code, high_watermark, last_stable, log_start, records: decoder.take(size as usize).to_vec() }
+        Fetched {
+            index,
+            error_code,
+            high_watermark,
+            last_stable,
+            log_start,
+            aborted,
+            records: decoder.take(size as usize).to_vec(),
+        }
     });
     let partitions = partitions.collect();
     assert!(decoder.0.is_empty());

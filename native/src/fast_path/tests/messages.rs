@@ -1,14 +1,16 @@
 //! Tests which WebSocket messages the fast path serves without JavaScript, and what JavaScript is handed for the rest.
 
 use super::fixture::{Fixture, TOPIC};
-use crate::fast_path::feeds::Feed;
-use crate::fast_path::{Access, MessageLimits, Outcome, Protocol};
+use super::threads::Pair;
+use crate::fast_path::feeds::{Feed, FeedIsolation};
+use crate::fast_path::{Access, MessageLimits, Outcome, PartitionKey, Protocol};
 use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::io::AlignedBuffer;
 use crate::net::{ConnectionNumber, Framing, Net, NetEvent, NetSettings, RecvBufferId, SlowPathState};
 use crate::protocol::records::masked::Mask;
 use crate::protocol::websocket::{write_client_message, ProduceEntry, ProduceMessage};
 use crate::testing::sim::tests::fixture::batch_of;
+use crate::testing::sim::tests::transactions::{data, marker};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -33,7 +35,10 @@ struct WebSocketClient {
 
 impl WebSocketFixture {
     fn seeded(seed: u64) -> Self {
-        let mut fixture = Fixture::standard(seed);
+        Self::over(Fixture::standard(seed), seed)
+    }
+
+    fn over(mut fixture: Fixture, seed: u64) -> Self {
         fixture.fast_path.messages.limits =
             MessageLimits { size_max: 1 << 20, requests_max: 8, in_flight_size_max: 1 << 20, push_size_max: 1 << 20 };
         let sim = SimSockets::seeded(seed);
@@ -91,10 +96,15 @@ impl WebSocketFixture {
     fn delegate(&mut self, client: &WebSocketClient, next: u64, credit: usize) {
         self.net.subscribe(client.number, CHANNEL);
         let handle = self.fixture.handles[0];
-        let feed = Feed { channel: CHANNEL, topic: TOPIC, partition: 0, handle, next, credit, credit_min: 1000 };
+        let feed = Feed { next, credit, ..feed_of(0, handle) };
         self.fixture.store().set_watchers_count(handle, 1);
         assert!(self.fixture.delegate(feed));
     }
+}
+
+fn feed_of(shard: u32, handle: u32) -> Feed {
+    let (key, isolation) = (PartitionKey { shard, handle }, FeedIsolation::Mixed);
+    Feed { channel: CHANNEL, topic: TOPIC, partition: 0, key, isolation, next: 0, credit: 1 << 16, credit_min: 1000 }
 }
 
 fn message(request_id: u32, batches: &[(u32, Vec<u8>)]) -> Vec<u8> {
@@ -297,7 +307,6 @@ fn delegated_feed_is_pushed_until_recalled() {
 
 #[test]
 fn a_feed_pushes_neither_open_nor_aborted_transactions() {
-    use crate::testing::sim::tests::transactions::{data, marker};
     for (ending, pushes_count) in [(None, 0), (Some(false), 0), (Some(true), 1)] {
         let mut server = WebSocketFixture::seeded(9);
         let reader = server.connect();
@@ -308,8 +317,56 @@ fn a_feed_pushes_neither_open_nor_aborted_transactions() {
         let is_returned = server.events.iter().any(|event| matches!(event, NetEvent::FeedWanted { channel: CHANNEL }));
         assert_eq!((reader.messages().len(), is_returned), (pushes_count, pushes_count == 0), "{ending:?}");
         let (next, handle) = (server.fixture.recall(CHANNEL).unwrap().high_watermark, server.fixture.handles[0]);
-        let feed = Feed { channel: CHANNEL, topic: TOPIC, partition: 0, handle, next, credit: 1 << 16, credit_min: 0 };
+        let feed = Feed { next, ..feed_of(0, handle) };
         assert_eq!(server.fixture.delegate(feed), ending.is_some());
+    }
+}
+
+/// Returns the thread of a subscriber, the thread of the partition that it follows, and the subscriber.
+fn feed_of_another_shard(isolation: FeedIsolation) -> (WebSocketFixture, Fixture, WebSocketClient) {
+    let Pair([first, mut owner]) = Pair::seeded(10);
+    let (mut server, handle) = (WebSocketFixture::over(first, 10), owner.handles[0]);
+    let reader = server.connect();
+    server.net.subscribe(reader.number, CHANNEL);
+    owner.store().set_watchers_count(handle, 1);
+    assert!(server.fixture.delegate(Feed { isolation, ..feed_of(1, handle) }));
+    (server, owner, reader)
+}
+
+#[test]
+fn a_feed_of_another_shard_wakes_javascript_on_neither_thread_until_it_is_recalled() {
+    let (mut server, mut owner, reader) = feed_of_another_shard(FeedIsolation::Mixed);
+    for content in 0..5 {
+        server.settle();
+        owner.append_in_transactions(&[batch(content)]);
+        owner.run();
+    }
+    let is_advance = |event: &crate::storage::Event| matches!(event, crate::storage::Event::HighWatermark { .. });
+    assert!(!owner.store_events.iter().any(is_advance));
+    // The last batch has not been pushed yet, so the recall must reveal it.
+    let progress = server.fixture.recall(CHANNEL).unwrap();
+    assert_eq!((reader.messages().len(), progress.next, progress.high_watermark), (4, 4, 5));
+    owner.append_in_transactions(&[batch(5)]);
+    owner.run();
+    assert!(owner.store_events.iter().any(is_advance));
+    assert!(server.fixture.delegate(Feed { next: 4, ..feed_of(1, owner.handles[0]) }));
+    server.settle();
+    assert_eq!(server.fixture.recall(CHANNEL).unwrap().next, 6);
+    assert!(!server.events.iter().any(|event| matches!(event, NetEvent::FeedWanted { .. })));
+}
+
+#[test]
+fn a_committed_feed_waits_for_the_marker_and_stops_at_an_abort() {
+    for (isolation, expected) in [(FeedIsolation::Committed, [0, 1, 0, 0]), (FeedIsolation::Uncommitted, [1; 4])] {
+        let (mut server, mut owner, reader) = feed_of_another_shard(isolation);
+        let pushes = [data((1, 0), 0), marker((1, 0), true, 0), data((2, 0), 0), marker((2, 0), false, 0)].map(|batch| {
+            owner.append_in_transactions(&[batch]);
+            owner.run();
+            server.settle();
+            reader.messages().len()
+        });
+        let is_returned = server.events.iter().any(|event| matches!(event, NetEvent::FeedWanted { .. }));
+        assert_eq!((pushes, is_returned), (expected, isolation == FeedIsolation::Committed));
     }
 }
 

@@ -64,8 +64,7 @@ fn resignation_ends_waiting_fetches_and_fails_waiting_produces() {
     let (mut reader, mut writer) = (fixture.connect(), fixture.connect());
     writer.send(&produce(1, -1, "t", &[(0, batch_of(0, 100))]));
     assert_waiting(&mut fixture, &mut [&mut writer]);
-    // This position lies between the high watermark and the log end.
-    reader.send(&fetch(1, PATIENT, "t", &[(0, 1)]));
+    reader.send(&fetch(1, PATIENT, "t", &[(0, 0)]));
     assert_waiting(&mut fixture, &mut [&mut reader]);
     elect(&mut fixture, 2, 2);
     fixture.run();

@@ -100,6 +100,7 @@ impl Scenario {
             size_max: 1 + self.random.below(200_000) as i32,
             wait_ms: self.random.below(20) as i32,
             session_id: 0,
+            session_epoch: 0,
             partition_size_max: 1 + self.random.below(100_000) as i32,
         };
         let offsets = self.clients[at].offsets;

@@ -4,42 +4,32 @@
 use super::fixture::{Client, Fixture, SETTINGS};
 use super::frames::{decode_produce_response, fetch, produce, FetchOptions, Produced, DEFAULT_FETCH};
 use crate::fast_path::routing::PartitionRoute;
-use crate::fast_path::{Link, Links, Mailbox, Outcome};
+use crate::fast_path::{FastPathSettings, Outcome};
 use crate::io::disk::sim::{Random, SimDisk};
 use crate::protocol::records::batch::BatchError;
-use crate::ring::OwnedRing;
+use crate::storage::log::config::LogConfig;
 use crate::storage::types::Offset;
 use crate::storage::AppendError;
 use crate::testing::sim::harness::{small_config, small_log, Harness};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 /// Partitions per thread. The first thread owns the topic's lowest partitions.
 const PARTITIONS: usize = 2;
 const RING: usize = 128 << 10;
 
-struct Pair([Fixture; 2]);
+pub struct Pair(pub [Fixture; 2]);
 
 impl Pair {
-    fn seeded(seed: u64) -> Self {
-        let mailboxes = [0, 1].map(|_| Arc::new(Mailbox::new().expect("an eventfd can be created")));
-        let mut readers = [Vec::new(), Vec::new()];
-        let links = [0, 1].map(|own| {
-            let by_shard = mailboxes.iter().zip(&mut readers).map(|(mailbox, readers)| {
-                let (ring, reader) = OwnedRing::new(RING, 1).expect("the ring capacity is valid").split();
-                readers.push(reader);
-                Link::new(ring, Arc::clone(mailbox))
-            });
-            Links::new(own, by_shard.collect())
-        });
-        let mut inboxes = readers.into_iter().zip(mailboxes);
-        let fixtures = links.map(|links| {
-            let harness = Harness::on_sim_disk(&SimDisk::seeded(seed), small_config());
-            Fixture::linked(harness, seed, SETTINGS, links, inboxes.next().expect("each thread has an inbox"))
-                .with_topic(PARTITIONS as u32, small_log())
-        });
-        let mut pair = Self(fixtures);
+    pub fn seeded(seed: u64) -> Self {
+        Self::over([0, 1].map(|_| Harness::on_sim_disk(&SimDisk::seeded(seed), small_config())), seed, SETTINGS)
+    }
+
+    pub fn over(harnesses: [Harness; 2], seed: u64, settings: FastPathSettings) -> Self {
+        // Segments must be large enough for zero-copy.
+        let config = LogConfig { segment_size_max: 200 << 10, ..small_log() };
+        let fixtures = Fixture::threads(harnesses, seed, settings, RING);
+        let mut pair = Self(fixtures.map(|fixture| fixture.with_topic(PARTITIONS as u32, config)));
         let handles = pair.0.each_ref().map(|fixture| fixture.handles.clone());
         let routes = handles.iter().zip(0..).flat_map(|(handles, shard)| {
             handles.iter().map(move |handle| Some(PartitionRoute { shard, handle: *handle, leader_epoch: 1 }))
@@ -49,11 +39,11 @@ impl Pair {
         pair
     }
 
-    fn run(&mut self) {
+    pub fn run(&mut self) {
         self.0.iter_mut().for_each(Fixture::run);
     }
 
-    fn run_until(&mut self, condition: impl Fn(&Self) -> bool) {
+    pub fn run_until(&mut self, condition: impl Fn(&Self) -> bool) {
         for _ in 0..20_000 {
             if condition(self) {
                 return;
@@ -63,10 +53,14 @@ impl Pair {
         panic!("the condition was never met");
     }
 
-    fn produced(&mut self, client: &mut Client) -> Vec<Produced> {
+    pub fn produced(&mut self, client: &mut Client) -> Vec<Produced> {
+        decode_produce_response(&self.response(client)).1
+    }
+
+    pub fn response(&mut self, client: &mut Client) -> Vec<u8> {
         for _ in 0..20_000 {
             if let Some(response) = client.read_response(usize::MAX) {
-                return decode_produce_response(&response).1;
+                return response;
             }
             self.run();
         }
@@ -103,9 +97,6 @@ fn request_spanning_both_threads_is_stored_on_both() {
     assert!(pair.0.iter().all(|fixture| fixture.js_frames.is_empty() && fixture.fast_path.request_memory_size() == 0));
     let handle = pair.0[1].handles[1];
     assert_eq!(pair.0[1].store().partition(handle).map(|state| state.high_watermark().0), Some(20));
-    // A fetch from another thread's partition takes the slow path.
-    client.send(&fetch(2, DEFAULT_FETCH, "t", &[(3, 0)]));
-    pair.run_until(|pair| pair.0[0].js_frames.len() == 1);
 }
 
 #[test]

@@ -43,17 +43,18 @@ fn a_committed_fetch_ends_at_the_last_stable_offset_and_waits_for_the_commit() {
 }
 
 #[test]
-fn a_committed_fetch_that_overlaps_an_aborted_transaction_takes_the_slow_path() {
+fn a_committed_fetch_lists_the_aborted_transactions_that_it_overlaps() {
     let mut fixture = Fixture::standard(2);
     let mut client = fixture.connect();
     fixture.append_in_transactions(&[data((1, 0), 0)]);
     client.send(&fetch(1, COMMITTED, "t", &[(0, 0)]));
     (0..50).for_each(|_| fixture.run());
     fixture.append_in_transactions(&[marker((1, 0), false, 0), batch_of(2, 8)]);
-    assert!(fixture.await_fetch_response(&mut client).1[0].records.is_empty(), "the waiting fetch ends without records");
+    let partition = fixture.await_fetch_response(&mut client).1.remove(0);
+    assert_eq!((split_batches(&partition.records).count(), partition.aborted), (3, vec![(1, 0)]));
     client.send(&fetch(2, COMMITTED, "t", &[(0, 2)]));
-    assert_eq!(fixture.await_fetch_response(&mut client).1[0].last_stable, 3);
-    assert!(fixture.js_frames.is_empty(), "nothing is aborted from offset 2 on");
-    client.send(&fetch(3, COMMITTED, "t", &[(0, 0)]));
-    fixture.run_until(|fixture| fixture.js_frames.len() == 1);
+    assert_eq!(fixture.await_fetch_response(&mut client).1[0].aborted, []);
+    client.send(&fetch(3, DEFAULT_FETCH, "t", &[(0, 0)]));
+    assert_eq!(fixture.await_fetch_response(&mut client).1[0].aborted, []);
+    assert!(fixture.js_frames.is_empty());
 }

@@ -11,6 +11,8 @@ pub struct AlignedBuffer {
 
 // SAFETY: the buffer exclusively owns its memory.
 unsafe impl Send for AlignedBuffer {}
+// SAFETY: a shared reference only reads. Writes through `io_slice` fall under the contract of `RawSlice`.
+unsafe impl Sync for AlignedBuffer {}
 
 impl AlignedBuffer {
     /// Rounds the size up to whole blocks.

@@ -6,6 +6,8 @@
 use crate::io::AlignedBuffer;
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::atomic::{fence, Ordering};
+use std::sync::Arc;
 
 const BUFFER_SIZE_MIN: usize = 64 << 10;
 /// Default size limit for pooled buffers. A larger buffer serves a single batch and is neither rounded up nor pooled.
@@ -13,7 +15,7 @@ const BUFFER_SIZE_MAX: usize = 1 << 20;
 
 #[derive(Clone)]
 pub struct ReadBuffers {
-    pooled: Rc<RefCell<Vec<Rc<AlignedBuffer>>>>,
+    pooled: Rc<RefCell<Vec<Arc<AlignedBuffer>>>>,
     pool_size_max: usize,
     buffer_size_max: usize,
 }
@@ -33,16 +35,18 @@ impl ReadBuffers {
 
     /// A buffer of at least `size` bytes, with unspecified contents.
     #[must_use]
-    pub fn take(&self, size: usize) -> Rc<AlignedBuffer> {
+    pub fn take(&self, size: usize) -> Arc<AlignedBuffer> {
         if size > self.buffer_size_max {
-            return Rc::new(AlignedBuffer::new(size));
+            return Arc::new(AlignedBuffer::new(size));
         }
         let mut pooled = self.pooled.borrow_mut();
-        let is_free = |buffer: &&Rc<AlignedBuffer>| Rc::strong_count(buffer) == 1 && buffer.size() >= size;
+        let is_free = |buffer: &&Arc<AlignedBuffer>| Arc::strong_count(buffer) == 1 && buffer.size() >= size;
         if let Some(free) = pooled.iter().filter(is_free).min_by_key(|buffer| buffer.size()) {
+            // The last holder may have read the buffer on another thread.
+            fence(Ordering::Acquire);
             return free.clone();
         }
-        let buffer = Rc::new(AlignedBuffer::new(size.next_power_of_two().max(BUFFER_SIZE_MIN).min(self.buffer_size_max)));
+        let buffer = Arc::new(AlignedBuffer::new(size.next_power_of_two().max(BUFFER_SIZE_MIN).min(self.buffer_size_max)));
         if pooled.iter().map(|pooled| pooled.size()).sum::<usize>() + buffer.size() <= self.pool_size_max {
             pooled.push(buffer.clone());
         }

@@ -11,7 +11,7 @@ use std::fs::File;
 use std::os::fd::{AsRawFd, RawFd};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 
 static LAST: AtomicU64 = AtomicU64::new(0);
 static OPEN: LazyLock<Mutex<HashMap<u64, Arc<File>>>> = LazyLock::new(Mutex::default);
@@ -34,6 +34,12 @@ impl SharedFile {
         let number = LAST.fetch_add(1, Ordering::Relaxed) + 1;
         open_files().insert(number, Arc::clone(&file));
         Ok(Self { number, file })
+    }
+
+    /// Closes the file. A send that another thread has already started holds the returned reference until its call ends.
+    #[must_use]
+    pub fn close(self) -> Weak<File> {
+        Arc::downgrade(&self.file)
     }
 
     /// Creates an unlinked file for a test. Tests run in parallel, so each file gets a unique path until it is open.
@@ -95,7 +101,7 @@ impl FileSpan {
     }
 
     /// A reference to the file for one call. `None` if its owner has closed it.
-    fn file(self) -> Option<Arc<File>> {
+    pub(crate) fn file(self) -> Option<Arc<File>> {
         open_files().get(&self.file).map(Arc::clone)
     }
 

@@ -1,4 +1,4 @@
-//! Decodes Fetch requests, versions 4 to 18. `ts/wire/kafka/schema/01-fetch.ts` explains each version.
+//! Decodes and encodes Fetch requests, versions 4 to 18. `ts/wire/kafka/schema/01-fetch.ts` explains each version.
 //!
 //! ```text
 //!   ..14 replica i32 · max wait i32 · min bytes i32 · max bytes i32 · isolation i8 · 7+ session i32 · 7+ session epoch i32
@@ -11,8 +11,11 @@
 
 use super::reader::Reader;
 use super::request::FETCH;
-use super::topics::{read_topics, RequestedTopic, TopicName};
+use super::topics::{read_topics, RequestedTopic, TopicName, IDS_FROM};
+use super::writer::Writer;
 use std::ops::Range;
+
+const TOPIC_NAME_LENGTH_MAX: usize = 249;
 
 /// A decoded Fetch request. Reused across requests, so decoding does not allocate once the vectors have grown.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -28,8 +31,9 @@ pub struct FetchRequest {
     pub session_id: i32,
     /// -1 if the client wants no fetch session, and in versions without sessions.
     pub session_epoch: i32,
-    /// Whether the request lists partitions to remove from its fetch session.
-    pub has_forgotten_topics: bool,
+    /// The partitions to remove from the fetch session, laid out like `topics` and `partitions`.
+    pub forgotten_topics: Vec<RequestedTopic>,
+    pub forgotten_partitions: Vec<i32>,
     /// Where the client's rack lies in the frame. Empty if it has none.
     pub rack: Range<usize>,
     pub topics: Vec<RequestedTopic>,
@@ -55,6 +59,59 @@ impl FetchRequest {
         self.read_message(frame).is_some()
     }
 
+    #[must_use]
+    pub fn has_topic_ids(&self) -> bool {
+        self.version >= IDS_FROM
+    }
+
+    /// Whether a name is longer than that of any topic can be.
+    #[must_use]
+    pub fn has_overlong_name(&self) -> bool {
+        let mut topics = self.topics.iter().chain(&self.forgotten_topics);
+        topics.any(|topic| matches!(&topic.name, TopicName::Text(name) if name.len() > TOPIC_NAME_LENGTH_MAX))
+    }
+
+    /// The topic name or id, and the index, of each forgotten partition.
+    pub fn forgotten<'a>(&'a self, frame: &'a [u8]) -> impl Iterator<Item = (&'a [u8], i32)> {
+        self.forgotten_topics.iter().flat_map(move |topic| {
+            self.forgotten_partitions[topic.partitions.clone()].iter().map(move |index| (topic.name.bytes(frame), *index))
+        })
+    }
+
+    /// Encodes this consumer request with other partitions, each with its topic's name or id, and with none to forget.
+    #[must_use]
+    pub fn encode_with(&self, frame: &[u8], partitions: &[(&[u8], FetchPartition)]) -> Vec<u8> {
+        assert!(self.version >= 7, "only the requests of a fetch session are encoded");
+        let mut bytes = Vec::with_capacity(128 + partitions.len() * 40);
+        let mut writer = Writer::begin_request(&FETCH, self.version, self.correlation_id, &mut bytes);
+        if self.version <= 14 {
+            writer.i32(self.replica_id);
+        }
+        [self.max_wait_ms, self.min_bytes, self.max_bytes].into_iter().for_each(|value| writer.i32(value));
+        writer.raw(&self.isolation_level.to_be_bytes());
+        writer.i32(self.session_id);
+        writer.i32(self.session_epoch);
+        let topics = partitions.chunk_by(|one, next| one.0 == next.0);
+        writer.count(topics.clone().count());
+        for topic in topics {
+            let (name, _) = topic[0];
+            if self.has_topic_ids() {
+                writer.raw(name);
+            } else {
+                writer.string(name);
+            }
+            writer.count(topic.len());
+            topic.iter().for_each(|(_, partition)| write_partition(&mut writer, self.version, partition));
+            writer.empty_tagged_fields();
+        }
+        writer.count(0);
+        if self.version >= 11 {
+            writer.string(&frame[self.rack.clone()]);
+        }
+        writer.empty_tagged_fields();
+        bytes
+    }
+
     fn read_message(&mut self, frame: &[u8]) -> Option<()> {
         let (header, mut reader) = FETCH.open(frame)?;
         let version = header.version;
@@ -68,7 +125,11 @@ impl FetchRequest {
         (self.session_id, self.session_epoch) = if version >= 7 { (reader.i32()?, reader.i32()?) } else { (0, -1) };
         let read_partition = |reader: &mut Reader<'_>| read_partition(reader, version);
         read_topics(&mut reader, version, &mut self.topics, &mut self.partitions, read_partition)?;
-        self.has_forgotten_topics = version >= 7 && skip_forgotten(&mut reader, version)?;
+        self.forgotten_topics.clear();
+        self.forgotten_partitions.clear();
+        if version >= 7 {
+            read_topics(&mut reader, version, &mut self.forgotten_topics, &mut self.forgotten_partitions, Reader::i32)?;
+        }
         self.rack = if version >= 11 { reader.string()?? } else { 0..0 };
         let replica_id = &mut self.replica_id;
         reader.tagged(|tag, field| match tag {
@@ -111,14 +172,16 @@ fn read_partition(reader: &mut Reader<'_>, version: i16) -> Option<FetchPartitio
     Some(partition)
 }
 
-/// Skips the forgotten topics and returns whether there were any.
-fn skip_forgotten(reader: &mut Reader<'_>, version: i16) -> Option<bool> {
-    let count = reader.count()?;
-    for _ in 0..count {
-        TopicName::read(reader, version)?;
-        let partitions_count = reader.count()?;
-        reader.take(partitions_count * size_of::<i32>())?;
-        reader.skip_tagged()?;
+fn write_partition(writer: &mut Writer<'_>, version: i16, partition: &FetchPartition) {
+    writer.i32(partition.index);
+    if version >= 9 {
+        writer.i32(partition.current_leader_epoch);
     }
-    Some(count > 0)
+    writer.i64(partition.offset);
+    if version >= 12 {
+        writer.i32(partition.last_fetched_epoch);
+    }
+    writer.i64(partition.log_start);
+    writer.i32(partition.size_max);
+    writer.empty_tagged_fields();
 }

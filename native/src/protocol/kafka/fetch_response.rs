@@ -3,7 +3,7 @@
 //! ```text
 //!   throttle time i32 · 7+ error i16 · 7+ session i32
 //!   topics: name or id · partitions: index i32 · error i16 · high watermark i64 · last stable offset i64 · 5+ log start i64
-//!                                    · aborted transactions: null · 11+ preferred read replica i32: -1 · records
+//!                                    · aborted transactions · 11+ preferred read replica i32: -1 · records
 //! ```
 
 use super::fetch_request::FetchRequest;
@@ -13,22 +13,36 @@ use super::writer::Writer;
 
 /// The result of fetching one partition: its error code, its offsets and the size of the records read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FetchPartitionResult {
+pub struct FetchPartitionResult<'aborted> {
     pub error_code: i16,
     pub high_watermark: i64,
     pub last_stable: i64,
     pub log_start: i64,
+    pub aborted: &'aborted [AbortedTransaction],
     pub records_size: usize,
 }
 
+impl FetchPartitionResult<'_> {
+    #[must_use]
+    pub fn failed(error_code: i16) -> Self {
+        Self { error_code, high_watermark: -1, last_stable: -1, log_start: -1, aborted: &[], records_size: 0 }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AbortedTransaction {
+    pub producer_id: i64,
+    pub first_offset: i64,
+}
+
 /// Appends the response frame, leaving out the record data. The size prefix does include the records. `frame` is the frame
-/// that `request` was decoded from, and `fetched` has one entry per requested partition. For each partition with records,
-/// `gaps` receives the position in `response` at which the sender must insert them.
+/// that `request` was decoded from, and `fetched` has one entry per requested partition, which is `None` to leave it out.
+/// For each partition with records, `gaps` receives the position in `response` at which the sender must insert them.
 pub fn write_fetch_response(
     request: &FetchRequest,
     frame: &[u8],
     session_id: i32,
-    fetched: &[FetchPartitionResult],
+    fetched: &[Option<FetchPartitionResult>],
     response: &mut Vec<u8>,
     gaps: &mut Vec<usize>,
 ) {
@@ -40,8 +54,10 @@ pub fn write_fetch_response(
         writer.i16(0);
         writer.i32(session_id);
     }
-    write_topics(&mut writer, frame, &request.topics, |writer, at| {
-        let FetchPartitionResult { error_code, high_watermark, last_stable, log_start, records_size } = fetched[at];
+    let is_included = |at: usize| fetched[at].is_some();
+    write_topics(&mut writer, frame, &request.topics, is_included, |writer, at| {
+        let FetchPartitionResult { error_code, high_watermark, last_stable, log_start, aborted, records_size } =
+            fetched[at].expect("the partition is included");
         writer.i32(request.partitions[at].index);
         writer.i16(error_code);
         writer.i64(high_watermark);
@@ -49,7 +65,7 @@ pub fn write_fetch_response(
         if version >= 5 {
             writer.i64(log_start);
         }
-        writer.null();
+        write_aborted(writer, aborted);
         if version >= 11 {
             writer.i32(-1);
         }
@@ -60,4 +76,16 @@ pub fn write_fetch_response(
     });
     writer.empty_tagged_fields();
     writer.finish();
+}
+
+fn write_aborted(writer: &mut Writer<'_>, aborted: &[AbortedTransaction]) {
+    if aborted.is_empty() {
+        return writer.null();
+    }
+    writer.count(aborted.len());
+    for transaction in aborted {
+        writer.i64(transaction.producer_id);
+        writer.i64(transaction.first_offset);
+        writer.empty_tagged_fields();
+    }
 }

@@ -21,7 +21,7 @@ mod topics;
 mod writer;
 
 pub use fetch_request::{FetchPartition, FetchRequest};
-pub use fetch_response::{write_fetch_response, FetchPartitionResult};
+pub use fetch_response::{write_fetch_response, AbortedTransaction, FetchPartitionResult};
 pub use produce_request::{ProducePartition, ProduceRequest};
 pub use produce_response::{write_produce_response, ProducePartitionResult};
 pub use request::{api_of, Api, FETCH, PRODUCE};

@@ -32,20 +32,26 @@ pub fn write_produce_response(
     assert_eq!(stored.len(), request.partitions.len(), "expected one result per requested partition");
     let version = request.version;
     let mut writer = Writer::begin(&PRODUCE, version, request.correlation_id, response);
-    write_topics(&mut writer, outline, &request.topics, |writer, at| {
-        let ProducePartitionResult { error_code, base_offset, log_append_time_ms, log_start } = stored[at];
-        writer.i32(request.partitions[at].index);
-        writer.i16(error_code);
-        writer.i64(base_offset);
-        writer.i64(log_append_time_ms);
-        if version >= 5 {
-            writer.i64(log_start);
-        }
-        if version >= 8 {
-            writer.count(0);
-            writer.null_string();
-        }
-    });
+    write_topics(
+        &mut writer,
+        outline,
+        &request.topics,
+        |_| true,
+        |writer, at| {
+            let ProducePartitionResult { error_code, base_offset, log_append_time_ms, log_start } = stored[at];
+            writer.i32(request.partitions[at].index);
+            writer.i16(error_code);
+            writer.i64(base_offset);
+            writer.i64(log_append_time_ms);
+            if version >= 5 {
+                writer.i64(log_start);
+            }
+            if version >= 8 {
+                writer.count(0);
+                writer.null_string();
+            }
+        },
+    );
     writer.i32(0);
     writer.empty_tagged_fields();
     writer.finish();

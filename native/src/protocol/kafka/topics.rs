@@ -5,7 +5,7 @@ use super::writer::Writer;
 use std::ops::Range;
 
 /// From this version on, both Produce and Fetch identify topics by id instead of by name.
-const IDS_FROM: i16 = 13;
+pub(super) const IDS_FROM: i16 = 13;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TopicName {
@@ -22,6 +22,15 @@ pub struct RequestedTopic {
 }
 
 impl TopicName {
+    /// The name or the id.
+    #[must_use]
+    pub fn bytes<'a>(&'a self, frame: &'a [u8]) -> &'a [u8] {
+        match self {
+            Self::Text(name) => &frame[name.clone()],
+            Self::Id(id) => id,
+        }
+    }
+
     /// Names are compared as bytes. Invalid UTF-8 is declined, because TypeScript would decode it to a different name.
     pub(super) fn read(reader: &mut Reader<'_>, version: i16) -> Option<Self> {
         if version >= IDS_FROM {
@@ -56,21 +65,24 @@ pub(super) fn read_topics<'frame, Partition>(
 }
 
 /// Writes a response's topics, identified as in the request. `write` encodes the partition with the given index, except for
-/// its tagged fields, which are always empty.
+/// its tagged fields, which are always empty. A topic is left out if all its partitions are.
 pub(super) fn write_topics(
     writer: &mut Writer<'_>,
     frame: &[u8],
     topics: &[RequestedTopic],
+    is_included: impl Fn(usize) -> bool,
     mut write: impl FnMut(&mut Writer<'_>, usize),
 ) {
-    writer.count(topics.len());
+    let included = |topic: &RequestedTopic| topic.partitions.clone().filter(|index| is_included(*index));
+    let topics = topics.iter().filter(|topic| topic.partitions.is_empty() || included(topic).next().is_some());
+    writer.count(topics.clone().count());
     for topic in topics {
         match &topic.name {
             TopicName::Text(name) => writer.string(&frame[name.clone()]),
             TopicName::Id(id) => writer.raw(id),
         }
-        writer.count(topic.partitions.len());
-        for index in topic.partitions.clone() {
+        writer.count(included(topic).count());
+        for index in included(topic) {
             write(writer, index);
             writer.empty_tagged_fields();
         }

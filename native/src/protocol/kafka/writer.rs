@@ -1,4 +1,4 @@
-//! Appends one response frame to a buffer that may already hold other frames.
+//! Appends one frame to a buffer that may already hold other frames.
 
 use super::request::Api;
 
@@ -17,6 +17,17 @@ impl<'buffer> Writer<'buffer> {
         let mut writer = Self { frame_start: buffer.len(), buffer, gap_bytes: 0, is_flexible: api.is_flexible(version) };
         writer.i32(0);
         writer.i32(correlation_id);
+        writer.empty_tagged_fields();
+        writer
+    }
+
+    /// Writes a request header without a client id. The frame has no size prefix, so `finish` does not apply.
+    pub fn begin_request(api: &Api, version: i16, correlation_id: i32, buffer: &'buffer mut Vec<u8>) -> Self {
+        let mut writer = Self { frame_start: buffer.len(), buffer, gap_bytes: 0, is_flexible: api.is_flexible(version) };
+        writer.i16(api.key);
+        writer.i16(version);
+        writer.i32(correlation_id);
+        writer.i16(-1);
         writer.empty_tagged_fields();
         writer
     }

@@ -153,3 +153,20 @@ fn rejects_a_lease_index_beyond_the_lease_count() {
         assert_eq!(LeaseHolder::new(memory, 2).err(), Some(RingError::BadLease));
     }
 }
+
+/// JavaScript may hold the thread's lease while native code extends it.
+#[test]
+fn inner_holder_never_weakens_the_lease_of_an_outer_one() {
+    const SLOT: u64 = CAPACITY as u64 / 4;
+    let (mut writer, mut reader, mut outer) = ring(1);
+    let mut inner = reader.lease_holder(0);
+    fill_ring(&mut writer, &mut reader);
+    reader.advance_floor(SLOT);
+    outer[0].acquire(2 * SLOT).unwrap();
+    assert_eq!([3 * SLOT, SLOT, 0].map(|position| inner.extend_to(position)), [Ok(()), Ok(()), Err(BelowFloor)]);
+    free_all(&mut reader);
+    assert_eq!(reader.head(), SLOT);
+    inner.release();
+    free_all(&mut reader);
+    assert_eq!(reader.head(), 2 * SLOT);
+}

@@ -12,7 +12,7 @@ use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::types::BatchOffsets;
 use std::collections::VecDeque;
-use std::rc::Rc;
+use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug)]
 pub struct ScanStart {
@@ -49,7 +49,7 @@ pub struct ScannedWrite {
     /// A later write records this one as durable, so all its direct appends are complete. If not, the caller must verify the
     /// direct appends in the segments.
     pub has_commit_marker: bool,
-    window: Rc<AlignedBuffer>,
+    window: Arc<AlignedBuffer>,
     at: usize,
 }
 
@@ -80,7 +80,7 @@ impl ScannedWrite {
     }
 
     #[must_use]
-    pub fn window(&self) -> Rc<AlignedBuffer> {
+    pub fn window(&self) -> Arc<AlignedBuffer> {
         self.window.clone()
     }
 }

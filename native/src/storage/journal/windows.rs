@@ -9,7 +9,7 @@
 use crate::io::disk::task::{Files, Group};
 use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, RawSlice, ReadBuffers, BLOCK_SIZE};
 use std::collections::BTreeSet;
-use std::rc::Rc;
+use std::sync::Arc;
 
 /// Bytes read per window.
 const WINDOW_SIZE: u64 = 6 << 20;
@@ -22,7 +22,7 @@ const POOL_SIZE_MAX: usize = 60 << 20;
 const READ_SIZE: u64 = 1 << 20;
 
 struct Window {
-    buffer: Rc<AlignedBuffer>,
+    buffer: Arc<AlignedBuffer>,
     from: u64,
     /// The position at which the read started. Bytes before it were copied from the previous window.
     read_from: u64,
@@ -38,7 +38,7 @@ impl Window {
 }
 
 struct PendingRead {
-    buffer: Rc<AlignedBuffer>,
+    buffer: Arc<AlignedBuffer>,
     from: u64,
     end: u64,
     reads: Group,
@@ -68,12 +68,12 @@ impl Windows {
     /// `from` is the position at which the scan starts.
     pub fn new(files: Files, file: FileId, file_size: u64, from: u64) -> Self {
         let empty =
-            Window { buffer: Rc::new(AlignedBuffer::new(1)), from, read_from: from, end: from, unreadable: BTreeSet::new() };
+            Window { buffer: Arc::new(AlignedBuffer::new(1)), from, read_from: from, end: from, unreadable: BTreeSet::new() };
         let buffers = ReadBuffers::with_buffer_size((HEADROOM + WINDOW_SIZE) as usize, POOL_SIZE_MAX);
         Self { files, file, file_size, window: empty, ahead: None, buffers }
     }
 
-    pub fn buffer(&self) -> &Rc<AlignedBuffer> {
+    pub fn buffer(&self) -> &Arc<AlignedBuffer> {
         &self.window.buffer
     }
 

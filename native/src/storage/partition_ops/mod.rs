@@ -655,7 +655,7 @@ fn put_active_index(cx: &mut Context<'_>, handle: u32, index: Option<OffsetIndex
 /// 18). Recalls any zero-copy file regions that are still leased.
 fn has_no_reader(cx: &mut Context<'_>, handle: u32) -> bool {
     let is_in_use = cx.segments.is_any_in_use(handle);
-    !cx.reads.recall_regions(cx.env, handle, None) && !is_in_use
+    !cx.reads.recall_regions(cx.env, handle, None) && !is_in_use && cx.reads.close_files(handle)
 }
 
 /// Whether the partition has no pending or in-flight file changes.

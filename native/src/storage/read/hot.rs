@@ -1,10 +1,11 @@
 //! Reads from ring memory, which still holds the most recent batches. They need no I/O and no copy.
 
 use crate::io::RawSlice;
-use crate::storage::log::partition::{HotBatch, Partition};
+use crate::storage::log::partition::HotBatch;
 use crate::storage::partitions::Partitions;
 use crate::storage::rings::Rings;
 use crate::storage::types::Offset;
+use std::collections::VecDeque;
 
 /// A whole batch in ring memory. Readers on other threads must take a lease at `ring_position` to access it (rule 17).
 #[derive(Clone, Copy, Debug)]
@@ -51,17 +52,23 @@ pub fn hot(
     size_max: usize,
 ) -> Vec<HotSlice> {
     let floor = |ring: u32| rings[ring].reader.floor();
-    partitions.get(partition).map_or_else(Vec::new, |state| hot_slices(state, offset, limit, size_max, floor))
+    partitions.get(partition).map_or_else(Vec::new, |state| hot_slices(&state.hot, offset, limit, size_max, floor))
 }
 
 /// The consecutive batches in ring memory, starting with the one that contains `offset`.
-fn hot_slices(state: &Partition, offset: Offset, limit: Offset, size_max: usize, floor: impl Fn(u32) -> u64) -> Vec<HotSlice> {
-    let at = state.hot.partition_point(|hot| hot.next <= offset);
-    let Some(first) = state.hot.get(at).filter(|hot| hot.base <= offset) else { return Vec::new() };
+pub fn hot_slices(
+    batches: &VecDeque<HotBatch>,
+    offset: Offset,
+    limit: Offset,
+    size_max: usize,
+    floor: impl Fn(u32) -> u64,
+) -> Vec<HotSlice> {
+    let at = batches.partition_point(|hot| hot.next <= offset);
+    let Some(first) = batches.get(at).filter(|hot| hot.base <= offset) else { return Vec::new() };
     let mut slices: Vec<HotSlice> = Vec::new();
     let mut size = 0;
     let mut expected = first.base;
-    for hot in state.hot.range(at..) {
+    for hot in batches.range(at..) {
         let is_next = hot.base == expected && hot.next <= limit && hot.ring_position >= floor(hot.ring);
         let fits = slices.is_empty() || size + hot.slice.size() <= size_max;
         if !is_next || !fits {

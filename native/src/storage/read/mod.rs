@@ -6,6 +6,7 @@ pub mod batch_verifier;
 pub mod file_read;
 pub mod follower;
 pub mod hot;
+pub mod leader_offsets;
 mod parked;
 mod read_ahead;
 mod reverify;
@@ -53,8 +54,8 @@ pub enum ReadOutcome {
     Failed(ReadError),
 }
 
-/// The result of a non-blocking read, for callers on the store's thread that send the data immediately. It holds no lease and
-/// is valid only until the next `Store` call.
+/// The result of a non-blocking read. It holds no lease. Ring memory must be leased before it is accessed, and sending from a
+/// file fails once the store has closed it.
 #[derive(Debug)]
 pub enum TryRead {
     /// The batches are in ring memory. There is at least one, even if it exceeds the requested size.
@@ -421,6 +422,20 @@ impl ReadPath {
         self.zero_copy.recall_all_of(env, partition, only)
     }
 
+    /// See `ZeroCopy::close_all_of`.
+    pub fn close_files(&mut self, partition: u32) -> bool {
+        self.zero_copy.close_all_of(partition)
+    }
+
+    pub fn advance(&mut self) {
+        self.zero_copy.forget_closed();
+    }
+
+    /// Nothing reports the end of another thread's send from a closed file, so the store polls for it.
+    pub fn deadline_ms(&self, env: &Environment) -> Option<u64> {
+        self.zero_copy.is_closing().then_some(env.now.monotonic_ms + 1)
+    }
+
     pub fn has_leased_region(&self, key: FileKey) -> bool {
         self.zero_copy.is_leased(key)
     }
@@ -450,15 +465,19 @@ impl ReadPath {
     }
 }
 
+fn served(partitions: &Partitions, partition: u32) -> Result<&Partition, ReadError> {
+    let state = partitions.get(partition).filter(|state| !state.is_leaving).ok_or(ReadError::UnknownPartition)?;
+    if state.is_quarantined() {
+        return Err(ReadError::Damaged);
+    }
+    Ok(state)
+}
+
 /// Validates the read's offset and returns the offset up to which it may go. A consumer between the high watermark and the log
 /// end is not out of range: it got there under an earlier leader, and waits.
 fn readable_until(partitions: &Partitions, read: &FileRead) -> Result<Offset, ReadError> {
     let FileRead { partition, offset, limit, reader, .. } = *read;
-    let served = partitions.get(partition).filter(|state| !state.is_leaving);
-    let state = served.ok_or(ReadError::UnknownPartition)?;
-    if state.is_quarantined() {
-        return Err(ReadError::Damaged);
-    }
+    let state = served(partitions, partition)?;
     // Only the leader knows whether an offset beyond a follower's log exists.
     let is_served_by_follower = reader == Reader::Consumer && state.replica.serves_consumers() && offset <= state.end;
     if !state.replica.is_leader() && !is_served_by_follower {

@@ -21,7 +21,9 @@ use crate::storage::partitions::Partitions;
 use crate::storage::types::{FilePosition, Offset};
 use crate::storage::Event;
 use std::collections::{BTreeMap, HashMap};
+use std::fs::File;
 use std::ops::Range;
+use std::sync::Weak;
 
 /// Below this size, copying is cheaper than zero-copy.
 const SIZE_MIN: u64 = 32 << 10;
@@ -75,20 +77,24 @@ pub struct ZeroCopy {
     pub verified: VerifiedRanges,
     files: HashMap<FileKey, CachedFile>,
     leases: BTreeMap<u64, Lease>,
+    /// Closed files that another thread is still sending from, with their partitions.
+    closing: Vec<(u32, Weak<File>)>,
     last: u64,
 }
 
 impl ZeroCopy {
     pub fn new() -> Self {
-        Self { verified: VerifiedRanges::new(VERIFIED_MARKS_MAX), files: HashMap::new(), leases: BTreeMap::new(), last: 0 }
+        Self {
+            verified: VerifiedRanges::new(VERIFIED_MARKS_MAX),
+            files: HashMap::new(),
+            leases: BTreeMap::new(),
+            closing: Vec::new(),
+            last: 0,
+        }
     }
 
     pub fn is_leased(&self, key: FileKey) -> bool {
         self.files.get(&key).is_some_and(|open| open.leases > 0)
-    }
-
-    fn has_leases_of(&self, partition: u32) -> bool {
-        self.leases.values().any(|lease| lease.key.partition == partition)
     }
 
     /// Marks an open file as recently used and returns it.
@@ -113,20 +119,32 @@ impl ZeroCopy {
             idle.sort_unstable();
             // Close an extra eighth to amortize the sort over many opens.
             let excess = idle.len() - IDLE_MAX + IDLE_MAX / 8;
-            idle.iter().take(excess).for_each(|(_, key)| drop(self.files.remove(key)));
+            idle.iter().take(excess).for_each(|(_, key)| self.close(*key));
         }
     }
 
-    /// Closes a file before it is deleted. It must have no leases.
+    /// Closes a file, so that no further send can start from it. It must have no leases.
     pub fn close(&mut self, key: FileKey) {
         if let Some(open) = self.files.remove(&key) {
             assert_eq!(open.leases, 0, "cannot remove a file with a leased region");
+            let file = open.file.close();
+            self.closing.extend((file.strong_count() > 0).then_some((key.partition, file)));
         }
     }
 
-    pub fn close_all_of(&mut self, partition: u32) {
-        assert!(!self.has_leases_of(partition), "cannot remove a file with a leased region");
-        self.files.retain(|key, _| key.partition != partition);
+    /// Closes the partition's files. Returns false while another thread is still sending from one.
+    pub fn close_all_of(&mut self, partition: u32) -> bool {
+        let keys: Vec<FileKey> = self.files.keys().copied().filter(|key| key.partition == partition).collect();
+        keys.into_iter().for_each(|key| self.close(key));
+        self.closing.iter().all(|(other, _)| *other != partition)
+    }
+
+    pub fn forget_closed(&mut self) {
+        self.closing.retain(|(_, file)| file.strong_count() > 0);
+    }
+
+    pub fn is_closing(&self) -> bool {
+        !self.closing.is_empty()
     }
 
     /// Tries to serve a read as a zero-copy file region.
@@ -150,8 +168,8 @@ impl ZeroCopy {
         Some(ZeroCopyOutcome::Leased(region, key, VerifiedRange { from: begin, to: end }))
     }
 
-    /// Locates the verified range for a read and opens its file. No lease is taken, so the result is valid only until the
-    /// next `Store` call.
+    /// Locates the verified range for a read and opens its file. No lease is taken, so the result can be sent only
+    /// until the file is closed.
     pub fn locate(&mut self, cx: &mut Context<'_>, read: &FileRead) -> Option<FileLocation> {
         // A partition operation may be waiting for the readers of these files to finish.
         if cx.ops.is_running(read.partition) {

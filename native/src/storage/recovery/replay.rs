@@ -28,7 +28,7 @@ use crate::storage::types::{BatchOffsets, Durability, FilePosition, Generation, 
 use crate::storage::ReadError;
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
-use std::rc::Rc;
+use std::sync::Arc;
 
 /// Allocated bytes beyond the file size that are attributed to the filesystem's own extent metadata.
 const SURPLUS_MAX: u64 = 16 << 10;
@@ -57,13 +57,13 @@ impl From<ReadError> for ReplayError {
 
 /// What the journal stores for a batch.
 pub enum Payload {
-    Inline(RawSlice, Rc<AlignedBuffer>),
+    Inline(RawSlice, Arc<AlignedBuffer>),
     /// The batch was appended directly to its segment, except for the bytes in `rest`.
     DirectAppend {
         direct_append: DirectAppend,
         header: BatchHeader,
         rest: RawSlice,
-        window: Rc<AlignedBuffer>,
+        window: Arc<AlignedBuffer>,
         has_commit_marker: bool,
     },
 }
@@ -82,7 +82,7 @@ pub struct Replay {
     epochs: LeaderEpochs,
     producers: ProducerState,
     /// Batches to write back to back, starting at position `pending_at` of `pending_segment`.
-    pending: Vec<(RawSlice, Rc<AlignedBuffer>)>,
+    pending: Vec<(RawSlice, Arc<AlignedBuffer>)>,
     pending_segment: Offset,
     pending_at: FilePosition,
     pub pending_size: usize,

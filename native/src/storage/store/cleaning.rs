@@ -4,7 +4,7 @@ use super::Store;
 use crate::storage::cleaning::{self, CleaningPlan, CleaningResult, CompactionConfig, DirtyLog};
 use crate::storage::read::file_read::FileRead;
 use crate::storage::types::{Generation, Offset, RequestId};
-use crate::storage::{roles, ReadOutcome, StoreError, TryRead};
+use crate::storage::{roles, ReadOutcome, StoreError};
 use std::ops::Range;
 
 impl Store {
@@ -55,19 +55,5 @@ impl Store {
         let read =
             FileRead { generation: Some(generation), ..FileRead::new(partition, request_id, range.start, range.end, size_max) };
         self.with_reads(|reads, cx| reads.read(cx, read, false))
-    }
-
-    /// Is to `try_read` what `reread` is to `read`.
-    pub fn try_reread(
-        &mut self,
-        partition: u32,
-        generation: Generation,
-        range: Range<Offset>,
-        size_max: usize,
-        may_use_files: bool,
-    ) -> TryRead {
-        let read =
-            FileRead { generation: Some(generation), ..FileRead::new(partition, RequestId(0), range.start, range.end, size_max) };
-        self.with_reads(|reads, cx| reads.try_read(cx, read, may_use_files))
     }
 }

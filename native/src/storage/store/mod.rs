@@ -26,8 +26,9 @@ use super::segments::SegmentCache;
 use super::writeback::direct_append::DirectAppender;
 use super::writeback::Writeback;
 use super::{
-    append, checkpointer, partition_ops, read, roles, writeback, Event, Handover, HandoverStep, JournalTag, Now, OfflineCause,
-    PartitionOp, ReadOutcome, RecoveredShard, StoreConfig, StoreCounters, StoreError, Tail, TryRead, JOURNAL,
+    append, checkpointer, partition_ops, read, roles, writeback, Event, Handover, HandoverStep, JournalTag, LeaderOffsets, Now,
+    OfflineCause, PartitionOp, ReadError, ReadOutcome, RecoveredShard, StoreConfig, StoreCounters, StoreError, Tail, TryRead,
+    JOURNAL,
 };
 use crate::io::disk::task::block_on;
 use crate::io::{AlignedBuffer, Completion, Io, IoError, IoResult, OpenMode};
@@ -38,7 +39,8 @@ use crate::storage::journal::superblock::Superblock;
 use crate::storage::journal::writer::{Journal, JournalStart};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{AppendOrigin, BatchMemory, Partition, PendingAppend};
-use crate::storage::types::{Acks, Offset, PartitionId, RequestId, Sequence};
+use crate::storage::types::{Acks, Generation, Offset, PartitionId, RequestId, Sequence};
+use std::ops::Range;
 use std::rc::Rc;
 
 pub struct Store {
@@ -302,10 +304,28 @@ impl Store {
         self.with_reads(|reads, cx| reads.read(cx, read, true))
     }
 
-    /// Finds whole batches from the one that contains `offset` up to `limit`. `may_use_files` means the caller can send from
-    /// files. It starts no I/O except read-ahead.
-    pub fn try_read(&mut self, partition: u32, offset: Offset, limit: Offset, size_max: usize, may_use_files: bool) -> TryRead {
-        let read = FileRead::new(partition, RequestId(0), offset, limit, size_max);
+    /// Fails unless consumers can read the partition from this node as its leader.
+    pub fn leader_offsets(&self, partition: u32) -> Result<LeaderOffsets, ReadError> {
+        LeaderOffsets::of(&self.partitions, partition)
+    }
+
+    /// The partitions that may have changed in any way since the last call, including deleted ones.
+    pub fn take_changed_partitions(&mut self) -> impl Iterator<Item = u32> + '_ {
+        self.partitions.take_changed()
+    }
+
+    /// Locates whole batches of the range, in the log as it was in that generation. `may_use_files` means the caller can send
+    /// from files. It starts no I/O except read-ahead.
+    pub fn try_read(
+        &mut self,
+        partition: u32,
+        generation: Generation,
+        range: Range<Offset>,
+        size_max: usize,
+        may_use_files: bool,
+    ) -> TryRead {
+        let read =
+            FileRead { generation: Some(generation), ..FileRead::new(partition, RequestId(0), range.start, range.end, size_max) };
         self.with_reads(|reads, cx| reads.try_read(cx, read, may_use_files))
     }
 

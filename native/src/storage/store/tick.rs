@@ -110,6 +110,7 @@ impl Store {
         self.submit_journal_writes();
         self.acknowledge();
         self.with_writeback(Writeback::write_segments);
+        self.reads.advance();
         self.with_ops(PartitionOps::advance);
         self.with_cleaning(Cleaning::advance);
         self.with_checkpointer(Checkpointer::advance);
@@ -399,7 +400,8 @@ impl Store {
         let deferred = self.appends.has_deferred().then_some(self.env.now.monotonic_ms);
         let replicas = roles::deadline_ms(&self.env);
         let (files, cleaning) = (self.segments.deadline_ms(&self.env), self.cleaning.deadline_ms());
-        [write, commit_marker, checkpoint, deferred, replicas, files, cleaning].into_iter().flatten().min()
+        let reads = self.reads.deadline_ms(&self.env);
+        [write, commit_marker, checkpoint, deferred, replicas, files, cleaning, reads].into_iter().flatten().min()
     }
 
     /// Shutdown does not wait for disk space or file descriptors. It fails instead, and the next start replays the journal.

@@ -61,15 +61,36 @@ fn check_fetch(frame: &[u8]) {
         return;
     }
     check_topics(frame, &request.topics, request.partitions.len());
+    if request.version >= 7 {
+        check_reencoding(&request, frame);
+    }
     // Every other partition has records.
     let sizes = (0..request.partitions.len()).map(|index| index % 2 * 1000);
-    let fetched =
-        |records_size| FetchPartitionResult { error_code: 0, high_watermark: 9, last_stable: 9, log_start: 0, records_size };
+    let fetched = |records_size| FetchPartitionResult {
+        error_code: 0,
+        high_watermark: 9,
+        last_stable: 9,
+        log_start: 0,
+        aborted: &[],
+        records_size,
+    };
     let (mut response, mut gaps) = (Vec::new(), Vec::new());
-    write_fetch_response(&request, frame, 0, &sizes.map(fetched).collect::<Vec<_>>(), &mut response, &mut gaps);
+    write_fetch_response(&request, frame, 0, &sizes.map(fetched).map(Some).collect::<Vec<_>>(), &mut response, &mut gaps);
     assert_eq!(gaps.len(), request.partitions.len() / 2);
     assert!(gaps.is_sorted() && gaps.last().is_none_or(|&gap| gap <= response.len()));
     assert_eq!(size_prefix(&response), response.len() - 4 + gaps.len() * 1000);
+}
+
+/// A fetch session encodes its partitions as a full request, which must decode to the same values.
+fn check_reencoding(request: &FetchRequest, frame: &[u8]) {
+    let partitions = request.topics.iter().flat_map(|topic| {
+        request.partitions[topic.partitions.clone()].iter().map(|partition| (topic.name.bytes(frame), *partition))
+    });
+    let (encoded, mut decoded) = (request.encode_with(frame, &partitions.collect::<Vec<_>>()), FetchRequest::default());
+    assert!(decoded.read(&encoded));
+    let values = |of: &FetchRequest| (of.correlation_id, of.max_wait_ms, of.min_bytes, of.max_bytes, of.isolation_level);
+    assert_eq!((values(&decoded), &decoded.partitions), (values(request), &request.partitions));
+    assert_eq!(encoded[decoded.rack], frame[request.rack.clone()]);
 }
 
 fn size_prefix(response: &[u8]) -> usize {

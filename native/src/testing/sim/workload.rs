@@ -507,7 +507,6 @@ impl Workload {
                 Event::Read { .. }
                 | Event::FileRegion { .. }
                 | Event::HighWatermark { .. }
-                | Event::LeadershipEnded { .. }
                 | Event::IsrProposed
                 | Event::RepairNoticed
                 | Event::MarkerAppended { .. }

@@ -34,13 +34,7 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
     const { clock, fetch } = context.operations;
     const quotaSizeMax = throttle?.fetchSizeMax ?? Number.POSITIVE_INFINITY;
     const isIncremental = request.sessionEpoch > 0;
-    const fetchContext = context.sessions.resolve(
-      // A throttled fetch opens no session.
-      quotaSizeMax === 0 && !isIncremental ? { ...request, sessionEpoch: -1 } : request,
-      version >= topicIdsFrom,
-      clock.monotonicMs(),
-      access.requester.principal.name,
-    );
+    const fetchContext = context.fetchSession.resolve(request, version);
     if (!fetchContext.ok) {
       respond({ errorCode: fetchContext.error, sessionId: 0, responses: [] });
       return noop;
@@ -59,7 +53,7 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       sizeMin: isImmediate ? 0 : request.minBytes,
       waitMs: isImmediate ? 0 : Math.min(request.maxWaitMs, waitMsMax),
     };
-    if (access.isEnforced && request.sessionId === 0)
+    if (access.isEnforced)
       grants.offer(
         'read',
         plan.entries.map(({ routed }) => routed.topic),
@@ -74,7 +68,7 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       const { responses, nodeEndpoints } = withLeaderHints(context, plan.mapResults(results, isolation), version);
       // A client that may read nothing gets no session, which would displace others and make small requests expensive.
       const isSessionless = access.isEnforced && request.sessionEpoch === 0 && plan.entries.length === 0;
-      const response = isSessionless ? { responses } : fetchContext.value.buildResponse(responses, clock.monotonicMs());
+      const response = isSessionless ? { responses } : fetchContext.value.buildResponse(responses);
       const send = () => respond({ ...response, nodeEndpoints }, release);
       if (plan.replicas.hasSentBack && sizeOf(results) === 0) clock.after(redirectDelayMs, send);
       else send();

@@ -11,7 +11,7 @@ import type { ConnectionGrants } from '../../sockets/fast-path-grants.js';
 import type { Identity } from '../authentication.js';
 import type { Listener } from '../brokers.js';
 import type { FailoverWaits } from '../failover-waits.js';
-import type { FetchSessions } from '../fetch-sessions.js';
+import type { FetchSession } from '../fetch-session.js';
 import type { Task } from '../pipeline.js';
 import type { ShareSessions } from '../share-sessions.js';
 import type { KafkaThrottle } from '../throttle.js';
@@ -37,7 +37,7 @@ export interface RequestContext {
    */
   readonly runInOrder: (task: Task) => void;
   /** The fetch session cache, shared by all connections on this thread. */
-  readonly sessions: FetchSessions;
+  readonly fetchSession: FetchSession;
   /** This connection's share sessions. */
   readonly shareSessions: ShareSessions;
   /** Holds responses during a failover. Shared by all connections on this thread. */

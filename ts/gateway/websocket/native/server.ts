@@ -1,3 +1,4 @@
+import { remoteShard } from '../../leaders.js';
 import { lookup } from 'node:dns/promises';
 import { isIP, Socket } from 'node:net';
 import type { ErrorName } from '../../../model/errors.js';
@@ -17,7 +18,7 @@ import type { SocketBuffers } from '../../settings.js';
 import { logHandshakeFailure, transportOf } from '../../sockets/client-transport.js';
 import { type FastPathSockets, resultsOf } from '../../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../../sockets/oversize-buffers.js';
-import type { DelegationProgress } from '../../subscriptions/feed.js';
+import type { DelegationProgress, FeedIsolation } from '../../subscriptions/feed.js';
 import { busiestMax, type TrafficSource } from '../../traffic.js';
 import { listenErrorMessage, type Rejection, type WebSocketListener, type WebSocketListenerPorts } from '../listener.js';
 import { Budget, FragmentMemory, MessageAssembler } from '../message-assembler.js';
@@ -209,17 +210,19 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
 
   // Delegation of feeds to native code.
 
-  delegateFeed({ topic, route }: RoutedPartition, channel: number, next: Offset, grantedSize: number): boolean {
+  delegateFeed({ topic, route }: RoutedPartition, channel: number, next: Offset, grantedSize: number, isolation: FeedIsolation): boolean {
     const { fastPath } = this.#options;
-    if (fastPath === undefined || route.shard !== fastPath.shard || this.#isClosed) return false;
+    if (fastPath === undefined || route.shard === remoteShard || this.#isClosed) return false;
     // Flush first, so that native code knows the channel's current subscribers.
     this.#sender.flush();
-    const { partition, handle } = route;
+    const { partition, shard, handle } = route;
     return fastPath.fastPath.delegateFeed({
       channel,
       topic: topic.topicId,
       partition,
+shard,
       handle,
+isolation,
       next,
       credit: grantedSize,
       creditMin: delegatedSizeMin,

@@ -48,9 +48,10 @@ fn respond_to_fetch(frame: &[u8], line: &Value, response: &mut Vec<u8>, gaps: &m
         high_watermark: i64_of(value, "highWatermark"),
         last_stable: i64_of(value, "lastStableOffset"),
         log_start: i64_of(value, "logStartOffset"),
+        aborted: &[],
         records_size: i64_of(value, "recordsSize") as usize,
     });
     let session_id = i64_of(line, "sessionId") as i32;
-    write_fetch_response(&request, frame, session_id, &fetched.collect::<Vec<_>>(), response, gaps);
+    write_fetch_response(&request, frame, session_id, &fetched.map(Some).collect::<Vec<_>>(), response, gaps);
     (FETCH.key, request.version)
 }

@@ -98,7 +98,11 @@ fn decodes_fetch_requests_encoded_by_kafka() {
             isolation_level: i64_of(value, "isolationLevel") as i8,
             session_id: i64_or(value, "sessionId", 0) as i32,
             session_epoch: i64_or(value, "sessionEpoch", -1) as i32,
-            has_forgotten_topics: value.get("forgottenTopicsData").is_some_and(|topics| !topics.as_array().unwrap().is_empty()),
+            forgotten_topics: request.forgotten_topics.clone(),
+            forgotten_partitions: value.get("forgottenTopicsData").map_or_else(Vec::new, |topics| {
+                let indexes = topics.as_array().unwrap().iter().flat_map(|topic| array(topic, "partitions"));
+                indexes.map(|index| index.as_i64().unwrap() as i32).collect()
+            }),
             rack: request.rack.clone(),
             topics: request.topics.clone(),
             partitions: check_topics(&frame, &request.topics, array(value, "topics"), ["topic", "partitions"])
@@ -221,11 +225,12 @@ fn fetch_responses_match_those_encoded_by_kafka() {
             high_watermark: i64_of(value, "highWatermark"),
             last_stable: i64_of(value, "lastStableOffset"),
             log_start: i64_or(value, "logStartOffset", -1),
+            aborted: &[],
             records_size: records.len(),
         });
         let (mut response, mut gaps) = (Vec::new(), Vec::new());
         let session = i64_or(&line["value"], "sessionId", 0) as i32;
-        write_fetch_response(&request, &frame, session, &fetched.collect::<Vec<_>>(), &mut response, &mut gaps);
+        write_fetch_response(&request, &frame, session, &fetched.map(Some).collect::<Vec<_>>(), &mut response, &mut gaps);
         let sent: Vec<&Vec<u8>> = records.iter().filter(|records| !records.is_empty()).collect();
         assert_eq!(gaps.len(), sent.len());
         for (&gap, records) in gaps.iter().zip(sent).rev() {

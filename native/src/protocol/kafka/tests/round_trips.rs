@@ -104,11 +104,13 @@ proptest! {
             isolation_level: 1,
             session_id: if version >= 7 { 77 } else { 0 },
             session_epoch: since_version(7, 3),
-            has_forgotten_topics: version >= 7 && !forgotten.is_empty(),
+            forgotten_topics: request.forgotten_topics.clone(),
+            forgotten_partitions: request.forgotten_partitions.clone(),
             rack: request.rack.clone(),
             topics: request.topics.clone(),
             partitions: partitions.collect(),
         };
+        prop_assert_eq!(request.forgotten_topics.len(), if version >= 7 { forgotten.len() } else { 0 });
         prop_assert_eq!(&frame[request.rack.clone()], if version >= 11 { "rack" } else { "" }.as_bytes());
         prop_assert_eq!(request, expected);
     }

@@ -128,6 +128,13 @@ impl AbortedIndex {
         self.files[at..].iter().filter(move |file| from < until && file.first_min < until)
     }
 
+    /// An offset above every marker in the index.
+    #[must_use]
+    pub fn end(&self) -> Offset {
+        let recent_end = self.recent.back().map(|entry| entry.marker + 1);
+        recent_end.or(self.files.last().map(|file| file.end)).unwrap_or_default()
+    }
+
     /// False if no aborted transaction overlaps the range. It reads no file, so it may also be true if none does.
     #[must_use]
     pub fn may_overlap(&self, from: Offset, until: Offset) -> bool {

@@ -433,11 +433,7 @@ impl Fixture {
                 }
                 Event::TimestampFound { request_id, result, .. } => self.record_response(request_id.0, Response::Found(result)),
                 Event::FileRegion { .. } | Event::Recalled { .. } => unreachable!("the simulator never returns file regions"),
-                Event::HighWatermark { .. }
-                | Event::LeadershipEnded { .. }
-                | Event::IsrProposed
-                | Event::RepairNoticed
-                | Event::MarkerAppended { .. } => {}
+                Event::HighWatermark { .. } | Event::IsrProposed | Event::RepairNoticed | Event::MarkerAppended { .. } => {}
                 Event::AbortedFound { request_id, result, .. } => self.record_response(request_id.0, Response::Aborted(result)),
                 Event::Offline { cause, .. } => self.offline = Some(cause),
             }

@@ -8,7 +8,7 @@ use crate::io::{open_io, Io, IoChoice, PageCache, SharedFile};
 use crate::storage::cleaning::CompactionConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::{DataPaths, SegmentName};
-use crate::storage::types::{Durability, Offset, RequestId};
+use crate::storage::types::{Durability, Generation, Offset, RequestId};
 use crate::storage::{Event, FileRegion, PartitionOp, ReadError, ReadOutcome, StoreConfig, TryRead};
 use crate::testing::compacted::run_cleaner;
 use crate::testing::sim::harness::{small_config, Harness, RunningShard};
@@ -392,6 +392,19 @@ fn truncation_recalls_file_regions_and_waits_for_their_release() {
 }
 
 #[test]
+fn truncation_waits_for_a_send_that_another_thread_has_started_without_a_lease() {
+    let mut fixture = Fixture::new("cut-during-send");
+    let region = fixture.expect_region(0);
+    fixture.release(&region);
+    let sending = region.span.file().expect("the file is still open");
+    fixture.partition_op(PartitionOp::Truncate { to: Offset(3) });
+    assert!(!fixture.is_op_done());
+    assert!(region.span.file().is_none(), "no further send may start");
+    drop(sending);
+    fixture.await_event(|event| matches!(event, Event::Done { request_id: RequestId(9), .. }));
+}
+
+#[test]
 fn retention_recalls_file_regions_and_waits_for_their_release() {
     let mut fixture = Fixture::new("retention");
     let slice = fixture.expect_region(0);
@@ -441,7 +454,7 @@ fn oldest_file_region_is_recalled_when_the_lease_limit_is_reached() {
     fixture.expect_region(0);
 }
 
-/// A sender on the store's own thread holds no lease that would keep the file open.
+/// The fast path holds no lease that would keep the file open.
 #[test]
 fn frequently_sent_file_stays_open() {
     let mut fixture = Fixture::new("looked-at");
@@ -450,7 +463,7 @@ fn frequently_sent_file_stays_open() {
     let file_of = |fixture: &mut Fixture, (number, handle): (u8, u32)| {
         // Under memory pressure the kernel may already have evicted the recent writes.
         std::fs::read(paths.log(&id(number), SegmentName::appended(Offset(0)))).expect("readable");
-        match fixture.shard().store.try_read(handle, Offset(0), Offset::MAX, READ, true) {
+        match fixture.shard().store.try_read(handle, Generation::APPENDED, Offset(0)..Offset::MAX, READ, true) {
             TryRead::InFile { span, .. } => span.file,
             other => panic!("partition {number}: {other:?}"),
         }

@@ -1,0 +1,243 @@
+//! Finds the records for one Fetch response.
+//!
+//! A pass visits the partitions in request order. It takes offsets and recent batches from the published tails, and sends
+//! lookups for the rest. Lookups go out in rounds: as many as fit in the response if each returns its maximum. The next round
+//! uses the space that they leave.
+
+use super::budget::Reservation;
+use super::links::Links;
+use super::lookup_client::{HeldBatches, LookupClient};
+use super::lookups::{Batches, Lookup, LookupResult, READ_SIZE};
+use super::pending_ops::PendingOp;
+use super::tails::{PartitionKey, Tail};
+use crate::protocol::kafka::AbortedTransaction;
+use crate::storage::types::Offset;
+use crate::storage::{LeaderOffsets, ReadError};
+use std::sync::Arc;
+
+/// Once at most 1/16 of the response limit remains, no further partition is read, because a batch would rarely fit.
+const MIN_REMAINDER_DIVISOR: usize = 16;
+/// Bounds the work that one request with tiny partition limits causes on a shard at a time.
+const LOOKUPS_PER_ROUND_MAX: usize = 64;
+
+/// One partition of a fetch.
+pub struct Entry {
+    pub key: PartitionKey,
+    tail: Arc<Tail>,
+    /// As of the entry's last visit. The records end at or below these offsets.
+    pub offsets: LeaderOffsets,
+    pub offset: Offset,
+    size_max: usize,
+    /// The size of the entry's last lookup.
+    lookup_size: usize,
+    pub records: Records,
+}
+
+pub enum Records {
+    None,
+    Found { held: HeldBatches, aborted: Vec<AbortedTransaction> },
+    Failed(ReadError),
+}
+
+impl Entry {
+    pub fn new(key: PartitionKey, tail: Arc<Tail>, offsets: LeaderOffsets, offset: Offset, size_max: usize) -> Self {
+        Self { key, tail, offsets, offset, size_max, lookup_size: 0, records: Records::None }
+    }
+
+    fn may_be_aborted(&self, is_committed: bool) -> bool {
+        is_committed && self.offset < self.offsets.aborted_end
+    }
+
+    /// Refreshes the offsets, and returns the tail's batches if they can serve the entry.
+    fn read_tail(&mut self, links: &Links, is_committed: bool, size_max: usize) -> Result<Option<Batches>, ReadError> {
+        let mut tail = self.tail.lock();
+        self.offsets = tail.offsets_since(&self.offsets)?;
+        if self.offset < self.offsets.local_start {
+            return Err(ReadError::OutOfRange { log_start: self.offsets.local_start, end: self.offsets.high_watermark });
+        }
+        if size_max == 0 || self.may_be_aborted(is_committed) {
+            return Ok(None);
+        }
+        let range = self.offset..self.offsets.end(is_committed);
+        Ok(Batches::in_ring(tail.batches(range, size_max, links.ring_floors(self.key.shard)), self.offsets.generation))
+    }
+
+    fn lookup(&self, is_committed: bool, must_read: bool) -> Lookup {
+        Lookup {
+            handle: self.key.handle,
+            range: self.offset..self.offsets.end(is_committed),
+            size_max: self.lookup_size,
+            truncation_count: self.offsets.truncation_count,
+            generation: None,
+            lists_aborted: self.may_be_aborted(is_committed),
+            must_read,
+        }
+    }
+}
+
+pub enum Progress {
+    AwaitsLookups,
+    /// The connection is in the queue for read memory, and the fetch holds none.
+    AwaitsMemory,
+    /// Every partition was read to its end, with this many bytes in all.
+    Drained {
+        size: usize,
+    },
+    /// Waiting would not help: more is available than the response can hold, or a partition has failed.
+    Complete,
+}
+
+#[derive(Default)]
+struct Pass {
+    /// The index of the first entry that has not been visited.
+    next: usize,
+    /// The entries whose batches must be read from disk.
+    unread: Vec<usize>,
+    lookups_count: usize,
+    found_size: usize,
+    is_complete: bool,
+}
+
+pub struct Collector {
+    pub entries: Vec<Entry>,
+    size_max: usize,
+    is_committed: bool,
+    pass: Pass,
+}
+
+impl Collector {
+    pub fn new(entries: Vec<Entry>, size_max: usize, is_committed: bool) -> Self {
+        Self { entries, size_max, is_committed, pass: Pass::default() }
+    }
+
+    pub fn has_lookups(&self) -> bool {
+        self.pass.lookups_count > 0
+    }
+
+    /// Drops what was found. The next `advance` starts a new pass.
+    pub fn reset(&mut self) {
+        assert!(!self.has_lookups(), "a pass ends only after its lookups");
+        self.entries.iter_mut().for_each(|entry| entry.records = Records::None);
+        self.pass = Pass::default();
+    }
+
+    /// Asks every tail to notify the thread of this shard. Returns false if one has already changed since the last pass.
+    pub fn await_change(&self, shard: u32) -> bool {
+        self.entries.iter().all(|entry| {
+            let mut tail = entry.tail.lock();
+            tail.notify_on_change(shard);
+            tail.offsets == Ok(entry.offsets)
+        })
+    }
+
+    /// Starts the next round, once the previous one has ended. An urgent fetch does not wait for read memory.
+    pub fn advance(&mut self, lookups: &mut LookupClient, links: &mut Links, op: PendingOp, is_urgent: bool) -> Progress {
+        let mut requested_size = 0;
+        self.pass.unread.sort_unstable();
+        self.pass.unread.retain(|&index| {
+            let entry = &self.entries[index];
+            let op = PendingOp { entry: index, ..op };
+            let is_sent = lookups.send(links, entry.key.shard, op, entry.lookup(self.is_committed, true), is_urgent);
+            requested_size += entry.lookup_size;
+            self.pass.lookups_count += usize::from(is_sent);
+            !is_sent
+        });
+        while self.pass.next < self.entries.len() {
+            let free_size = self.free_size(requested_size);
+            if free_size == 0 && self.has_lookups() {
+                break;
+            }
+            requested_size += self.visit(lookups, links, PendingOp { entry: self.pass.next, ..op }, free_size);
+            self.pass.next += 1;
+        }
+        self.progress(is_urgent)
+    }
+
+    /// The space for one more partition in this round.
+    fn free_size(&self, requested_size: usize) -> usize {
+        let free_size = self.size_max.saturating_sub(self.pass.found_size + requested_size);
+        let is_round_full = self.pass.lookups_count + self.pass.unread.len() >= LOOKUPS_PER_ROUND_MAX;
+        if is_round_full || free_size <= self.size_max / MIN_REMAINDER_DIVISOR {
+            return 0;
+        }
+        free_size
+    }
+
+    /// Serves the entry from its tail, or sends a lookup. Returns the size of that lookup.
+    fn visit(&mut self, lookups: &mut LookupClient, links: &mut Links, op: PendingOp, free_size: usize) -> usize {
+        let entry = &mut self.entries[op.entry];
+        let size_max = entry.size_max.min(free_size);
+        match entry.read_tail(links, self.is_committed, size_max) {
+            Err(error) => self.fail(op.entry, error),
+            Ok(Some(batches)) => self.add(op.entry, HeldBatches::new(batches, None), Vec::new()),
+            Ok(None) if entry.offset >= entry.offsets.end(self.is_committed) => {}
+            Ok(None) if size_max == 0 => self.pass.is_complete = true,
+            Ok(None) => {
+                entry.lookup_size = size_max;
+                lookups.send(links, entry.key.shard, op, entry.lookup(self.is_committed, false), false);
+                self.pass.lookups_count += 1;
+                return size_max;
+            }
+        }
+        0
+    }
+
+    fn progress(&self, is_urgent: bool) -> Progress {
+        let lacks_memory = !self.pass.unread.is_empty();
+        if self.has_lookups() {
+            Progress::AwaitsLookups
+        } else if lacks_memory && self.pass.found_size == 0 && !is_urgent {
+            Progress::AwaitsMemory
+        } else if lacks_memory || self.pass.is_complete {
+            Progress::Complete
+        } else {
+            Progress::Drained { size: self.pass.found_size }
+        }
+    }
+
+    pub fn on_lookup_result(&mut self, index: usize, result: LookupResult, memory: Option<Reservation>) {
+        self.pass.lookups_count -= 1;
+        match result {
+            LookupResult::Found(batches, aborted) => self.add(index, HeldBatches::new(batches, memory), aborted),
+            LookupResult::Failed(error) => self.fail(index, error),
+            LookupResult::Empty => {}
+            LookupResult::NeedsRead { size_min } => {
+                let entry = &mut self.entries[index];
+                entry.lookup_size = entry.lookup_size.min(READ_SIZE).max(size_min);
+                self.pass.unread.push(index);
+            }
+        }
+    }
+
+    fn add(&mut self, index: usize, held: HeldBatches, aborted: Vec<AbortedTransaction>) {
+        let entry = &mut self.entries[index];
+        self.pass.found_size += held.batches.size;
+        // The rest of this partition can only come with the next request.
+        self.pass.is_complete |= held.batches.next < entry.offsets.end(self.is_committed);
+        entry.records = Records::Found { held, aborted };
+    }
+
+    fn fail(&mut self, index: usize, error: ReadError) {
+        self.pass.is_complete = true;
+        // Records below the local log start may have moved to tiered storage. The client fetches again, and the slow path decides.
+        let entry = &mut self.entries[index];
+        if !matches!(error, ReadError::OutOfRange { .. }) || entry.offset < entry.offsets.log_start {
+            entry.records = Records::Failed(error);
+        }
+    }
+
+    /// Drops the records that exceed the response limit, and returns the size of the rest. The first partition with records may
+    /// exceed it, so that a consumer gets past a large batch.
+    pub fn trim_to_limit(&mut self) -> usize {
+        let mut size = 0;
+        for entry in &mut self.entries {
+            let Records::Found { held, .. } = &entry.records else { continue };
+            if size == 0 || size + held.batches.size <= self.size_max {
+                size += held.batches.size;
+            } else {
+                entry.records = Records::None;
+            }
+        }
+        size
+    }
+}

@@ -1,0 +1,165 @@
+//! Published tails: each partition's offsets and newest batches, in a form that every data thread can read (decision 0126).
+//!
+//! ```text
+//!   shard's thread:  store ─► TailPublisher ─► Tail ◄─ fetches and feeds of any thread
+//!                                  └─► `Message::Advanced`, to the threads that wait for this tail
+//! ```
+//! Invariants:
+//!
+//! 1. A shard publishes a change before it acknowledges the append or operation that caused it. A client therefore reads its
+//!    own writes through any thread.
+//! 2. A tail lists only batches below its high watermark, and only those of the generation that it states.
+//! 3. A waiter registers under the same lock that a change takes, so it either sees the change or is notified of it.
+//!
+//! The locks are held only to copy offsets and batch locations, never during I/O.
+
+use crate::storage::log::partition::HotBatch;
+use crate::storage::types::Offset;
+use crate::storage::{hot_slices, HotSlice, LeaderOffsets, ReadError, Store};
+use rustc_hash::FxHashMap;
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+
+/// A reader that is further behind than this many batches sends a lookup to the shard.
+const BATCHES_MAX: usize = 1024;
+
+/// Identifies a partition within the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct PartitionKey {
+    pub shard: u32,
+    pub handle: u32,
+}
+
+pub struct Tail(Mutex<TailState>);
+
+pub struct TailState {
+    /// The error says why consumers cannot read the partition here.
+    pub offsets: Result<LeaderOffsets, ReadError>,
+    /// The number of threads whose fast path pushes this partition to subscribers.
+    pub feeds_count: u32,
+    /// Stays empty until the partition has had a reader.
+    batches: VecDeque<HotBatch>,
+    has_readers: bool,
+    /// One bit for each thread to notify of the next change, by the number of its shard.
+    waiters: u64,
+}
+
+impl Tail {
+    fn new() -> Self {
+        let offsets = Err(ReadError::UnknownPartition);
+        Self(Mutex::new(TailState { offsets, feeds_count: 0, batches: VecDeque::new(), has_readers: false, waiters: 0 }))
+    }
+
+    pub fn lock(&self) -> MutexGuard<'_, TailState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl TailState {
+    /// The offsets, unless the log was truncated since `earlier`. A reader's position may then name other records.
+    pub fn offsets_since(&self, earlier: &LeaderOffsets) -> Result<LeaderOffsets, ReadError> {
+        self.offsets.clone()?.unless_truncated_since(earlier.truncation_count)
+    }
+
+    /// The leading batches of the range, if the tail lists them. `floor` returns the floor of one of the shard's rings.
+    pub fn batches(&mut self, range: Range<Offset>, size_max: usize, floor: impl Fn(u32) -> u64) -> Vec<HotSlice> {
+        self.has_readers = true;
+        hot_slices(&self.batches, range.start, range.end, size_max, floor)
+    }
+
+    /// Requests one `Message::Advanced` for the thread of this shard, at the next change of the offsets.
+    pub fn notify_on_change(&mut self, shard: u32) {
+        self.has_readers = true;
+        self.waiters |= 1 << shard;
+    }
+
+    /// Returns the waiters to notify.
+    fn update(&mut self, offsets: Result<LeaderOffsets, ReadError>, hot: &VecDeque<HotBatch>) -> u64 {
+        match (&self.offsets, &offsets) {
+            (Ok(old), Ok(new)) if self.has_readers && old.has_same_bytes(new) => {
+                self.copy_batches(hot, old.high_watermark..new.high_watermark);
+            }
+            _ => self.batches = VecDeque::new(),
+        }
+        if self.offsets == offsets {
+            return 0;
+        }
+        self.offsets = offsets;
+        std::mem::take(&mut self.waiters)
+    }
+
+    /// Adds the batches that the high watermark has passed, and drops those that have left ring memory.
+    fn copy_batches(&mut self, hot: &VecDeque<HotBatch>, passed: Range<Offset>) {
+        let Some(oldest) = hot.front() else {
+            self.batches = VecDeque::new();
+            return;
+        };
+        self.batches.drain(..self.batches.partition_point(|batch| batch.base < oldest.base));
+        let new = hot.range(hot.partition_point(|batch| batch.next <= passed.start)..);
+        for batch in new.take_while(|batch| batch.next <= passed.end) {
+            if self.batches.len() == BATCHES_MAX {
+                self.batches.pop_front();
+            }
+            self.batches.push_back(*batch);
+        }
+    }
+}
+
+/// The tails of one shard's partitions, by handle.
+#[derive(Default)]
+pub struct ShardTails(RwLock<FxHashMap<u32, Arc<Tail>>>);
+
+impl ShardTails {
+    pub fn get(&self, handle: u32) -> Option<Arc<Tail>> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).get(&handle).cloned()
+    }
+
+    fn create(&self, handle: u32) -> Arc<Tail> {
+        let tail = Arc::new(Tail::new());
+        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(handle, Arc::clone(&tail));
+        tail
+    }
+
+    fn remove(&self, handle: u32) {
+        self.0.write().unwrap_or_else(PoisonError::into_inner).remove(&handle);
+    }
+}
+
+/// Keeps the tails of this thread's shard current.
+pub struct TailPublisher {
+    shared: Arc<ShardTails>,
+    /// The same tails, so that publishing does not take the shared lock.
+    tails: FxHashMap<u32, Arc<Tail>>,
+    /// Scratch buffer, reused across calls.
+    changed: Vec<u32>,
+}
+
+impl TailPublisher {
+    pub fn new(shared: Arc<ShardTails>) -> Self {
+        Self { shared, tails: FxHashMap::default(), changed: Vec::new() }
+    }
+
+    /// Publishes what has changed in the store. Calls `notify` with the shard of each waiting thread and the partition's handle.
+    pub fn publish(&mut self, store: &mut Store, mut notify: impl FnMut(u32, u32)) {
+        self.changed.extend(store.take_changed_partitions());
+        let no_batches = VecDeque::new();
+        for handle in self.changed.drain(..) {
+            let (partition, offsets) = (store.partition(handle), store.leader_offsets(handle));
+            let tail = self.tails.entry(handle).or_insert_with(|| self.shared.create(handle));
+            let mut waiters = tail.lock().update(offsets, partition.map_or(&no_batches, |partition| &partition.hot));
+            while waiters != 0 {
+                notify(waiters.trailing_zeros(), handle);
+                waiters &= waiters - 1;
+            }
+            if partition.is_none() {
+                self.tails.remove(&handle);
+                self.shared.remove(handle);
+            }
+        }
+    }
+
+    pub fn feeds_count(&self, handle: u32) -> u32 {
+        self.tails.get(&handle).map_or(0, |tail| tail.lock().feeds_count)
+    }
+}

@@ -1,0 +1,61 @@
+//! A snapshot of everything that decides what a consumer may read from a partition's leader.
+
+use super::served;
+use crate::storage::partitions::Partitions;
+use crate::storage::types::{Generation, Offset};
+use crate::storage::ReadError;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaderOffsets {
+    /// The log start offset that clients see. Records from here to `local_start` are in tiered storage.
+    pub log_start: Offset,
+    pub local_start: Offset,
+    pub high_watermark: Offset,
+    pub last_stable: Offset,
+    /// No aborted transaction has a batch at or above this offset.
+    pub aborted_end: Offset,
+    pub leader_epoch: i32,
+    pub generation: Generation,
+    pub truncation_count: u32,
+}
+
+impl LeaderOffsets {
+    pub(in crate::storage) fn of(partitions: &Partitions, partition: u32) -> Result<Self, ReadError> {
+        let state = served(partitions, partition)?;
+        if !state.replica.is_leader() {
+            return Err(ReadError::NotLeader);
+        }
+        Ok(Self {
+            log_start: state.earliest_offset(),
+            local_start: state.log_start,
+            high_watermark: state.high_watermark(),
+            last_stable: state.last_stable(),
+            aborted_end: state.producers.transactions.aborted.end(),
+            leader_epoch: state.leader_epoch(),
+            generation: state.generation(),
+            truncation_count: state.truncation_count,
+        })
+    }
+
+    /// The offset at which a read with this isolation level ends.
+    #[must_use]
+    pub fn end(&self, is_committed: bool) -> Offset {
+        if is_committed {
+            self.last_stable
+        } else {
+            self.high_watermark
+        }
+    }
+
+    /// Whether each offset below this high watermark still names the same bytes in the later snapshot.
+    #[must_use]
+    pub fn has_same_bytes(&self, later: &Self) -> bool {
+        (self.generation, self.truncation_count) == (later.generation, later.truncation_count)
+            && self.high_watermark <= later.high_watermark
+    }
+
+    /// A truncation means that this node was a follower in between, so the reader must validate its position again.
+    pub fn unless_truncated_since(self, truncation_count: u32) -> Result<Self, ReadError> {
+        (self.truncation_count == truncation_count).then_some(self).ok_or(ReadError::NotLeader)
+    }
+}
