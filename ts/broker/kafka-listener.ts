@@ -49,11 +49,7 @@ export class KafkaListener {
   }
 
   /** Opens the fast path between these sockets and the shards. This thread's shard has the gateway's number. */
-  openFastPath(
-    { shard, store }: ShardSubsystem,
-{ gateway, links, hotRings }: GatewayWiring,
-    settings: GatewaySettings,
-  ): void {
+  openFastPath({ shard, store }: ShardSubsystem, { gateway, links, hotRings }: GatewayWiring, settings: GatewaySettings): void {
     const rings = hotRings.map((ofShard) => ofShard.map(ringBytes));
     const fastPath = this.net.openFastPath(store, rings, {
       shard: gateway,
@@ -62,8 +58,8 @@ export class KafkaListener {
       readSizeMax: settings.fetchMemoryMax,
       sendsFiles: settings.sendsFiles,
       requestSizeMax: this.#settings.fastPathMemoryMax,
-sessionsMax: this.#settings.fetchSessions.countMax,
-sessionsSizeMax: this.#settings.fetchSessions.sizeMax,
+      sessionsMax: this.#settings.fetchSessions.countMax,
+      sessionsSizeMax: this.#settings.fetchSessions.sizeMax,
       produceTimeoutMsMin,
       readErrorCodes: readFailures.map((error) => errorRow(error).kafka),
       bounds: latencyBounds,

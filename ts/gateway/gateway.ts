@@ -514,7 +514,7 @@ export class Gateway implements Deadline {
     const { kafka, log } = this.#ports;
     const { kafka: settings } = this.#settings;
     if (kafka === undefined || settings === undefined) return undefined;
-    const { listeners, oversizeMemoryMax, requestMemoryMax, fetchSessions } = settings;
+    const { listeners, oversizeMemoryMax, requestMemoryMax } = settings;
     const { clock } = this.#ports;
     const fetchMemory = this.#fetchMemory;
     const { stallMsMin, limits } = this.#settings;
@@ -533,7 +533,6 @@ export class Gateway implements Deadline {
       login: this.#settings.login,
       oversizeMemoryMax,
       requestMemoryMax,
-      fetchSessions,
       fetchMemory,
       stallMsMin,
       clock,

@@ -56,11 +56,11 @@ class TailWatch {
   }
 
   newestEnds(): PartitionOffsets | undefined {
-for (const { ends } of this.#offsetSources) {
-if (ends === undefined || this.ends === undefined || !hasAdvanced(ends, this.ends)) continue;
-this.ends = ends;
-this.isAheadOfTails = true;
-}
+    for (const { ends } of this.#offsetSources) {
+      if (ends === undefined || this.ends === undefined || !hasAdvanced(ends, this.ends)) continue;
+      this.ends = ends;
+      this.isAheadOfTails = true;
+    }
     return this.ends;
   }
 }

@@ -1,5 +1,5 @@
-import { failed, ok, type Result } from '../model/result.js';
 import { assert } from '../model/assert.js';
+import { failed, ok, type Result } from '../model/result.js';
 import type {
   BindingFastPath,
   BindingRejection,

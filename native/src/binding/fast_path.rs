@@ -216,6 +216,8 @@ pub struct BindingProducePolicy {
     pub timestamp_after_max_ms: f64,
     pub is_log_append_time: bool,
     pub is_replicated: bool,
+    /// Whether an acknowledgement waits for a journal write.
+    pub is_synced: bool,
     /// The id of the compression codec that batches must use. Absent if any is allowed.
     pub compression: Option<u32>,
 }
@@ -573,6 +575,7 @@ fn policy_of(id: TopicId, policy: BindingTopicPolicy) -> TopicPolicy {
         timestamp_after_max_ms: rules.timestamp_after_max_ms as i64,
         is_log_append_time: rules.is_log_append_time,
         is_replicated: rules.is_replicated,
+        is_synced: rules.is_synced,
         compression: rules.compression.map(|id| id as u8),
     });
     let routes = policy.partitions.as_chunks().0.iter();

@@ -39,6 +39,8 @@ pub struct BindingFeedProgress {
     pub log_start: f64,
     /// Batch bytes pushed, counted once regardless of the number of subscribers.
     pub size: f64,
+    /// The leader epoch of the last batch pushed.
+    pub leader_epoch: i32,
     pub pushes: f64,
     pub deliveries: f64,
 }
@@ -83,6 +85,7 @@ impl BindingFastPath {
                 last_stable: exact(progress.last_stable),
                 log_start: exact(progress.log_start),
                 size: exact(progress.size as u64),
+                leader_epoch: progress.leader_epoch,
                 pushes: exact(progress.pushes),
                 deliveries: exact(progress.deliveries),
             })

@@ -56,6 +56,8 @@ pub struct FeedProgress {
     pub log_start: u64,
     /// Batch bytes pushed, counted once regardless of the number of subscribers.
     pub size: usize,
+    /// The leader epoch of the last batch pushed.
+    pub leader_epoch: i32,
     pub pushes: u64,
     pub deliveries: u64,
 }
@@ -102,13 +104,14 @@ impl DelegatedFeed {
         self.feed.credit -= size;
         self.progress.size += size;
         self.progress.pushes += 1;
+        self.progress.leader_epoch = BatchHeader::parse(last.slice.bytes()).map_or(0, |header| header.leader_epoch);
         self.progress.deliveries += subscribers_count as u64;
         Push {
             topic: self.feed.topic.0,
             partition: self.feed.partition,
             base: first.base.0,
             next: last.next.0,
-            leader_epoch: BatchHeader::parse(last.slice.bytes()).map_or(0, |header| header.leader_epoch),
+            leader_epoch: self.progress.leader_epoch,
             high_watermark: self.offsets.high_watermark.0,
         }
     }

@@ -10,6 +10,17 @@ use crate::storage::types::Acks;
 use crate::storage::{HotSlice, FLAG_ACKS_LEADER};
 use std::sync::Arc;
 
+/// How soon a sleeping shard has to read the batches in a ring, in ascending order of urgency.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Wakeup {
+    #[default]
+    None,
+    /// When the journal write in flight completes, if there is one. The batches that arrive until then share one wake-up and
+    /// the next write.
+    AfterJournalWrite,
+    Now,
+}
+
 /// The channel to one thread: its shard's batch ring and its mailbox.
 pub struct Link {
     /// The ring into the shard. This thread's JavaScript also writes to it, and the two writers alternate.
@@ -19,8 +30,7 @@ pub struct Link {
     leases: Vec<LeaseHolder>,
     /// Messages to deliver to that thread's mailbox at the next wake-up.
     outbox: Vec<Message>,
-    /// The shard is asleep and has batches to read.
-    needs_wakeup: bool,
+    wakeup: Wakeup,
     /// JavaScript is sending the shard a batch too large for any ring, and only JavaScript knows which batches may overtake it.
     is_paused: bool,
 }
@@ -28,7 +38,7 @@ pub struct Link {
 impl Link {
     #[must_use]
     pub fn new(ring: RingWriter, mailbox: Arc<Mailbox>, leases: Vec<LeaseHolder>) -> Self {
-        Self { ring, mailbox, leases, outbox: Vec::new(), needs_wakeup: false, is_paused: false }
+        Self { ring, mailbox, leases, outbox: Vec::new(), wakeup: Wakeup::None, is_paused: false }
     }
 
     pub fn set_paused(&mut self, is_paused: bool) {
@@ -53,10 +63,13 @@ impl Link {
     }
 
     /// Copies the batch into the claimed slot and publishes it.
-    pub fn publish(&mut self, claim: Claim, batch: Masked, handle: u32, acks: Acks, request_id: u64) {
+    pub fn publish(&mut self, claim: Claim, batch: Masked, handle: u32, acks: Acks, request_id: u64, wakeup: Wakeup) {
         claim.payload().modify(|slot| copy_to_cold(batch, slot));
         let flags = if acks == Acks::Leader { FLAG_ACKS_LEADER } else { 0 };
-        self.needs_wakeup |= self.ring.publish(claim, handle, flags, request_id);
+        let is_asleep = self.ring.publish(claim, handle, flags, request_id);
+        if is_asleep {
+            self.wakeup = self.wakeup.max(wakeup);
+        }
     }
 }
 
@@ -146,18 +159,22 @@ impl Links {
         !messages.is_empty()
     }
 
+    pub(super) fn local_mailbox(&self) -> &Mailbox {
+        &self.by_shard[self.local_shard as usize].mailbox
+    }
+
     pub fn wake_local(&mut self) {
-        self.by_shard[self.local_shard as usize].mailbox.doorbell().ring();
+        self.local_mailbox().doorbell().ring();
     }
 
     /// Wakes each thread once for all batches and messages queued since the last call. Waking another thread costs more than
     /// handling a batch.
     pub fn wake_others(&mut self) {
         for (link, _) in self.by_shard.iter_mut().zip(0..).filter(|(_, shard)| *shard != self.local_shard) {
-            let needs_wakeup = std::mem::take(&mut link.needs_wakeup);
+            let wakeup = std::mem::take(&mut link.wakeup);
             if !link.outbox.is_empty() {
                 link.mailbox.put(&mut link.outbox);
-            } else if needs_wakeup {
+            } else if wakeup == Wakeup::Now || (wakeup == Wakeup::AfterJournalWrite && !link.mailbox.defer_batches()) {
                 link.mailbox.doorbell().ring();
             }
         }

@@ -4,6 +4,7 @@ use super::lookups::{Lookup, LookupResult};
 use super::rejection::Outcome;
 use super::tails::{PartitionKey, ShardTails};
 use crate::io::{Doorbell, IoResult};
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The result of appending one batch.
@@ -30,18 +31,30 @@ pub enum Message {
     },
 }
 
+/// A journal write is in flight, so the owning thread will run again without a doorbell.
+const AWAITS_JOURNAL: u8 = 1;
+/// Another thread has written batches into the owner's rings, and may not have rung the doorbell.
+const HAS_BATCHES: u8 = 2;
+
 /// Any thread may put messages, and only the owning thread takes them. Their number is bounded by the appends and lookups in
 /// flight, plus one for each awaited partition.
 pub struct Mailbox {
     messages: Mutex<Vec<Message>>,
     doorbell: Arc<Doorbell>,
+    /// One word, so that either the owner sees `HAS_BATCHES` or the other thread sees that `AWAITS_JOURNAL` has ended.
+    flags: AtomicU8,
     /// What the owning thread's shard has published.
     pub(super) tails: Arc<ShardTails>,
 }
 
 impl Mailbox {
     pub fn new() -> IoResult<Self> {
-        Ok(Self { messages: Mutex::default(), doorbell: Arc::new(Doorbell::new()?), tails: Arc::default() })
+        Ok(Self {
+            messages: Mutex::default(),
+            doorbell: Arc::new(Doorbell::new()?),
+            flags: AtomicU8::new(0),
+            tails: Arc::default(),
+        })
     }
 
     /// Wakes the owning thread's native code, both for messages in this mailbox and for batches in its rings.
@@ -59,6 +72,21 @@ impl Mailbox {
     /// Moves the mailbox's contents to the end of `messages`.
     pub(super) fn take(&self, messages: &mut Vec<Message>) {
         messages.append(&mut self.lock());
+    }
+
+    /// Leaves new batches for the owner's next run. Returns false if none is certain, so that the caller must ring the doorbell.
+    pub(super) fn defer_batches(&self) -> bool {
+        self.flags.fetch_or(HAS_BATCHES, Ordering::AcqRel) & AWAITS_JOURNAL != 0
+    }
+
+    /// Called by the owner at the start of a run. Returns true if it must read its rings.
+    pub(super) fn take_deferred_batches(&self) -> bool {
+        self.flags.swap(0, Ordering::AcqRel) & HAS_BATCHES != 0
+    }
+
+    /// Called by the owner at the end of a run that leaves a journal write in flight.
+    pub(super) fn set_awaits_journal(&self) {
+        self.flags.fetch_or(AWAITS_JOURNAL, Ordering::AcqRel);
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Message>> {

@@ -333,7 +333,7 @@ impl FastPath {
         let reservation = self.request_budget.reserve(entries.len() * size_of::<Entry>())?;
         let key = self.messages.next;
         let batches = message.entries.iter().map(|entry| bytes.slice(entry.batch.clone()));
-        self.append_batches(&entries, batches, Acks::All, |fast_path, entry| {
+        self.append_batches(&entries, batches, Acks::All, false, |fast_path, entry| {
             fast_path.messages.pending_ops.register(PendingOp { connection, request: key, entry })
         })?;
         self.messages.allowances.spend(connection, Access::Write, size);

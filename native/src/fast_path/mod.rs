@@ -222,6 +222,7 @@ impl FastPath {
     /// socket events through `take_events`, store events in the store's own queue.
     pub fn run<S: Sockets>(&mut self, net: &mut Net<S>, store: &mut Store, now: Now, now_us: u64) {
         (self.now, self.now_us) = (now, now_us);
+        self.has_appended |= self.links.local_mailbox().take_deferred_batches();
         self.publish_tails(store);
         self.handle_events_before_timeout(store, now);
         self.expire();
@@ -248,6 +249,9 @@ impl FastPath {
             if net.events().is_empty() && !self.has_appended && !has_unsubmitted_reads {
                 break;
             }
+        }
+        if store.has_journal_write_in_flight() {
+            self.links.local_mailbox().set_awaits_journal();
         }
         self.links.wake_others();
     }

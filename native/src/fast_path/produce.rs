@@ -3,6 +3,7 @@
 use super::budget::Reservation;
 use super::client::{Client, Request};
 use super::grants::Access;
+use super::links::Wakeup;
 use super::mailbox::AppendResult;
 use super::pending_ops::{is_websocket_op, PendingOp};
 use super::rejection::{Outcome, Rejection};
@@ -44,6 +45,7 @@ pub struct Entry {
     handle: u32,
     is_log_append_time: bool,
     is_replicated: bool,
+    is_synced: bool,
     pub outcome: Option<Outcome>,
     pub log_start: u64,
 }
@@ -134,7 +136,8 @@ impl FastPath {
             .map(|partition| Masked::unmasked(&frame[partition.records.clone().expect("checked by entries_of")]));
         let op = |entry| PendingOp { connection: number, request: request_number, entry };
         let acks = if request.acks == -1 { Acks::All } else { Acks::Leader };
-        self.append_batches(&entries, batches, acks, |fast_path, entry| fast_path.pending_ops.register(op(entry)))?;
+        let is_pipelined = self.clients.get(&number).is_some_and(|client| !client.requests.is_empty());
+        self.append_batches(&entries, batches, acks, is_pipelined, |fast_path, entry| fast_path.pending_ops.register(op(entry)))?;
         self.allowances.spend(number, Access::Write, frame.len());
         let mut outline = Vec::with_capacity(outline_size);
         request.write_outline(frame, &mut outline);
@@ -178,18 +181,23 @@ impl FastPath {
         are_distinct(&entries).then_some(entries)
     }
 
-    /// Publishes all batches to their shards' rings. Publishes none and returns `None` if any ring lacks space.
+    /// Publishes all batches to their shards' rings. Publishes none and returns `None` if any ring lacks space. `is_pipelined`
+    /// says that the response has to wait for an earlier one anyway.
     pub(super) fn append_batches<'frame>(
         &mut self,
         entries: &[Entry],
         batches: impl Iterator<Item = Masked<'frame>> + Clone,
         acks: Acks,
+        is_pipelined: bool,
         register: impl Fn(&mut Self, usize) -> u64,
     ) -> Option<()> {
         let claims = self.claim_all(entries, batches.clone().map(Masked::size))?;
         for (index, ((batch, claim), entry)) in batches.zip(claims).zip(entries).enumerate() {
             let request_id = register(self, index);
-            self.links.to(entry.shard).publish(claim, batch, entry.handle, acks, request_id);
+            // A replicated batch goes to the followers at once, while its journal write is still waiting.
+            let may_wait = is_pipelined && entry.is_synced && !entry.is_replicated;
+            let wakeup = if may_wait { Wakeup::AfterJournalWrite } else { Wakeup::Now };
+            self.links.to(entry.shard).publish(claim, batch, entry.handle, acks, request_id, wakeup);
             self.has_appended |= entry.shard == self.links.local_shard;
             self.counters.copied_size += batch.size() as u64;
         }
@@ -289,6 +297,7 @@ pub(super) fn entry_of(route: PartitionRoute, rules: ProducePolicy, batch: Maske
         handle: route.handle,
         is_log_append_time: rules.is_log_append_time,
         is_replicated: rules.is_replicated,
+        is_synced: rules.is_synced,
         outcome: None,
         log_start: 0,
     };

@@ -29,6 +29,8 @@ pub struct ProducePolicy {
     pub is_log_append_time: bool,
     /// Whether the topic has more than one replica, so that acks=all waits for other nodes.
     pub is_replicated: bool,
+    /// Whether an acknowledgement waits for a journal write.
+    pub is_synced: bool,
     /// The compression codec that batches must use, or `None` for any.
     pub compression: Option<u8>,
 }
@@ -151,6 +153,7 @@ mod tests {
             timestamp_after_max_ms: after,
             is_log_append_time: false,
             is_replicated: false,
+            is_synced: true,
             compression: None,
         };
         let at = |wall_ms| Now { monotonic_ms: 0, wall_ms };
@@ -169,6 +172,7 @@ mod tests {
             timestamp_after_max_ms: i64::MAX,
             is_log_append_time: false,
             is_replicated: false,
+            is_synced: true,
             compression: None,
         };
         let accepted = [0, Attributes::TRANSACTIONAL].map(|bits| {

@@ -122,11 +122,7 @@ test('a failing partition is reported in every response until it is corrected or
   const topics = [
     {
       topic: 'failing',
-      partitions: partitionsAt([
-        [0, 7],
-...fromStart.slice(1),
-        [99, 0],
-      ]),
+      partitions: partitionsAt([[0, 7], ...fromStart.slice(1), [99, 0]]),
     },
   ];
   const { sessionId, returned } = await sendFetch(client, 12, { sessionEpoch: 0, topics });

@@ -1,4 +1,4 @@
-import { systemClock, systemRandom } from '../../../ts/broker/clock.js';
+import { systemClock } from '../../../ts/broker/clock.js';
 import { ViewWatch } from '../../../ts/broker/cluster-watch.js';
 import { gatewaySettings } from '../../../ts/broker/config/gateway-settings.js';
 import { type MemoryPlan, planMemory } from '../../../ts/broker/config/memory.js';

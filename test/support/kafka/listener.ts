@@ -1,4 +1,3 @@
-import { systemRandom } from '../../../ts/broker/clock.js';
 import { gatewaySettings } from '../../../ts/broker/config/gateway-settings.js';
 import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
 import { KafkaFastPath } from '../../../ts/gateway/kafka/fast-path.js';
@@ -29,7 +28,7 @@ export class SecuredListener {
     if (kafkaSettings === undefined || subsystem === undefined) throw new Error('the node has no Kafka listener or no shard');
     this.#harness = harness;
     this.#kafka = new KafkaListener(kafkaSettings, createConnectionLimiter(100), duty, clock);
-    this.#kafka.openFastPath(subsystem, 0, gateway.links, settings);
+    this.#kafka.openFastPath(subsystem, gateway, settings);
     const listening = this.#kafka.listen();
     if (!listening.ok) throw new Error(listening.error);
     this.address = listening.value[0] ?? '';
@@ -55,7 +54,6 @@ export class SecuredListener {
       ...kafkaSettings,
       net: this.#kafka.net,
       wake: this.#kafka.wake,
-      random: systemRandom,
       fastPath,
       operations: harness.operations,
       cluster: watch,

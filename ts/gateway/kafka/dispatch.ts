@@ -98,7 +98,7 @@ function decodeAndHandle(
     }
     reply({ encoded, sent });
   };
-  const { operations, listener, clientHost, identity, runInOrder, sessions, shareSessions, failoverWaits, sequenceGuard } =
+  const { operations, listener, clientHost, identity, runInOrder, fetchSession, shareSessions, failoverWaits, sequenceGuard } =
     context;
   const requester = { principal: caller, protocol: 'kafka', request: api.name, clientId } as const;
   const access = new Access(operations, requester);
@@ -117,7 +117,7 @@ function decodeAndHandle(
       throttle,
       assignment: context.assignment,
       runInOrder,
-      sessions,
+      fetchSession,
       shareSessions,
       failoverWaits,
       sequenceGuard,

@@ -31,6 +31,7 @@ function producePolicyOf(topic: TopicRoute, nodeMax: number): ProducePolicy | un
   const inspectsRecords = needsKeys || rules.schemaIds !== undefined || timestampBeforeMaxMs !== Number.POSITIVE_INFINITY;
   if (inspectsRecords || isInternalTopic(name)) return undefined;
   const isReplicated = partitions.some(({ replicas }) => replicas.length > 1);
-  const policy = { batchSizeMax: Math.min(batchSizeMax, nodeMax), timestampAfterMaxMs, isLogAppendTime, isReplicated };
+  const isSynced = topic.durability === 'fsync';
+  const policy = { batchSizeMax: Math.min(batchSizeMax, nodeMax), timestampAfterMaxMs, isLogAppendTime, isReplicated, isSynced };
   return compression === undefined ? policy : { ...policy, compression: compression.id };
 }

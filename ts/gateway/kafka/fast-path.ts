@@ -1,4 +1,3 @@
-import { FetchSession } from './fetch-session.js';
 import type { ErrorName } from '../../model/errors.js';
 import type { ClusterWatch, TopicRoute } from '../../model/ports.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
@@ -14,6 +13,7 @@ import { type FastPathSockets, resultsOf } from '../sockets/fast-path-results.js
 import { closeOnError, producedResponse, withLeaderHints } from './apis/00-produce.js';
 import type { Listener } from './brokers.js';
 import { topicPolicyOf } from './fast-path-policy.js';
+import { FetchSession } from './fetch-session.js';
 
 export type { FastPathCounters };
 
@@ -75,8 +75,8 @@ export class KafkaFastPath {
   }
 
   fetchSessionOf(connection: number): FetchSession {
-return new FetchSession(this.#ports.fastPath, connection);
-}
+    return new FetchSession(this.#ports.fastPath, connection);
+  }
 
   /** Enables or disables writes on the fast path, according to the node's health. */
   setAcceptsWrites(acceptsWrites: boolean): void {

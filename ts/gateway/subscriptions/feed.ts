@@ -66,6 +66,8 @@ export interface DelegationProgress extends PartitionOffsets {
   readonly next: Offset;
   /** Bytes of batches published. */
   readonly size: number;
+  /** The leader epoch of the last batch published, if there were pushes. */
+  readonly leaderEpoch?: number;
   readonly pushes: number;
   readonly deliveries: number;
 }
@@ -95,7 +97,7 @@ export class Feed implements TailFollower {
   readonly isolation: Isolation;
   readonly channel: number;
   /** Native code sees new batches before their tails arrive. */
-readonly isOffsetSource = true;
+  readonly isOffsetSource = true;
   readonly #ports: FeedPorts;
   readonly #live = new LiveSet<FeedMember>();
   readonly #members = new Set<FeedMember>();
@@ -111,7 +113,7 @@ readonly isOffsetSource = true;
   #isFlushScheduled = false;
   /** The offsets that the last recall returned, until a tail has reached them. Older tails may still be on their way. */
   #recalledEnds: PartitionOffsets | undefined;
-  /** The leader epoch of the last batch that this class published. Native code does not report that of its pushes. */
+  /** The leader epoch of the last batch published. */
   #publishedEpoch = -1;
   /** Size of the most recent push. */
   #pushSize = 0;
@@ -200,7 +202,7 @@ readonly isOffsetSource = true;
     if (this.isClosed || this.#isDelegated) return;
     const { batches, highWatermark, isCommitted = false } = tail;
     if (this.#isOutdated(tail)) return;
-this.#recalledEnds = undefined;
+    this.#recalledEnds = undefined;
     this.#ends = offsetsOf(tail);
     if (hasOpenTransaction(tail) || (batches !== undefined && !isCommitted)) this.#onTransactionFound();
     if (highWatermark < this.#next) {
@@ -252,6 +254,7 @@ this.#recalledEnds = undefined;
     if (next < this.#end) this.#scheduleFlush();
     if (pushes === 0) return;
     this.#pushSize = size / pushes;
+    this.#publishedEpoch = progress.leaderEpoch ?? this.#publishedEpoch;
     this.#ports.countPublished(size, deliveries, pushes);
   }
 

@@ -272,9 +272,6 @@ export interface BindingFastPath {
   messagesInFlight(connection: number, requestId: number): ReadonlyArray<number> | null
   /** Number of WebSocket messages in flight on the fast path. */
   get messagesCount(): number
-  /** Delegates a feed to the fast path. Returns false if the partition has advanced beyond the offset that JavaScript knows. */
-  delegateFeed(feed: DelegatedFeed): boolean
-  recallFeed(channel: number): FeedProgress | null
   takeRejection(): BindingRejection | null
   /** Supplies the complete response frame for a rejected request. */
   respondToRejected(connection: number, request: number, response: Uint8Array): void
@@ -290,6 +287,16 @@ export interface BindingFastPath {
   watch(callback: () => void): BindingWakeup | string
   /** Calls back when a result or batch from another thread needs JavaScript. */
   watchMailbox(callback: () => void): BindingWakeup | string
+  /** Delegates a feed to the fast path. Returns false if the fast path cannot push from the feed's offset now. */
+  delegateFeed(feed: DelegatedFeed): boolean
+  recallFeed(channel: number): FeedProgress | null
+  /** Passes a Fetch request of the slow path through the connection's session. Returns a Kafka error code if that fails. */
+  acceptFetch(connection: number, frame: Uint8Array): SessionFetch | number
+  /**
+   * Records the response to an accepted fetch, and returns the indexes of the partitions to leave out of it. `reports` has
+   * three numbers per partition: high watermark, log start offset, and 1 if there is any other content.
+   */
+  recordFetchResponse(connection: number, sessionId: number, revision: number, reports: BorrowedArray): ReadonlyArray<number>
 }
 
 export interface BindingFastPathOptions {
@@ -305,6 +312,9 @@ export interface BindingFastPathOptions {
   readonly sendsFiles: boolean
   /** Memory budget for in-flight requests across all connections. */
   readonly requestSizeMax: number
+  /** Limits on the number and the total memory of fetch sessions. */
+  readonly sessionsMax: number
+  readonly sessionsSizeMax: number
   /** Lower bound on the timeout of a Kafka Produce request. */
   readonly produceTimeoutMsMin: number
   /**
@@ -399,10 +409,10 @@ export interface BindingNet {
   /** Returns up to `count_max` connections with the most traffic since the last `mark_traffic`. */
   heaviest(countMax: number): ReadonlyArray<ConnectionTraffic>
   /**
-   * Opens the fast path between these sockets, this thread's store and, for Produce requests, the stores of other
-   * threads. `rings` holds this thread's ring into each store, indexed by shard.
+   * Opens the fast path between these sockets and the stores of all threads. `rings` holds every batch ring, indexed by its
+   * shard and then by the thread that writes to it.
    */
-  openFastPath(store: BindingStore, rings: ReadonlyArray<SharedMemory>, options: BindingFastPathOptions): BindingFastPath | string
+  openFastPath(store: BindingStore, rings: ReadonlyArray<ReadonlyArray<SharedMemory>>, options: BindingFastPathOptions): BindingFastPath | string
   /** Lets `fast_path` also serve the eligible messages of these WebSocket clients. */
   joinFastPath(fastPath: BindingFastPath, limits: MessageLimits): void
   /** Calls back when a tick has work to do. Work that needs no JavaScript is done first, whether or not the callback follows. */
@@ -892,7 +902,9 @@ export interface DelegatedFeed {
   /** The topic id as 32 hexadecimal digits. */
   readonly topic: string
   readonly partition: number
+  readonly shard: number
   readonly handle: number
+  readonly isolation: 'read_uncommitted' | 'read_committed' | 'mixed'
   readonly next: number
   /** Bytes of credit that every subscriber has been granted. */
   readonly credit: number
@@ -967,6 +979,9 @@ export interface FastPathCounters {
   readonly messagesSize: number
   /** Current number of delayed fetches. */
   readonly waiting: number
+  /** Current number and memory of fetch sessions. */
+  readonly sessions: number
+  readonly sessionsSize: number
   /** Produce latencies since the last call: the count in each bucket, followed by the sum of all latencies. */
   readonly times: ReadonlyArray<number>
 }
@@ -979,6 +994,8 @@ export interface FeedProgress {
   readonly logStart: number
   /** Batch bytes pushed, counted once regardless of the number of subscribers. */
   readonly size: number
+  /** The leader epoch of the last batch pushed. */
+  readonly leaderEpoch: number
   readonly pushes: number
   readonly deliveries: number
 }
@@ -1183,6 +1200,8 @@ export interface ProducePolicy {
   readonly timestampAfterMaxMs: number
   readonly isLogAppendTime: boolean
   readonly isReplicated: boolean
+  /** Whether an acknowledgement waits for a journal write. */
+  readonly isSynced: boolean
   /** The id of the compression codec that batches must use. Absent if any is allowed. */
   readonly compression?: number
 }
@@ -1334,6 +1353,15 @@ export interface SegmentDamage {
 export interface SegmentExtent {
   readonly base: number
   readonly size: number
+}
+
+/** A Fetch request that its session has accepted. */
+export interface SessionFetch {
+  /** 0 if the request has no session. */
+  readonly sessionId: number
+  readonly revision: number
+  /** The frame of the equivalent full request. */
+  readonly frame: Uint8Array
 }
 
 /** Cumulative counters since the store was opened. */

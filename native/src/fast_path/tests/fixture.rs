@@ -155,6 +155,7 @@ impl Fixture {
             timestamp_after_max_ms: i64::MAX,
             is_log_append_time: false,
             is_replicated: false,
+            is_synced: true,
             compression: None,
         };
         let mut policy = TopicPolicy {

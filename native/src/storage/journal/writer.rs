@@ -201,6 +201,12 @@ impl<T> Journal<T> {
         self.groups.pop_front()
     }
 
+    /// Whether a completion is certain to follow.
+    #[must_use]
+    pub fn has_write_in_flight(&self) -> bool {
+        self.failed.is_none() && !self.in_flight.is_empty()
+    }
+
     fn may_submit(&self) -> bool {
         let Some(group) = self.groups.front() else { return false };
         if self.in_flight.is_empty() {

@@ -378,6 +378,11 @@ impl Store {
         }
     }
 
+    #[must_use]
+    pub fn has_journal_write_in_flight(&self) -> bool {
+        self.journal.has_write_in_flight()
+    }
+
     /// Whether no work is in flight or queued.
     #[must_use]
     pub fn is_idle(&self) -> bool {

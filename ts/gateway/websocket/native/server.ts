@@ -1,4 +1,3 @@
-import { remoteShard } from '../../leaders.js';
 import { lookup } from 'node:dns/promises';
 import { isIP, Socket } from 'node:net';
 import type { ErrorName } from '../../../model/errors.js';
@@ -13,6 +12,7 @@ import type { Frame } from '../../frame.js';
 import type { HttpServer } from '../../http/message.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
 import { headSizeMax } from '../../http/server.js';
+import { remoteShard } from '../../leaders.js';
 import type { RoutedPartition } from '../../routing.js';
 import type { SocketBuffers } from '../../settings.js';
 import { logHandshakeFailure, transportOf } from '../../sockets/client-transport.js';
@@ -210,7 +210,13 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
 
   // Delegation of feeds to native code.
 
-  delegateFeed({ topic, route }: RoutedPartition, channel: number, next: Offset, grantedSize: number, isolation: FeedIsolation): boolean {
+  delegateFeed(
+    { topic, route }: RoutedPartition,
+    channel: number,
+    next: Offset,
+    grantedSize: number,
+    isolation: FeedIsolation,
+  ): boolean {
     const { fastPath } = this.#options;
     if (fastPath === undefined || route.shard === remoteShard || this.#isClosed) return false;
     // Flush first, so that native code knows the channel's current subscribers.
@@ -220,9 +226,9 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
       channel,
       topic: topic.topicId,
       partition,
-shard,
+      shard,
       handle,
-isolation,
+      isolation,
       next,
       credit: grantedSize,
       creditMin: delegatedSizeMin,
