@@ -188,8 +188,10 @@ interface Delegation {
   pushes: number;
 }
 
-/** Simulates the native feed delegate, which publishes stored batches immediately, before any tail reports them. */
+/** Simulates the native feed delegate, which publishes stored batches before any tail reports them. */
 class FakeDelegate implements FeedDelegate {
+  /** While set, the delegate has not been notified of new batches yet, as happens when another thread stores them. */
+  #isLagging = false;
   readonly sizeMin = 50;
   readonly #harness: Harness;
   readonly #delegation = new Map<number, Delegation>();
@@ -216,12 +218,18 @@ class FakeDelegate implements FeedDelegate {
     return { ...ends, next: offsetOf(next), size, pushes, deliveries: pushes };
   }
 
+  setLagging(isLagging: boolean): void {
+    this.#isLagging = isLagging;
+    for (const [channel, delegation] of this.#delegation) this.#push(channel, delegation);
+  }
+
   onStored(handle: number): void {
     for (const [channel, delegation] of this.#delegation)
       if (delegation.routed.route.handle === handle) this.#push(channel, delegation);
   }
 
   #push(channel: number, delegation: Delegation): void {
+    if (this.#isLagging) return;
     const { topic, route } = delegation.routed;
     const stored = this.#harness.shard.partition(route.handle);
     while (!delegation.isClosed && delegation.next < stored.end) {
@@ -266,7 +274,7 @@ class Harness {
   }) {
     this.cluster.add('t', options.partitions);
     const calls = new ShardCalls(this.shard, { sizeMax: 1 << 20, countMax: 1000 });
-    const settings = { sizeMax: options.budget, roundSizeMax: options.round, stallMsMin: 1000, unreadSizeMax: 1000 };
+    const settings = { sizeMax: options.budget, roundSizeMax: options.round, stallMsMin: 1000, unreadSizeMax: 4000 };
     this.sendBudget = new SendBudget(settings, this.clock, this.deadlines);
     const routing = new Routing(this.cluster, [calls]);
     this.subscriptions = new Subscriptions({
@@ -440,6 +448,12 @@ const step: fc.Arbitrary<{ text: string; step: Step }> = fc.oneof(
       step: (harness: Harness) => harness.cluster.recreate('t', partitions),
     })),
   },
+  {
+    weight: 2,
+    arbitrary: fc
+      .boolean()
+      .map((isLagging) => ({ text: `lag ${isLagging}`, step: (harness: Harness) => harness.delegate.setLagging(isLagging) })),
+  },
   { weight: 3, arbitrary: fc.constant({ text: 'grow', step: (harness: Harness) => harness.cluster.grow('t', 3) }) },
 );
 
@@ -469,6 +483,7 @@ function missing(harness: Harness, client: Client): number {
 
 async function check(harness: Harness): Promise<void> {
   harness.shard.free();
+  harness.delegate.setLagging(false);
   harness.shard.readFailure = undefined;
   for (const client of harness.clients) client.stall(false);
   await harness.settle();
@@ -630,4 +645,32 @@ test('a revoked subscription gets no later batch, even from a delegated feed, an
   await harness.settle();
   expect(revoked.events).toMatchObject([{ partition: 0, detail: { kind: 'failed', failure } }]);
   expect([revoked.channels.size, starting.state, kept.expected.get(0), harness.subscriptions.count]).toEqual([0, 'failed', 2, 1]);
+});
+
+async function delegatedTwice() {
+  const harness = new Harness({ partitions: 2, budget: 1e6, directMax: 0, round: 4000, isDelegated: true });
+  const client = harness.client();
+  client.subscribe({ at: 'beginning' }, 1200, []);
+  await harness.settle();
+  for (const partition of [0, 1]) harness.store(partition, 1, 10);
+  await harness.settle();
+  expect(harness.delegations).toBe(2);
+  return { harness, client };
+}
+
+test('a busy partition gets the credit that the delegated feed of an idle one holds', async () => {
+  const { harness, client } = await delegatedTwice();
+  for (let count = 0; count < 118; count++) harness.store(0, 1, 10);
+  await harness.settle();
+  expect([client.expected.get(0), client.credit]).toEqual([119, 0]);
+});
+
+test('a feed that is recalled before native code has published its batches publishes them itself', async () => {
+  const { harness, client } = await delegatedTwice();
+  harness.delegate.setLagging(true);
+  harness.store(0, 1, 10);
+  await harness.settle();
+  expect([...harness.subscriptions.feeds].map(({ next }) => next)).toEqual([1, 1]);
+  await harness.settle();
+  expect(client.expected.get(0)).toBe(2);
 });

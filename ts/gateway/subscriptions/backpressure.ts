@@ -143,6 +143,14 @@ export class SendBudget implements Deadline {
     return this.#shareAmong(this.aheadCount);
   }
 
+  /**
+   * Limits the advance grants of all readers of one subscription, which a blocked socket has to buffer. It is 0 once the readers'
+   * shares no longer shrink with their number.
+   */
+  get sharedAheadSize(): number {
+    return this.aheadSize > roundSizeMin ? this.#settings.unreadSizeMax / 4 : 0;
+  }
+
   #shareAmong(count: number): number {
     const share = Math.floor(this.#settings.sizeMax / 4 / Math.max(1, count));
     return Math.max(roundSizeMin, Math.min(this.#settings.roundSizeMax, share));

@@ -181,6 +181,12 @@ export class Feed implements TailFollower {
     this.#unfollow(reader);
   }
 
+  /** Cancels the rest of a live reader's grant, and returns its size. */
+  takeBackGrant(reader: FeedMember): number {
+    this.#recall();
+    return this.#live.takeBackGrant(reader);
+  }
+
   waitFor(reader: FeedMember): void {
     this.#recall();
     this.#ahead.add(reader);

@@ -16,7 +16,7 @@ export interface LiveReader {
    * size.
    */
   renewAhead(unused: number): number;
-  /** The largest grant that `renewAhead` can return. It is 0 if other readers share this reader's credit. */
+  /** The largest grant that `renewAhead` can return. */
   readonly aheadMax: number;
   /** Called when the reader leaves the set, with the unused bytes of its grant. */
   refund(unused: number): void;
@@ -57,6 +57,15 @@ export class LiveSet<Reader extends LiveReader> {
     this.#readers[index] = last;
     this.#limits[index] = limit;
     last.liveIndex = index;
+  }
+
+  /** Cancels the rest of the reader's grant, and returns its size. */
+  takeBackGrant({ liveIndex }: Reader): number {
+    const limit = this.#limits[liveIndex];
+    if (limit === undefined) return 0;
+    this.#limits[liveIndex] = this.#published;
+    this.#limitMin = this.#published;
+    return limit - this.#published;
   }
 
   /** Renews grants as needed for a publish of `size` bytes. Removes and returns the readers that cannot accept it. */

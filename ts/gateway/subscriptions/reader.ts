@@ -60,12 +60,16 @@ export interface ReaderOwner {
   readonly isolation: Isolation;
   /** Bytes of credit not yet granted to a reader. Negative after a batch larger than the remaining credit. */
   credit: number;
-  /** Set when a reader found no credit, so that readers are woken when credit is returned. */
-  isStarved: boolean;
   /** Whether the subscribe response has been sent, so that pushes may follow. */
   readonly isStarted: boolean;
-  /** Whether the subscription has exactly one reader. */
-  readonly isSingle: boolean;
+  /** The most credit that one live reader may hold for future publishes. */
+  readonly advanceCreditMax: number;
+  /** Set when a reader takes credit in advance. */
+  hasAdvanceCredit: boolean;
+  /** Must not be called during a publish. */
+  reclaimAdvanceCredit(): void;
+  /** Called when a reader found no credit, so that it is woken when some is returned. */
+  onStarved(): void;
   onCreditReturned(): void;
   onStarted(reader: Reader, divergence: Divergence | undefined): void;
   onWaitingForLeader(failure: Failure): void;
@@ -102,8 +106,6 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   #leaderEpoch: number | undefined;
   /** The partition's offsets when the reader last started. */
   #startEnds: PartitionOffsets | undefined;
-  /** Whether it may take grants in advance: it is live and was its subscription's only reader when it joined. */
-  #isAhead = false;
   #next = 0 as Offset;
   /** Credit reserved for the read in flight. */
   #reserved = 0;
@@ -227,12 +229,11 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   advance(): void {
     if (this.#state !== 'idle' || !this.subscription.isStarted || this.flow.isClosed || this.flow.isBlocked) return;
     if (this.flow.quota?.mayPush() === false) return;
-    if (this.subscription.credit <= 0) this.subscription.isStarved = true;
+    if (this.subscription.credit <= 0) this.subscription.onStarved();
     else if (this.#next === this.#feed.next) {
       this.#state = 'live';
       this.#raiseEpoch();
-      this.#isAhead = this.subscription.isSingle;
-      if (this.#isAhead) this.#ports.sendBudget.aheadCount += 1;
+      this.#ports.sendBudget.aheadCount += 1;
       this.#feed.join(this);
     } else if (this.#next > this.#feed.next) this.#feed.waitFor(this);
     else {
@@ -243,14 +244,10 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
 
   // Live delivery.
 
-  /**
-   * A subscription's only reader does not share its credit, so it can take a grant for several publishes at once. Under a quota
-   * it cannot, because each publish is charged.
-   */
+  /** A reader takes a grant for several publishes at once. Under a quota it cannot, because each publish is charged. */
   get aheadMax(): number {
-    return this.#isAhead && this.#quotaSizeMax === Number.POSITIVE_INFINITY
-      ? Math.floor(this.#ports.sendBudget.aheadSize / frameFactorMax)
-      : 0;
+    if (this.#quotaSizeMax !== Number.POSITIVE_INFINITY) return 0;
+    return Math.floor(Math.min(this.#ports.sendBudget.aheadSize / frameFactorMax, this.subscription.advanceCreditMax));
   }
 
   get #quotaSizeMax(): number {
@@ -262,7 +259,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     subscription.credit += unused;
     if (subscription.credit < size || this.flow.quota?.mayPush() === false) return 0;
     const ahead = Math.min(subscription.credit, this.aheadMax);
-    if (ahead > size && this.#grant(ahead * frameFactorMax)) return this.#deductCredit(ahead);
+    if (ahead > size && this.#grant(ahead * frameFactorMax)) return this.#deductAdvanceCredit(ahead);
     // If the shared budget is low, it may still cover this one publish.
     if (!this.#grant(size + frameOverhead)) return 0;
     this.flow.quota?.chargeSent(size);
@@ -273,11 +270,16 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     const { subscription } = this;
     subscription.credit += unused;
     const ahead = Math.min(subscription.credit, this.aheadMax);
-    return this.#deductCredit(ahead > unused && this.#grant(ahead * frameFactorMax) ? ahead : unused);
+    return this.#deductAdvanceCredit(ahead > unused && this.#grant(ahead * frameFactorMax) ? ahead : unused);
   }
 
   #grant(charge: number): boolean {
     return this.#ports.sendBudget.grant(this.flow, charge);
+  }
+
+  #deductAdvanceCredit(size: number): number {
+    this.subscription.hasAdvanceCredit = true;
+    return this.#deductCredit(size);
   }
 
   #deductCredit(size: number): number {
@@ -286,8 +288,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   refund(unused: number): void {
-    if (this.#isAhead) this.#ports.sendBudget.aheadCount -= 1;
-    this.#isAhead = false;
+    this.#ports.sendBudget.aheadCount -= 1;
     this.subscription.credit += unused;
   }
 
@@ -295,12 +296,8 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#ports.sendBudget.send(this.flow, frame);
   }
 
-  /** Leaves and rejoins the feed to return credit granted in advance. Called when the subscription gains or loses readers. */
   returnAdvanceCredit(): void {
-    if (this.#state !== 'live') return;
-    const next = this.#feed.next;
-    this.#feed.leave(this);
-    this.onLeftLive(next);
+    if (this.#state === 'live') this.subscription.credit += this.#feed.takeBackGrant(this);
   }
 
   /** Called after leaving the live set. `next` is the feed's offset at that point. */
@@ -388,6 +385,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     }
     // A connection has only one read in flight, and live readers never exceed the credit. So the credit is overdrawn by at
     // most one oversized batch.
+    if (batches.size > this.subscription.credit) this.subscription.reclaimAdvanceCredit();
     this.subscription.credit -= batches.size;
     this.#next = batches.next;
     this.#ports.countCaughtUp(batches.size);

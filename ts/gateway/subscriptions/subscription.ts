@@ -67,7 +67,8 @@ export class Subscription implements ReaderOwner, Deadline {
   readonly isolation: Isolation;
   credit: number;
   isStarted = false;
-  isStarved = false;
+  hasAdvanceCredit = false;
+  #isStarved = false;
   readonly #owner: SubscriptionOwner;
   readonly #includesNew: boolean;
   readonly #excluded: readonly number[] | undefined;
@@ -109,8 +110,11 @@ export class Subscription implements ReaderOwner, Deadline {
     return this.#readers;
   }
 
-  get isSingle(): boolean {
-    return this.#readers.length === 1;
+  /** Several readers share half of the credit, so that some is left for large batches and for readers that are catching up. */
+  get advanceCreditMax(): number {
+    const count = this.#readers.length;
+    if (count === 1) return Number.POSITIVE_INFINITY;
+    return Math.max(0, Math.min(this.credit / 2, this.#owner.ports.sendBudget.sharedAheadSize)) / count;
   }
 
   /**
@@ -140,12 +144,29 @@ export class Subscription implements ReaderOwner, Deadline {
     this.advance();
   }
 
+  /** The readers of idle partitions may hold the missing credit. A publish may be in progress, so they return it afterwards. */
+  onStarved(): void {
+    const wasStarved = this.#isStarved;
+    this.#isStarved = true;
+    if (wasStarved || !this.hasAdvanceCredit) return;
+    queueMicrotask(() => {
+      this.reclaimAdvanceCredit();
+      this.onCreditReturned();
+    });
+  }
+
+  reclaimAdvanceCredit(): void {
+    if (!this.hasAdvanceCredit) return;
+    this.hasAdvanceCredit = false;
+    for (const reader of this.#readers) reader.returnAdvanceCredit();
+  }
+
   onCreditReturned(): void {
-    if (this.isStarved && this.credit > 0) this.advance();
+    if (this.#isStarved && this.credit > 0) this.advance();
   }
 
   advance(): void {
-    this.isStarved = false;
+    this.#isStarved = false;
     for (const reader of [...this.#readers]) reader.advance();
   }
 
@@ -231,8 +252,6 @@ export class Subscription implements ReaderOwner, Deadline {
     this.#failed ??= new Set();
     this.#failed.add(reader.partition);
     this.#emit(reader.partition, { kind: 'failed', failure });
-    // The remaining reader rejoins its feed so that it can now take grants in advance.
-    if (this.isSingle) this.#readers[0]?.returnAdvanceCredit();
   }
 
   notifyDivergence(reader: Reader, divergence: Divergence): void {
@@ -316,7 +335,6 @@ export class Subscription implements ReaderOwner, Deadline {
       ...(this.#failed ?? []),
       ...(this.#excluded ?? []),
     ]);
-    const soleReader = this.isSingle ? this.#readers[0] : undefined;
     for (const { partition } of topic.partitions) {
       if (known.has(partition) || this.#openReader(topic, partition, { at: 'beginning' }) !== undefined) continue;
       const reader = this.#readers.at(-1) as Reader;
@@ -324,9 +342,6 @@ export class Subscription implements ReaderOwner, Deadline {
       this.#added.add(reader);
       reader.open();
     }
-    if (!this.isSingle) soleReader?.returnAdvanceCredit();
-    // The new readers may have found no credit, because the previous sole reader held all of it until now.
-    this.onCreditReturned();
   }
 
   #onDeleted(): void {
