@@ -36,7 +36,7 @@ export interface LeaderRequest {
 type Done<T> = (result: Result<T, Failure>) => void;
 
 /** A node that knows a controller for this long has caught up with it, or else would have been fenced. */
-const viewLagMsMax = 4000;
+export const viewLagMsMax = 4000;
 
 /**
  * Finds the leader of any partition, on this node or another, and lets requests wait while there is none. WebSocket and REST

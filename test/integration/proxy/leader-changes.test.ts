@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { leaderWaitMs } from '../../../ts/gateway/leader-waits.js';
+import { viewLagMsMax } from '../../../ts/gateway/leaders.js';
 import { formerLeaderWaitMs } from '../../../ts/gateway/proxy/remote-shard.js';
 import { noNode } from '../../../ts/model/cluster.js';
 import { topicIdBytes } from '../../../ts/model/ids.js';
@@ -84,6 +85,43 @@ test.each([1, 2])(
     expect([client.values, client.events()]).toEqual([['a', 'b', 'c'], []]);
   },
 );
+
+describe('two leader changes in a row are not taken for a truncation', () => {
+  test('by an old subscriber that has read from the last epoch while its view shows the one between', async () => {
+    const client = await start([1]);
+    await subscribe(client, { beginning: {} });
+    await write(client, 'a');
+    advance(viewLagMsMax);
+    const { shard, cluster } = nodes.node(1);
+    nodes.elect(0, 2, { behind: [1] });
+    // Node 1 leads again. Its shard knows that before its gateway does, and node 2 does not know yet.
+    shard.lead(0, 3, nodes.logOf(0), 0);
+    await write(client, 'b');
+    await client.until(() => client.values.length === 2);
+    const described = vi.spyOn(nodes.node(2).shard, 'describe');
+    cluster.changePartition('t', 0, { handle: -1, leader: 2, leaderEpoch: 2 });
+    await poll(() => described.mock.calls.length > 1 || client.events().length > 0).toBe(true);
+    cluster.changePartition('t', 0, { handle: 0, leader: 1, leaderEpoch: 3 });
+    await write(client, 'c');
+    await client.until(() => client.values.includes('c'));
+    expect([client.values, client.events()]).toEqual([['a', 'b', 'c'], []]);
+  });
+
+  test.each([{ end: {} }, { offset: 2 }])('by a subscriber that starts at %o in an epoch that its view skips', async (from) => {
+    const client = await start([1]);
+    await write(client, 'a');
+    nodes.elect(0, 1, { behind: [1] });
+    const { shard, cluster } = nodes.node(1);
+    shard.lead(0, 2, nodes.logOf(0), 0);
+    await write(client, 'b');
+    await subscribe(client, from);
+    shard.lead(0, 3, shard.logOf(0), 0);
+    cluster.changePartition('t', 0, { leaderEpoch: 3 });
+    await write(client, 'c');
+    await client.until(() => client.values.includes('c'));
+    expect([client.values, client.events()]).toEqual([['c'], []]);
+  });
+});
 
 test('all subscribers of a gateway share one watch, whose tails carry the batches', async () => {
   const clients = [await start([2]), await nodes.connect(1), await nodes.connect(1)];

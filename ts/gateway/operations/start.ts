@@ -34,6 +34,8 @@ export interface ResolvedStart {
 }
 
 type Done = (result: Result<ResolvedStart, Failure>) => void;
+/** Also gets the partition's description, if the shard was queried. */
+type DoneWithLog = (result: Result<ResolvedStart, Failure>, log?: PartitionDescription) => void;
 
 const startAt = (offset: Offset): Result<ResolvedStart, Failure> => ok({ offset });
 
@@ -62,20 +64,27 @@ export interface StartLookup {
  * Resolves a start to an offset, given the partition's known offsets. `done` may be called before this returns.
  *
  * If the requested offset is above the known high watermark, the shard is queried first. The client may have newer
- * information, because a produce response can arrive before the tail notification. A start that depends on the end of a
- * replicated partition also queries the shard, which alone knows whether its high watermark is current.
+ * information, because a produce response can arrive before the tail notification. In a replicated partition, only the shard
+ * knows whether its high watermark is current and which leader epoch it has reached. It is queried unless the start needs neither.
  */
-export function findStart(lookup: StartLookup, ends: PartitionOffsets, done: Done): void {
+export function findStart(lookup: StartLookup, ends: PartitionOffsets, done: DoneWithLog): void {
   const { routed, start } = lookup;
-  const needsEnd = (start.at === 'end' || start.at === 'timestamp') && routed.route.replicas.length > 1;
+  const leaderEpoch = start.at === 'position' ? start.position.leaderEpoch : undefined;
+  const hasKnownEpoch = leaderEpoch !== undefined && leaderEpoch <= routed.route.leaderEpoch;
+  const needsShard = start.at !== 'beginning' && !hasKnownEpoch && routed.route.replicas.length > 1;
   const needsRemoteStart = start.at === 'beginning' && routed.topic.isTiered === true;
-  if (!needsEnd && !needsRemoteStart && offsetIn(start) <= ends.highWatermark) {
+  if (!needsShard && !needsRemoteStart && offsetIn(start) <= ends.highWatermark) {
     findStartWithin(lookup, { ...offsetsOf(ends), logEnd: ends.highWatermark, isHighWatermarkKnown: true }, done);
     return;
   }
+  findStartAtShard(lookup, done);
+}
+
+function findStartAtShard(lookup: StartLookup, done: DoneWithLog): void {
+  const { routed } = lookup;
   routed.calls.call<PartitionDescription>(
     (port, callback) => port.describe(routed.route.handle, callback),
-    (newest) => (newest.ok ? findStartWithin(lookup, newest.value, done) : done(newest)),
+    (log) => (log.ok ? findStartWithin(lookup, log.value, (start) => done(start, log.value)) : done(log)),
   );
 }
 
@@ -84,23 +93,11 @@ export function isStartWithin(start: Start, { logStart, highWatermark }: Partiti
   return start.at === 'position' && start.position.offset >= logStart && start.position.offset <= highWatermark;
 }
 
-/** Like `findStart`, for a reader of a follower. The leader resolves the start, and `done` also gets the leader's offsets. */
-export function findStartAtLeader(
-  leaders: Pick<Leaders, 'find'>,
-  lookup: StartLookup,
-  done: (result: Result<ResolvedStart, Failure>, ends?: PartitionOffsets) => void,
-): void {
+/** Like `findStart`, for a reader of a follower. The leader resolves the start. */
+export function findStartAtLeader(leaders: Pick<Leaders, 'find'>, lookup: StartLookup, done: DoneWithLog): void {
   const found = leaders.find(lookup.routed.topic.name, lookup.routed.route.partition);
-  if (!found.ok) {
-    done(found);
-    return;
-  }
-  const routed = found.value;
-  routed.calls.call<PartitionDescription>(
-    (port, callback) => port.describe(routed.route.handle, callback),
-    (log) =>
-      log.ok ? findStartWithin({ ...lookup, routed }, log.value, (start) => done(start, offsetsOf(log.value))) : done(log),
-  );
+  if (found.ok) findStartAtShard({ ...lookup, routed: found.value }, done);
+  else done(found);
 }
 
 /** The offset that the client gave, or 0 if it gave none. */

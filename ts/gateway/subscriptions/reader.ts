@@ -8,7 +8,7 @@ import type { CancelHandle } from '../call-queue.js';
 import type { Deadline } from '../deadlines.js';
 import { isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';
-import { hasAdvanced, visibleEndOf } from '../isolation.js';
+import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';
 import { isLeaderFailure } from '../leader-waits.js';
 import { mustWait, waitKeyOf } from '../leaders.js';
 import { withoutAborted } from '../operations/aborted-batches.js';
@@ -97,7 +97,8 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   #leaderWait: CancelHandle | undefined;
   /** Where the reader starts once it has a feed. Cleared when that has been resolved to an offset. */
   #start: Start | undefined;
-  readonly #createdMs: number;
+  /** When `start` was set. It may come from a leader epoch that this node's view did not show at that time. */
+  #startSetMs: number;
   #isResolvingStart = false;
   /**
    * A leader epoch in whose log everything below `next` was committed. It need not be that of the last batch read: a later
@@ -121,7 +122,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#topic = topic;
     this.#start = start;
     this.#ports = ports;
-    this.#createdMs = ports.leaders.clock.monotonicMs();
+    this.#startSetMs = ports.leaders.clock.monotonicMs();
   }
 
   get #feed(): Feed {
@@ -198,12 +199,12 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (start === undefined || this.#isResolvingStart || ends === undefined) return;
     this.#isResolvingStart = true;
     const number = this.#readNumber;
-    const hasCaughtUp = this.#ports.leaders.hasCaughtUp(this.#createdMs);
+    const hasCaughtUp = this.#ports.leaders.hasCaughtUp(this.#startSetMs);
     const lookup = { routed, start, isolation: this.subscription.isolation, hasCaughtUp };
-    const done = (result: Result<ResolvedStart, Failure>, leaderEnds?: PartitionOffsets) => {
+    const done = (result: Result<ResolvedStart, Failure>, log?: PartitionDescription) => {
       if (number !== this.#readNumber) return;
       this.#isResolvingStart = false;
-      if (result.ok) this.#onStart(start, result.value, leaderEnds ?? this.#feed.ends);
+      if (result.ok) this.#onStart(start, result.value, log);
       else this.fail(result.error);
     };
     // A follower's high watermark lags, and a new subscriber must learn of every record that was acknowledged before it came.
@@ -212,12 +213,14 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     else findStart(lookup, ends, done);
   }
 
-  #onStart(start: Start, { offset, divergence }: ResolvedStart, ends: PartitionOffsets | undefined): void {
-    const { routed } = this.#feed;
+  #onStart(start: Start, { offset, divergence }: ResolvedStart, log: PartitionDescription | undefined): void {
+    const ends = log === undefined ? this.#feed.ends : offsetsOf(log);
+    // The shard may be ahead of the view, and the start may then lie beyond the end of the view's epoch.
+    const current = Math.max(this.#feed.routed.route.leaderEpoch, log?.leaderEpoch ?? -1);
     // An offset that the client gave may be above this leader's high watermark, and is then not known to be in its log.
     const given = start.at === 'position' ? start.position.leaderEpoch : undefined;
     const isGiven = divergence === undefined && (start.at === 'position' || start.at === 'offset');
-    this.#leaderEpoch = isGiven && offset > (ends?.highWatermark ?? 0) ? given : routed.route.leaderEpoch;
+    this.#leaderEpoch = isGiven && offset > (ends?.highWatermark ?? 0) ? given : current;
     this.#start = undefined;
     this.#startEnds = ends;
     this.#next = offset;
@@ -531,6 +534,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#next = this.next;
     if (this.#state === 'live') this.#raiseEpoch();
     if (this.#start === undefined && this.#attachedFeed !== undefined) this.#adoptNextEpoch(this.#attachedFeed.routed);
+    if (this.#start === undefined) this.#startSetMs = this.#ports.leaders.clock.monotonicMs();
     this.#start ??= { at: 'position', position: { topicId, offset: this.#next, leaderEpoch: this.#leaderEpoch } };
     this.#leaveFeed('waiting-for-leader');
   }
