@@ -17,7 +17,6 @@ import { baselineOf, type ResultStore, subcommands, writePage } from './report/s
 import { tableOf } from './report/table.js';
 import { buildComparison } from './scenarios/produce-scenarios.js';
 import { scenarios } from './scenarios/table.js';
-import { soakCase } from './soak/run.js';
 
 // The compiled file is two directories below the repository root.
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -61,7 +60,7 @@ async function main(args: readonly string[]): Promise<number> {
 }
 
 async function work(options: Options, directory: string): Promise<number> {
-  const runs = options.soak === undefined ? selectCases(options, directory) : [soakCase(options.soak)];
+  const runs = selectCases(options, directory);
   if (typeof runs === 'string') return usageError(runs);
   const failure = await build();
   if (failure !== undefined) {
@@ -96,8 +95,7 @@ async function build(): Promise<string | undefined> {
 }
 
 async function runAll(runs: readonly PlannedCase[], options: Options, directory: string): Promise<number> {
-  const isSoak = options.soak !== undefined;
-  const file = resolve(options.json ?? (isSoak ? join(root, 'bench/results/soak.json') : store.latest));
+  const file = resolve(options.json ?? store.latest);
   const sessionStart = startSession();
   const save = (rows: readonly Measured[]) => {
     const results = resultsOf(rows, describeMachine(root, directory, sessionStart), options.isQuick);
@@ -113,7 +111,7 @@ async function runAll(runs: readonly PlannedCase[], options: Options, directory:
   console.log(`${tableOf(results.measurements)}\n`);
   if (schemaError !== undefined) console.error(`the results do not match their schema: ${schemaError}`);
   else console.log(`HTML report with plots: ${writePage(file, results)}`);
-  const failed = rows.filter((row) => isFailure(row, options.failsOnMiss || isSoak));
+  const failed = rows.filter((row) => isFailure(row, options.failsOnMiss));
   console.log(`${rows.length} run, ${failed.length} failed`);
   return failed.length === 0 && rows.length > 0 && schemaError === undefined ? 0 : 1;
 }

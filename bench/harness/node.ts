@@ -62,7 +62,11 @@ export async function createTopic({ address }: MillraceNode, name: string, durab
 
 /** Reads a metric from the node's `/metrics` page, summed over all series that contain `label` (by default all series). */
 export async function metricOf({ address }: MillraceNode, name: string, label = ''): Promise<number> {
-  const text = await (await fetch(`http://${address}/metrics`)).text();
+  return metricIn(await (await fetch(`http://${address}/metrics`)).text(), name, label);
+}
+
+/** Like `metricOf`, for a page that has been fetched. */
+export function metricIn(text: string, name: string, label = ''): number {
   const named = text.split('\n').filter((line) => line.startsWith(`${name} `) || line.startsWith(`${name}{`));
   const lines = named.filter((line) => line.includes(label));
   return lines.reduce((sum, line) => sum + Number(line.slice(line.lastIndexOf(' ') + 1)), 0);

@@ -20,12 +20,6 @@ test('accepts comma-separated and repeated --scenario values', () => {
   expect(parseOptions(args)).toMatchObject({ names: ['a', 'b', 'c'], failsOnMiss: true });
 });
 
-test('parses the soak options', () => {
-  expect(parseOptions(['--soak'])).toMatchObject({ soak: { seconds: 600, rate: undefined } });
-  const args = ['--soak', '--soak-seconds', '60', '--soak-rate', '500'];
-  expect(parseOptions(args)).toMatchObject({ soak: { seconds: 60, rate: 500 } });
-});
-
 test('parses --time-budget as a positive number of minutes', () => {
   expect(parseOptions(['--time-budget', '30', '--count-syscalls'])).toMatchObject({
     budgetSeconds: 1800,
@@ -41,15 +35,7 @@ test('makes the path of --against absolute, and collects every --topic-config', 
 });
 
 test('returns an error message for invalid arguments', () => {
-  for (const args of [
-    ['--keep-cores-awake', 'maybe'],
-    ['--fast'],
-    ['--json'],
-    ['word'],
-    ['--topic-config', 'retention.ms'],
-    ['--soak', '--soak-seconds', 'ten'],
-    ['--soak', '--soak-rate', '0'],
-  ])
+  for (const args of [['--keep-cores-awake', 'maybe'], ['--fast'], ['--json'], ['word'], ['--topic-config', 'retention.ms']])
     expect(parseOptions(args)).toBeTypeOf('string');
 });
 

@@ -1,6 +1,5 @@
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import type { Soak } from '../soak/run.js';
 import type { CaseSelection } from './plan.js';
 
 export interface Options extends CaseSelection {
@@ -16,8 +15,6 @@ export interface Options extends CaseSelection {
   readonly against: string | undefined;
   /** Topic configs of the form `KEY=VALUE` that only this build gets in a comparison. */
   readonly topicConfigs: readonly string[];
-  /** Run a soak test instead of benchmarking. */
-  readonly soak: Soak | undefined;
   readonly wantsHelp: boolean;
 }
 
@@ -38,9 +35,6 @@ usage: npm run bench [-- OPTIONS]
   --time-budget MINUTES     run as many cases as fit: never measured first, then least recently measured
   --count-syscalls          also count the system calls of each server, in an extra run (requires perf)
   --fail-on-miss            exit with code 1 if a goal is missed
-  --soak                    instead of benchmarking, check that a node's memory stays flat under high load
-  --soak-seconds N          duration of the soak test (default: 600)
-  --soak-rate N             records per second in the soak test (default: as many as one client can send)
   --help                    show this text
 
   compare                   show what got better or worse and what is noise. Exit code 1 if something got worse, 2 if the
@@ -54,8 +48,6 @@ example: npm run bench -- --quick --scenario idle-topics,http-endpoints/readyz
 How to read the results: bench/README.md
 `;
 
-/** A shorter soak test has too few sampling intervals to show a trend. */
-const soakSecondsMin = 20;
 const modes = ['on', 'off', 'both'] as const;
 
 /** Parses the command line. Returns an error message if it is invalid. */
@@ -69,27 +61,15 @@ export function parseOptions(args: readonly string[]): Options | string {
   if (budgetSeconds !== undefined && !(budgetSeconds > 0)) return '--time-budget must be a positive number of minutes';
   const malformed = topicConfigs.find((config) => !/^[^=]+=/.test(config));
   if (malformed !== undefined) return `--topic-config must have the form KEY=VALUE, not "${malformed}"`;
-  const soak = soakOf(parsed['soak-seconds'], parsed['soak-rate']);
-  if (typeof soak === 'string') return soak;
   return {
     names: parsed.scenario.flatMap((names) => names.split(',')),
     ...{ coresAwake, directory, json, budgetSeconds, topicConfigs },
     against: parsed.against === undefined ? undefined : resolve(parsed.against),
-    soak: parsed.soak ? soak : undefined,
     isQuick: parsed.quick,
     failsOnMiss: parsed['fail-on-miss'],
     wantsSystemCalls: parsed['count-syscalls'],
     wantsHelp: parsed.help,
   };
-}
-
-function soakOf(secondsText: string, rateText: string | undefined): Soak | string {
-  const seconds = Number(secondsText);
-  if (!(Number.isInteger(seconds) && seconds >= soakSecondsMin))
-    return `--soak-seconds must be an integer of at least ${soakSecondsMin}`;
-  const rate = rateText === undefined ? undefined : Number(rateText);
-  const isRate = rate === undefined || (Number.isInteger(rate) && rate > 0);
-  return isRate ? { seconds, rate } : '--soak-rate must be a positive integer (records per second)';
 }
 
 function parse(args: readonly string[]) {
@@ -107,9 +87,6 @@ function parse(args: readonly string[]) {
         'time-budget': { type: 'string' },
         'count-syscalls': { type: 'boolean', default: false },
         'fail-on-miss': { type: 'boolean', default: false },
-        soak: { type: 'boolean', default: false },
-        'soak-seconds': { type: 'string', default: '600' },
-        'soak-rate': { type: 'string' },
         help: { type: 'boolean', short: 'h', default: false },
       },
     }).values;

@@ -61,6 +61,7 @@ export const { alterPartitionReassignments } = (await load(
 export const { describeQuorum } = (await load(
   `${apis}/55-describe-quorum.js`,
 )) as typeof import('../../ts/wire/kafka/schema/55-describe-quorum.js');
+export const { chromiumPath } = (await load('tools/stages/chromium.js')) as typeof import('../../ts/tools/stages/chromium.js');
 
 /** Loaded on demand, because it brings the PostgreSQL driver. */
 export const loadTemporaryPostgres = () =>

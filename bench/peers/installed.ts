@@ -55,6 +55,17 @@ export function installedJarsOf(folder: string): Promise<string> {
   });
 }
 
+/** Compiles a program of one file against the pinned Java client, and returns the command that runs it. */
+export async function installedJavaProgram(source: string): Promise<readonly [string, ...string[]]> {
+  const name = basename(source, '.java');
+  const pins = join(benchFolder, '../test/conformance/java');
+  const jars = join(await installedJarsOf(pins), '*');
+  const classes = await installed(`${name.toLowerCase()}-classes`, [source, join(pins, 'checksums.txt')], async (home) => {
+    await run('javac', ['-Xlint:-options', '-d', home, '-cp', jars, source]);
+  });
+  return ['java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-XX:-UsePerfData', '-cp', `${classes}:${jars}`, name];
+}
+
 /** Creates a virtual environment with the packages pinned in a requirements file: wheels only, verified by hash. */
 export async function installPython(home: string, requirements: string): Promise<string> {
   await run('python3', ['-m', 'venv', join(home, 'venv')]);

@@ -1,78 +1,136 @@
-// Soak test: runs a node for a long time under the load of one client, and checks that its memory and descriptor usage stay
-// flat.
-// ```
-// node dist/bench/soak/soak.js --directory DIR --case "600 s at 1000/s"
-// ```
-import { join } from 'node:path';
-import { cpuSecondsOf, descriptorsOf, residentKibOf } from '../harness/meters/processes.js';
-import { guarantees, startMillrace } from '../harness/node.js';
-import { parseScenarioContext, printMeasurement, type ScenarioContext, sleep } from '../harness/scenario.js';
-import { type Distribution, mergeDistributions, type TimeSeriesPoint } from '../load/distribution.js';
-import { flatnessOf, type Sample } from './flatness.js';
-import { parseSoakName } from './run.js';
-import { type Interval, Traffic } from './traffic.js';
+// Entry point of `npm run soak`: mixed load on three secured nodes. bench/README.md describes the load and the checks.
+import { mkdirSync, mkdtempSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { benchFolder } from '../harness/bench-folder.js';
+import { sleep } from '../harness/scenario.js';
+import { removeScratch } from '../harness/scratch.js';
+import { until } from '../load/cluster/until.js';
+import { installedJavaProgram } from '../peers/installed.js';
+import { History, type Readers } from './checks/history.js';
+import type { Progress } from './checks/progress.js';
+import { openPages } from './clients/browser.js';
+import { writeCompacted } from './clients/compaction.js';
+import { startJava, startKcat } from './clients/kafka.js';
+import type { Load } from './clients/load.js';
+import { consumeInGroup } from './clients/sdk-group.js';
+import { write } from './clients/sdk-writers.js';
+import { type Subscriber, subscribe } from './clients/subscriber.js';
+import { SecuredCluster } from './cluster.js';
+import { flatnessOf } from './flatness.js';
+import { legend, NodeMonitor } from './monitor.js';
+import { Output } from './output.js';
+import { churnMs, type Options, parseOptions, patienceMs, topics, writersOf } from './plan.js';
+import { setUp, startRetention } from './setup.js';
 
-const intervalsWanted = 60;
-const intervalSecondsMax = 10;
+const [events, transfers] = [topics.events.name, topics.transfers.name];
+const sdkSubscriber: Subscriber = { name: 'sdk', topics: [events, transfers] };
+const pages: readonly Subscriber[] = [
+  { name: 'browser-steady', topics: [transfers] },
+  { name: 'browser-resuming', topics: [events, transfers], connectionMs: 3 * churnMs },
+];
+const readers: Readers = {
+  ...Object.fromEntries([sdkSubscriber, ...pages].map((each) => [each.name, each.topics])),
+  'sdk-group': [events],
+  'java-group': [events],
+  'java-uncommitted': [events],
+  'java-committed': [events, transfers],
+  librdkafka: [transfers],
+};
+const activities = [
+  ...['sdk-group', 'java-group'].flatMap((group) => [`${group} members replaced`, `${group} offsets committed`]),
+  ...['compacted rounds acknowledged', 'compacted topic comparisons'],
+];
+const sampleMs = 15_000;
+const output = new Output();
 
-interface Measured {
-  readonly sample: Sample;
-  readonly traffic: Interval;
-  readonly seconds: number;
+async function soak({ seconds, rate }: Options, directory: string): Promise<void> {
+  output.print('installing the Java client');
+  const java = await installedJavaProgram(join(benchFolder, 'soak/clients/SoakLoad.java'));
+  output.print(`starting three secured nodes in ${directory}`);
+  const cluster = await SecuredCluster.start(directory);
+  const admin = await cluster.connect('admin');
+  await setUp(cluster, admin, seconds);
+  const history = new History([...writersOf('sdk', rate), ...writersOf('java', rate)], readers, output.violation, output.note);
+  const writing = new AbortController();
+  const load = { cluster, directory, rate, report: history.report, writingEnded: writing.signal };
+  output.print(`starting the clients, for ${seconds} s at ${rate} records/s; the nodes' pids are ${cluster.processes.pid}`);
+  const browser = await openPages(load, pages);
+  startJava(load, java);
+  startKcat(load);
+  const written = runSdkClients(load);
+  const idle = await until(patienceMs / 1000, () => history.progress.stalled().join(', ') || undefined);
+  if (idle !== undefined) throw new Error(`part of the load did not start: ${idle}`);
+  await startRetention(admin, seconds);
+  history.progress.require(...activities);
+  await watch(load, history.progress, seconds);
+  writing.abort();
+  await drain(history, written);
+  for (const [activity, count] of [...history.progress.totals].sort()) output.print(`${String(count).padStart(11)} ${activity}`);
+  await browser.close();
+  await cluster.processes.kill();
 }
 
-const columns = ['s', 'produced/s', 'consumed/s', 'p50 ms', 'p99 ms', 'MiB', 'descriptors', 'CPU'] as const;
-const line = (cells: readonly (string | number)[]) => cells.map((cell) => String(cell).padStart(11)).join(' ');
-
-function show(sample: Sample, { produced, consumed, p50Ms, p99Ms }: Interval, seconds: number, cpuSeconds: number): void {
-  const { residentMib, descriptors } = sample;
-  const rates = [produced, consumed].map((count) => (count / seconds).toFixed(0));
-  const times = [p50Ms, p99Ms].map((ms) => ms.toFixed(1));
-  const share = (cpuSeconds / seconds).toFixed(2);
-  console.log(line([sample.seconds.toFixed(0), ...rates, ...times, residentMib.toFixed(0), descriptors, share]));
+/** Resolves once the writers have finished. */
+async function runSdkClients(load: Load): Promise<void> {
+  void subscribe(sdkSubscriber, (attempt) => load.cluster.connect('reader', attempt), load.report);
+  for (const slot of [1, 2]) void consumeInGroup(load, slot);
+  await Promise.all([writeCompacted(load), ...writersOf('sdk', load.rate).map((writer) => write(load, writer))]);
 }
 
-/** Combines the intervals into one latency histogram and time series. */
-function latenciesOf(intervals: readonly Measured[]): Distribution {
-  const timeSeries = intervals.map(
-    ({ sample, traffic }): TimeSeriesPoint => [sample.seconds, traffic.p50Ms, traffic.p99Ms, traffic.maxMs],
-  );
-  const { histogram } = mergeDistributions(intervals.map(({ traffic }) => ({ histogram: traffic.histogram, timeSeries: [] })));
-  return { histogram, timeSeries: [timeSeries.filter((point) => point.every(Number.isFinite))] };
-}
-
-async function soak({ directory, case: name }: ScenarioContext): Promise<void> {
-  const { seconds: secondsMax, rate } = parseSoakName(name);
-  const node = await startMillrace(join(directory, 'data'));
-  const traffic = await Traffic.start(node.address, rate);
-  const intervals: Measured[] = [];
-  const startTime = performance.now();
-  const step = Math.min(intervalSecondsMax, secondsMax / intervalsWanted);
-  console.log(line(columns));
-  for (let before = 0, cpuBefore = cpuSecondsOf(node.pid); before < secondsMax; ) {
-    await sleep(step * 1000);
-    const seconds = (performance.now() - startTime) / 1000;
-    const cpu = cpuSecondsOf(node.pid);
-    const sample = { seconds, residentMib: residentKibOf(node.pid) / 1024, descriptors: descriptorsOf(node.pid) };
-    const measured = { sample, traffic: traffic.interval(), seconds: seconds - before };
-    show(sample, measured.traffic, measured.seconds, cpu - cpuBefore);
-    intervals.push(measured);
-    [before, cpuBefore] = [seconds, cpu];
+/** Samples the nodes for the duration of the run. The first quarter is a warm-up, for progress as it is for flatness. */
+async function watch(load: Load, progress: Progress, seconds: number): Promise<void> {
+  const monitors = load.cluster.processes.nodes.map((node) => new NodeMonitor(load, node, progress));
+  const startMs = performance.now();
+  const elapsed = () => (performance.now() - startMs) / 1000;
+  output.print(legend);
+  for (const quarter of [1, 2, 3, 4]) {
+    while (elapsed() < (seconds * quarter) / 4) {
+      await sleep(sampleMs - ((performance.now() - startMs + 1) % sampleMs) + 1);
+      const at = elapsed();
+      const columns = await Promise.all(monitors.map((monitor) => monitor.sample(at)));
+      const read = progress.totals.get(`sdk records of ${events}`) ?? 0;
+      output.print(
+        `${at.toFixed(0).padStart(5)} s |${columns.join(' |')} | ${read} events, ${output.violationsCount} violations`,
+      );
+    }
+    const stalled = progress.endPeriod();
+    if (quarter > 1 && stalled.length > 0) output.violation(`no progress in quarter ${quarter}: ${stalled.join(', ')}`);
   }
-  const missing = await traffic.end();
-  await node.end();
-  const { isFlat, findings } = flatnessOf(intervals.map(({ sample }) => sample));
-  console.log(findings.join('\n'));
-  printMeasurement('soak', name, {
-    ack: guarantees.fsync,
-    ours_growing: isFlat ? 0 : 1,
-    ours_missing: missing,
-    ours_p99_ms: intervals.map(({ traffic }) => traffic.p99Ms).filter(Number.isFinite),
-    ours_krecords_per_s: intervals.map(({ traffic, seconds }) => traffic.produced / seconds / 1000),
-    ours_resident_mib: intervals.map(({ sample }) => sample.residentMib),
-    ours_descriptors: intervals.map(({ sample }) => sample.descriptors),
-    latencies: { ours: latenciesOf(intervals) },
-  });
+  for (const { name, samples } of monitors) {
+    const { isFlat, findings } = flatnessOf(samples);
+    (isFlat ? output.print : output.violation)(`${name}: ${findings.join('; ')}`);
+  }
 }
 
-await soak(parseScenarioContext());
+async function drain(history: History, written: Promise<void>): Promise<void> {
+  output.print('waiting for every reader to receive every acknowledged record');
+  let writers = ['the SDK writers have not finished'];
+  void written.then(() => (writers = []));
+  const left = await until(patienceMs / 1000, () => [...writers, ...history.outstanding()].join('; ') || undefined);
+  if (left !== undefined) output.violation(`${patienceMs / 1000} s after the load ended, ${left}`);
+}
+
+async function main(options: Options | string): Promise<number> {
+  if (typeof options === 'string') {
+    console.error(`${options}; see npm run soak -- --help`);
+    return 2;
+  }
+  const parent = resolve(options.directory ?? join(benchFolder, 'native/target/scratch'));
+  mkdirSync(parent, { recursive: true });
+  const directory = mkdtempSync(join(parent, 'millrace-soak-'));
+  await soak(options, directory).catch(onFailure);
+  if (output.violationsCount > 0) {
+    output.print(`FAILED with ${output.violationsCount} violations; logs, metrics and data are kept in ${directory}`);
+    return 1;
+  }
+  removeScratch(directory);
+  output.print('passed');
+  return 0;
+}
+
+const onFailure = (error: unknown) => output.violation(error instanceof Error ? String(error.stack) : String(error));
+
+process.on('unhandledRejection', onFailure);
+// Exiting ends the readers, and kills all child processes.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(130));
+process.exit(await main(parseOptions(process.argv.slice(2))));

@@ -32,6 +32,7 @@ const scripts = {
   sanitize: ['tools/sanitize.js'],
   package: ['tools/package.js'],
   bench: ['bench/runner.js'],
+  soak: ['bench/soak/soak.js'],
   generate: ['tools/generate.js'],
 };
 

@@ -94,10 +94,6 @@ export function peakResidentMeter(pid: number): () => { readonly peakKib: number
   };
 }
 
-export function descriptorsOf(pid: number): number {
-  return readdirSync(`/proc/${pid}/fd`).length;
-}
-
 const storageThreads = /\((kworker\/|jbd2\/|kswapd|ksoftirqd\/)/;
 
 /**

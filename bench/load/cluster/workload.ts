@@ -2,14 +2,13 @@
 // consumers. The three programs (sdk-workload.ts, Workload.java and workload.py) take a `Workload` as a JSON argument and
 // print the lines of events.ts. A line on stdin stops the producer, and the end of stdin ends the process.
 
-import { type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process';
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { promisify } from 'node:util';
 import { benchFolder } from '../../harness/bench-folder.js';
 import { defaultEnvironment, killAtExit } from '../../harness/child-server.js';
-import { installed, installedJarsOf, installedKafkaPython } from '../../peers/installed.js';
+import { installedJavaProgram, installedKafkaPython } from '../../peers/installed.js';
 
 export type Library = 'sdk' | 'java' | 'librdkafka';
 
@@ -42,15 +41,9 @@ const folder = join(benchFolder, 'load/cluster');
 
 /** Downloads and compiles whatever the programs need, unless that has been done before. */
 export async function installWorkloads(): Promise<WorkloadPrograms> {
-  const pins = join(benchFolder, '../test/conformance/java');
-  const jars = join(await installedJarsOf(pins), '*');
-  const source = join(folder, 'Workload.java');
-  const classes = await installed('workload-classes', [source, join(pins, 'checksums.txt')], async (home) => {
-    await promisify(execFile)('javac', ['-Xlint:-options', '-d', home, '-cp', jars, source]);
-  });
   return {
     sdk: [process.execPath, join(benchFolder, '../dist/bench/load/cluster/sdk-workload.js')],
-    java: ['java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-XX:-UsePerfData', '-cp', `${classes}:${jars}`, 'Workload'],
+    java: await installedJavaProgram(join(folder, 'Workload.java')),
     librdkafka: [await installedKafkaPython(), '-B', join(folder, 'workload.py')],
   };
 }

@@ -40,9 +40,6 @@ export const command = defineCommand({
     },
     'count-syscalls': { kind: 'flag', help: 'also count the system calls of each variant, in a separate run' },
     'fail-on-miss': { kind: 'flag', help: 'exit with 1 if a performance goal is missed' },
-    soak: { kind: 'flag', help: 'instead of benchmarking, run a node under sustained load and check for memory growth' },
-    'soak-seconds': { kind: 'text', value: 'N', help: 'duration of --soak (default: 600)' },
-    'soak-rate': { kind: 'text', value: 'N', help: 'records per second for --soak (default: as fast as one client can send)' },
   },
   run({ options }, terminal) {
     return options.json === stdoutMarker ? printResults(options, terminal) : runBench(toArguments(options), terminal);

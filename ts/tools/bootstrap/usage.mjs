@@ -57,6 +57,14 @@ ${campaign}`,
 The broker's packages include the Node.js that runs this command.`,
     example: 'npm run package',
   },
+  soak: {
+    text: `Runs mixed load on three secured nodes, and checks that nothing is lost and that their memory stays flat.
+Needs Java, Maven, kcat and Chromium.\n
+  --seconds N      how long to run (default: 600; at least 300)
+  --rate N         records written per second (default: 500)
+  --directory DIR  where data and logs go; they are kept after a failure (default: bench/native/target/scratch)`,
+    example: 'npm run soak -- --seconds 3600',
+  },
   generate: {
     text: 'Regenerates docs/generated, the protocol code and the types of the native addon.',
     example: 'npm run generate',

@@ -1,0 +1,61 @@
+import type { Client } from '../../ts/sdk/node/index.js';
+import { sdk } from '../harness/product.js';
+import { until } from '../load/cluster/until.js';
+import type { SecuredCluster } from './cluster.js';
+import { patienceMs, topics } from './plan.js';
+
+const grants = [
+  { principal: 'User:writer', operation: 'write', resourceType: 'topic' },
+  { principal: 'User:writer', operation: 'write', resourceType: 'transactional-id' },
+  { principal: 'User:reader', operation: 'read', resourceType: 'topic' },
+  { principal: 'User:reader', operation: 'read', resourceType: 'group' },
+] as const;
+
+const compacted = {
+  'cleanup.policy': 'compact',
+  'segment.bytes': String(128 << 10),
+  'min.cleanable.dirty.ratio': '0.1',
+  'max.compaction.lag.ms': '30000',
+  'delete.retention.ms': '60000',
+};
+
+/** Short enough to begin in the first quarter of the run. A reader that falls further behind than this reports losses. */
+const retentionMsOf = (seconds: number) => Math.min(2 * patienceMs, seconds * 200);
+
+/** Creates the users, ACLs and topics. */
+export async function setUp(cluster: SecuredCluster, { admin }: Client, seconds: number): Promise<void> {
+  const retained = { 'segment.ms': String(retentionMsOf(seconds) / 4) };
+  const failure = await until(patienceMs / 1000, async () => {
+    const users = (await admin.listUsers()).map(({ name }) => name);
+    for (const user of ['writer', 'reader']) if (!users.includes(user)) await admin.createUser(user, cluster.password);
+    await admin.createAcls(grants.map((grant) => ({ ...grant, resourceName: 'soak-', patternType: 'prefixed' })));
+    for (const { name, partitionsCount: partitions } of Object.values(topics)) {
+      const configs = name === topics.compacted.name ? compacted : retained;
+      await admin.ensureTopic(name, { partitions, replicationFactor: 3, configs });
+    }
+    for (const index of cluster.processes.nodes.keys()) await expectWriteDenied(await cluster.connect('reader', index));
+    return undefined;
+  });
+  if (failure !== undefined) throw new Error(`failed to set up the cluster: ${failure}`);
+}
+
+/** Call this once all readers are running, so that retention cannot overtake one that is slow to start. */
+export async function startRetention({ admin }: Client, seconds: number): Promise<void> {
+  const configs = { 'retention.ms': String(retentionMsOf(seconds)) };
+  const failure = await until(patienceMs / 1000, async () => {
+    for (const { name } of [topics.events, topics.transfers]) await admin.alterTopicConfigs(name, configs);
+    return undefined;
+  });
+  if (failure !== undefined) throw new Error(`failed to set retention.ms: ${failure}`);
+}
+
+async function expectWriteDenied(client: Client): Promise<void> {
+  try {
+    await client.producer().send({ topic: topics.events.name, value: 'forbidden' });
+    throw new Error('the user "reader" could write, so ACLs are not enforced');
+  } catch (error) {
+    if (!(error instanceof sdk.AuthorizationError)) throw error;
+  } finally {
+    await client.close();
+  }
+}
