@@ -26,6 +26,12 @@ const nodeOptions = [
   '--leader-imbalance-check-interval-seconds=30',
 ];
 
+/**
+ * By default V8 lets a heap grow to several times its live size between full collections. At this load that takes many minutes,
+ * so the trend of resident memory would show garbage instead of leaks.
+ */
+const heapFlag = '--heap-growing-percent=20';
+
 /** Three nodes from `millrace init --secure`: TLS on every port, SCRAM logins and ACLs. */
 export class SecuredCluster {
   readonly processes: Cluster;
@@ -90,7 +96,7 @@ export const originOf = ({ gatewayPort }: PlannedNode) => `https://127.0.0.1:${g
 function startNode(home: string, origins: string) {
   return startServer({
     file: process.execPath,
-    args: [program, 'start', `--config=${join(home, 'millrace.config.json')}`, `--origins=${origins}`, ...nodeOptions],
+    args: [heapFlag, program, 'start', `--config=${join(home, 'millrace.config.json')}`, `--origins=${origins}`, ...nodeOptions],
     readySecondsMax: patienceMs / 1000,
     isReady: (line) => {
       appendFileSync(`${home}.log`, `${line}\n`);

@@ -2,6 +2,7 @@ import type { Client } from '../../ts/sdk/node/index.js';
 import { sdk } from '../harness/product.js';
 import { until } from '../load/cluster/until.js';
 import type { SecuredCluster } from './cluster.js';
+import { fillRings } from './fill-rings.js';
 import { patienceMs, topics } from './plan.js';
 
 const grants = [
@@ -22,8 +23,9 @@ const compacted = {
 /** Short enough to begin in the first quarter of the run. A reader that falls further behind than this reports losses. */
 const retentionMsOf = (seconds: number) => Math.min(2 * patienceMs, seconds * 200);
 
-/** Creates the users, ACLs and topics. */
-export async function setUp(cluster: SecuredCluster, { admin }: Client, seconds: number): Promise<void> {
+/** Creates the users, ACLs and topics, and fills the rings. After an error it starts again. */
+export async function setUp(cluster: SecuredCluster, client: Client, seconds: number): Promise<void> {
+  const { admin } = client;
   const retained = { 'segment.ms': String(retentionMsOf(seconds) / 4) };
   const failure = await until(patienceMs / 1000, async () => {
     const users = (await admin.listUsers()).map(({ name }) => name);
@@ -34,6 +36,7 @@ export async function setUp(cluster: SecuredCluster, { admin }: Client, seconds:
       await admin.ensureTopic(name, { partitions, replicationFactor: 3, configs });
     }
     for (const index of cluster.processes.nodes.keys()) await expectWriteDenied(await cluster.connect('reader', index));
+    await fillRings(cluster, client);
     return undefined;
   });
   if (failure !== undefined) throw new Error(`failed to set up the cluster: ${failure}`);

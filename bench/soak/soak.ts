@@ -49,6 +49,7 @@ async function soak({ seconds, rate }: Options, directory: string): Promise<void
   output.print(`starting three secured nodes in ${directory}`);
   const cluster = await SecuredCluster.start(directory);
   const admin = await cluster.connect('admin');
+  output.print('creating users and topics, and filling the rings');
   await setUp(cluster, admin, seconds);
   const history = new History([...writersOf('sdk', rate), ...writersOf('java', rate)], readers, output.violation, output.note);
   const writing = new AbortController();

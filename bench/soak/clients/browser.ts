@@ -33,6 +33,6 @@ const scriptOf = (subscriber: Subscriber, rotation: number) => `import('/sdk.js'
   const auth = { token: async () => (await issueToken(subscriber.topics)).token };
   const lines = [];
   setInterval(() => lines.length > 0 && report(lines.splice(0).join('\\n')), ${roundMs});
-  const open = async (attempt) => connect(await gateways(${rotation} + attempt), { auth });
+  const open = async (attempt) => connect(await gateways(${rotation} + attempt), { auth, connectTimeoutMs: ${patienceMs} });
   (${subscribe})(subscriber, open, (line) => lines.push(line.replaceAll('\\n', ' ')));
 })`;
