@@ -13,6 +13,11 @@ test('treats initial growth and noise as flat', () => {
   expect(flatnessOf(samples((index) => (index < 15 ? index * 20 : 300))).isFlat).toBe(true);
 });
 
+test('treats a brief peak of descriptors as flat', () => {
+  const peak = (index: number) => (index === 55 ? 100 : 50);
+  expect(flatnessOf(samples(() => 200, peak)).isFlat).toBe(true);
+});
+
 test('detects a slow leak of memory or of descriptors', () => {
   const memory = flatnessOf(samples((index) => 200 + index));
   expect(memory).toMatchObject({ isFlat: false, findings: [expect.stringContaining('memory GROWS'), expect.any(String)] });

@@ -22,8 +22,8 @@ const samplesMin = 8;
 
 /**
  * Decides whether resource usage is flat. After the first quarter, a least-squares line through the memory samples may rise
- * by at most 10% of their median or 8 MiB, whichever is more. The peak descriptor count of the last quarter may exceed that
- * of the second quarter by at most 16.
+ * by at most 10% of their median or 8 MiB, whichever is more. The median descriptor count of the last quarter may exceed that
+ * of the second quarter by at most 16. Single samples are dozens higher while clients reconnect or files are replaced.
  */
 export function flatnessOf(samples: readonly Sample[]): Flatness {
   const settled = samples.slice(Math.floor(samples.length * warmUpShare));
@@ -33,14 +33,14 @@ export function flatnessOf(samples: readonly Sample[]): Flatness {
   const allowed = Math.max(growthMibMax, resident * growthShareMax);
   const isMemoryFlat = growth <= allowed;
   const quarter = Math.floor(samples.length / 4);
-  const mostIn = (some: readonly Sample[]) => Math.max(...some.map(({ descriptors }) => descriptors));
-  const [second, last] = [mostIn(samples.slice(quarter, quarter * 2)), mostIn(samples.slice(-quarter))];
+  const medianOf = (some: readonly Sample[]) => median(some.map(({ descriptors }) => descriptors));
+  const [second, last] = [medianOf(samples.slice(quarter, quarter * 2)), medianOf(samples.slice(-quarter))];
   const areDescriptorsFlat = last - second <= descriptorsGrowthMax;
   return {
     isFlat: isMemoryFlat && areDescriptorsFlat,
     findings: [
       `memory ${isMemoryFlat ? 'is flat' : 'GROWS'}: median ${resident.toFixed(0)} MiB, trend ${growth.toFixed(1)} MiB, ${allowed.toFixed(1)} allowed`,
-      `descriptors ${areDescriptorsFlat ? 'are flat' : 'GROW'}: at most ${second} in the second quarter, ${last} in the last`,
+      `descriptors ${areDescriptorsFlat ? 'are flat' : 'GROW'}: median ${second} in the second quarter, ${last} in the last`,
     ],
   };
 }
