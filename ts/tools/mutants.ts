@@ -8,6 +8,7 @@ import { parseCampaignArguments } from './stages/campaign-arguments.js';
 // of native/ and expects the named test to fail. `--check` only verifies that the mutant table matches the sources.
 
 async function main(args: readonly string[]): Promise<number> {
+  if (args.includes('--help')) return printHelp();
   const table = readTable();
   const problems = problemsOf(table);
   if (problems.length > 0) return usageError(problems);
@@ -17,6 +18,7 @@ async function main(args: readonly string[]): Promise<number> {
   }
   const options = parseCampaignArguments(args);
   if (typeof options === 'string') return usageError([options]);
+  if (options.rest.length > 0) return usageError([`unknown argument "${options.rest[0]}"; see --help`]);
   const mutants = chooseMutants(table, options);
   if (mutants.length === 0) return usageError([`no mutant matches: ${options.targets.join(', ')}`]);
   const isBounded = args.some((word) => /^--seconds(=|$)/.test(word));
@@ -40,6 +42,13 @@ async function tryAll(mutants: readonly Mutant[], seconds: number): Promise<numb
   }
   console.log(`${sum.killed} killed, ${sum.survived} survived`);
   return sum.survived === 0 ? 0 : 1;
+}
+
+/** The text belongs to the bootstrap, which is not compiled into dist/. */
+async function printHelp(): Promise<number> {
+  const { usageOf } = await import(new URL('../../ts/tools/bootstrap/usage.mjs', import.meta.url).href);
+  process.stdout.write(usageOf('mutants'));
+  return 0;
 }
 
 function usageError(messages: readonly string[]): number {

@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -16,6 +16,13 @@ test.each(Object.keys(scripts).filter((name) => !ownHelp.has(name)))('%s --help 
   const printed = execFileSync(process.execPath, [join(root, 'ts/tools/bootstrap.mjs'), name, '--help'], { encoding: 'utf8' });
   expect(printed).toBe(usageOf(name));
   expect(printed).toContain('example: npm ');
+});
+
+test('mutants.js starts no campaign for --help or an unknown argument', () => {
+  const run = (word: string) =>
+    spawnSync(process.execPath, [join(root, 'dist/tools/mutants.js'), word], { encoding: 'utf8', timeout: 30_000 });
+  expect(run('--help')).toMatchObject({ status: 0, stdout: usageOf('mutants') });
+  expect(run('--chek')).toMatchObject({ status: 2, stderr: 'unknown argument "--chek"; see --help\n' });
 });
 
 test('the examples name only existing stages and targets', () => {
