@@ -181,7 +181,7 @@ export const allStages: readonly Stage[] = [
     command: cargo('test', '--locked', '--no-default-features', '--features', 'loom', '--lib', ...smallFrames, 'loom'),
     count: byCargo,
   },
-  { name: 'typescript-long', command: vitest('long'), ...vitestResults },
+  { name: 'typescript-long', command: vitest('long'), ...vitestResults, secondsMax: 2400 },
   ...otherClients,
   { name: 'cluster-faults', command: vitest('cluster-faults'), ...vitestResults, needs: 'clusterFaults', secondsMax: 900 },
   { name: 'package', command: [process.execPath, 'dist/tools/package.js'], count: byExitCode, secondsMax: 600 },
