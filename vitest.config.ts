@@ -8,10 +8,15 @@ type Options = NonNullable<TestProjectInlineConfiguration['test']>;
 
 const longTests = '**/*.long.test.ts';
 
+/** Loading extra certificates triples the time that Node takes to start, and only tests that run `npm install` need them. */
+const withoutExtraCertificates = { NODE_EXTRA_CA_CERTS: '' };
+const projectsThatDownload = ['conformance', 'packages'];
+
 function project(name: string, include: readonly string[], options: Options = {}): TestProjectInlineConfiguration {
   const exclude = [...configDefaults.exclude, '**/target/**', 'dist/**', ...(name === 'long' ? [] : [longTests])];
+  const env = projectsThatDownload.includes(name) ? {} : withoutExtraCertificates;
   // Time limits are generous: they end a hang, and do not judge speed on a busy machine.
-  return { test: { name, include: [...include], exclude, testTimeout: 60_000, hookTimeout: 60_000, ...options } };
+  return { test: { name, include: [...include], exclude, env, testTimeout: 60_000, hookTimeout: 60_000, ...options } };
 }
 
 const testsIn = (...folders: readonly string[]) => folders.map((folder) => `${folder}/**/*.test.ts`);
@@ -21,7 +26,8 @@ export default defineConfig({
     // One more than the cores, because tests that start a node spend about a third of their time waiting.
     maxWorkers: availableParallelism() + 1,
     projects: [
-      project('unit', [...testsIn('ts', 'bench', 'test/support'), 'test/fault/cluster/!(campaign).test.ts']),
+      // Files share processes, because starting one takes longer than most files do. A test must undo its mocks and fake timers.
+      project('unit', [...testsIn('ts', 'bench', 'test/support'), 'test/fault/cluster/!(campaign).test.ts'], { isolate: false }),
       project('integration', testsIn('test/integration')),
       project('e2e', testsIn('test/e2e/!(browser)')),
       project('crash', testsIn('test/fault/crash')),

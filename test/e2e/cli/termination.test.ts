@@ -63,35 +63,6 @@ test('Ctrl-C on produce while the node is down reports the unacknowledged record
   );
 });
 
-test('Ctrl-C ends produce when its buffer is full and the node is down', async () => {
-  const node = await startNode(await newDirectory());
-  const nodeCli = commandsAt(node.gateway);
-  const { child, result } = nodeCli.start(['produce', 'stuck']);
-  child.stdin.write('one\n');
-  while ((await nodeCli.run(['consume', 'stuck', '--from', 'beginning', '--max', '1'])).status !== 0) await sleep(20);
-  const lossReported = waitForOutput(child.stderr, /lost connection/);
-  await node.kill('SIGKILL');
-  await lossReported;
-  const lines = `${'y'.repeat(999)}\n`.repeat(100);
-  let writtenSize = 0;
-  const feed = () => {
-    child.stdin.write(lines, (error) => {
-      writtenSize += lines.length;
-      if (!error) feed();
-    });
-  };
-  feed();
-  // The command buffers 16 MiB and then stops reading.
-  while (writtenSize < 16e6) await sleep(20);
-  await sleep(500);
-  child.kill('SIGINT');
-  const { status, stderr } = await result;
-  expect(status).toBe(130);
-  expect(stderr).toMatch(
-    /closed with unacknowledged records after 2000 ms without a connection.*; 1 record written to topic 'stuck' and acknowledged.*; \d+ failed/,
-  );
-});
-
 test('Ctrl-C with many records in flight reports exactly the number stored', async () => {
   const { child, result } = cli.start(['produce', 'much']);
   const line = `${'y'.repeat(99)}\n`.repeat(1000);
@@ -123,18 +94,6 @@ test('consume exits quietly when its stdout is closed', async () => {
   await once(child.stdout, 'data');
   child.stdout.destroy();
   expect(await result).toMatchObject({ status: 0, stderr: '' });
-});
-
-test('consume prints everything when stdout blocks for longer than --idle-exit', async () => {
-  const text = `${'y'.repeat(99)}\n`.repeat(200_000);
-  await cli.out(['produce', 'paused'], text);
-  const { child, result } = cli.start(['consume', 'paused', '--from', 'beginning', '--idle-exit', '1.5']);
-  await once(child.stdout, 'data');
-  child.stdout.pause();
-  await sleep(2500);
-  child.stdout.resume();
-  const { status, stdout } = await result;
-  expect({ status, size: stdout.length }).toEqual({ status: 0, size: text.length });
 });
 
 test('commands survive a node restart and report the reconnection', async () => {

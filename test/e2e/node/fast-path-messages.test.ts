@@ -7,7 +7,7 @@ import { layout } from '../../../ts/wire/records/layout.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
-import { currentMetricsOf, totalOf } from '../../support/metrics.js';
+import { currentMetricsOf, metricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 import { batchOf } from '../../support/store.js';
 
@@ -70,11 +70,14 @@ async function exchange(socket: RawWebSocket, ...messages: readonly Message[]): 
   return next(socket, messages.length);
 }
 
-async function metric(url: string, name: string, label = ''): Promise<number> {
-  return totalOf(name, await currentMetricsOf(url), label);
-}
+let fastPathTotal = 0;
 
-const fastPathCount = (url: string) => metric(url, 'millrace_gateway_websocket_fast_path_requests_total');
+/** How many messages the first node has handled on the fast path since the last call. */
+async function takeFastPathCount(): Promise<number> {
+  const before = fastPathTotal;
+  fastPathTotal = totalOf('millrace_gateway_websocket_fast_path_requests_total', await currentMetricsOf(variants[0].node.url));
+  return fastPathTotal - before;
+}
 
 /**
  * Sends the messages to both nodes and asserts identical responses. Also returns how many messages the first node handled
@@ -83,7 +86,6 @@ const fastPathCount = (url: string) => metric(url, 'millrace_gateway_websocket_f
 async function expectSameResponses(
   ...messages: readonly Message[]
 ): Promise<{ readonly response: string; readonly fastPathCount: number }> {
-  const before = await fastPathCount(variants[0].node.url);
   const responses = await Promise.all(variants.map(({ writer }) => exchange(writer, ...messages)));
   const [first, second] = responses.map((frames) =>
     frames
@@ -92,7 +94,7 @@ async function expectSameResponses(
       .join(' '),
   );
   expect(first).toBe(second);
-  return { response: first ?? '', fastPathCount: (await fastPathCount(variants[0].node.url)) - before };
+  return { response: first ?? '', fastPathCount: await takeFastPathCount() };
 }
 
 type Entries = readonly (readonly [topic: string, partition: number, batch: Uint8Array])[];
@@ -252,8 +254,10 @@ test('a producer that never reads its responses is disconnected', async () => {
   const entries = Array.from({ length: partitions }, (_, partition) => ['wide', partition, batchOf(['a'])] as const);
   const messages = Array.from({ length: count }, (_, index) => produceMessage(entries, {}, index + 1));
   const frames = messages.map((message) => frame(binary, encodeClientMessage(message)));
-  const closed = () => metric(url, 'millrace_gateway_websocket_connections_closed_total', 'reason="limit"');
-  const completedCount = () => metric(url, 'millrace_gateway_produce_duration_seconds_count');
+  // With one gateway, a single request is current.
+  const metric = async (name: string, label = '') => totalOf(name, await metricsOf(url), label);
+  const closed = () => metric('millrace_gateway_websocket_connections_closed_total', 'reason="limit"');
+  const completedCount = () => metric('millrace_gateway_produce_duration_seconds_count');
   let sent = 0;
   // Send few enough at a time that JavaScript never has to reject any, because that would make it notice the connection.
   for (; sent < 8000 && (await closed()) === 0; sent += count) {

@@ -73,12 +73,12 @@ test('live readers always have credit for what is published, and unused grants a
       } else {
         const canPay = [...members].filter(([, credit]) => credit >= each.publish).map(([reader]) => reader);
         for (const reader of set.prepare(each.publish)) expectRemoved(reader);
-        expect(new Set(set.readers)).toEqual(new Set(canPay));
+        expect([set.readers.length, canPay.filter((reader) => !set.readers.includes(reader))]).toEqual([canPay.length, []]);
         set.onPublished(each.publish);
         for (const [reader, credit] of members) members.set(reader, credit - each.publish);
       }
       expect(set.count).toBe(members.size);
-      for (const [index, reader] of set.readers.entries()) expect(reader.liveIndex).toBe(index);
+      expect(set.readers.findIndex(({ liveIndex }, index) => liveIndex !== index)).toBe(-1);
     }
     for (const reader of [...members.keys()]) {
       set.remove(reader);
