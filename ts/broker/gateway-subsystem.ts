@@ -125,10 +125,7 @@ export class GatewaySubsystem {
       largeReadSizeMax: settings.largeReadSizeMax,
       copy: options.copy,
       hold: (shard, isHeld) => this.#kafka?.fastPath?.fastPath.setShardPaused(shard, isHeld),
-      onRecall: (file) => {
-        this.#kafka?.revokeFile(file);
-        this.#gateway.webSockets?.revokeFile(file);
-      },
+      onRecall: (file) => this.#gateway.webSockets?.revokeFile(file),
     });
     const startedMs = clock.monotonicMs();
     this.#kafka = settings.kafka && new KafkaListener(settings.kafka, connectionLimiter, loop, clock);

@@ -95,13 +95,6 @@ export class KafkaListener {
     return ok(addresses);
   }
 
-  /** Stops zero-copy sends from a file. Must be called before the file can change. */
-  revokeFile(file: number): void {
-    if (this.#isClosed) return;
-    this.net.revokeFile(file);
-    this.wake();
-  }
-
   /** Must be called before the sockets are shut down. */
   close(): void {
     this.#isClosed = true;

@@ -1,8 +1,8 @@
-import type { HeldChunk } from '../model/ports.js';
+import type { LeasedRegion } from '../model/ports.js';
 
 /** Batches sent zero-copy from their segment file to the socket, protected by a lease. */
 export interface FilePart {
-  readonly chunk: HeldChunk;
+  readonly chunk: LeasedRegion;
   /**
    * Reads the same bytes again when they can no longer be sent from the file. Passes `undefined` if the batches no longer
    * exist.

@@ -4,7 +4,6 @@ import type { MetricsRegistry } from '../metrics/registry.js';
 import { assert } from '../model/assert.js';
 import type { GroupCoordinator } from '../model/group-ports.js';
 import type {
-  Batches,
   ClusterCommands,
   ClusterWatch,
   ConnectionLimiter,
@@ -12,7 +11,6 @@ import type {
   CopyInto,
   DebugLog,
   Failure,
-  HeldChunk,
   NodeCommands,
   NodeView,
   RecordProcessor,
@@ -25,7 +23,6 @@ import { type AuditLog, noAuditLog } from '../model/security/audit.js';
 import { noServices, type ServiceCaller } from '../model/services.js';
 import type { ShareHost } from '../model/share-records.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
-import { withLeases } from '../ring/link/held.js';
 import { MemoryBudget } from '../ring/memory-budget.js';
 import { auditAppender } from './audit/audit-topic.js';
 import { AuditWriter } from './audit/audit-writer.js';
@@ -61,7 +58,7 @@ import { VerificationQueues } from './operations/verification-queues.js';
 import { ProxyClient, type ProxyClientPorts } from './proxy/client.js';
 import { ProxyServer } from './proxy/server.js';
 import { QuotaEnforcer } from './quotas/quota-enforcer.js';
-import { type RoutedPartition, Routing } from './routing.js';
+import { Routing } from './routing.js';
 import type { GatewaySettings } from './settings.js';
 import { ShardCalls } from './shard-calls.js';
 import { SharePartitions } from './share/share-partitions.js';
@@ -200,7 +197,9 @@ export class Gateway implements Deadline {
     this.#leaders = new Leaders({ ...proxy, routing, remotes: this.#proxyClient, waitingSizeMax: settings.waitingSizeMax });
     this.#followerReads = new FollowerReads(routing, settings.hasFollowerReads, this.#metrics.followerReads);
     this.#sendBudget = new SendBudget(sendBudgetSettings(settings), ports.clock, this.#deadlines);
-    this.#subscriptions = this.#createSubscriptions(new Framer((routed, batches, done) => this.#reread(routed, batches, done)));
+    this.#subscriptions = this.#createSubscriptions(
+      new Framer((routed, batches, done) => this.#fetch.reread(routed, batches, done)),
+    );
     this.#fetchMemory = new MemoryBudget(settings.fetchMemoryMax);
     this.#fetch = new Fetch({
       tails: this.#tails,
@@ -208,7 +207,6 @@ export class Gateway implements Deadline {
       memory: this.#fetchMemory,
       sizeMax: Math.min(fetchResponseSizeMax, settings.fetchMemoryMax / 4),
       waitingMax: settings.waitingFetchesMax,
-      allowsZeroCopy: settings.sendsFiles,
     });
     this.sharePartitions = new SharePartitions({
       ...proxy,
@@ -541,17 +539,6 @@ export class Gateway implements Deadline {
     });
   }
 
-  #reread(routed: RoutedPartition, batches: Batches, done: (bytes: Uint8Array | undefined) => void): void {
-    this.#fetch.reread(routed, batches, (result) => {
-      // Defer until the current batch of shard replies has been processed, because it holds a lease of its own
-      // (ts/ring/link/held.ts).
-      queueMicrotask(() => {
-        done(result && concatChunks(result.chunks, batches.size));
-        result?.release();
-      });
-    });
-  }
-
   #createUwsServer(role: Pick<ServerOptions, 'relay' | 'servesWebSockets'>): UwsServer {
     const { library, copy } = this.#ports;
     assert(library !== undefined, 'a gateway needs either native sockets or uWebSockets.js');
@@ -631,19 +618,4 @@ function sessionLimitsOf({ limits, login, authorization }: GatewaySettings): Ope
 
 function sendBudgetSettings({ unsentSizeMax, stallMsMin, unreadSizeMax }: GatewaySettings) {
   return { sizeMax: unsentSizeMax, roundSizeMax: 64 * 1024, stallMsMin, unreadSizeMax };
-}
-
-/** Copies the chunks into one buffer. Returns `undefined` if any of them was just evicted from memory. */
-function concatChunks(chunks: readonly HeldChunk[], size: number): Uint8Array | undefined {
-  const bytes = new Uint8Array(size);
-  let at = 0;
-  withLeases(chunks, () => {
-    for (const chunk of chunks) {
-      const found = chunk.bytes();
-      if (found === undefined) return;
-      bytes.set(found, at);
-      at += found.length;
-    }
-  });
-  return at === size ? bytes : undefined;
 }

@@ -114,7 +114,7 @@ export const gatewayMetricDefinitions = {
   copied: counter(
     'gateway_copied',
     'bytes',
-    'Bytes copied in user space, by location. kafka-receive: requests that cross a receive buffer boundary. waiting: batches queued for ring space. shard: batches sent to shards. frame: batches copied into frames. library: frames copied by the WebSocket library, once per socket. kafka-send: response bytes that a full socket did not accept.',
+    'Bytes copied in user space, by location. kafka-receive: requests that cross a receive buffer boundary. waiting: batches queued for ring space. shard: batches sent to shards. frame: batches copied into frames. library: frames copied by the WebSocket library, once per socket. kafka-send: records of fetches that took the slow path, and response bytes that a full socket did not accept.',
     valuesOf('where', copySites),
   ),
   kafkaNativeCalls: counter(
@@ -128,11 +128,6 @@ export const gatewayMetricDefinitions = {
     'gateway_kafka_zero_copy',
     'bytes',
     'Bytes sent to Kafka clients zero-copy, directly from the page cache.',
-  ),
-  kafkaResumedSend: counter(
-    'gateway_kafka_resumed_send',
-    'bytes',
-    'Bytes of zero-copy Kafka responses, headers included, that had to wait for a full socket and were then sent without waking JavaScript.',
   ),
   kafkaFallback: gauge(
     'gateway_kafka_epoll_fallback',

@@ -174,12 +174,11 @@ export class GatewayMetrics implements ConnectionCounts {
     raiseTo(this.#writer.counter('sent'), total);
   }
 
-  kafkaSockets({ nativeCalls, receivedSize, sentSize, fileSize, resumedSize }: NetCounters, isFallback: boolean): void {
+  kafkaSockets({ nativeCalls, receivedSize, sentSize, fileSize }: NetCounters, isFallback: boolean): void {
     raiseTo(this.#writer.counter('kafkaNativeCalls'), nativeCalls);
     raiseTo(this.#writer.counter('kafkaReceived'), receivedSize);
     raiseTo(this.#writer.counter('kafkaSent'), sentSize);
     raiseTo(this.#writer.counter('kafkaZeroCopy'), fileSize);
-    raiseTo(this.#writer.counter('kafkaResumedSend'), resumedSize);
     this.#writer.gauge('kafkaFallback').set(isFallback ? 1 : 0);
   }
 

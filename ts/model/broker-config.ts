@@ -221,7 +221,7 @@ export const brokerSettings = {
     kind: 'choice',
     choices: ['auto', 'buffer', 'sendfile'],
     default: 'auto',
-    help: 'How data on disk is sent to Kafka clients. buffer reads it into memory first. sendfile sends already verified data straight from the page cache. auto means sendfile.',
+    help: 'How data on disk is sent to Kafka clients. buffer reads it into memory first. sendfile sends already verified data straight from the page cache, except in fetches that take the slow path. auto means sendfile.',
   },
   'websocket-implementation': {
     kind: 'choice',

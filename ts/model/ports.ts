@@ -124,7 +124,7 @@ export interface Batches {
    * Set instead of `parts` if the batches are in a file region, which is leased until it is released. Only returned to
    * callers that accept file regions.
    */
-  readonly file?: HeldChunk;
+  readonly file?: LeasedRegion;
   readonly size: number;
   readonly base: Offset;
   readonly next: Offset;
@@ -166,31 +166,18 @@ export interface FileLocation {
   readonly position: number;
 }
 
-/** One or more batches that stay where they were found, without a copy, until they are sent. See ts/ring/link/held.ts. */
-export interface HeldChunk {
+/** Batches in a file, under a lease from their shard. */
+export interface LeasedRegion {
   readonly size: number;
-  /** Whether the bytes are in memory that the caller reserved. */
-  readonly isOwn: boolean;
-  /**
-   * Returns `undefined` if the bytes have been evicted from memory and must be read again by offset, or if `location` gives
-   * their location.
-   */
-  bytes(): Uint8Array | undefined;
-  /** The location in a leased file. `undefined` if the bytes are not in a file or the lease has ended. */
-  readonly location?: FileLocation | undefined;
-  /** Releases whatever keeps the bytes in place. The caller must call it exactly once for every chunk that it requested. */
-  release?(): void;
+  /** `undefined` once the lease has ended, for example because the shard recalled it. */
+  readonly location: FileLocation | undefined;
+  release(): void;
 }
 
-/** Like `Batches`, but held where they were found. */
-export interface HeldBatches {
-  readonly generation?: number | undefined;
-  readonly size: number;
-  readonly base: Offset;
-  readonly next: Offset;
-  /** Leader epoch of the last batch. */
-  readonly leaderEpoch: number;
-  readonly chunks: readonly HeldChunk[];
+/** Batches whose bytes stay valid until they are released. */
+export interface HeldBatches extends Batches {
+  /** Frees their buffer or returns it to its pool. Call it exactly once. Absent if there is nothing to free. */
+  release?(): void;
 }
 
 /** The range to read with `hold`. */
@@ -199,17 +186,12 @@ export interface HeldRange {
   readonly generation?: number | undefined;
   readonly offset: Offset;
   readonly sizeMax: number;
-  /** Whether the result may contain zero-copy file regions. */
-  readonly allowFileRegion: boolean;
   /** Defaults to `read_uncommitted`. */
   readonly isolation?: Isolation | undefined;
 }
 
-export interface HeldRead extends PartitionOffsets {
-  /** Absent if there is no data between the offset and the end of what the isolation level may read. */
-  readonly batches: HeldBatches | undefined;
-  /** See `ReadResult.aborted`. */
-  readonly aborted?: readonly AbortedTransaction[] | undefined;
+export interface HeldRead extends ReadResult {
+  readonly batches?: HeldBatches | undefined;
 }
 
 /** Nothing was read, because the first batch is larger than the requested size. */
@@ -253,8 +235,6 @@ export interface Tail extends PartitionOffsets {
    * them by offset.
    */
   readonly batches?: Batches | undefined;
-  /** Returns the same batches for later use, like the result of `hold`. Must be called during the notification. */
-  readonly held?: (() => HeldBatches | undefined) | undefined;
   /**
    * Whether a committed reader may take the batches as they are: all are below the last stable offset, and no aborted
    * transaction overlaps them.
@@ -443,9 +423,8 @@ export interface ShardPort {
     isolation?: Isolation,
   ): SubmitStatus;
   /**
-   * Like `read`, but the bytes stay usable after the callback. Data in ring memory stays there, and data in files stays
-   * there if the caller allows it. The rest is read into memory that the caller has reserved, and never exceeds that
-   * reservation.
+   * Like `read`, but the bytes stay usable after the callback. They are copied or read into memory that the caller has
+   * reserved, and never exceed `sizeMax`.
    */
   hold(handle: number, range: HeldRange, done: (result: Result<HeldRead | LargerBatch, Failure>) => void): SubmitStatus;
   /** Finds the first record at or after the timestamp. The result is `undefined` if the isolation level may read none. */

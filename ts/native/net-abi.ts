@@ -51,16 +51,8 @@ export interface NetEvents {
   oversizeBufferNeeded(connection: number, bufferId: number, size: number): void;
   /** The oversize buffer is no longer in use, and its bytes can be returned to the budget. */
   oversizeBufferReturned(bufferId: number, size: number): void;
-  /**
-   * Native code sent more of the output that `flush` reported as unfinished: this many whole parts, then this many bytes of
-   * the next.
-   */
-  progress(connection: number, partsTaken: number, partSizeTaken: number): void;
-  /**
-   * Resume the output that `flush` reported as unfinished, less any reported progress. `isUnreadable` means that the next
-   * part cannot be sent from its file.
-   */
-  writable(connection: number, isUnreadable: boolean): void;
+  /** Resume the output that `flush` reported as unfinished. */
+  writable(connection: number): void;
   /** The peer has stopped sending. If it only half-closed the connection, in-flight requests can still be responded to. */
   ended(connection: number): void;
   /**

@@ -1,5 +1,4 @@
 import { assert } from '../model/assert.js';
-import type { FileLocation } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
 import type { ClientAuth } from '../model/tls-config.js';
 import { type Failure, resultOf } from './failure.js';
@@ -102,18 +101,8 @@ const defaults: BindingNetOptions = {
   unsentTotalMax: 16 << 20,
 };
 
-/**
- * Reports a connection whose socket did not accept everything queued. `isUnreadable` means that the socket has space but
- * the next part cannot be sent from its file. No `writable` event follows then, and the caller must queue exactly those
- * bytes from another source.
- */
-export type Unfinished = (
-  connection: number,
-  partsTaken: number,
-  partSizeTaken: number,
-  unsentSize: number,
-  isUnreadable: boolean,
-) => void;
+/** Reports a connection whose socket did not accept everything queued. */
+export type Unfinished = (connection: number, partsTaken: number, partSizeTaken: number, unsentSize: number) => void;
 
 /** Parses an HTTP/1.1 request up to the empty line. Returns undefined if it is not valid. */
 export function parseRequestHead(bytes: Uint8Array): RequestHead | undefined {
@@ -123,9 +112,9 @@ export function parseRequestHead(bytes: Uint8Array): RequestHead | undefined {
 const eventsMax = 1024;
 const scratchSize = 256 << 10;
 const flushedHeaderWords = 4;
-const flushedWords = 5;
+const flushedWords = 4;
 /** Part kinds, as defined in native/src/binding/net_abi.rs. */
-const partKind = { borrowed: 0, owned: 1, file: 2 } as const;
+const partKind = { borrowed: 0, owned: 1 } as const;
 
 // Native code holds only the addresses of the memory it was given, and garbage collecting an unreferenced `Net` would close
 // its sockets at an arbitrary time. This set keeps each one alive until it is shut.
@@ -139,9 +128,8 @@ const open = new Set<Net>();
  * Ordering: a connection's parts are sent in the order queued, and before any close, abort or `responded` in the same
  * flush. Every frame must be released once and marked as responded once, even if its connection has closed.
  *
- * Slow readers: when `flush` reports a connection as unfinished, native code keeps sending its file regions and the small
- * parts between them, and reports that through `progress`. After `writable`, the caller must either queue exactly the
- * remaining bytes before anything else, or close the connection.
+ * Slow readers: when `flush` reports a connection as unfinished, the caller waits for `writable`. It must then either queue
+ * exactly the remaining bytes before anything else, or close the connection.
  *
  * Runs on one data thread, until `shut`.
  */
@@ -230,15 +218,6 @@ export class Net {
     fastPath.withNative((native) => this.#native.joinFastPath(native, limits));
   }
 
-  /**
-   * Registers a memory region, such as a ring, and returns the number by which `sendMemory` refers to it. Register each
-   * region once. It is kept until `shut`.
-   */
-  addMemory(memory: Uint8Array): number {
-    this.#memories.push(memory);
-    return this.#native.addMemory(memory);
-  }
-
   /** Runs one tick. Returns true if more work is ready immediately. Everything queued earlier must have been flushed. */
   tick(monotonicMs: number, events: NetEvents): boolean {
     assert(!this.#isDelivering, 'an event handler must not start another tick');
@@ -284,7 +263,7 @@ export class Net {
         this.#returnOversizeBuffer(first, events);
         break;
       case 5:
-        events.writable(connection, first === 1);
+        events.writable(connection);
         break;
       case 6:
         events.ended(connection);
@@ -299,7 +278,7 @@ export class Net {
         events.rejected(first, rejectCode(second), words[at + 4] ?? 0);
         break;
       case 9:
-        events.progress(connection, first, second);
+        events.feedNeedsAttention?.(first);
         break;
       case 10:
         events.protocolError?.(connection, closeCode(first), this.#native.takeMalformedPrefix(connection) ?? undefined);
@@ -309,9 +288,6 @@ export class Net {
         break;
       case 12:
         events.sendInterrupted?.(connection, first);
-        break;
-      case 13:
-        events.feedNeedsAttention?.(first);
         break;
       default:
         assert(false, `unknown socket event kind ${words[at]}`);
@@ -379,19 +355,6 @@ export class Net {
     this.#part(connection, this.#view(bytes), 0, bytes.length, partKind.borrowed);
   }
 
-  /** Like `sendSpan`, for registered memory: ring memory under a lease that outlasts the flush. */
-  sendMemory(connection: number, memory: number, position: number, size: number): void {
-    this.#part(connection, memory, position, size, partKind.borrowed);
-  }
-
-  /**
-   * Queues a leased file region for zero-copy sending. Native code keeps sending whatever the socket does not accept, along
-   * with small parts after it, until `progress` reports it as sent or `revokeFile` cancels it.
-   */
-  sendFile(connection: number, { file, position }: FileLocation, size: number): void {
-    this.#part(connection, file, position, size, partKind.file);
-  }
-
   #view(bytes: Uint8Array): number {
     this.#views.push(bytes);
     return -this.#views.length;
@@ -427,7 +390,7 @@ export class Net {
     this.#setDeadline(deadlineMs);
     for (let index = 0; index < count; index++) {
       const at = flushedHeaderWords + index * flushedWords;
-      unfinished(words[at] ?? 0, words[at + 1] ?? 0, words[at + 2] ?? 0, words[at + 3] ?? 0, words[at + 4] === 1);
+      unfinished(words[at] ?? 0, words[at + 1] ?? 0, words[at + 2] ?? 0, words[at + 3] ?? 0);
     }
     return hasMore === 1 || this.#isTickDue;
   }
@@ -492,8 +455,8 @@ export class Net {
   }
 
   /**
-   * Cancels all queued sends from a leased file, which must happen before the file may change. A tick is then due and
-   * reports how much was sent.
+   * Interrupts all buffered sends from a leased file, which must happen before the file may change. A tick is then due and
+   * reports `sendInterrupted`.
    */
   revokeFile(file: number): void {
     this.#native.revokeFile(file);

@@ -27,6 +27,13 @@ export class MemoryBudget {
     this.#admit();
   }
 
+  /** Reserves `size` bytes only if that needs no wait. Safe for a caller that already holds a reservation. */
+  tryReserve(size: number): boolean {
+    if (this.hasWaiting || !this.#hasCapacity(size)) return false;
+    this.#size += size;
+    return true;
+  }
+
   get hasWaiting(): boolean {
     return this.#waiting.length > 0;
   }

@@ -7,7 +7,7 @@ import type { Extent, FileRead, FileRegion, HotSlice, LogStore, StoreFailure, Ti
 import type { CommittedRange } from '../native/transactions.js';
 import { freeBuffer } from '../ring/link/free-buffer.js';
 import { slicesMax } from '../ring/link/layout.js';
-import type { ShardEnd } from '../ring/link/shard-end.js';
+import type { ReadHead, ShardEnd } from '../ring/link/shard-end.js';
 import { endsOfBatches } from './batch-walk.js';
 import { failureOfStore } from './failures.js';
 import type { Partition } from './partition.js';
@@ -45,7 +45,7 @@ export interface Range {
   readonly sizeMax: number;
   /** The space reserved for the bytes in the reply ring. */
   readonly reservedSize: number;
-  /** Whether the gateway accepts a pooled reply buffer, which it must release later. */
+  /** Whether the gateway keeps the bytes. It then gets no ring slices, and may get a pooled buffer that it must release. */
   readonly allowPooledBuffer: boolean;
   /** Whether the gateway can send from files with zero-copy. */
   readonly allowFileRegion: boolean;
@@ -136,7 +136,27 @@ export class Reads {
     const slices = found === 'empty' ? noSlices : found;
     const limited = slices.length > slicesMax ? slices.slice(0, slicesMax) : slices;
     const head = headOf(read.value, partition, limited, this.#rings);
-    gateway.slices(handle, requestId, head, limited, abortedBelow(allowed, head.next));
+    if (range.allowPooledBuffer && limited.length > 0) this.#replyWithCopy(request, head, limited);
+    else gateway.slices(handle, requestId, head, limited, abortedBelow(allowed, head.next));
+  }
+
+  #replyWithCopy({ gateway, partition, requestId, range, allowed }: Read, head: ReadHead, slices: readonly HotSlice[]): void {
+    const { sizeMax, reservedSize, allowPooledBuffer } = range;
+    const size = slices.reduce((sum, slice) => sum + slice.size, 0);
+    // The store returns a first batch in ring memory whatever its size, but the gateway has reserved only `sizeMax`.
+    if (size > sizeMax) {
+      gateway.sizeRequired(partition.handle, requestId, size);
+      return;
+    }
+    const aborted = abortedBelow(allowed, head.next);
+    gateway.bytes(partition.handle, requestId, { size, reservedSize, allowPooledBuffer, aborted }, (target) => {
+      let at = 0;
+      for (const slice of slices) {
+        copy(target, at, bytesOf(slice, this.#rings));
+        at += slice.size;
+      }
+      return head;
+    });
   }
 
   /** Continues in tiered storage if the offset is there. It may have moved while the store was reading. */
@@ -319,6 +339,12 @@ function isOvertaken({ partition, range, generation }: Read): boolean {
   return range.generation === undefined && generation !== partition.generation;
 }
 
+function bytesOf({ ring, offset, size }: HotSlice, rings: readonly Uint8Array[]): Uint8Array {
+  const data = rings[ring];
+  assert(data !== undefined, () => `a slice refers to unknown ring ${ring}`);
+  return data.subarray(offset, offset + size);
+}
+
 /** Builds the header of a reply with slices. The leader epoch is read from the last batch itself. */
 export function headOf(
   { logStart, highWatermark, lastStable }: Offsets,
@@ -329,9 +355,7 @@ export function headOf(
   const [first, last] = [slices[0], slices.at(-1)];
   if (first === undefined || last === undefined)
     return { logStart, highWatermark, lastStable, isCommitted: false, generation, base: 0, next: 0, leaderEpoch };
-  const data = rings[last.ring];
-  assert(data !== undefined, () => `a slice refers to unknown ring ${last.ring}`);
-  const ends = endsOfBatches(data.subarray(last.offset, last.offset + last.size));
+  const ends = endsOfBatches(bytesOf(last, rings));
   return {
     logStart,
     highWatermark,

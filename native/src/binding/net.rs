@@ -14,7 +14,7 @@ use super::fast_path::{BindingFastPath, BindingFastPathOptions, BindingMessageLi
 use super::guarded;
 use super::net_abi::{
     apply_commands, encode, encode_flushed, COMMAND_WORDS, FLUSHED_HEADER_WORDS, NET_EVENT_WORDS, NET_HEADER_WORDS,
-    NOTHING_FLUSHED, PART_OF_FILE, PART_WORDS,
+    NOTHING_FLUSHED, PART_WORDS,
 };
 use super::shared_memory::SharedMemory;
 use super::store::BindingStore;
@@ -23,8 +23,8 @@ use super::wakeup::BindingWakeup;
 use crate::fast_path::MessageLimits;
 use crate::io::socket::tls::{ClientAuth, TlsCredentials, TlsSockets};
 use crate::io::socket::{is_address_in_use, open_sockets, BufferSizes, OpenedSockets, Sockets, SocketsChoice};
-use crate::io::{FileSpan, RawSlice};
-use crate::net::{ConnectionLimiter, Framing, Net, NetEvent, NetSettings, SendChunk, Source, TlsListener, Unfinished};
+use crate::io::RawSlice;
+use crate::net::{ConnectionLimiter, Framing, Net, NetEvent, NetSettings, SendChunk, TlsListener, Unfinished};
 use napi::bindgen_prelude::{Either, Env, Function, Uint8Array};
 use napi_derive::napi;
 use std::cell::{Cell, RefCell, RefMut};
@@ -83,8 +83,6 @@ pub struct BindingNetCounters {
     pub sent_size: f64,
     /// The part of the sent bytes that was sent from files.
     pub file_size: f64,
-    /// Bytes whose sending was resumed by native code, without JavaScript.
-    pub resumed_size: f64,
     pub receives: f64,
     pub sends: f64,
     /// Inbound bytes copied because a partial frame moved to a larger receive buffer.
@@ -127,8 +125,6 @@ pub struct BindingNet {
     name: &'static str,
     fallback_reason: Option<String>,
     credentials: Option<Arc<TlsCredentials>>,
-    /// Registered memory regions, such as rings. Region `n` is at index `n - 1`.
-    pub(super) memories: Vec<SharedMemory>,
     events: Vec<NetEvent>,
     pub(super) parts: Vec<SendChunk>,
     pub(super) unfinished: Vec<Unfinished>,
@@ -199,7 +195,6 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
         name,
         fallback_reason,
         credentials,
-        memories: Vec::new(),
         events: Vec::new(),
         parts: Vec::new(),
         unfinished: Vec::new(),
@@ -351,7 +346,7 @@ impl BindingNet {
                 let Some(net) = &mut *self.net.borrow_mut() else { return };
                 let queued = parts.words().as_chunks::<PART_WORDS>().0.iter().take(parts_count as usize);
                 self.parts.clear();
-                self.parts.extend(queued.map(|words| part_of(words, scratch, &self.memories, &views)));
+                self.parts.extend(queued.map(|words| part_of(words, scratch, &views)));
                 self.unfinished.clear();
                 net.flush(&self.parts, &mut self.unfinished);
                 apply_commands(net, driver.as_deref(), &commands.words()[..commands_count as usize * COMMAND_WORDS]);
@@ -362,7 +357,7 @@ impl BindingNet {
         });
     }
 
-    /// Cancels the sends still queued from this file. The next tick reports how far they got.
+    /// Interrupts the buffered sends from this file. The next tick reports how much of each is left.
     #[napi]
     pub fn revoke_file(&mut self, file: f64) {
         guarded(|| {
@@ -370,16 +365,6 @@ impl BindingNet {
                 net.revoke_file(file as u64);
             }
         });
-    }
-
-    /// Registers a memory region and returns the number by which parts refer to it.
-    #[napi]
-    pub fn add_memory(&mut self, memory: SharedMemory) -> u32 {
-        guarded(|| {
-            self.native_calls += 1;
-            self.memories.push(memory);
-            self.memories.len() as u32
-        })
     }
 
     /// Supplies a requested oversize buffer. Returns false if it is no longer needed.
@@ -564,7 +549,6 @@ impl BindingNet {
                 received_size: exact(counters.received_size),
                 sent_size: exact(counters.sent_size),
                 file_size: exact(counters.file_size),
-                resumed_size: exact(counters.resumed_size),
                 receives: exact(counters.receives),
                 sends: exact(counters.sends),
                 moved_size: exact(counters.moved_size),
@@ -587,27 +571,21 @@ impl BindingNet {
             *self.driver.borrow_mut() = None;
             *self.messages_driver.borrow_mut() = None;
             *self.net.borrow_mut() = None;
-            self.memories.clear();
         });
     }
 }
 
-fn part_of(words: &[f64; PART_WORDS], scratch: SharedMemory, memories: &[SharedMemory], views: &[SharedMemory]) -> SendChunk {
+fn part_of(words: &[f64; PART_WORDS], scratch: SharedMemory, views: &[SharedMemory]) -> SendChunk {
     let [connection, source, position, size, kind] = *words;
-    if kind == PART_OF_FILE {
-        let span = FileSpan { file: source as u64, position: position as u64, size: size as usize };
-        return SendChunk { connection: connection as u64, source: Source::File(span), is_owned: false };
-    }
-    let memory = memory_of(source, scratch, memories, views);
+    let memory = memory_of(source, scratch, views);
     let slice = slice_of(memory).sub_slice(position as usize, size as usize);
     SendChunk { connection: connection as u64, source: slice.into(), is_owned: kind != 0.0 }
 }
 
 /// Resolves a part's source number to its memory region.
-pub(super) fn memory_of(source: f64, scratch: SharedMemory, memories: &[SharedMemory], views: &[SharedMemory]) -> SharedMemory {
+pub(super) fn memory_of(source: f64, scratch: SharedMemory, views: &[SharedMemory]) -> SharedMemory {
     match source as i64 {
         0 => scratch,
-        number if number > 0 => memories[number as usize - 1],
         view => views[(-1 - view) as usize],
     }
 }

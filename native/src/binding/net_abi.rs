@@ -16,31 +16,30 @@
 //!                         first byte of an RFC 6455 frame or 256 for the HTTP handshake
 //!     3 buffer needed     oversize buffer id, size
 //!     4 buffer returned   oversize buffer id
-//!     5 writable          1 if the next part cannot be sent from its file
+//!     5 writable
 //!     6 ended
 //!     7 closed            index into CLOSE_CODES, errno, bytes received of a partial frame, its size or 0 if unknown
 //!     8 rejected          listener, index into REJECT_CODES, errno
-//!     9 progress          parts sent, bytes sent of the next part
+//!     9 feed attention    channel
 //!    10 protocol error    index into CLOSE_CODES
 //!    11 drained           bytes still unsent
 //!    12 send interrupted  remaining bytes of a file region that must be supplied from elsewhere
-//!    13 feed attention    channel
 //!
 //!   command   kind, subject: 1 release (receive buffer), 2 responded, 3 close, 4 abort (connection), 5 deny oversize buffer (id),
 //!             6 drain, 7 stop listening, 8 to 10 (connection) JavaScript has nothing, quick work, or other work in flight
 //!
-//!   part      connection, source, position, size, kind (0 borrowed, 1 owned, 2 file)
-//!             source: 0 scratch, positive a registered memory region, negative a view (-1 - index); for kind 2 a file number
+//!   part      connection, source, position, size, kind (0 borrowed, 1 owned)
+//!             source: 0 scratch, negative a view (-1 - index)
 //!
 //!   post      kind (1 part for a connection, 2 part for a channel, 3 subscribe, 4 unsubscribe, 5 file region for a connection),
-//!             connection or channel, then source, position and size for a part, or the channel for kinds 3 and 4
+//!             connection or channel, then source, position and size for a part, or the channel for kinds 3 and 4;
+//!             the source of a file region is its file number
 //!
 //!   flushed   word 0   number of connections with unsent output
 //!             word 1   1 if more work is ready immediately
 //!             word 2   unsent bytes buffered for full sockets
 //!             word 3   the next deadline, as for events
-//!             word 4   five words per connection: connection, parts accepted, bytes accepted of the next part, bytes buffered,
-//!                      1 if the next part is unreadable
+//!             word 4   four words per connection: connection, parts accepted, bytes accepted of the next part, bytes buffered
 //! ```
 //! ts/native/net-abi.ts is the JavaScript side.
 
@@ -58,9 +57,7 @@ pub const COMMAND_WORDS: usize = 2;
 pub const PART_WORDS: usize = 5;
 pub const POST_WORDS: usize = 5;
 pub const FLUSHED_HEADER_WORDS: usize = 4;
-pub const FLUSHED_WORDS: usize = 5;
-/// The part kind for a file region.
-pub const PART_OF_FILE: f64 = 2.0;
+pub const FLUSHED_WORDS: usize = 4;
 
 pub const CLOSE_CODES: [&str; 14] = [
     "peer-closed",
@@ -105,10 +102,10 @@ pub(super) fn encode(event: NetEvent, words: &mut [f64]) {
         }
         NetEvent::Drained { connection, unsent } => put(11, connection, &[unsent as u64]),
         NetEvent::SendfileInterrupted { connection, left } => put(12, connection, &[left as u64]),
-        NetEvent::FeedWanted { channel } => put(13, 0, &[u64::from(channel)]),
+        NetEvent::FeedWanted { channel } => put(9, 0, &[u64::from(channel)]),
         NetEvent::OversizeRequested { connection, oversize_id, size } => put(3, connection, &[oversize_id, size as u64]),
         NetEvent::OversizeReturned { oversize_id } => put(4, 0, &[oversize_id]),
-        NetEvent::Writable { connection, is_unreadable } => put(5, connection, &[u64::from(is_unreadable)]),
+        NetEvent::Writable { connection } => put(5, connection, &[]),
         NetEvent::PeerShutdown { connection } => put(6, connection, &[]),
         NetEvent::Closed { connection, reason, partial } => {
             let (code, errno) = close_code(reason);
@@ -124,9 +121,6 @@ pub(super) fn encode(event: NetEvent, words: &mut [f64]) {
                 RejectReason::Io(error) => ("io", error.0.unsigned_abs().into()),
             };
             put(8, 0, &[u64::from(listener), index_of(&REJECT_CODES, code) as u64, errno]);
-        }
-        NetEvent::Progress { connection, chunks_sent, chunk_bytes_sent } => {
-            put(9, connection, &[chunks_sent as u64, chunk_bytes_sent as u64]);
         }
     }
 }
@@ -194,8 +188,7 @@ pub(super) fn encode_flushed<S: Sockets>(net: &Net<S>, has_js_work: bool, unfini
     header[2] = exact(net.buffered_memory() as u64);
     header[3] = net.deadline_ms().map_or(-1.0, exact);
     for (one, words) in unfinished.iter().zip(body.chunks_exact_mut(FLUSHED_WORDS)) {
-        let is_unreadable = u64::from(one.is_unreadable);
-        let sizes = [one.chunks_sent as u64, one.chunk_bytes_sent as u64, one.buffered as u64, is_unreadable].map(exact);
+        let sizes = [one.chunks_sent as u64, one.chunk_bytes_sent as u64, one.buffered as u64].map(exact);
         words[0] = exact(one.connection);
         words[1..].copy_from_slice(&sizes);
     }

@@ -78,7 +78,7 @@ impl BindingNet {
                 self.unfinished.clear();
                 self.parts.clear();
                 for words in posts.words().as_chunks::<POST_WORDS>().0.iter().take(posts_count as usize) {
-                    let memory = |source| memory_of(source, scratch, &self.memories, &views);
+                    let memory = |source| memory_of(source, scratch, &views);
                     execute_post(net, words, memory, &mut self.parts, &mut self.unfinished);
                 }
                 send(net, &mut self.parts, &mut self.unfinished);

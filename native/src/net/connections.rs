@@ -100,12 +100,8 @@ pub struct Connection {
     pub send_queue: SendQueue,
     /// The last flush left chunks unsent, so the next ones can be sent only after `Writable`.
     pub is_blocked: bool,
-    /// Some of the unsent chunks are not in the send queue. Stays set until the caller has flushed them.
+    /// The caller holds unsent chunks. Stays set after `Writable`, until the caller has flushed them.
     pub has_unflushed: bool,
-    /// A pending `Writable` event, with its `is_unreadable` flag.
-    pub pending_writable: Option<bool>,
-    /// The connection has send progress or a `Writable` event to report.
-    pub has_progress: bool,
     /// The connection's index in the flush in progress.
     pub flush_index: Option<u32>,
     /// A buffered send is stuck on an unreadable file region, and waits for `resume_interrupted_sendfile`.
@@ -143,8 +139,6 @@ impl Connection {
             send_queue: SendQueue::default(),
             is_blocked: false,
             has_unflushed: false,
-            pending_writable: None,
-            has_progress: false,
             flush_index: None,
             is_sendfile_interrupted: false,
             channels: Vec::new(),
@@ -175,7 +169,7 @@ impl Connection {
     }
 
     pub fn is_output_idle(&self) -> bool {
-        self.has_no_unsent() && !self.is_blocked && !self.has_unflushed && self.pending_writable.is_none() && !self.has_progress
+        self.has_no_unsent() && !self.is_blocked && !self.has_unflushed
     }
 
     /// Whether the socket accepts no more bytes right now.

@@ -33,12 +33,8 @@ pub enum NetEvent {
     OversizeRequested { connection: ConnectionNumber, oversize_id: u64, size: usize },
     /// A granted oversize buffer is no longer in use.
     OversizeReturned { oversize_id: u64 },
-    /// Progress on the output that the last flush left unsent: this many more chunks were sent, plus this many bytes of the
-    /// next.
-    Progress { connection: ConnectionNumber, chunks_sent: usize, chunk_bytes_sent: usize },
-    /// No output is queued any more. Resume with what the last flush left unsent, minus all reported progress. With
-    /// `is_unreadable`, the next chunk cannot be sent from its file.
-    Writable { connection: ConnectionNumber, is_unreadable: bool },
+    /// No output is buffered any more. Resume with what the last flush left unsent.
+    Writable { connection: ConnectionNumber },
     /// The socket accepted some of the output that `post` had buffered. `unsent` bytes remain.
     Drained { connection: ConnectionNumber, unsent: usize },
     /// A buffered send has `left` bytes remaining in a file that can no longer be sent from. Nothing is sent until

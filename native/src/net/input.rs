@@ -131,9 +131,6 @@ impl<S: Sockets> Net<S> {
                     connection.partial_since_ms = None;
                     connection.has_had_frame = true;
                     connection.in_flight += 1;
-                    if connection.has_progress {
-                        self.send_progress.make_urgent();
-                    }
                     self.pool.hold_frame(buffer_id);
                     self.counters.frames += 1;
                     let size = total - prefix;

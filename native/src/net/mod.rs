@@ -63,7 +63,6 @@ use output::FlushState;
 use oversize_requests::OversizeRequests;
 use pool::Pool;
 use receive_queue::ReceiveQueue;
-use resume_send::SendProgress;
 use send_buffered::Channels;
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -100,7 +99,6 @@ pub struct Net<S: Sockets> {
     flush_state: FlushState,
     /// Scratch list of the chunks from unsent buffers and send queues, used during a call.
     resume_chunks: Vec<SendChunk>,
-    send_progress: SendProgress,
     writable: Vec<ConnectionNumber>,
     buffered_memory: usize,
     spare_buffers: SpareBuffers,
@@ -136,7 +134,6 @@ impl<S: Sockets> Net<S> {
             login: LoginLimits::default(),
             flush_state: FlushState::default(),
             resume_chunks: Vec::new(),
-            send_progress: SendProgress::default(),
             writable: Vec::new(),
             buffered_memory: 0,
             spare_buffers: SpareBuffers::default(),
@@ -159,7 +156,6 @@ impl<S: Sockets> Net<S> {
         self.accept_waiting();
         self.expire();
         self.resume_send();
-        self.report_progress();
         self.serve_wait_queue();
         self.receive_all(events_max);
         self.report_returned_buffers();
@@ -193,7 +189,6 @@ impl<S: Sockets> Net<S> {
     pub fn has_more(&self) -> bool {
         let has_memory_work = self.wait_queue.is_due(&self.pool) || self.pool.has_returned();
         has_memory_work
-            || self.send_progress.is_urgent()
             || !self.events.is_empty()
             || !self.queue.is_empty()
             || self.listeners.has_waiting(self.now_ms)
@@ -308,12 +303,8 @@ impl<S: Sockets> Net<S> {
 
     // Accessors.
 
-    /// The undelivered events, including urgent send progress. The fast path removes the events that it handles before
-    /// JavaScript sees them.
+    /// The undelivered events. The fast path removes the events that it handles before JavaScript sees them.
     pub fn events(&mut self) -> &mut VecDeque<NetEvent> {
-        if self.send_progress.is_urgent() {
-            self.report_progress();
-        }
         &mut self.events
     }
 
@@ -333,7 +324,7 @@ impl<S: Sockets> Net<S> {
         event
     }
 
-    /// Whether the connection has no unsent output and no pending notifications about earlier output.
+    /// Whether the connection has no unsent output, either here or with the caller.
     #[must_use]
     pub fn is_output_idle(&self, number: ConnectionNumber) -> bool {
         self.connections.get(number).is_some_and(Connection::is_output_idle)
@@ -369,10 +360,7 @@ impl<S: Sockets> Net<S> {
     #[must_use]
     pub fn deadline_ms(&self) -> Option<u64> {
         let handshake_ms = self.handshakes.deadline_ms(self.settings.handshake_ms);
-        [self.deadline_ms, self.listeners.retry_at_ms(), handshake_ms, self.send_progress.deadline_ms()]
-            .into_iter()
-            .flatten()
-            .min()
+        [self.deadline_ms, self.listeners.retry_at_ms(), handshake_ms].into_iter().flatten().min()
     }
 
     pub fn sockets(&mut self) -> &mut S {

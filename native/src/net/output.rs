@@ -7,10 +7,9 @@
 //! chunks go back to the caller (`Unfinished`), which must either resume with exactly those bytes after `Writable` or close
 //! the connection.
 //!
-//! A chunk may also be a file region (durability.md rule 18), which is sent with sendfile and never copied. Unsent file
-//! regions and the owned bytes between them go into the send queue. They are sent from there (resume_send.rs) while the caller
-//! still owns them. If a region cannot be sent without waiting for the disk, the caller must immediately read it another
-//! way.
+//! A chunk may also be a file region (durability.md rule 18), which is sent with sendfile and never copied. Its unsent part
+//! goes back to the caller too. If a region cannot be sent without waiting for the disk, the caller must immediately read it
+//! another way.
 
 use super::connections::Connection;
 use super::event::ConnectionNumber;
@@ -86,8 +85,6 @@ pub(super) struct FlushEntry {
     pub bytes_sent: usize,
     is_full: bool,
     pub is_unreadable: bool,
-    /// Some of its chunks are not sent, buffered or in the send queue.
-    has_unflushed: bool,
 }
 
 #[derive(Default)]
@@ -119,7 +116,7 @@ impl<S: Sockets> Net<S> {
 
     /// Like `flush`, but buffers nothing. For callers that can rebuild their chunks at any time.
     pub fn send_unbuffered(&mut self, chunks: &[SendChunk], unfinished: &mut Vec<Unfinished>) {
-        self.flush_with(chunks, unfinished, |_, _, _, entry| entry.has_unflushed = entry.next.is_some());
+        self.flush_with(chunks, unfinished, |_, _, _, _| {});
     }
 
     pub(super) fn flush_with(
@@ -131,14 +128,11 @@ impl<S: Sockets> Net<S> {
         let mut flush_state = std::mem::take(&mut self.flush_state);
         self.group(chunks, &mut flush_state, |connection| {
             let is_open = matches!(connection.phase, Phase::Open | Phase::Draining);
-            is_open.then(|| !connection.has_no_unsent() || connection.is_blocked || connection.pending_writable.is_some())
+            is_open.then(|| !connection.has_no_unsent() || connection.is_blocked)
         });
         self.send_grouped(chunks, &mut flush_state);
         for entry in &mut flush_state.entries {
             buffer_remainder(self, chunks, &flush_state.links, entry);
-            // An empty borrowed chunk at the end means that the caller has more output that is not available yet.
-            let last = chunks[entry.last as usize];
-            entry.has_unflushed |= last.source.size() == 0 && !last.is_owned;
             self.finish_flush(entry, unfinished);
         }
         flush_state.entries.clear();
@@ -208,7 +202,6 @@ impl<S: Sockets> Net<S> {
                     bytes_sent: 0,
                     is_full,
                     is_unreadable: false,
-                    has_unflushed: false,
                 });
             }
         }
@@ -265,12 +258,10 @@ impl<S: Sockets> Net<S> {
         }
     }
 
-    /// Buffers the remainder of a partly sent chunk and the owned bytes up to the next borrowed chunk or file region. Then
-    /// fills the send queue.
+    /// Buffers the remainder of a partly sent chunk and the owned bytes up to the next borrowed chunk or file region.
     fn buffer_remainder(&mut self, chunks: &[SendChunk], links: &[Option<u32>], entry: &mut FlushEntry) {
         let Some(connection) = self.connections.get_mut(entry.number) else { return };
-        entry.has_unflushed = entry.next.is_some();
-        if connection.is_blocked || connection.pending_writable.is_some() {
+        if connection.is_blocked {
             return;
         }
         while let Some(index) = entry.next {
@@ -287,39 +278,13 @@ impl<S: Sockets> Net<S> {
             self.counters.buffered_size += rest.size() as u64;
             advance(chunks, links, entry, rest.size());
         }
-        entry.has_unflushed = entry.is_unreadable || self.queue_remainder(chunks, links, entry);
-    }
-
-    /// Queues file regions and owned chunks, stopping at a borrowed chunk or the memory budget. Returns true if chunks remain.
-    fn queue_remainder(&mut self, chunks: &[SendChunk], links: &[Option<u32>], entry: &FlushEntry) -> bool {
-        let connection = self.connections.get_mut(entry.number).expect("a live connection");
-        let (mut next, mut at) = (entry.next, entry.at);
-        while let Some(index) = next {
-            match chunks[index as usize] {
-                SendChunk { source: Source::File(span), .. } => connection.send_queue.push_file(span.from(at)),
-                SendChunk { source: Source::Memory(slice), is_owned: true, .. } => {
-                    let memory = connection.send_queue.memory_for(slice.size());
-                    if !self.settings.may_buffer(connection.buffered_memory(), self.buffered_memory, memory) {
-                        break;
-                    }
-                    connection.send_queue.push_bytes(slice.bytes(), &mut self.spare_buffers);
-                    self.buffered_memory += memory;
-                }
-                SendChunk { .. } => break,
-            }
-            (next, at) = (links[index as usize], 0);
-        }
-        if !connection.send_queue.is_empty() {
-            self.send_progress.start_deadline(self.now_ms);
-        }
-        next.is_some()
     }
 
     fn finish_flush(&mut self, entry: &FlushEntry, unfinished: &mut Vec<Unfinished>) {
         let Some(connection) = self.connections.get_mut(entry.number) else { return };
         connection.flush_index = None;
         connection.is_blocked |= entry.next.is_some() && !entry.is_unreadable;
-        let had_unflushed = std::mem::replace(&mut connection.has_unflushed, entry.has_unflushed);
+        let had_unflushed = std::mem::replace(&mut connection.has_unflushed, entry.next.is_some());
         if entry.next.is_some() || !connection.has_no_unsent() {
             unfinished.push(Unfinished {
                 connection: entry.number,
@@ -329,7 +294,7 @@ impl<S: Sockets> Net<S> {
                 is_unreadable: entry.is_unreadable,
             });
         }
-        if had_unflushed && !entry.has_unflushed {
+        if had_unflushed && entry.next.is_none() {
             self.close_if_done(entry.number);
         }
     }

@@ -1,6 +1,5 @@
-//! A connection's queue of unsent chunks that can be sent without JavaScript: file regions, which stay valid beyond one
-//! call, and copies of the small owned chunks between them. The caller still owns the chunks and is notified as they are
-//! sent.
+//! The part of a connection's buffered output (send_buffered.rs) that starts at a file region: the region, which stays valid
+//! beyond one call, and copies of the chunks after it.
 
 use super::event::ConnectionNumber;
 use super::output::{SendChunk, Source};
@@ -13,11 +12,8 @@ pub struct SendQueue {
     chunks: VecDeque<QueuedChunk>,
     /// The unsent bytes of the in-memory chunks.
     bytes: UnsentBuffer,
-    /// `at` is how many bytes of the first chunk were sent, and `reported_at` is how many of those were reported.
+    /// How many bytes of the first chunk were sent.
     at: usize,
-    reported_at: usize,
-    /// Chunks that were sent but not reported yet.
-    unreported: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -51,12 +47,6 @@ impl SendQueue {
         self.bytes.memory()
     }
 
-    /// The additional memory needed to queue `size` more bytes.
-    #[must_use]
-    pub fn memory_for(&self, size: usize) -> usize {
-        self.bytes.memory_for(size)
-    }
-
     /// The number of unsent bytes.
     #[must_use]
     pub fn left(&self) -> usize {
@@ -74,7 +64,7 @@ impl SendQueue {
         assert_eq!(self.file_left(), Some(bytes.len()), "the bytes must replace the whole remainder of the file region");
         self.bytes.push_front(bytes, spares);
         self.chunks[0] = QueuedChunk::Bytes(bytes.len());
-        (self.at, self.reported_at) = (0, 0);
+        self.at = 0;
     }
 
     pub fn push_file(&mut self, span: FileSpan) {
@@ -127,26 +117,8 @@ impl SendQueue {
                 break;
             }
             self.chunks.pop_front();
-            self.unreported += 1;
-            (self.at, self.reported_at) = (0, 0);
-        }
-        assert_eq!(left, 0, "the socket accepted more bytes than it was given");
-    }
-
-    /// Takes the progress since the last call: the number of completed chunks, and the bytes sent of the next one.
-    pub fn take_progress(&mut self) -> Option<(usize, usize)> {
-        let progress = (std::mem::take(&mut self.unreported), self.at - self.reported_at);
-        if self.chunks.is_empty() {
             self.at = 0;
         }
-        self.reported_at = self.at;
-        (progress != (0, 0)).then_some(progress)
-    }
-
-    /// Drops the unsent chunks, which become the caller's responsibility again. Any progress must be reported before more is
-    /// pushed.
-    pub fn clear(&mut self) {
-        self.chunks.clear();
-        self.bytes = UnsentBuffer::default();
+        assert_eq!(left, 0, "the socket accepted more bytes than it was given");
     }
 }

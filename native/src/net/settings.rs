@@ -80,8 +80,6 @@ pub struct NetCounters {
     pub sent_size: u64,
     /// The part of `sent_size` that was sent from files.
     pub file_size: u64,
-    /// Bytes sent from send queues, without JavaScript.
-    pub resumed_size: u64,
     pub receives: u64,
     pub sends: u64,
     /// Bytes of partial frames that were copied to a larger buffer.

@@ -85,7 +85,7 @@ test.each([
   await client.close();
 });
 
-test('on the slow path, a produced batch is copied with one call, and only small fetched batches are copied out of ring memory', async () => {
+test('on the slow path, a produced batch is copied with one call, and fetched batches are copied out of ring memory', async () => {
   const node = await startNode(join(await newDirectory(), 'data'), ['--fast-path', 'false']);
   const client = await connect(node.url);
   await client.admin.createTopic('large', { partitions: 1 });
@@ -103,11 +103,11 @@ test('on the slow path, a produced batch is copied with one call, and only small
   const copied = (metric: typeof before) => metric('gateway_copied_bytes_total', 'where="kafka-send"');
   const size = batchOf(0).length;
   for (let offset = 0; offset < count; offset++) expect(await fetchedSize(socket, 'large', offset, size)).toBe(size);
-  expect(copied(await totalsOf(node.url))).toBe(0);
+  expect(copied(await totalsOf(node.url))).toBe(count * size);
   const small = batchOf(0, 100);
   await produceTo(socket, 'small', [small]);
   expect(await fetchedSize(socket, 'small', 0, 1 << 20)).toBe(small.length);
-  expect(copied(await totalsOf(node.url))).toBe(small.length);
+  expect(copied(await totalsOf(node.url))).toBe(count * size + small.length);
   await client.close();
 });
 

@@ -12,7 +12,7 @@ import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { layout } from '../../../ts/wire/records/layout.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
-import { currentMetricsOf, totalOf } from '../../support/metrics.js';
+import { currentMetricsOf, metricsOf, totalOf, valuesBy } from '../../support/metrics.js';
 import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
 
 // Tests the Kafka listener of a real node over raw sockets, with behaviour that well-behaved clients never show.
@@ -93,9 +93,9 @@ test('a fast-path long poll returns early when another request is queued after i
   expect(order).toEqual(['fetch', 'metadata']);
 });
 
-test('a slow reader gets intact batches long after they left the rings, and does not block others', async () => {
+test.each(['true', 'false'])('a slow reader gets intact evicted batches and blocks no others (fast path: %s)', async (mode) => {
   // One shard, because each thread has its own fetch memory and both readers must share it.
-  const node = await startNode(await newData(), ['--memory', '64MiB', '--shards', '1']);
+  const node = await startNode(await newData(), ['--memory', '64MiB', '--shards', '1', '--fast-path', mode]);
   const [slow, quick] = [await KafkaSocket.open(node.kafka), await KafkaSocket.open(node.kafka)];
   const size = 200_000;
   let appended = 0;
@@ -118,6 +118,23 @@ test('a slow reader gets intact batches long after they left the rings, and does
   expect(checkBatches(responses[0]?.partitions[0]?.records ?? new Uint8Array(0), 119, size)).toBe(120);
   slow.socket.resume();
   for (const end of await ends) expect(end).toBe(5);
+});
+
+test('on the slow path, stalled readers that hold all fetch memory are disconnected so that others can fetch', async () => {
+  const node = await startNode(await newData(), ['--memory', '64MiB', '--shards', '1', '--fast-path', 'false']);
+  const quick = await KafkaSocket.open(node.kafka);
+  const size = 200_000;
+  for (let number = 0; number < 5; number++) await append(quick, 'large', batchOf(number, size));
+  const request = fetching('large', 0, 8 << 20);
+  // Each holds one response, which is a quarter of the fetch memory.
+  for (const slow of await Promise.all(Array.from({ length: 5 }, () => KafkaSocket.open(node.kafka)))) {
+    slow.socket.pause();
+    for (let count = 0; count < 30; count++) slow.request(fetch, 11, request).catch(() => undefined);
+  }
+  const closed = async () => valuesBy('reason', 'millrace_gateway_kafka_connections_closed_total', await metricsOf(node.url));
+  await expect.poll(async () => (await closed())['stalled'], { timeout: 20_000 }).toBeGreaterThan(0);
+  const { responses } = await quick.request(fetch, 11, request);
+  expect(checkBatches(responses[0]?.partitions[0]?.records ?? new Uint8Array(0), 0, size)).toBe(5);
 });
 
 test('a topic name too long for the response closes only its own connection, even if the response is asynchronous', async () => {

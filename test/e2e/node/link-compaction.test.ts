@@ -5,10 +5,9 @@ import type { RoutedPartition } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { assert } from '../../../ts/model/assert.js';
 import { offset } from '../../../ts/model/offset.js';
-import type { HeldBatches, HeldChunk, HeldRead, LargerBatch } from '../../../ts/model/ports.js';
+import type { Batches, HeldRead, LargerBatch, ReadResult } from '../../../ts/model/ports.js';
 import { runCleaning } from '../../../ts/native/cleaner.js';
 import { crc32c } from '../../../ts/native/codec.js';
-import { withLeases } from '../../../ts/ring/link/held.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import { BatchPlan } from '../../../ts/wire/records/build.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -26,14 +25,6 @@ function batchAt(index: number): Uint8Array {
   const plan = new BatchPlan([{ timestamp: 1000, key, value: Buffer.alloc(20_000, index) }]);
   const bytes = new Uint8Array(plan.size);
   plan.write(bytes, crc32c);
-  return bytes;
-}
-
-function bytesOf(chunks: readonly HeldChunk[]): Buffer {
-  let bytes = Buffer.alloc(0);
-  withLeases(chunks, () => {
-    bytes = Buffer.concat(chunks.map((chunk) => chunk.bytes() ?? Buffer.alloc(0)));
-  });
   return bytes;
 }
 
@@ -56,37 +47,33 @@ async function dirtyLog(fileDeleteDelayMs: number) {
     expect(runCleaning(plan.planId, { mapSizeMax: 1 << 16, outputSizeMax: 1 << 30 }).outcome).toBe('complete');
     expect(cleaning.end(log, plan.planId, 'swap')).toBe(true);
   };
-  const hold = async (from: number, allowFileRegion = false) => {
-    const range = { offset: offset(from), sizeMax: 1 << 20, allowFileRegion };
+  const hold = async (from: number) => {
+    const range = { offset: offset(from), sizeMax: 1 << 20 };
     const result = await request<HeldRead | LargerBatch>((done) => port.hold(handle, range, done));
     assert(result.ok && 'batches' in result.value && result.value.batches !== undefined, `there are batches at ${from}`);
     return result.value.batches;
   };
   const routed = { route: { handle }, calls: new ShardCalls(port, { sizeMax: 1 << 20, countMax: 10 }) } as RoutedPartition;
   const fetch = new Fetch({ memory: new MemoryBudget(1 << 20) } as FetchPorts);
-  const reread = (batches: HeldBatches) =>
-    new Promise<Buffer | undefined>((resolve) =>
-      fetch.reread(routed, batches, (result) => {
-        resolve(result && bytesOf(result.chunks));
-        result?.release();
-      }),
-    );
-  return { compact, hold, reread };
+  const reread = (batches: Batches) =>
+    new Promise<Buffer | undefined>((resolve) => fetch.reread(routed, batches, (bytes) => resolve(bytes && Buffer.from(bytes))));
+  const readInPlace = (from: number) => request<ReadResult>((done) => port.read(handle, offset(from), 1 << 20, done, true));
+  return { compact, hold, reread, readInPlace };
 }
 
 test('a response that began before a swap is read again with its own bytes, and a new one spans the gaps', async () => {
-  const { compact, hold, reread } = await dirtyLog(60_000);
+  const { compact, hold, reread, readInPlace } = await dirtyLog(60_000);
   const before = await hold(1);
-  const bytes = bytesOf(before.chunks);
+  const bytes = Buffer.concat(before.parts);
   expect(bytes.length).toBe(before.size);
   compact();
   expect((await reread(before))?.equals(bytes)).toBe(true);
 
   const after = await hold(1);
   expect(after).toMatchObject({ base: 4, next: count, size: batchAt(4).length + batchAt(8).length + batchAt(11).length });
-  const region = await hold(1, true);
-  expect(region.chunks[0]?.location).toBeDefined();
-  expect((await reread(region))?.equals(bytesOf(after.chunks))).toBe(true);
+  const region = await readInPlace(1);
+  assert(region.ok && region.value.batches?.file?.location !== undefined, 'the batches are in a file region');
+  expect((await reread(region.value.batches))?.equals(Buffer.concat(after.parts))).toBe(true);
 });
 
 test('a response cannot be read again once the files that it began with are deleted', async () => {

@@ -75,7 +75,7 @@ async function start() {
         port.read(handle, offset(from), 100_000, done, allowFileRegion, isolation),
       );
       const { lastStable, batches, aborted } = unwrap(read);
-      batches?.file?.release?.();
+      batches?.file?.release();
       return {
         lastStable,
         next: batches?.next,
@@ -113,9 +113,9 @@ test('committed reads, searches and watchers end at the last stable offset and l
   await end(producer(2), true);
   expect(await read(1, 'read_committed')).toEqual({ lastStable: 4, next: 4, aborted: [[1, 0]] });
   expect(await read(3, 'read_committed')).toEqual({ lastStable: 4, next: 4 });
-  const range = { offset: offset(0), sizeMax: 1000, allowFileRegion: true, isolation: 'read_committed' } as const;
+  const range = { offset: offset(0), sizeMax: 1000, isolation: 'read_committed' } as const;
   const held = unwrap(await request<HeldRead | LargerBatch>((done) => port.hold(handle, range, done)));
-  expect(held).toMatchObject({ aborted: [{ producerId: 1, firstOffset: 0 }], batches: { next: 4, chunks: { length: 4 } } });
+  expect(held).toMatchObject({ aborted: [{ producerId: 1, firstOffset: 0 }], batches: { base: 0, next: 4 } });
 
   await write(producer(3));
   await request<Offset>((done) => port.raiseLogStart(handle, undefined, done));

@@ -158,13 +158,23 @@ test('the buffer of a large batch is freed together with its reservation, not by
   expect(bytes.length).toBe(large.length);
   expect(result.ok && result.value.batches?.parts.map(({ length }) => length)).toEqual([0]);
 
-  const range = { offset: offset(0), sizeMax: large.length, allowFileRegion: false };
+  const range = { offset: offset(0), sizeMax: large.length };
   const held = await request<HeldRead | LargerBatch>((done) => port.hold(handles[0], range, done));
-  const chunk = held.ok && 'batches' in held.value ? held.value.batches?.chunks[0] : undefined;
-  const heldBytes = chunk?.bytes();
+  const batches = held.ok && 'batches' in held.value ? held.value.batches : undefined;
+  const heldBytes = batches?.parts[0];
   expect(heldBytes?.length).toBe(large.length);
-  chunk?.release?.();
+  batches?.release?.();
   expect(heldBytes?.length).toBe(0);
+});
+
+test('a held read of ring memory never exceeds the reserved size', async () => {
+  const { port, handles } = await startLink();
+  const batch = batchOf(['recent']);
+  await append(port, handles[0], batch);
+  const hold = (sizeMax: number) =>
+    request<HeldRead | LargerBatch>((done) => port.hold(handles[0], { offset: offset(0), sizeMax }, done));
+  expect(await hold(batch.length - 1)).toEqual({ ok: true, value: { sizeNeeded: batch.length } });
+  expect(await hold(batch.length)).toMatchObject({ value: { batches: { size: batch.length, next: 1 } } });
 });
 
 test('a large read that finds a different batch releases its buffer before requesting another', async () => {

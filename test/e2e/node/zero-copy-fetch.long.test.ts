@@ -91,6 +91,11 @@ async function byteCounter(url: string, name: string): Promise<number> {
 
 const sentFromFiles = (url: string) => byteCounter(url, 'zero_copy');
 
+async function untilRecordsAreSent(url: string, isFastPath: string): Promise<void> {
+  const counter = isFastPath === 'true' ? 'zero_copy' : 'sent';
+  await expect.poll(() => byteCounter(url, counter), { timeout: 20_000 }).toBeGreaterThan(batchSize);
+}
+
 const segmentsIn = (data: string) => {
   const topics = join(data, 'topics');
   const all = readdirSync(topics).flatMap((name) => readdirSync(join(topics, name)).map((file) => join(topics, name, file)));
@@ -163,8 +168,7 @@ async function coldNode(options: readonly string[], whileStopped?: (path: string
   return { node, path, client: await KafkaSocket.open(node.kafka) };
 }
 
-/** The fast path serves a fetch only from the shard on the connection's own thread, which takes one shard to guarantee. */
-const pathOptions = (isFastPath: string) => (isFastPath === 'true' ? ['--shards', '1'] : ['--fast-path', 'false']);
+const pathOptions = (isFastPath: string) => ['--shards', '2', '--fast-path', isFastPath];
 
 /** The fraction of the file that a full read fetches from the device. Afterwards the whole file is cached. */
 function shareNotInMemory(path: string): number {
@@ -175,19 +179,16 @@ function shareNotInMemory(path: string): number {
 }
 
 test.each([
-  [mebibyte, 'true'],
-  [mebibyte, 'false'],
-  [batchSize / 2, 'true'],
-  [batchSize / 2, 'false'],
-])(
-  'a cold reader with a fetch size of %i bytes gets nearly everything with sendfile (fast path: %s)',
-  async (size, isFastPath) => {
-    const { node, client } = await coldNode(pathOptions(isFastPath));
-    for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next, size)).records, next);
-    // The exceptions are the two reads that establish sequential access, and the end of the active segment.
-    expect(await sentFromFiles(node.url)).toBeGreaterThan(count * batchSize - 4 * mebibyte);
-  },
-);
+  [mebibyte, '1'],
+  [mebibyte, '2'],
+  [batchSize / 2, '1'],
+  [batchSize / 2, '2'],
+])('a cold reader with a fetch size of %i bytes gets nearly everything with sendfile (shards: %s)', async (size, shards) => {
+  const { node, client } = await coldNode(['--shards', shards]);
+  for (let next = 0; next < count; ) next = checkBatches((await fetched(client, next, size)).records, next);
+  // The exceptions are the two reads that establish sequential access, and the end of the active segment.
+  expect(await sentFromFiles(node.url)).toBeGreaterThan(count * batchSize - 4 * mebibyte);
+});
 
 test.each([
   ['dontcache', 1, true],
@@ -236,44 +237,49 @@ test('a batch corrupted after it was verified and evicted is never sent', async 
   await expectAllButCorruptBatch(client);
 });
 
-test('DeleteRecords removes files that a stalled reader holds, and that reader never gets wrong data', async () => {
-  const { node, client, data } = await filledNode(['--page-cache', 'buffered']);
-  const slow = await KafkaSocket.open(node.kafka);
-  slow.socket.pause();
-  // More than the socket buffers hold, so file regions stay queued with their leases.
-  const ends = Array.from({ length: 40 }, (_, index) =>
-    fetched(slow, (index % 10) * 10).then(
-      ({ records, errorCode }) => (errorCode === 0 ? checkBatches(records, (index % 10) * 10) : 'gone'),
-      () => 'closed',
-    ),
-  );
-  await expect.poll(() => sentFromFiles(node.url), { timeout: 20_000 }).toBeGreaterThan(0);
-  const before = segmentsIn(data);
-  const partitions = [{ partitionIndex: 0, offset: 150 }];
-  await client.request(deleteRecords, 2, { topics: [{ name: topic, partitions }], timeoutMs: 10_000 });
-  // Files are removed once no checkpoint needs them. Filling the journal triggers a checkpoint.
-  await append(client, count, count + 100);
-  await expect.poll(() => before.slice(0, 3).some((path) => existsSync(path)), { timeout: 20_000 }).toBe(false);
-  expect(checkBatches((await fetched(client, 150)).records, 150)).toBeGreaterThan(150);
-  slow.socket.resume();
-  for (const end of await Promise.all(ends)) expect(typeof end === 'number' || end === 'gone' || end === 'closed').toBe(true);
-  expect(await node.kill('SIGTERM')).toBe(0);
-});
+test.each(['true', 'false'])(
+  'DeleteRecords removes files under a stalled reader, which never gets wrong data (fast path: %s)',
+  async (isFastPath) => {
+    const { node, client, data } = await filledNode(['--page-cache', 'buffered', ...pathOptions(isFastPath)]);
+    const slow = await KafkaSocket.open(node.kafka);
+    slow.socket.pause();
+    // More than the socket buffers hold, so a response stays partly sent.
+    const ends = Array.from({ length: 40 }, (_, index) =>
+      fetched(slow, (index % 10) * 10).then(
+        ({ records, errorCode }) => (errorCode === 0 ? checkBatches(records, (index % 10) * 10) : 'gone'),
+        () => 'closed',
+      ),
+    );
+    await untilRecordsAreSent(node.url, isFastPath);
+    const before = segmentsIn(data);
+    const partitions = [{ partitionIndex: 0, offset: 150 }];
+    await client.request(deleteRecords, 2, { topics: [{ name: topic, partitions }], timeoutMs: 10_000 });
+    // Files are removed once no checkpoint needs them. Filling the journal triggers a checkpoint.
+    await append(client, count, count + 100);
+    await expect.poll(() => before.slice(0, 3).some((path) => existsSync(path)), { timeout: 20_000 }).toBe(false);
+    expect(checkBatches((await fetched(client, 150)).records, 150)).toBeGreaterThan(150);
+    slow.socket.resume();
+    for (const end of await Promise.all(ends)) expect(typeof end === 'number' || end === 'gone' || end === 'closed').toBe(true);
+    expect(await node.kill('SIGTERM')).toBe(0);
+  },
+);
 
-test('output that a full socket did not accept is resumed without JavaScript, and later responses follow it', async () => {
-  const { node } = await filledNode(['--page-cache', 'buffered', '--fast-path', 'false']);
-  const slow = await KafkaSocket.open(node.kafka);
-  slow.socket.pause();
-  const offsets = Array.from({ length: 40 }, (_, index) => (index % 15) * 10);
-  const pending = Promise.all(offsets.map((offset) => fetched(slow, offset)));
-  await expect.poll(() => sentFromFiles(node.url), { timeout: 20_000 }).toBeGreaterThan(0);
-  slow.socket.resume();
-  for (const [index, { records }] of (await pending).entries()) {
-    const offset = offsets[index] ?? 0;
-    expect(checkBatches(records, offset)).toBeGreaterThan(offset);
-  }
-  await expect.poll(() => byteCounter(node.url, 'resumed_send'), { timeout: 20_000 }).toBeGreaterThan(100_000);
-});
+test.each(['true', 'false'])(
+  'a response resumes after a full socket, and later ones follow it (fast path: %s)',
+  async (isFastPath) => {
+    const { node } = await filledNode(['--page-cache', 'buffered', ...pathOptions(isFastPath)]);
+    const slow = await KafkaSocket.open(node.kafka);
+    slow.socket.pause();
+    const offsets = Array.from({ length: 40 }, (_, index) => (index % 15) * 10);
+    const pending = Promise.all(offsets.map((offset) => fetched(slow, offset)));
+    await untilRecordsAreSent(node.url, isFastPath);
+    slow.socket.resume();
+    for (const [index, { records }] of (await pending).entries()) {
+      const offset = offsets[index] ?? 0;
+      expect(checkBatches(records, offset)).toBeGreaterThan(offset);
+    }
+  },
+);
 
 test('a closed connection releases its leases, so a concurrent shutdown completes', async () => {
   const { node } = await filledNode(['--page-cache', 'buffered']);

@@ -96,7 +96,6 @@ export class TestServer {
       this.oversizeSize -= size;
     },
     // These tests send no file regions.
-    progress: () => expect.fail('bytes borrowed for one flush must not be sent later'),
     writable: (connection) => {
       this.writable.push(connection);
       this.onWritable(connection);

@@ -283,8 +283,7 @@ test('every other method of a shard port works on a remote partition', async () 
   const { calls, route } = found.value;
   const resultOf = (start: (port: ShardPort, done: (result: Result<unknown, Failure>) => void) => SubmitStatus) =>
     new Promise((resolve) => calls.call(start, resolve));
-  const hold = (sizeMax: number) =>
-    resultOf((port, done) => port.hold(route.handle, { offset: 0 as Offset, sizeMax, allowFileRegion: true }, done));
+  const hold = (sizeMax: number) => resultOf((port, done) => port.hold(route.handle, { offset: 0 as Offset, sizeMax }, done));
   expect(await hold(1000)).toMatchObject({ value: { batches: { base: 0, next: 2 } } });
   expect(await hold(10)).toMatchObject({ value: { sizeNeeded: batchOf(['a']).length } });
   expect(await resultOf((port, done) => port.find(route.handle, 1000, done))).toMatchObject({ value: { offset: 0 } });

@@ -47,7 +47,6 @@ function portsOf(memory: MemoryBudget) {
     memory,
     sizeMax: 100,
     waitingMax: 10,
-    allowsZeroCopy: false,
   };
 }
 

@@ -20,6 +20,7 @@ class Harness {
   readonly memory = new MemoryBudget(memorySize);
   readonly calls = new ShardCalls(this.shard, { sizeMax: 1 << 20, countMax: 100 });
   readonly results: FetchResult[] = [];
+  isBorrowed = false;
   #now = 0;
   readonly deadlines: Deadlines;
   readonly fetch: Fetch;
@@ -44,7 +45,6 @@ class Harness {
       memory: this.memory,
       sizeMax: 400,
       waitingMax: 10,
-      allowsZeroCopy: false,
     });
   }
 
@@ -54,7 +54,9 @@ class Harness {
 
   start(sizeMin: number, waitMs = 1000, offsets: readonly number[] = [0, 0], sizeMax = 200): () => void {
     const entries = offsets.map((offset, handle) => ({ routed: this.routed(handle), offset: offset as Offset, sizeMax }));
-    return this.fetch.start({ entries, sizeMax: 400, sizeMin, waitMs }, (result) => this.results.push(result));
+    return this.fetch.start({ entries, sizeMax: 400, sizeMin, waitMs, isBorrowed: this.isBorrowed }, (result) =>
+      this.results.push(result),
+    );
   }
 
   /** Appends a 100-byte batch whose tail notification includes the batch. */
@@ -519,11 +521,23 @@ test('returns an oversized batch with others if the reservation covers it', () =
   expect(harness.isMemoryFree).toBe(true);
 });
 
-test('serves a single-partition fetch from the tail, and reads if the tail is too large, too small or evicted', () => {
+test('a fetch that waits for more data releases the batches that it has read', () => {
   const harness = new Harness();
   harness.grow(0);
+  harness.start(150, 1000, [0]);
+  harness.settle();
+  expect([harness.fetch.waiting.size, harness.shard.heldSize, harness.isMemoryFree]).toEqual([1, 0, true]);
+  harness.grow(0);
+  harness.settle();
+  expect([harness.shard.heldSize, harness.takeEndOffsets(), harness.shard.heldSize]).toEqual([200, [2], 0]);
+});
+
+test('serves a borrowed fetch from the tail, and reads if the tail is too large, too small or evicted', () => {
+  const harness = new Harness();
+  harness.isBorrowed = true;
+  harness.grow(0);
   harness.start(1, 1000, [0]);
-  expect(harness.runPending()).toEqual({ hold: 1 });
+  expect(harness.runPending()).toEqual({ read: 1 });
   expect(harness.takeEndOffsets()).toEqual([1]);
   harness.start(1, 1000, [1]);
   harness.settle();
@@ -535,7 +549,7 @@ test('serves a single-partition fetch from the tail, and reads if the tail is to
   harness.settle();
   harness.grow(0);
   expect(harness.runPending()).toEqual({ tail: 1 });
-  expect(harness.runPending()).toEqual({ hold: 1 });
+  expect(harness.runPending()).toEqual({ read: 1 });
   harness.settle();
   expect(harness.takeEndOffsets()).toEqual([3]);
   // The tail is smaller than the requested minimum.
@@ -546,7 +560,7 @@ test('serves a single-partition fetch from the tail, and reads if the tail is to
   expect(harness.results).toEqual([]);
   harness.grow(0);
   expect(harness.runPending()).toEqual({ tail: 1 });
-  expect(harness.runPending()).toEqual({ hold: 1 });
+  expect(harness.runPending()).toEqual({ read: 1 });
   expect(harness.takeEndOffsets()).toEqual([5]);
   // The tail's batches were evicted from memory.
   harness.start(1, 1000, [5]);
@@ -554,7 +568,7 @@ test('serves a single-partition fetch from the tail, and reads if the tail is to
   harness.shard.partition(0).tailHasBatches = false;
   harness.grow(0);
   expect(harness.runPending()).toEqual({ tail: 1 });
-  expect(harness.runPending()).toEqual({ hold: 1 });
+  expect(harness.runPending()).toEqual({ read: 1 });
   expect(harness.takeEndOffsets()).toEqual([6]);
   expect(harness.isMemoryFree).toBe(true);
 });

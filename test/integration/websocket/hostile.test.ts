@@ -117,7 +117,6 @@ class Harness implements Socket {
       memory: new MemoryBudget(1 << 20),
       sizeMax: 1 << 20,
       waitingMax: 3,
-      allowsZeroCopy: false,
     });
     const nodeCommands = {
       setLogLevel: async () => ok(undefined),

@@ -170,7 +170,7 @@ export class IsolationHarness {
     this.sendBudget = new SendBudget(budget, clock, deadlines);
     const { leaders, tails, sendBudget, delegate } = this;
     const memory = new MemoryBudget(1 << 20);
-    this.fetch = new Fetch({ tails, deadlines, memory, sizeMax: frameSizeMax, waitingMax: 100, allowsZeroCopy: false });
+    this.fetch = new Fetch({ tails, deadlines, memory, sizeMax: frameSizeMax, waitingMax: 100 });
     this.subscriptions = new Subscriptions({
       ...{ leaders, tails, sendBudget, deadlines },
       followerReads: quietFollowerReads(leaders.routing),

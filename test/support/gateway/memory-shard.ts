@@ -6,7 +6,6 @@ import type {
   Batches,
   Durability,
   Failure,
-  HeldBatches,
   HeldRange,
   HeldRead,
   Isolation,
@@ -107,6 +106,8 @@ export class MemoryShard implements ShardPort {
   /** Called when a call is added to `pending`. */
   onPending: () => void = () => undefined;
   isFull = false;
+  /** Bytes that `hold` returned and that have not been released. */
+  heldSize = 0;
   /** Handles of partitions whose appends return `blocked`. */
   readonly held = new Set<number>();
   isClosed = false;
@@ -166,7 +167,7 @@ export class MemoryShard implements ShardPort {
       if (!partition.tailHasBatches || newBatches.length === 0) return watcher(partition.ends);
       const batches = batchesOf(newBatches);
       const isCommitted = partition.isCommitted(batches.base, batches.next);
-      watcher({ ...partition.ends, batches, isCommitted, held: () => heldOf(batches) });
+      watcher({ ...partition.ends, batches, isCommitted });
     });
   }
 
@@ -213,8 +214,12 @@ export class MemoryShard implements ShardPort {
       if (!read.ok) return done(read);
       const { batches } = read.value;
       if (batches !== undefined && batches.size > sizeMax) return done(ok({ sizeNeeded: batches.size }));
-      const held = batches === undefined ? undefined : heldOf(batches);
-      done(ok({ ...read.value, batches: held }));
+      if (batches === undefined) return done(read);
+      this.heldSize += batches.size;
+      const release = () => {
+        this.heldSize -= batches.size;
+      };
+      done(ok({ ...read.value, batches: { ...batches, release } }));
     });
   }
 
@@ -328,14 +333,4 @@ export class MemoryShard implements ShardPort {
       next.run();
     }
   }
-}
-
-function heldOf({ parts, size, base, next, leaderEpoch }: Batches): HeldBatches {
-  return {
-    size,
-    base,
-    next,
-    leaderEpoch,
-    chunks: parts.map((bytes) => ({ size: bytes.length, isOwn: true, bytes: () => bytes })),
-  };
 }

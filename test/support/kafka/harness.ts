@@ -193,7 +193,6 @@ export class KafkaHarness implements Peer {
         memory: new MemoryBudget(8 << 20),
         sizeMax: 1 << 20,
         waitingMax: 10,
-        allowsZeroCopy: false,
       }),
       node,
       clock,

@@ -1,5 +1,4 @@
 import { readFileSync } from 'node:fs';
-import type { HeldChunk } from '../../../ts/model/ports.js';
 import type { Api, Message } from '../../../ts/wire/kafka/api.js';
 import type { Fields } from '../../../ts/wire/kafka/field.js';
 import { type Encoded, Writer } from '../../../ts/wire/kafka/writer.js';
@@ -37,17 +36,12 @@ export function toWireBytes({ bytes, gaps, size }: Encoded): Uint8Array {
     whole.set(bytes.subarray(from, position), at);
     at += position - from;
     if ('bytes' in span && span.bytes instanceof Uint8Array) whole.set(span.bytes, at);
-    if ('chunks' in span) whole.set(bytesOfChunks(span.chunks as readonly HeldChunk[]), at);
+    if ('parts' in span) whole.set(Buffer.concat(span.parts as readonly Uint8Array[]), at);
     at += span.size;
     from = position;
   }
   whole.set(bytes.subarray(from), at);
   return whole;
-}
-
-/** The bytes of chunks that a gateway sends without copying. Chunks in a file become zeros. */
-function bytesOfChunks(chunks: readonly HeldChunk[]): Uint8Array {
-  return Buffer.concat(chunks.map((chunk) => chunk.bytes() ?? Buffer.alloc(chunk.size)));
 }
 
 /** For example, 00-produce. */

@@ -11,6 +11,8 @@ export interface ConnectionPorts {
   readonly handlers: ReadonlyMap<number, ApiHandler>;
   /** Called when responses are ready for `collect`. */
   onResponsesReady(connection: KafkaConnection): void;
+  /** Counts record bytes that were copied into memory for a response. */
+  onRecordsCopied(size: number): void;
   /**
    * Called when the connection must close once its earlier responses are sent. `hasResponded` says whether the request that
    * caused this also got a response.
@@ -42,12 +44,8 @@ export class KafkaConnection {
   readonly #pipeline = new Pipeline();
   /** Set when the socket accepted only part of a write. Nothing more is written until it is writable again. */
   isBlocked = false;
-  /** Monotonic time at which the connection became blocked or last made progress. */
+  /** Monotonic time at which the connection last became blocked. */
   blockedSinceMs = 0;
-  /** Set when part of a queued response has been evicted from memory. */
-  isIncomplete = false;
-  /** Set while the evicted part is being read again. */
-  isRestoring = false;
   /** Set when the connection is closing and starts no more requests. */
   isClosing = false;
   /** The reason, if the broker closed the connection. */
@@ -109,6 +107,7 @@ export class KafkaConnection {
     let count = 0;
     for (let next = this.#pipeline.next(); next !== undefined; next = this.#pipeline.next()) {
       this.outbox.add(next);
+      for (const { span } of next.encoded?.gaps ?? []) this.#ports.onRecordsCopied(span.size);
       count += 1;
     }
     return count;
@@ -118,7 +117,7 @@ export class KafkaConnection {
     this.#isClosed = true;
     this.isClosing = true;
     this.#pipeline.drop();
-    this.outbox.drop();
+    this.outbox.clear();
     this.context.shareSessions.close();
     this.context.identity.close();
     this.context.throttle?.close();

@@ -1,10 +1,9 @@
 import { assert } from '../../model/assert.js';
 import { type ClientTransport, type KafkaProtocol, usesTls } from '../../model/listeners.js';
-import type { ClusterWatch, ConnectionUsage, DebugLog, HeldChunk, SystemClock } from '../../model/ports.js';
+import type { ClusterWatch, ConnectionUsage, DebugLog, SystemClock } from '../../model/ports.js';
 import type { Address } from '../../model/quantities.js';
 import type { Net, NetCounters, NetEvents } from '../../native/net.js';
 import type { RejectCode } from '../../native/net-abi.js';
-import { withLeases } from '../../ring/link/held.js';
 import type { MemoryBudget } from '../../ring/memory-budget.js';
 import type { LoginSettings } from '../../security/settings.js';
 import { VisibleAssignment } from '../authorization/visible-assignment.js';
@@ -69,7 +68,7 @@ export interface KafkaServerPorts extends Omit<KafkaSockets, 'fastPath'> {
   /** Memory budget for frames that are too large for the receive pool. */
   readonly oversizeMemoryMax: number;
   readonly requestMemoryMax: number;
-  /** Memory budget for batches read from files and waiting to be sent. */
+  /** Memory budget for fetched batches that are waiting to be sent. */
   readonly fetchMemory: MemoryBudget;
   /** A connection must be stalled for at least this long before it may be closed to free memory. */
   readonly stallMsMin: number;
@@ -83,8 +82,6 @@ interface PartialWrite {
   readonly partsCount: number;
   /** Bytes accepted of the first incomplete part. */
   readonly partSize: number;
-  /** Whether that part could not be sent from its file. */
-  readonly isUnreadable: boolean;
 }
 
 /**
@@ -106,7 +103,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
   readonly #postponed = new Set<KafkaConnection>();
   /** Connections with responses ready to send. */
   #ready = new Set<KafkaConnection>();
-  /** Bytes of records copied into send buffers. */
+  /** Bytes of records copied into memory for responses. */
   #copiedSize = 0;
   #isReceiving = false;
   #isClosed = false;
@@ -119,6 +116,9 @@ export class KafkaServer implements NetEvents, TrafficSource {
     this.#connectionPorts = {
       handlers,
       onResponsesReady: (connection) => this.#onReady(connection),
+      onRecordsCopied: (size) => {
+        this.#copiedSize += size;
+      },
       onMustClose: (connection, reason, hasResponded) => this.#onMustClose(connection, reason, hasResponded),
     };
     ports.operations.quotaEnforcer.onChange(() => {
@@ -152,7 +152,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
     return this.#isClosed ? undefined : this.#ports.net.counters();
   }
 
-  /** Bytes of records copied while sending: small batches, and data that a full socket did not accept. */
+  /** Bytes copied for sending: the records of slow-path responses, and data that a full socket did not accept. */
   get copiedSize(): number {
     return this.#copiedSize + (this.counters?.bufferedSize ?? 0);
   }
@@ -193,13 +193,9 @@ export class KafkaServer implements NetEvents, TrafficSource {
     this.#ready = new Set();
     const sending = [...ready].filter((connection) => this.#collect(connection));
     const unfinished = new Map<number, PartialWrite>();
-    let hasMore = false;
-    withLeases(chunksOf(sending), () => {
-      for (const connection of sending) this.#queue(connection);
-      hasMore = this.#ports.net.flush((number, partsCount, partSize, _kept, isUnreadable) =>
-        unfinished.set(number, { partsCount, partSize, isUnreadable }),
-      );
-    });
+    const { net } = this.#ports;
+    for (const { outbox, number } of sending) outbox.queue(net, number);
+    const hasMore = net.flush((number, partsCount, partSize) => unfinished.set(number, { partsCount, partSize }));
     for (const connection of sending) this.#applyWriteResult(connection, unfinished.get(connection.number));
     this.#resumePostponed();
     return hasMore;
@@ -231,51 +227,13 @@ export class KafkaServer implements NetEvents, TrafficSource {
     return !connection.outbox.isEmpty;
   }
 
-  #queue(connection: KafkaConnection): void {
-    const { net } = this.#ports;
-    const { number, outbox } = connection;
-    connection.isIncomplete = !outbox.queue({
-      send: (bytes) => net.send(number, bytes),
-      sendRecords: (bytes) => {
-        this.#copiedSize += bytes.length;
-        net.send(number, bytes);
-      },
-      sendSpan: (bytes) => net.sendSpan(number, bytes),
-      sendFile: (place, size) => net.sendFile(number, place, size),
-    });
-    // Queue an empty span so that the socket layer tracks this connection and reports as soon as the preceding data has been
-    // sent.
-    if (connection.isIncomplete) net.sendSpan(number, noBytes);
-  }
-
   #applyWriteResult(connection: KafkaConnection, partial: PartialWrite | undefined): void {
+    const { outbox } = connection;
     // Data that the socket layer copied to send later counts as accepted, because no event reports when it has been sent.
-    const isPartial = partial !== undefined && connection.outbox.hasMoreThan(partial.partsCount);
-    connection.isIncomplete = isPartial ? partial.isUnreadable : connection.isIncomplete;
-    const isBlocked = isPartial || connection.isIncomplete;
-    if (isBlocked && !connection.isBlocked) connection.blockedSinceMs = this.#ports.clock.monotonicMs();
-    connection.isBlocked = isBlocked;
-    if (isPartial) connection.outbox.markSent(partial.partsCount, partial.partSize);
-    else connection.outbox.markAllSent();
-    if (connection.isIncomplete) this.#restore(connection);
-  }
-
-  /**
-   * Re-reads batches of a partly sent response that were evicted from memory, or whose file became unusable, before the
-   * socket accepted them.
-   */
-  #restore(connection: KafkaConnection): void {
-    connection.isRestoring = true;
-    connection.outbox.restore((isRestored) => {
-      connection.isRestoring = false;
-      if (!this.#connections.has(connection.number)) return;
-      if (isRestored) this.#unblock(connection);
-      else {
-        this.#logClose(connection, 'records in a partly sent response were deleted');
-        this.#ports.net.abort(connection.number);
-        this.#ports.wake();
-      }
-    });
+    if (partial === undefined) outbox.clear();
+    else outbox.markSent(partial.partsCount, partial.partSize);
+    connection.isBlocked = !outbox.isEmpty;
+    if (connection.isBlocked) connection.blockedSinceMs = this.#ports.clock.monotonicMs();
   }
 
   #onReady(connection: KafkaConnection): void {
@@ -411,22 +369,9 @@ export class KafkaServer implements NetEvents, TrafficSource {
     this.#oversizeBuffers.onReturned(bufferId, size);
   }
 
-  progress(number: number, partsCount: number, partSize: number): void {
+  writable(number: number): void {
     const connection = this.#connections.get(number);
     if (connection === undefined) return;
-    connection.outbox.markSent(partsCount, partSize);
-    connection.blockedSinceMs = this.#ports.clock.monotonicMs();
-  }
-
-  writable(number: number, isUnreadable: boolean): void {
-    const connection = this.#connections.get(number);
-    if (connection === undefined) return;
-    if (isUnreadable) this.#restore(connection);
-    else this.#unblock(connection);
-  }
-
-  #unblock(connection: KafkaConnection): void {
-    if (connection.isRestoring) return;
     connection.isBlocked = false;
     this.#onReady(connection);
   }
@@ -548,14 +493,6 @@ export class KafkaServer implements NetEvents, TrafficSource {
     this.#connections.clear();
     this.#ports.net.shut();
   }
-}
-
-const noBytes = new Uint8Array(0);
-
-function chunksOf(connections: readonly KafkaConnection[]): readonly HeldChunk[] {
-  const chunks: HeldChunk[] = [];
-  for (const { outbox } of connections) outbox.addChunks(chunks);
-  return chunks;
 }
 
 const rejectionReasons = {

@@ -1,26 +1,10 @@
 import type { Offset } from '../../model/offset.js';
-import type {
-  Failure,
-  HeldRead,
-  LargerBatch,
-  PartitionDescription,
-  PartitionOffsets,
-  ReadResult,
-  Tail,
-} from '../../model/ports.js';
+import type { Failure, HeldRead, LargerBatch, PartitionDescription, PartitionOffsets, Tail } from '../../model/ports.js';
 import { ok, type Result } from '../../model/result.js';
 import type { Deadline } from '../deadlines.js';
 import { offsetsOf, visibleEndOf } from '../isolation.js';
 import { EntryFollower, type OnArrived } from './entry-follower.js';
-import {
-  type FetchEntry,
-  type FetchedPartition,
-  type FetchPorts,
-  type FetchRequest,
-  type FetchResult,
-  releaseChunks,
-  reservedSizeOf,
-} from './fetch-types.js';
+import type { FetchEntry, FetchedPartition, FetchPorts, FetchRequest, FetchResult } from './fetch-types.js';
 
 /** Maximum number of not-yet-read entries whose offsets are looked up concurrently, to find out whether they have data. */
 const concurrentLookupsMax = 256;
@@ -90,7 +74,6 @@ export class DelayedFetch implements Deadline {
     const { entries, sizeMax } = this.#request;
     this.#isPassing = true;
     this.#arrivedSize = 0;
-    this.#releaseResults();
     this.#next = 0;
     this.#nextToDescribe = 0;
     this.#foundSize = 0;
@@ -168,8 +151,8 @@ export class DelayedFetch implements Deadline {
     routed.calls.call<HeldRead | LargerBatch>(
       (port, done) =>
         isBorrowed
-          ? port.read(handle, offset, size, (result) => done(result.ok ? ok(asChunks(result.value)) : result), false, isolation)
-          : port.hold(handle, { offset, sizeMax: size, allowFileRegion: this.#ports.allowsZeroCopy, isolation }, done),
+          ? port.read(handle, offset, size, done, false, isolation)
+          : port.hold(handle, { offset, sizeMax: size, isolation }, done),
       (result) => {
         if (!result.ok && result.error.error === 'remote-read-pending' && !isBorrowed) return this.#onDownloading(index);
         if (!result.ok) this.#results[index] = result;
@@ -224,7 +207,7 @@ export class DelayedFetch implements Deadline {
 
   #addToResponse(read: HeldRead): FetchedPartition {
     const { batches } = read;
-    // A first batch served from ring memory may be larger than the requested size.
+    // The first batch found may be larger than the whole response.
     const fits = batches !== undefined && (this.#foundSize === 0 || this.#foundSize + batches.size <= this.#request.sizeMax);
     if (fits) {
       this.#foundSize += batches.size;
@@ -232,7 +215,7 @@ export class DelayedFetch implements Deadline {
       this.#isFull ||= batches.next < this.#visibleEnd(read);
     } else {
       this.#isFull ||= batches !== undefined;
-      releaseChunks(batches?.chunks);
+      batches?.release?.();
     }
     return fits ? read : withoutBatches(read);
   }
@@ -254,7 +237,7 @@ export class DelayedFetch implements Deadline {
   }
 
   /**
-   * Reads a batch that was larger than its requested size. It is read if this pass's reservation covers it. Failing that,
+   * Reads a batch that was larger than its requested size. It is read if this pass's reservation can cover it. Failing that,
    * if no earlier entry has data, it is returned alone under a reservation of its own. Without that rule, it would starve
    * beside partitions that always have data.
    */
@@ -263,7 +246,7 @@ export class DelayedFetch implements Deadline {
     const { index, size } = this.#oversized.shift() ?? { index: 0, size: 0 };
     const entry = this.#request.entries[index] as FetchEntry;
     this.#inFlight = 1;
-    if (this.#foundSize + size <= this.#reserved) this.#read(index, entry, size);
+    if (this.#growReservation(this.#foundSize + size)) this.#read(index, entry, size);
     else if (!this.#results.slice(0, index).some(hasBatches)) {
       this.#discardBatches();
       this.#reserved = size;
@@ -278,7 +261,7 @@ export class DelayedFetch implements Deadline {
   #discardBatches(): void {
     this.#results = this.#results.map((result) => {
       if (result?.ok !== true || result.value.batches === undefined) return result;
-      releaseChunks(result.value.batches.chunks);
+      result.value.batches.release?.();
       return ok(withoutBatches(result.value));
     });
     // The oversized batch is sent alone, because only its own size is reserved.
@@ -304,6 +287,7 @@ export class DelayedFetch implements Deadline {
       this.#respond();
       return;
     }
+    this.#releaseResults();
     this.#releaseMemory();
     this.#isPassing = false;
     if (this.#arrivedSize > 0) this.#retryIfEnoughData();
@@ -322,7 +306,7 @@ export class DelayedFetch implements Deadline {
     this.#waiting.add(this);
     this.#tick = deadlines.add(this.#request.waitMs, this);
     const { entries, isolation } = this.#request;
-    const onArrived: OnArrived = (index, size, ends, held) => this.#onArrived(index, size, ends, held);
+    const onArrived: OnArrived = (index, size, ends, batches) => this.#onArrived(index, size, ends, batches);
     const followers = entries.map((entry, index) => new EntryFollower(index, this.#endOf(index, entry), isolation, onArrived));
     this.#followers = followers;
     for (const follower of followers) tails.follow((entries[follower.index] as FetchEntry).routed, follower);
@@ -335,31 +319,27 @@ export class DelayedFetch implements Deadline {
     return result?.ok === true ? this.#visibleEnd(result.value) : offset;
   }
 
-  #onArrived(index: number, size: number, ends: PartitionOffsets | undefined, held: Tail['held']): void {
+  #onArrived(index: number, size: number, ends: PartitionOffsets | undefined, batches: Tail['batches']): void {
     this.#ends[index] = ends;
     // The entry's watch has failed or ended, so nothing would wake the fetch again.
     if (ends === undefined) this.#isLast = true;
-    if (this.#canRespondFromTail(size)) {
-      const batches = held?.();
-      if (ends !== undefined && batches?.base === this.#request.entries[index]?.offset) {
-        this.#releaseResults();
-        this.#results[index] = ok({ ...ends, batches });
-        this.#respond();
-        return;
-      }
+    if (this.#canRespondFromTail(size) && ends !== undefined && batches?.base === this.#request.entries[index]?.offset) {
+      this.#results[index] = ok({ ...ends, batches });
+      this.#respond();
+      return;
     }
     this.#arrivedSize += size;
     this.#retryIfEnoughData();
   }
 
   /**
-   * Whether the batches in a tail notification can be the response, without a read. This applies only to single-partition
-   * fetches. With several partitions, tails for the others are probably about to arrive, and a read picks them all up.
+   * Whether the batches in a tail notification can be the response, without a read. Only a borrowed fetch can use them,
+   * because they are valid only during the notification.
    */
   #canRespondFromTail(size: number): boolean {
-    const { entries, sizeMin, sizeMax } = this.#request;
+    const { entries, sizeMin, sizeMax, isBorrowed } = this.#request;
     const [entry] = entries;
-    if (this.#isPassing || this.#followers === undefined || entries.length !== 1 || entry === undefined) return false;
+    if (this.#isPassing || this.#followers === undefined || !isBorrowed || entry === undefined) return false;
     return this.#arrivedSize === 0 && size >= sizeMin && size <= Math.min(entry.sizeMax, sizeMax);
   }
 
@@ -387,7 +367,6 @@ export class DelayedFetch implements Deadline {
     if (this.#isDone) return;
     this.#isLast = true;
     if (this.#isPassing) return;
-    this.#releaseResults();
     this.#respond([]);
   }
 
@@ -403,10 +382,14 @@ export class DelayedFetch implements Deadline {
     this.#tick = undefined;
   }
 
-  /**
-   * Shrinks the reservation to `size`. Batches in ring memory use no fetch memory, so they can wait for their socket
-   * indefinitely.
-   */
+  /** Makes the reservation at least `size`. Returns false if that exceeds the response size or would have to wait. */
+  #growReservation(size: number): boolean {
+    if (size <= this.#reserved) return true;
+    if (size > this.#request.sizeMax || !this.#ports.memory.tryReserve(size - this.#reserved)) return false;
+    this.#reserved = size;
+    return true;
+  }
+
   #shrinkReservation(size: number): void {
     const spare = Math.max(0, this.#reserved - size);
     this.#reserved -= spare;
@@ -418,7 +401,7 @@ export class DelayedFetch implements Deadline {
   }
 
   #releaseResults(): void {
-    for (const result of this.#results) if (result?.ok === true) releaseChunks(result.value.batches?.chunks);
+    for (const result of this.#results) if (result?.ok === true) result.value.batches?.release?.();
     this.#results = [];
   }
 
@@ -431,21 +414,14 @@ export class DelayedFetch implements Deadline {
     this.#isDone = true;
     this.#stopWaiting();
     let size = 0;
-    for (const result of results) if (result.ok) size += reservedSizeOf(result.value.batches?.chunks);
+    for (const result of results) if (result.ok) size += result.value.batches?.size ?? 0;
     this.#shrinkReservation(size);
     const release = () => {
-      for (const result of results) if (result?.ok === true) releaseChunks(result.value.batches?.chunks);
+      this.#releaseResults();
       this.#releaseMemory();
     };
     this.#done({ results, release });
   }
-}
-
-function asChunks({ logStart, highWatermark, lastStable, batches, aborted }: ReadResult): HeldRead {
-  if (batches === undefined) return { logStart, highWatermark, lastStable, batches };
-  const { parts, size, base, next, leaderEpoch } = batches;
-  const chunks = parts.map((part) => ({ size: part.length, isOwn: false, bytes: () => part }));
-  return { logStart, highWatermark, lastStable, aborted, batches: { size, base, next, leaderEpoch, chunks } };
 }
 
 function withoutBatches({ logStart, highWatermark, lastStable }: PartitionOffsets): FetchedPartition {

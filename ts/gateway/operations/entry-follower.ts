@@ -8,7 +8,7 @@ import type { TailFollower } from '../tails.js';
  * Reports that `size` bytes arrived for the fetch's partition at `index`. An infinite size makes the fetch read its
  * partitions again.
  */
-export type OnArrived = (index: number, size: number, ends: PartitionOffsets | undefined, held: Tail['held']) => void;
+export type OnArrived = (index: number, size: number, ends: PartitionOffsets | undefined, batches: Tail['batches']) => void;
 
 /** Watches one partition (an entry) of a delayed fetch, and notifies the fetch when its offsets move. */
 export class EntryFollower implements TailFollower {
@@ -42,7 +42,7 @@ export class EntryFollower implements TailFollower {
     }
     const size = isTruncated ? undefined : this.#sizeOf(tail);
     this.#seen = end;
-    this.#onArrived(this.index, size ?? Number.POSITIVE_INFINITY, offsetsOf(tail), size === undefined ? undefined : tail.held);
+    this.#onArrived(this.index, size ?? Number.POSITIVE_INFINITY, offsetsOf(tail), size === undefined ? undefined : tail.batches);
   }
 
   /** The size of what became readable, if that is exactly the tail's batches. A marker also reveals earlier batches. */

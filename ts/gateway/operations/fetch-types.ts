@@ -1,5 +1,5 @@
 import type { Offset } from '../../model/offset.js';
-import type { Failure, HeldChunk, HeldRead, Isolation } from '../../model/ports.js';
+import type { Failure, HeldRead, Isolation } from '../../model/ports.js';
 import type { Result } from '../../model/result.js';
 import type { MemoryBudget } from '../../ring/memory-budget.js';
 import type { Deadlines } from '../deadlines.js';
@@ -45,12 +45,6 @@ export interface FetchResult {
   release(): void;
 }
 
-export interface RereadChunks {
-  readonly chunks: readonly HeldChunk[];
-  /** Releases the chunks. Call it exactly once, after they have been sent or discarded. */
-  release(): void;
-}
-
 export interface FetchPorts {
   readonly tails: Tails;
   readonly deadlines: Deadlines;
@@ -62,17 +56,4 @@ export interface FetchPorts {
   readonly sizeMax: number;
   /** Maximum number of waiting fetches. Further fetches respond immediately with the available data. */
   readonly waitingMax: number;
-  /** Whether sockets can send file regions zero-copy (decision 0018). */
-  readonly allowsZeroCopy: boolean;
-}
-
-export function releaseChunks(chunks: readonly HeldChunk[] | undefined): void {
-  for (const chunk of chunks ?? []) chunk.release?.();
-}
-
-/** Total bytes of the chunks that occupy reserved fetch memory. */
-export function reservedSizeOf(chunks: readonly HeldChunk[] | undefined): number {
-  let size = 0;
-  for (const chunk of chunks ?? []) if (chunk.isOwn) size += chunk.size;
-  return size;
 }

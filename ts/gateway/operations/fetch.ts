@@ -1,18 +1,11 @@
 import type { Offset } from '../../model/offset.js';
-import type { HeldBatches, HeldChunk, HeldRead, LargerBatch } from '../../model/ports.js';
+import type { Batches, HeldRead, LargerBatch } from '../../model/ports.js';
 import type { RoutedPartition } from '../routing.js';
 import { DelayedFetch } from './delayed-fetch.js';
 import { findDivergences, mayHaveDiverged } from './fetch-divergence.js';
-import {
-  type FetchPorts,
-  type FetchRequest,
-  type FetchResult,
-  type RereadChunks,
-  releaseChunks,
-  reservedSizeOf,
-} from './fetch-types.js';
+import type { FetchPorts, FetchRequest, FetchResult } from './fetch-types.js';
 
-type BatchRange = Pick<HeldBatches, 'base' | 'next' | 'size' | 'generation'>;
+type BatchRange = Pick<Batches, 'base' | 'next' | 'size' | 'generation'>;
 
 /** Ends a fetch's wait. Without `needsResults` it is cancelled, and may complete with no results. */
 type StopFetch = (options?: { readonly needsResults: boolean }) => void;
@@ -28,21 +21,15 @@ export class Fetch {
   }
 
   /**
-   * Re-reads exactly the same batches after some were evicted from ring memory. Passes `undefined` if they no longer exist,
-   * in which case a partly sent response cannot be completed (durability.md rule 18).
+   * Re-reads exactly the same batches after sending them from their file was interrupted. Passes `undefined` if they no longer
+   * exist, in which case a partly sent message cannot be completed (durability.md rule 18). `done` must copy what it keeps.
    */
-  reread(routed: RoutedPartition, range: BatchRange, done: (reread: RereadChunks | undefined) => void): void {
+  reread(routed: RoutedPartition, range: BatchRange, done: (bytes: Uint8Array | undefined) => void): void {
     const { memory } = this.ports;
-    const { size } = range;
-    memory.reserve(size, () =>
-      holdAll(routed, range, (chunks) => {
-        const reservedSize = reservedSizeOf(chunks);
-        memory.release(size - reservedSize);
-        const release = () => {
-          releaseChunks(chunks);
-          memory.release(reservedSize);
-        };
-        done(chunks && { chunks, release });
+    memory.reserve(range.size, () =>
+      readExactly(routed, range, (bytes) => {
+        done(bytes);
+        memory.release(range.size);
       }),
     );
   }
@@ -91,29 +78,32 @@ export class Fetch {
  * Reads exactly `size` bytes from `base`, using several reads if necessary. Passes `undefined` if the log no longer has
  * those batches there. Compaction removes some of them, and the same number of bytes then ends at another offset.
  */
-function holdAll(
+function readExactly(
   routed: RoutedPartition,
   { base, next, size, generation }: BatchRange,
-  done: (chunks: readonly HeldChunk[] | undefined) => void,
+  done: (bytes: Uint8Array | undefined) => void,
 ): void {
   const { calls, route } = routed;
-  const chunks: HeldChunk[] = [];
-  // Do not request file regions, because a re-read may be needed precisely because sending from the file failed.
+  const bytes = new Uint8Array(size);
   const hold = (from: Offset, left: number) =>
     calls.call<HeldRead | LargerBatch>(
-      (port, callback) => port.hold(route.handle, { offset: from, sizeMax: left, allowFileRegion: false, generation }, callback),
+      (port, callback) => port.hold(route.handle, { offset: from, sizeMax: left, generation }, callback),
       (result) => {
         const batches = result.ok && 'batches' in result.value ? result.value.batches : undefined;
         // In a compacted log, any batch may follow a gap.
         const startsRight = batches !== undefined && batches.base >= from;
         if (!startsRight || batches.size > left || (batches.size === left) !== (batches.next === next)) {
-          releaseChunks(batches?.chunks);
-          releaseChunks(chunks);
+          batches?.release?.();
           done(undefined);
           return;
         }
-        for (const chunk of batches.chunks) chunks.push(chunk);
-        if (batches.size === left) done(chunks);
+        let at = size - left;
+        for (const part of batches.parts) {
+          bytes.set(part, at);
+          at += part.length;
+        }
+        batches.release?.();
+        if (batches.size === left) done(bytes);
         else hold(batches.next, left - batches.size);
       },
     );

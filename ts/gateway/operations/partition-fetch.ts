@@ -3,7 +3,7 @@
 
 import { assert } from '../../model/assert.js';
 import type { Offset } from '../../model/offset.js';
-import type { Batches, Failure, HeldBatches, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
+import type { Batches, Failure, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { offsetsOf } from '../isolation.js';
 import { leaderWaitMs } from '../leader-waits.js';
@@ -80,8 +80,7 @@ function fetchFrom(
       assert(result !== undefined, () => 'a fetch has no result for its partition');
       // The position was checked against the log of the earlier leader epoch only.
       if (!leaders.isCurrent(routed)) done(failed({ error: 'not-leader' }));
-      else if (result.ok)
-        done(withoutAborted({ ...result.value, routed, batches: borrow(result.value.batches), divergence: undefined }));
+      else if (result.ok) done(withoutAborted({ ...result.value, routed, batches: result.value.batches, divergence: undefined }));
       else if (result.error.error === 'offset-out-of-range') reportDivergence('offset-out-of-range');
       else done(result);
       release();
@@ -99,15 +98,4 @@ function fetchFrom(
       else read();
     });
   }
-}
-
-function borrow(batches: HeldBatches | undefined): Batches | undefined {
-  if (batches === undefined) return undefined;
-  const { chunks, ...range } = batches;
-  const parts = chunks.map((chunk) => {
-    const bytes = chunk.bytes();
-    assert(bytes !== undefined, () => 'borrowed batches were evicted before the response');
-    return bytes;
-  });
-  return { ...range, parts };
 }

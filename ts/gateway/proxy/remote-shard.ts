@@ -5,7 +5,6 @@ import type {
   Appended,
   Failure,
   FoundOffset,
-  HeldBatches,
   HeldRange,
   HeldRead,
   Isolation,
@@ -18,7 +17,6 @@ import type {
   Tail,
 } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import { BytesChunk } from '../../ring/link/held.js';
 import type { Deadlines } from '../deadlines.js';
 import { offsetsOf } from '../isolation.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
@@ -177,7 +175,7 @@ export class RemoteShard implements RemoteShardPort {
       if (!result.ok) return done(result);
       const { batches } = result.value;
       if (batches !== undefined && batches.size > sizeMax) return done(ok({ sizeNeeded: batches.size }));
-      done(ok({ ...result.value, batches: heldOf(batches) }));
+      done(ok({ ...result.value, batches }));
     };
     return this.read(handle, offset, sizeMax, onRead, false, isolation);
   }
@@ -313,11 +311,5 @@ function withBatches(header: ReadHeader, bytes: Uint8Array): ReadResult {
 
 function tailOf(header: ReadHeader, bytes: Uint8Array): Tail {
   const { batches } = withBatches(header, bytes);
-  return { ...offsetsOf(header), batches, isCommitted: header.isCommitted, held: () => heldOf(batches) };
-}
-
-function heldOf(batches: ReadResult['batches']): HeldBatches | undefined {
-  if (batches === undefined) return undefined;
-  const { parts, size, base, next, leaderEpoch } = batches;
-  return { size, base, next, leaderEpoch, chunks: parts.map((part) => new BytesChunk(part)) };
+  return { ...offsetsOf(header), batches, isCommitted: header.isCommitted };
 }

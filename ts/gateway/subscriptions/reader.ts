@@ -349,7 +349,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   #onRead(number: number, read: Result<ReadResult, Failure>): void {
     const result = read.ok ? withoutAborted(read.value) : read;
     const isWanted = this.#state === 'reading' && number === this.#readNumber;
-    if (!isWanted && result.ok) result.value.batches?.file?.release?.();
+    if (!isWanted && result.ok) result.value.batches?.file?.release();
     if (isWanted) {
       this.subscription.credit += this.#reserved;
       this.#reserved = 0;
@@ -371,7 +371,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     const { batches, logStart } = result;
     this.#raiseEpoch(batches?.leaderEpoch);
     if (logStart > this.#next) {
-      batches?.file?.release?.();
+      batches?.file?.release();
       this.#onBelowLogStart(logStart);
       return;
     }
@@ -383,7 +383,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (!this.#ports.sendBudget.tryExtendRead(this.flow, batches.size + frameOverhead)) {
       // Drop the batches and read them again once the budget can cover them.
       this.sizeMin = batches.size + frameOverhead;
-      batches.file?.release?.();
+      batches.file?.release();
       return;
     }
     // A connection has only one read in flight, and live readers never exceed the credit. So the credit is overdrawn by at

@@ -387,10 +387,8 @@ export interface BindingNet {
    * the parts.
    */
   flush(parts: BorrowedArray, partsCount: number, scratch: SharedMemory, views: ReadonlyArray<SharedMemory>, commands: BorrowedArray, commandsCount: number, words: BorrowedArray): void
-  /** Cancels the sends still queued from this file. The next tick reports how far they got. */
+  /** Interrupts the buffered sends from this file. The next tick reports how much of each is left. */
   revokeFile(file: number): void
-  /** Registers a memory region and returns the number by which parts refer to it. */
-  addMemory(memory: SharedMemory): number
   /** Supplies a requested oversize buffer. Returns false if it is no longer needed. */
   grantOversizeBuffer(bufferId: number, memory: SharedMemory): boolean
   /** Returns, once and in printable form, the first bytes sent by a connection that was closed for malformed input. */
@@ -1093,8 +1091,6 @@ export interface NetCounters {
   readonly sentSize: number
   /** The part of the sent bytes that was sent from files. */
   readonly fileSize: number
-  /** Bytes whose sending was resumed by native code, without JavaScript. */
-  readonly resumedSize: number
   readonly receives: number
   readonly sends: number
   /** Inbound bytes copied because a partial frame moved to a larger receive buffer. */

@@ -29,7 +29,8 @@ import type { RingReader } from '../reader.js';
 import type { Sleeper } from '../wakeup.js';
 import { claimError, type RingWriter } from '../writer.js';
 import { Appends } from './appends.js';
-import { FileRegionChunk } from './held.js';
+import { FileRegionChunk } from './file-region.js';
+import { freeBuffer } from './free-buffer.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import type { LargeBatches, LargeRead } from './large-batches.js';
 import {
@@ -46,8 +47,6 @@ import {
   replyKind,
   requestKind,
   rereadFlag,
-  slicesMax,
-  sliceWords,
   wordSize,
 } from './layout.js';
 import {
@@ -100,9 +99,6 @@ export interface OversizePorts {
   /** Called before a lease that the shard has recalled is released. Nothing may be sent from this file afterwards. */
   readonly onRecall: (file: number) => void;
 }
-
-/** The size of a batch header, the minimum size of a batch. */
-const batchSizeMin = 61;
 
 /** Maximum replies handled per tick. The rest are handled after other pending events. */
 const repliesPerTick = 1024;
@@ -194,14 +190,14 @@ export class GatewayEnd implements ShardPort, Sleeper {
   }
 
   #readInPlace(slot: ReplySlot, words: Float64Array): ReadResult {
-    const { logStart, highWatermark, lastStable, batches } = this.#decodeFileRegion(slot, words);
-    const { base, next, size, leaderEpoch, generation, chunks } = batches;
-    return {
-      logStart,
-      highWatermark,
-      lastStable,
-      batches: { parts: [], file: chunks[0], size, base, next, leaderEpoch, generation },
-    };
+    const { handle } = slot;
+    const { lease, location, size, ...read } = decodeFileRegionReply(slot, words);
+    const file = new FileRegionChunk(location, size, () => {
+      this.#fileRegions.delete(lease);
+      this.#sendRelease(requestKind.releaseLease, handle, lease);
+    });
+    this.#fileRegions.set(lease, file);
+    return { ...read, batches: { ...read.batches, parts: [], file, size } };
   }
 
   #deliverRead(slot: ReplySlot, words: Float64Array, done: Done<ReadResult>): boolean {
@@ -243,50 +239,31 @@ export class GatewayEnd implements ShardPort, Sleeper {
     if (status === 'full') this.onSpace(() => this.#requestLarge(read));
   }
 
-  /**
-   * Reads batches to be sent later. Their bytes bypass the reply ring: they stay in ring memory or in their file, or arrive
-   * by message port.
-   */
+  /** Reads batches to be sent later. Their bytes bypass the reply ring: they arrive in a pooled or a dedicated buffer. */
   hold(handle: number, range: HeldRange, done: Done<HeldRead | LargerBatch>): SubmitStatus {
     const reply = (slot: ReplySlot, words: Float64Array) => {
       if (slot.kind === replyKind.sizeRequired) done(ok({ sizeNeeded: words[slot.word] ?? 0 }));
-      else if (slot.kind === replyKind.fileRegion) done(ok(this.#decodeFileRegion(slot, words)));
       else done(ok(this.#heldIn(slot, words)));
     };
-    const { offset, sizeMax, allowFileRegion, isolation, generation } = range;
-    // Reserve space for slices only, because bytes arrive by message port.
-    const size = Math.min(slicesMax, 1 + Math.floor(sizeMax / batchSizeMin)) * sliceWords * wordSize;
+    const { offset, sizeMax, isolation, generation } = range;
     const args = [
       offset,
       sizeMax,
-      replyForms.inReplyBuffer | (allowFileRegion ? replyForms.inFiles : 0) | (generation === undefined ? 0 : rereadFlag),
+      replyForms.inReplyBuffer | (generation === undefined ? 0 : rereadFlag),
       isolationWord(isolation),
       generation ?? 0,
     ];
-    return this.#request(requestKind.largeRead, handle, args, { done, reply, size });
+    return this.#request(requestKind.largeRead, handle, args, { done, reply, size: 0 });
   }
 
   #heldIn(slot: ReplySlot, words: Float64Array): HeldRead {
     const { handle } = slot;
     const memory = slot.kind === replyKind.pooledBuffer ? (words[slot.word + readWords] ?? 0) : slot.memory;
-    if (memory === undefined) return decodeHeldRead(slot, words, this.#hot);
+    if (memory === undefined) return decodeHeldRead(slot, words, () => freeBuffer(slot.bytes));
     const bytes = slot.bytes ?? this.#replyBuffers.get(memory)?.subarray(0, words[slot.word + readWords - 1]);
     assert(bytes !== undefined, () => `reply buffer ${memory} is unknown to this gateway`);
     this.#replyBuffers.set(memory, new Uint8Array(bytes.buffer));
-    return decodeHeldRead({ ...slot, bytes }, words, this.#hot, () =>
-      this.#sendRelease(requestKind.releaseBuffer, handle, memory),
-    );
-  }
-
-  #decodeFileRegion(slot: ReplySlot, words: Float64Array) {
-    const { handle } = slot;
-    const { lease, location, size, ...read } = decodeFileRegionReply(slot, words);
-    const chunk = new FileRegionChunk(location, size, () => {
-      this.#fileRegions.delete(lease);
-      this.#sendRelease(requestKind.releaseLease, handle, lease);
-    });
-    this.#fileRegions.set(lease, chunk);
-    return { ...read, batches: { ...read.batches, size, chunks: [chunk] as const } };
+    return decodeHeldRead({ ...slot, bytes }, words, () => this.#sendRelease(requestKind.releaseBuffer, handle, memory));
   }
 
   #sendRelease(kind: number, handle: number, id: number): void {

@@ -62,7 +62,7 @@ export const replyKind = {
   pooledBuffer: 10,
 } as const;
 
-/** Flags in the third word of a read request: the reply forms allowed besides slices and plain bytes. */
+/** Flags in the third word of a read request: the reply forms allowed besides plain bytes. Reply buffers replace slices. */
 export const replyForms = { inReplyBuffer: 1, inFiles: 2 } as const;
 /** Another flag in that word: the request has a fifth word, the generation to read. */
 export const rereadFlag = 4;

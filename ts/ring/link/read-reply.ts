@@ -2,7 +2,6 @@ import { offset as offsetOf } from '../../model/offset.js';
 import type { AbortedTransaction, Batches, Failure, HeldRead, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import { ok, type Result } from '../../model/result.js';
 import { freeBuffer } from './free-buffer.js';
-import { BytesChunk, SliceChunk } from './held.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import { readWords, replyKind, sliceWords, wordSize } from './layout.js';
 
@@ -41,9 +40,8 @@ export function offsetsAt({ word }: ReplySlot, words: Float64Array): PartitionOf
 
 export function decodeTail(slot: ReplySlot, words: Float64Array, hot: HotMemory): Tail {
   const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
-  const held = () => decodeHeldRead(slot, words, hot).batches;
   const isCommitted = words[slot.word + isCommittedWord] === 1;
-  return { logStart, highWatermark, lastStable, batches: hotBatches(hot, slot, words), held, isCommitted };
+  return { logStart, highWatermark, lastStable, batches: hotBatches(hot, slot, words), isCommitted };
 }
 
 function countOf(slot: ReplySlot, words: Float64Array): number {
@@ -90,19 +88,12 @@ function batchesOf(slot: ReplySlot, words: Float64Array, parts: readonly Uint8Ar
   return { parts, size, base, next, leaderEpoch: words[at + 2] ?? 0, generation: words[slot.word + generationWord] };
 }
 
-/** Decodes a read result to be sent later, without copying any of its data. */
-export function decodeHeldRead(slot: ReplySlot, words: Float64Array, hot: HotMemory, onRelease?: () => void): HeldRead {
+/** Decodes the reply to `hold`. Its batches, if any, are in a buffer of their own. */
+export function decodeHeldRead(slot: ReplySlot, words: Float64Array, release: () => void): HeldRead {
   const { logStart, highWatermark, lastStable } = offsetsAt(slot, words);
-  if (countOf(slot, words) === 0) return { logStart, highWatermark, lastStable, batches: undefined };
-  const base = offsetOf(words[slot.word + baseWord] ?? 0);
-  const next = offsetOf(words[slot.word + baseWord + 1] ?? 0);
-  const { bytes, slices, aborted } = slot;
-  const chunks = bytes === undefined ? slices.map((slice) => new SliceChunk(hot, slice)) : [new BytesChunk(bytes, onRelease)];
-  let size = 0;
-  for (const chunk of chunks) size += chunk.size;
-  const leaderEpoch = words[slot.word + baseWord + 2] ?? 0;
-  const generation = words[slot.word + generationWord];
-  return { logStart, highWatermark, lastStable, batches: { size, base, next, leaderEpoch, generation, chunks }, aborted };
+  const { bytes, aborted } = slot;
+  if (bytes === undefined || bytes.length === 0) return { logStart, highWatermark, lastStable, batches: undefined };
+  return { logStart, highWatermark, lastStable, batches: { ...batchesOf(slot, words, [bytes]), release }, aborted };
 }
 
 /** Decodes a read reply that holds a file region. */

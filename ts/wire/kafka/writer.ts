@@ -2,7 +2,7 @@ import { CodecError } from './codec-error.js';
 import { asciiSize, encodeUtf8 } from './text.js';
 
 /**
- * A placeholder for bytes stored elsewhere, such as a leased range of a ring or a region of a segment file. The caller
+ * A placeholder for bytes stored elsewhere, such as record batches in a buffer of their own. The caller
  * defines its own span types, finds them again in `Encoded`, and sends their bytes itself.
  */
 export interface Span {

@@ -1,15 +1,15 @@
 //! Tests connections that get responses from both JavaScript and the fast path.
 
-use super::fixture::{Client, Fixture};
+use super::fixture::Fixture;
 use super::frames::{decode_fetch_response, fetch, FetchOptions, Frame, DEFAULT_FETCH};
-use crate::io::{AlignedBuffer, FileSpan, SharedFile};
-use crate::net::{SendChunk, Source};
-use crate::testing::sim::tests::real_files::TempDir;
+use crate::io::AlignedBuffer;
+use crate::net::SendChunk;
 
-/// The socket is idle but the response is incomplete: its next part was evicted from memory and is being read again.
+/// The socket is idle but the response is incomplete: JavaScript has not yet flushed the part that did not fit.
 #[test]
 fn fast_path_does_not_interleave_with_a_partial_javascript_response() {
     let mut fixture = Fixture::standard(1);
+    fixture.sim.set_send_buffer_size(8);
     let mut client = fixture.connect();
     client.send(&Frame::request(3, 0, 7).0);
     fixture.run_until(|fixture| fixture.js_frames.len() == 1);
@@ -17,10 +17,11 @@ fn fast_path_does_not_interleave_with_a_partial_javascript_response() {
     let mut memory = AlignedBuffer::new(8);
     memory.bytes_mut()[..8].copy_from_slice(&[0, 0, 0, 8, 1, 2, 3, 4]);
     let part = |from, size, is_owned| SendChunk { connection, source: memory.io_slice(from, size).into(), is_owned };
-    fixture.net.flush(&[part(0, 8, true), part(0, 0, false)], &mut Vec::new());
+    fixture.net.flush(&[part(0, 8, true), part(4, 4, false)], &mut Vec::new());
     fixture.net.release(recv_buffer);
     fixture.net.complete_frame(connection);
     fixture.fast_path.on_js_responded(connection);
+    assert!(client.read_response(usize::MAX).is_none());
     client.send(&fetch(2, FetchOptions { wait_ms: 0, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
     (0..50).for_each(|_| fixture.run());
     fixture.net.flush(&[part(4, 4, true)], &mut Vec::new());
@@ -66,35 +67,4 @@ fn unauthenticated_client_stays_on_the_slow_path() {
     client.send(&fetch_as(3));
     assert_eq!(decode_fetch_response(&fixture.await_response(&mut client)).0, 3);
     assert_eq!(fixture.fast_path.counters.requests, 1);
-}
-
-/// Native code sent the rest of a response while JavaScript, which is told of that later, is asleep.
-#[test]
-fn next_request_does_not_wait_for_javascript_to_learn_of_a_finished_send() {
-    let mut fixture = Fixture::standard(4);
-    fixture.sim.set_send_buffer_size(100);
-    let mut client = fixture.connect();
-    client.send(&Frame::request(3, 0, 7).0);
-    fixture.run_until(|fixture| fixture.js_frames.len() == 1);
-    let (connection, recv_buffer, _) = fixture.js_frames.pop_front().unwrap();
-    let directory = TempDir::new("fast-path-trail");
-    let path = directory.path().join("answer");
-    std::fs::write(&path, [&1000_u32.to_be_bytes()[..], &[7; 1000]].concat()).expect("written");
-    let file = SharedFile::open(&path).expect("opens");
-    let span = FileSpan { file: file.number(), position: 0, size: 1004 };
-    fixture.net.flush(&[SendChunk { connection, source: Source::File(span), is_owned: false }], &mut Vec::new());
-    fixture.net.release(recv_buffer);
-    fixture.net.complete_frame(connection);
-    fixture.fast_path.on_js_responded(connection);
-    let mut responses = Vec::new();
-    let mut poll_and_count = |fixture: &mut Fixture, client: &mut Client| {
-        for _ in 0..5_000 {
-            fixture.poll_io();
-            responses.extend(client.read_response(usize::MAX));
-        }
-        responses.len()
-    };
-    assert_eq!(poll_and_count(&mut fixture, &mut client), 1);
-    client.send(&fetch(2, FetchOptions { wait_ms: 0, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
-    assert_eq!(poll_and_count(&mut fixture, &mut client), 2);
 }

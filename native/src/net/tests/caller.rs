@@ -52,33 +52,18 @@ impl Caller {
         result
     }
 
-    /// Processes the events since the last call. Returns true if the next chunk cannot be sent from its file.
-    pub fn process_events(&mut self, harness: &Harness) -> bool {
-        let mut is_lost = false;
+    /// Processes the events since the last call.
+    pub fn process_events(&mut self, harness: &Harness) {
         for event in &harness.events[self.events_seen..] {
-            match *event {
-                NetEvent::Progress { connection, chunks_sent, chunk_bytes_sent } if connection == self.number => {
-                    assert!(self.is_blocked, "progress was reported for a connection that is not blocked");
-                    self.advance(chunks_sent, chunk_bytes_sent);
-                }
-                NetEvent::Writable { connection, is_unreadable } if connection == self.number => {
-                    assert!(std::mem::take(&mut self.is_blocked), "Writable was reported for a connection that is not blocked");
-                    is_lost |= is_unreadable;
-                }
-                _ => {}
+            if *event == (NetEvent::Writable { connection: self.number }) {
+                assert!(std::mem::take(&mut self.is_blocked), "Writable was reported for a connection that is not blocked");
             }
         }
         self.events_seen = harness.events.len();
-        is_lost
     }
 
     /// Replaces the remaining chunks with ones from another source.
     pub fn replace(&mut self, chunks: Vec<SendChunk>) {
         (self.chunks, self.next, self.at) = (chunks, 0, 0);
-    }
-
-    /// Replaces the chunks with equivalent ones and keeps the position.
-    pub fn renew(&mut self, chunks: Vec<SendChunk>) {
-        self.chunks = chunks;
     }
 }

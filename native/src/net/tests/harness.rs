@@ -129,8 +129,7 @@ impl Harness {
             }
             NetEvent::ProtocolViolation { connection, broken } => drop(self.violations.insert(connection, broken)),
             NetEvent::Drained { .. } | NetEvent::SendfileInterrupted { .. } => {}
-            NetEvent::Progress { .. }
-            | NetEvent::Writable { .. }
+            NetEvent::Writable { .. }
             | NetEvent::PeerShutdown { .. }
             | NetEvent::Rejected { .. }
             | NetEvent::FeedWanted { .. } => {}

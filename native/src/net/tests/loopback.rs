@@ -62,15 +62,12 @@ fn echo(net: &mut Net<Box<dyn Sockets>>, pool: &AlignedBuffer, closes: usize) {
                     oversize_buffers.insert(oversize_id, memory);
                 }
                 NetEvent::OversizeReturned { oversize_id } => drop(oversize_buffers.remove(&oversize_id)),
-                NetEvent::Writable { connection, .. } => {
+                NetEvent::Writable { connection } => {
                     let bytes = unsent.remove(&connection).expect("the connection has unsent bytes");
                     responses.push((connection, buffer_of(&bytes), bytes.len()));
                 }
                 NetEvent::Closed { .. } => closed += 1,
-                NetEvent::Accepted { .. }
-                | NetEvent::Progress { .. }
-                | NetEvent::PeerShutdown { .. }
-                | NetEvent::Rejected { .. } => {}
+                NetEvent::Accepted { .. } | NetEvent::PeerShutdown { .. } | NetEvent::Rejected { .. } => {}
                 NetEvent::ProtocolViolation { .. }
                 | NetEvent::Drained { .. }
                 | NetEvent::SendfileInterrupted { .. }

@@ -80,7 +80,7 @@ fn a_partly_sent_borrowed_chunk_is_buffered_and_the_next_is_returned() {
     // Until `Writable`, no new output overtakes what the caller still holds.
     assert_eq!(harness.flush(number, &[(&head, 4, true)])[0].chunks_sent, 0);
     let mut read = Vec::new();
-    let writable = NetEvent::Writable { connection: number, is_unreadable: false };
+    let writable = NetEvent::Writable { connection: number };
     while !harness.events.contains(&writable) {
         harness.tick();
         read.extend(peer.read(30));
@@ -151,7 +151,7 @@ fn output_beyond_the_budgets_is_reported_with_its_exact_position() {
         [Unfinished { connection: connections[0].1, chunks_sent: 0, chunk_bytes_sent: 0, buffered: 0, is_unreadable: false }]
     );
     assert_eq!(connections[0].0.read(100), b"");
-    let writable = NetEvent::Writable { connection: connections[0].1, is_unreadable: false };
+    let writable = NetEvent::Writable { connection: connections[0].1 };
     harness.tick_until(|harness| harness.events.contains(&writable));
 }
 

@@ -239,6 +239,24 @@ fn file_regions_arrive_intact_when_files_are_revoked_or_closed() {
 }
 
 #[test]
+fn a_revoked_file_is_not_sent_even_though_it_is_still_open() {
+    let mut harness = Harness::new(2, websocket_settings(), 64);
+    harness.sim.set_send_buffer_size(100);
+    let (peer, number) = connect_with_handshake(&mut harness);
+    let file = SharedFile::unlinked(&body(1, 1000));
+    harness.net.send_buffered(&[of_file(number, &file, 0, 1000)], &mut Vec::new());
+    harness.net.revoke_file(file.number() + 1);
+    assert!(harness.net.events().is_empty(), "revoking another file has no effect");
+    harness.net.revoke_file(file.number());
+    assert_eq!(*harness.net.events(), [NetEvent::SendfileInterrupted { connection: number, left: 900 }]);
+    assert_eq!(peer.read(1000).len(), 100);
+    for _ in 0..100 {
+        harness.tick();
+    }
+    assert_eq!(peer.read(1000).len(), 0);
+}
+
+#[test]
 fn a_channel_reaches_its_subscribers_in_order_with_other_output() {
     let mut harness = Harness::new(3, websocket_settings(), 64);
     let connections: Vec<_> = (0..5).map(|_| connect_with_handshake(&mut harness)).collect();

@@ -71,7 +71,6 @@ fn run_as(framing: Framing, bytes: &[u8]) {
                 | NetEvent::Drained { .. }
                 | NetEvent::SendfileInterrupted { .. }
                 | NetEvent::FeedWanted { .. }
-                | NetEvent::Progress { .. }
                 | NetEvent::Writable { .. }
                 | NetEvent::PeerShutdown { .. }
                 | NetEvent::Rejected { .. } => {}

@@ -8,11 +8,9 @@ import { noTopicId } from '../../../wire/kafka/field.js';
 import { fetch as fetchApi } from '../../../wire/kafka/schema/01-fetch.js';
 import type { Access } from '../../authorization/access.js';
 import { type FollowerReads, isAtFollower } from '../../follower-reads.js';
-import type { Fetch } from '../../operations/fetch.js';
 import type { FetchEntry, FetchResult } from '../../operations/fetch-types.js';
 import type { RoutedPartition, Routing } from '../../routing.js';
 import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse } from '../fetch-session.js';
-import { spanOf } from '../outbox.js';
 import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';
 import { findLed, LeaderHints, readFailureOf, routeIn } from './leadership.js';
 import { ReadReplicas } from './read-replica.js';
@@ -118,7 +116,7 @@ type ResponseSource =
 
 function planOf(context: RequestContext, topics: readonly TopicRequest[], version: number, rack: string) {
   const { access } = context;
-  const { routing, fetch, followerReads } = context.operations;
+  const { routing, followerReads } = context.operations;
   const replicas = new ReadReplicas(context, rack);
   const entries: FetchEntry[] = [];
   /** For each requested topic, its name if the client may read it. */
@@ -153,7 +151,7 @@ function planOf(context: RequestContext, topics: readonly TopicRequest[], versio
       const name = allowedNames[at];
       const denial = name === undefined ? undefined : access.check(actions.consume(name));
       const sourceOf = (index: number) => (denial === undefined ? sources[at]?.[index] : { code: codeOf(denial) });
-      const outcome = { routing, fetch, followerReads, replicas, entries, results, isolation };
+      const outcome = { routing, followerReads, replicas, entries, results, isolation };
       return {
         topic,
         topicId,
@@ -170,7 +168,6 @@ function readable(access: Access, topic: Result<string, Failure>): Result<string
 
 interface Outcome {
   readonly routing: Routing;
-  readonly fetch: Fetch;
   readonly followerReads: FollowerReads;
   readonly replicas: ReadReplicas;
   readonly entries: readonly FetchEntry[];
@@ -183,7 +180,7 @@ function partitionResponse(
   { partition: partitionIndex, currentLeaderEpoch }: PartitionRequest,
   source: ResponseSource | undefined,
 ): PartitionResponse {
-  const { routing, fetch, followerReads, entries, results, isolation } = outcome;
+  const { routing, followerReads, entries, results, isolation } = outcome;
   if (source === undefined) return empty(partitionIndex, -1);
   if ('code' in source)
     return source.code === 0 ? sendBack(outcome, partitionIndex, source.preferredReplica) : empty(partitionIndex, source.code);
@@ -215,7 +212,7 @@ function partitionResponse(
     logStartOffset: logStart,
     divergingEpoch: divergence && { epoch: divergence.leaderEpoch, endOffset: divergence.end },
     abortedTransactions: isolation === 'read_committed' ? aborted : null,
-    records: batches === undefined || routed === undefined ? none : spanOf(fetch, routed, batches),
+    records: batches ?? none,
   };
 }
 

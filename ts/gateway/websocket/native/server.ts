@@ -437,10 +437,6 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     this.#oversizeBuffers.onReturned(bufferId, size);
   }
 
-  progress(): void {
-    // Not used: this event is for file sends made with `flush`, and this server uses buffered sends.
-  }
-
   writable(): void {
     // Not used: this event is for data sent with `flush`, and this server uses buffered sends.
   }

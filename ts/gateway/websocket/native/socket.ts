@@ -119,7 +119,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   send(frame: Frame): void {
     const { file } = frame;
     if (this.events === undefined) {
-      file?.chunk.release?.();
+      file?.chunk.release();
       return;
     }
     if (file === undefined) this.#sender.send(this.number, withHeader(frame));
@@ -137,7 +137,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   #releaseFile(): void {
     const file = this.#file;
     this.#file = undefined;
-    file?.chunk.release?.();
+    file?.chunk.release();
   }
 
   /** Handles an interrupted sendfile by re-reading the batches and sending the last `remainingSize` bytes from memory. */
