@@ -95,6 +95,7 @@ impl Client {
             match request {
                 Request::Produce(produce) if produce.due_ms <= now_ms => produce.time_out(),
                 Request::Fetch(fetch) if fetch.due_ms <= now_ms => fetch.must_respond = true,
+                Request::Fetch(fetch) => fetch.paused_until_ms = fetch.paused_until_ms.filter(|until_ms| *until_ms > now_ms),
                 _ => {}
             }
         }
@@ -105,7 +106,7 @@ impl Client {
     pub fn next_due_ms(&self) -> Option<u64> {
         let due = self.requests.iter().filter_map(|request| match request {
             Request::Produce(produce) => (!produce.is_done()).then_some(produce.due_ms),
-            Request::Fetch(fetch) => (!fetch.must_respond).then_some(fetch.due_ms),
+            Request::Fetch(fetch) => (!fetch.must_respond).then(|| fetch.due_ms.min(fetch.paused_until_ms.unwrap_or(u64::MAX))),
             Request::Response(_) => None,
         });
         due.min()

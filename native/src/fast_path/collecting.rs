@@ -9,7 +9,7 @@ use super::links::Links;
 use super::lookup_client::{HeldBatches, LookupClient};
 use super::lookups::{Batches, Lookup, LookupResult, READ_SIZE};
 use super::pending_ops::PendingOp;
-use super::tails::{PartitionKey, Tail};
+use super::tails::{PartitionKey, PublishedTail};
 use crate::protocol::kafka::AbortedTransaction;
 use crate::storage::types::Offset;
 use crate::storage::{LeaderOffsets, ReadError};
@@ -19,17 +19,22 @@ use std::sync::Arc;
 const MIN_REMAINDER_DIVISOR: usize = 16;
 /// Bounds the work that one request with tiny partition limits causes on a shard at a time.
 const LOOKUPS_PER_ROUND_MAX: usize = 64;
+/// A pause of one millisecond is about ten times the CPU time of visiting this many entries, or of this many lookups.
+const ENTRIES_PER_PAUSE_MS: usize = 1000;
+const LOOKUPS_PER_PAUSE_MS: usize = 20;
 
 /// One partition of a fetch.
 pub struct Entry {
     pub key: PartitionKey,
-    tail: Arc<Tail>,
+    tail: Arc<PublishedTail>,
     /// As of the entry's last visit. The records end at or below these offsets.
     pub offsets: LeaderOffsets,
     pub offset: Offset,
     size_max: usize,
     /// The size of the entry's last lookup.
     lookup_size: usize,
+    /// The size of the first batch, once it is known to exceed the size of a lookup. Otherwise 0.
+    first_batch_size: usize,
     pub records: Records,
 }
 
@@ -40,8 +45,8 @@ pub enum Records {
 }
 
 impl Entry {
-    pub fn new(key: PartitionKey, tail: Arc<Tail>, offsets: LeaderOffsets, offset: Offset, size_max: usize) -> Self {
-        Self { key, tail, offsets, offset, size_max, lookup_size: 0, records: Records::None }
+    pub fn new(key: PartitionKey, tail: Arc<PublishedTail>, offsets: LeaderOffsets, offset: Offset, size_max: usize) -> Self {
+        Self { key, tail, offsets, offset, size_max, lookup_size: 0, first_batch_size: 0, records: Records::None }
     }
 
     fn may_be_aborted(&self, is_committed: bool) -> bool {
@@ -91,9 +96,11 @@ pub enum Progress {
 struct Pass {
     /// The index of the first entry that has not been visited.
     next: usize,
-    /// The entries whose batches must be read from disk.
-    unread: Vec<usize>,
+    /// The entries that need another lookup, and whether it must read from disk.
+    unread: Vec<(usize, bool)>,
+    /// Lookups in flight, and lookups that have ended.
     lookups_count: usize,
+    ended_lookups_count: usize,
     found_size: usize,
     is_complete: bool,
 }
@@ -112,6 +119,11 @@ impl Collector {
 
     pub fn has_lookups(&self) -> bool {
         self.pass.lookups_count > 0
+    }
+
+    /// How long to pause before repeating a pass like this one. It is 0 for a cheap pass.
+    pub fn pause_ms(&self) -> u64 {
+        (self.entries.len() / ENTRIES_PER_PAUSE_MS + self.pass.ended_lookups_count / LOOKUPS_PER_PAUSE_MS) as u64
     }
 
     /// Drops what was found. The next `advance` starts a new pass.
@@ -134,10 +146,10 @@ impl Collector {
     pub fn advance(&mut self, lookups: &mut LookupClient, links: &mut Links, op: PendingOp, is_urgent: bool) -> Progress {
         let mut requested_size = 0;
         self.pass.unread.sort_unstable();
-        self.pass.unread.retain(|&index| {
+        self.pass.unread.retain(|&(index, must_read)| {
             let entry = &self.entries[index];
             let op = PendingOp { entry: index, ..op };
-            let is_sent = lookups.send(links, entry.key.shard, op, entry.lookup(self.is_committed, true), is_urgent);
+            let is_sent = lookups.send(links, entry.key.shard, op, entry.lookup(self.is_committed, must_read), is_urgent);
             requested_size += entry.lookup_size;
             self.pass.lookups_count += usize::from(is_sent);
             !is_sent
@@ -197,14 +209,17 @@ impl Collector {
 
     pub fn on_lookup_result(&mut self, index: usize, result: LookupResult, memory: Option<Reservation>) {
         self.pass.lookups_count -= 1;
+        self.pass.ended_lookups_count += 1;
         match result {
             LookupResult::Found(batches, aborted) => self.add(index, HeldBatches::new(batches, memory), aborted),
             LookupResult::Failed(error) => self.fail(index, error),
             LookupResult::Empty => {}
             LookupResult::NeedsRead { size_min } => {
                 let entry = &mut self.entries[index];
-                entry.lookup_size = entry.lookup_size.min(READ_SIZE).max(size_min);
-                self.pass.unread.push(index);
+                entry.first_batch_size = entry.first_batch_size.max(size_min);
+                entry.lookup_size = entry.lookup_size.min(READ_SIZE).max(entry.first_batch_size);
+                // With its size known, a large batch may be sent from its file.
+                self.pass.unread.push((index, size_min == 0));
             }
         }
     }

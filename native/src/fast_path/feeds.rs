@@ -11,7 +11,7 @@
 //! its current position.
 
 use super::links::Links;
-use super::tails::{PartitionKey, Tail};
+use super::tails::{PartitionKey, PublishedTail};
 use super::FastPath;
 use crate::io::socket::Sockets;
 use crate::net::{ChannelNumber, Net, NetEvent};
@@ -64,7 +64,7 @@ pub struct FeedProgress {
 
 struct DelegatedFeed {
     feed: Feed,
-    tail: Arc<Tail>,
+    tail: Arc<PublishedTail>,
     /// As of the last read of the tail.
     offsets: LeaderOffsets,
     progress: FeedProgress,

@@ -33,6 +33,11 @@ pub struct Fetch {
     pub collector: Collector,
     size_min: usize,
     pub due_ms: u64,
+    /// A pass has found too few bytes since the start or the last pause.
+    has_waited: bool,
+    /// Other threads may change the partitions faster than this one can read them, without ever satisfying the fetch. It then
+    /// pauses between passes, so that it cannot occupy the thread.
+    pub paused_until_ms: Option<u64>,
     /// Respond with whatever is available instead of waiting.
     pub must_respond: bool,
     /// The grants that admitted the fetch were revoked, so it must return no records.
@@ -72,6 +77,8 @@ impl FastPath {
             due_ms: self.now.monotonic_ms + (request.max_wait_ms.max(0) as u64).min(WAIT_MS_MAX),
             must_respond: request.max_wait_ms <= 0,
             is_revoked: false,
+            has_waited: false,
+            paused_until_ms: None,
         };
         Some((Request::Fetch(fetch), reservation))
     }
@@ -114,16 +121,27 @@ impl FastPath {
             fetch.collector.reset();
             return Some(self.build_fetch_response(connection, fetch));
         }
+        if fetch.paused_until_ms.is_some() && !fetch.must_respond {
+            return None;
+        }
+        // Repeats once if a tail changed during the first pass.
         loop {
             match fetch.collector.advance(&mut self.lookups, &mut self.links, op, fetch.must_respond) {
                 Progress::AwaitsLookups | Progress::AwaitsMemory => return None,
                 Progress::Drained { size } if size < fetch.size_min && !fetch.must_respond => {}
                 Progress::Drained { .. } | Progress::Complete => return Some(self.build_fetch_response(connection, fetch)),
             }
+            let pause_ms = fetch.collector.pause_ms();
             // The client chooses how long it waits, so a delayed fetch must hold no memory.
             fetch.collector.reset();
-            if fetch.collector.await_change(self.links.local_shard) {
+            let is_first_pass = !std::mem::replace(&mut fetch.has_waited, true);
+            if (is_first_pass || pause_ms == 0) && fetch.collector.await_change(self.links.local_shard) {
                 self.delayed_fetches.add(connection, fetch.collector.entries.iter().map(|entry| entry.key));
+                return None;
+            }
+            if !is_first_pass {
+                fetch.has_waited = false;
+                fetch.paused_until_ms = Some(self.now.monotonic_ms + pause_ms.max(1));
                 return None;
             }
         }

@@ -121,8 +121,8 @@ impl FetchSessions {
         self.memory.used()
     }
 
-    /// Returns the frame of the equivalent full request, and decodes it into `request`. The session stays at its epoch, so the
-    /// slow path can still take the request over.
+    /// Applies an incremental request to its session, which is closed if it outgrows its limits. Returns the frame of the
+    /// equivalent full request, and decodes it into `request`. The epoch stays, so the slow path can still take the request over.
     pub fn expand(
         &mut self,
         connection: ConnectionNumber,

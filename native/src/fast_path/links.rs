@@ -2,7 +2,7 @@
 //! mailboxes, and consumers read from the shards' published tails and ring memory.
 
 use super::mailbox::{Mailbox, Message};
-use super::tails::{PartitionKey, ShardTails, Tail};
+use super::tails::{PartitionKey, PublishedTail, ShardTails};
 use crate::io::prefetch;
 use crate::protocol::records::masked::Masked;
 use crate::ring::{Claim, LeaseHolder, RingWriter};
@@ -28,7 +28,7 @@ pub struct Link {
     mailbox: Arc<Mailbox>,
     /// This thread's lease on each ring of the shard, in the store's order.
     leases: Vec<LeaseHolder>,
-    /// Messages to deliver to that thread's mailbox at the next wake-up.
+    /// Messages to deliver to that thread's mailbox at the next wake-up. For this thread, those still to be handled.
     outbox: Vec<Message>,
     wakeup: Wakeup,
     /// JavaScript is sending the shard a batch too large for any ring, and only JavaScript knows which batches may overtake it.
@@ -116,7 +116,7 @@ impl Links {
         &self.by_shard[shard as usize].mailbox.tails
     }
 
-    pub(super) fn tail(&self, key: PartitionKey) -> Option<Arc<Tail>> {
+    pub(super) fn tail(&self, key: PartitionKey) -> Option<Arc<PublishedTail>> {
         self.tails(key.shard).get(key.handle)
     }
 

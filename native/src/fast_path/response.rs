@@ -9,6 +9,10 @@ use crate::storage::types::{Generation, Offset};
 use std::collections::VecDeque;
 use std::ops::Range;
 
+/// A range that waits for its socket keeps this many ring slices, plus one for each so many bytes of its batches.
+const KEPT_SLICES_MIN: usize = 8;
+const SIZE_PER_KEPT_SLICE: usize = 8 << 10;
+
 pub struct Response {
     bytes: Vec<u8>,
     /// Number of bytes of `bytes` already sent.
@@ -97,9 +101,15 @@ impl RecordRange {
         }
     }
 
-    /// Drops a read buffer or a list of ring slices. A file region costs nothing, so it stays.
+    /// Drops a read buffer or a long list of ring slices. Other locations cost next to nothing, and save a lookup.
     pub fn release_memory(&mut self) {
-        if matches!(&self.source, Source::Found(held) if !matches!(held.batches.location, Location::File(_))) {
+        let Source::Found(HeldBatches { batches, .. }) = &self.source else { return };
+        let is_cheap = match &batches.location {
+            Location::File(_) => true,
+            Location::Ring(slices) => slices.len() <= KEPT_SLICES_MIN + batches.size / SIZE_PER_KEPT_SLICE,
+            Location::Buffer(_) => false,
+        };
+        if !is_cheap {
             self.source = Source::NeedsLookup;
         }
     }
@@ -152,6 +162,8 @@ impl Response {
     /// Advances by `size` sent bytes and returns how many of them belong to later responses. Releases the memory of the
     /// unsent ranges, so that a slow consumer holds none.
     pub fn advance(&mut self, size: usize) -> usize {
+        // After the first send, only the next range is ever looked up.
+        let located_count = if self.at == 0 { usize::MAX } else { 1 };
         let mut size = size;
         loop {
             let until = self.ranges.front().map_or(self.bytes.len(), |range| range.position);
@@ -169,7 +181,7 @@ impl Response {
             }
             self.ranges.pop_front();
         }
-        self.ranges.iter_mut().for_each(RecordRange::release_memory);
+        self.ranges.iter_mut().take(located_count).for_each(RecordRange::release_memory);
         size
     }
 }

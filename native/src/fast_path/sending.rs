@@ -134,7 +134,11 @@ impl FastPath {
         let is_lost = !client.is_blocked && !self.queue_responses(connection, &mut client);
         self.lookups.memory.release_grant(connection);
         let held = if client.requests.is_empty() { std::mem::take(&mut client.held) } else { Default::default() };
+        let is_waiting = client.is_waiting();
         self.clients.insert(connection, client);
+        if is_waiting {
+            self.update_deadline(connection);
+        }
         if is_lost {
             net.abort(connection);
         }

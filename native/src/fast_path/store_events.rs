@@ -44,7 +44,10 @@ impl FastPath {
             }
             Event::HighWatermark { partition } => match store.watchers_count(partition) {
                 0 => {}
-                count if count <= self.publisher.feeds_count(partition) => drop(self.quiet_advances.insert(partition)),
+                // A gateway is one watcher, and delegates a feed only while nothing else uses its watch.
+                count if count <= self.publisher.feeds_count(partition) => {
+                    self.quiet_advances.insert(partition);
+                }
                 _ => return Some(event),
             },
             other => return Some(other),

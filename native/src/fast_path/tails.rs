@@ -1,7 +1,7 @@
 //! Published tails: each partition's offsets and newest batches, in a form that every data thread can read (decision 0126).
 //!
 //! ```text
-//!   shard's thread:  store ─► TailPublisher ─► Tail ◄─ fetches and feeds of any thread
+//!   shard's thread:  store ─► TailPublisher ─► PublishedTail ◄─ fetches and feeds of any thread
 //!                                  └─► `Message::Advanced`, to the threads that wait for this tail
 //! ```
 //! Invariants:
@@ -31,7 +31,7 @@ pub struct PartitionKey {
     pub handle: u32,
 }
 
-pub struct Tail(Mutex<TailState>);
+pub struct PublishedTail(Mutex<TailState>);
 
 pub struct TailState {
     /// The error says why consumers cannot read the partition here.
@@ -45,7 +45,7 @@ pub struct TailState {
     waiters: u64,
 }
 
-impl Tail {
+impl PublishedTail {
     fn new() -> Self {
         let offsets = Err(ReadError::UnknownPartition);
         Self(Mutex::new(TailState { offsets, feeds_count: 0, batches: VecDeque::new(), has_readers: false, waiters: 0 }))
@@ -108,15 +108,15 @@ impl TailState {
 
 /// The tails of one shard's partitions, by handle.
 #[derive(Default)]
-pub struct ShardTails(RwLock<FxHashMap<u32, Arc<Tail>>>);
+pub struct ShardTails(RwLock<FxHashMap<u32, Arc<PublishedTail>>>);
 
 impl ShardTails {
-    pub fn get(&self, handle: u32) -> Option<Arc<Tail>> {
+    pub fn get(&self, handle: u32) -> Option<Arc<PublishedTail>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).get(&handle).cloned()
     }
 
-    fn create(&self, handle: u32) -> Arc<Tail> {
-        let tail = Arc::new(Tail::new());
+    fn create(&self, handle: u32) -> Arc<PublishedTail> {
+        let tail = Arc::new(PublishedTail::new());
         self.0.write().unwrap_or_else(PoisonError::into_inner).insert(handle, Arc::clone(&tail));
         tail
     }
@@ -130,7 +130,7 @@ impl ShardTails {
 pub struct TailPublisher {
     shared: Arc<ShardTails>,
     /// The same tails, so that publishing does not take the shared lock.
-    tails: FxHashMap<u32, Arc<Tail>>,
+    tails: FxHashMap<u32, Arc<PublishedTail>>,
     /// Scratch buffer, reused across calls.
     changed: Vec<u32>,
 }

@@ -29,7 +29,7 @@ impl LeaseHolder {
     }
 
     /// # Safety
-    /// No other holder may use this index while this one exists.
+    /// No other thread may use this index while this one exists.
     pub unsafe fn new(memory: RingMemory, index: usize) -> Result<Self, RingError> {
         if index >= memory.lease_count() {
             return Err(RingError::BadLease);

@@ -121,6 +121,21 @@ fn deleting_the_partition_ends_a_waiting_fetch() {
     assert_eq!(pair.fetched(&mut reader).error_code, SETTINGS.read_error_codes.unknown_partition);
 }
 
+#[test]
+fn expensive_fetch_that_finds_too_little_pauses_between_its_passes() {
+    let mut pair = Pair::seeded(7);
+    let mut reader = pair.0[0].connect();
+    let offsets: Vec<_> = std::iter::repeat_n((3, 0), 3000).chain([(2, 0)]).collect();
+    reader.send(&fetch(1, FetchOptions { size_min: 1000, ..PATIENT }, "t", &offsets));
+    pair.run_until(|pair| pair.0[0].fast_path.waiting_count() == 1);
+    pair.fill(0..1, 100);
+    pair.0[0].run();
+    pair.fill(1..2, 1000);
+    assert!(!pair.0[0].mailbox.doorbell().acknowledge());
+    pair.0[0].elapsed_ms += 10;
+    assert_eq!(contents_of(&decode_fetch_response(&pair.response(&mut reader)).1[3000].records), [0, 1]);
+}
+
 struct Consumer {
     client: Client,
     thread: usize,

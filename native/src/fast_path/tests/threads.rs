@@ -221,3 +221,26 @@ fn random_producers_on_both_threads_keep_order_and_offsets() {
         scenario.check_logs();
     }
 }
+
+#[test]
+fn pipelined_batches_wait_for_the_journal_write_in_flight_instead_of_waking_their_shard() {
+    let mut pair = Pair::seeded(4);
+    let [mut busy, mut other] = [(); 2].map(|()| pair.0[0].connect());
+    let wakes_shard = |pair: &mut Pair, client: &Client| {
+        pair.0[1].is_disk_stalled = true;
+        client.send(&produce(1, -1, "t", &[(2, batch_of(0, 100))]));
+        (0..100).for_each(|_| pair.0[0].run());
+        pair.0[1].mailbox.doorbell().event().wait(0)
+    };
+    busy.send(&produce(1, -1, "t", &[(2, batch_of(0, 100))]));
+    pair.produced(&mut busy);
+    for is_other_active in [false, true] {
+        assert!(wakes_shard(&mut pair, &busy));
+        pair.0[1].run();
+        assert!(!wakes_shard(&mut pair, &busy) && !wakes_shard(&mut pair, &busy));
+        assert!(!is_other_active || wakes_shard(&mut pair, &other), "a request that is not pipelined never waits");
+        pair.0[1].is_disk_stalled = false;
+        (0..3).for_each(|_| drop(pair.produced(&mut busy)));
+    }
+    assert_eq!(pair.produced(&mut other)[0].base, 7);
+}
