@@ -81,10 +81,10 @@ test('keeps granting to a socket that drains, and stops for one that is blocked'
 test('divides advance grants among live readers only, ignoring other connections', () => {
   const { sendBudget, pipe } = harness(100_000);
   for (let count = 0; count < 1_000; count++) pipe();
-  sendBudget.aheadCount = 2;
-  expect(sendBudget.aheadSize).toBe(2_000);
-  sendBudget.aheadCount = 20;
-  expect(sendBudget.aheadSize).toBe(1_250);
+  sendBudget.liveCounts.sole = 2;
+  expect(sendBudget.aheadSize('sole')).toBe(2_000);
+  sendBudget.liveCounts.sole = 20;
+  expect(sendBudget.aheadSize('sole')).toBe(1_250);
 });
 
 test('detects published bytes that are still buffered when the charge is refreshed', () => {

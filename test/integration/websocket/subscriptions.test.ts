@@ -506,7 +506,7 @@ async function check(harness: Harness): Promise<void> {
   expect([
     harness.tails.count,
     harness.sendBudget.stalledCount,
-    harness.sendBudget.aheadCount,
+    harness.sendBudget.liveCounts.sole + harness.sendBudget.liveCounts.shared,
     harness.subscriptions.readScheduler.reads,
   ]).toEqual([0, 0, 0, 0]);
 }
@@ -673,4 +673,11 @@ test('a feed that is recalled before native code has published its batches publi
   expect([...harness.subscriptions.feeds].map(({ next }) => next)).toEqual([1, 1]);
   await harness.settle();
   expect(client.expected.get(0)).toBe(2);
+});
+
+test('subscriptions to many partitions do not shrink the advance grants of a subscription to one', async () => {
+  const harness = new Harness({ partitions: 100, budget: 1e6, directMax: 0, round: 4000, isDelegated: true });
+  for (const partitions of [[0], [], [], []]) harness.client().subscribe({ at: 'end' }, 1e6, partitions);
+  await harness.settle();
+  expect([harness.sendBudget.aheadSize('sole'), harness.sendBudget.aheadSize('shared')]).toEqual([4000, 0]);
 });

@@ -32,6 +32,12 @@ export interface SendBudgetSettings {
   readonly stallMsMin: number;
 }
 
+/**
+ * Whether a reader is the only one of its subscription. Each kind has its own share of the budget, so that a subscription to
+ * many partitions does not shrink the grants of the other kind.
+ */
+export type ReaderKind = 'sole' | 'shared';
+
 const roundSizeMin = 1024;
 /** A catch-up read takes at most 1/16 of the remaining budget. */
 const remainingBudgetDivisor = 16;
@@ -114,8 +120,8 @@ export class SendBudget implements Deadline {
   #tick: number | undefined;
   /** The number of connections closed for stalling. */
   terminatedCount = 0;
-  /** The number of live readers that may hold grants for future publishes. */
-  aheadCount = 0;
+  /** The number of live readers, which may hold grants for future publishes. */
+  readonly liveCounts: Record<ReaderKind, number> = { sole: 0, shared: 0 };
 
   constructor(settings: SendBudgetSettings, clock: Clock, deadlines: Deadlines) {
     this.#settings = settings;
@@ -139,16 +145,15 @@ export class SendBudget implements Deadline {
    * Each live reader's share for advance grants. Idle and stalled connections are not counted, which leaves more for the
    * others.
    */
-  get aheadSize(): number {
-    return this.#shareAmong(this.aheadCount);
+  aheadSize(kind: ReaderKind): number {
+    const size = this.#shareAmong(this.liveCounts[kind]);
+    // At the minimum, shares no longer shrink with the number of readers, and one connection can have thousands.
+    return kind === 'shared' && size === roundSizeMin ? 0 : size;
   }
 
-  /**
-   * Limits the advance grants of all readers of one subscription, which a blocked socket has to buffer. It is 0 once the readers'
-   * shares no longer shrink with their number.
-   */
+  /** Limits the advance grants of all readers of one subscription, which a blocked socket has to buffer. */
   get sharedAheadSize(): number {
-    return this.aheadSize > roundSizeMin ? this.#settings.unreadSizeMax / 4 : 0;
+    return this.#settings.unreadSizeMax / 4;
   }
 
   #shareAmong(count: number): number {

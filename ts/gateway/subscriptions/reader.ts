@@ -15,7 +15,7 @@ import { withoutAborted } from '../operations/aborted-batches.js';
 import type { Divergence, ResolvedStart, Start } from '../operations/start.js';
 import { findStart, findStartAtLeader, isStartWithin, readableEndOf } from '../operations/start.js';
 import type { RoutedPartition } from '../routing.js';
-import type { CatchUpReader, Flow } from './backpressure.js';
+import type { CatchUpReader, Flow, ReaderKind } from './backpressure.js';
 import type { Feed, FeedMember } from './feed.js';
 import type { SubscriptionsPorts } from './ports.js';
 
@@ -62,6 +62,7 @@ export interface ReaderOwner {
   credit: number;
   /** Whether the subscribe response has been sent, so that pushes may follow. */
   readonly isStarted: boolean;
+  readonly readers: readonly Reader[];
   /** The most credit that one live reader may hold for future publishes. */
   readonly advanceCreditMax: number;
   /** Set when a reader takes credit in advance. */
@@ -107,6 +108,8 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   #leaderEpoch: number | undefined;
   /** The partition's offsets when the reader last started. */
   #startEnds: PartitionOffsets | undefined;
+  /** As of the time it became live. */
+  #kind: ReaderKind = 'sole';
   #next = 0 as Offset;
   /** Credit reserved for the read in flight. */
   #reserved = 0;
@@ -236,7 +239,8 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     else if (this.#next === this.#feed.next) {
       this.#state = 'live';
       this.#raiseEpoch();
-      this.#ports.sendBudget.aheadCount += 1;
+      this.#kind = this.subscription.readers.length === 1 ? 'sole' : 'shared';
+      this.#ports.sendBudget.liveCounts[this.#kind] += 1;
       this.#feed.join(this);
     } else if (this.#next > this.#feed.next) this.#feed.waitFor(this);
     else {
@@ -250,7 +254,9 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   /** A reader takes a grant for several publishes at once. Under a quota it cannot, because each publish is charged. */
   get aheadMax(): number {
     if (this.#quotaSizeMax !== Number.POSITIVE_INFINITY) return 0;
-    return Math.floor(Math.min(this.#ports.sendBudget.aheadSize / frameFactorMax, this.subscription.advanceCreditMax));
+    return Math.floor(
+      Math.min(this.#ports.sendBudget.aheadSize(this.#kind) / frameFactorMax, this.subscription.advanceCreditMax),
+    );
   }
 
   get #quotaSizeMax(): number {
@@ -262,7 +268,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     subscription.credit += unused;
     if (subscription.credit < size || this.flow.quota?.mayPush() === false) return 0;
     const ahead = Math.min(subscription.credit, this.aheadMax);
-    if (ahead > size && this.#grant(ahead * frameFactorMax)) return this.#deductAdvanceCredit(ahead);
+    if (ahead > size && this.#grant(ahead * frameFactorMax)) return this.#deductAdvanceCredit(ahead, size);
     // If the shared budget is low, it may still cover this one publish.
     if (!this.#grant(size + frameOverhead)) return 0;
     this.flow.quota?.chargeSent(size);
@@ -273,16 +279,17 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     const { subscription } = this;
     subscription.credit += unused;
     const ahead = Math.min(subscription.credit, this.aheadMax);
-    return this.#deductAdvanceCredit(ahead > unused && this.#grant(ahead * frameFactorMax) ? ahead : unused);
+    return this.#deductAdvanceCredit(ahead > unused && this.#grant(ahead * frameFactorMax) ? ahead : unused, 0);
   }
 
   #grant(charge: number): boolean {
     return this.#ports.sendBudget.grant(this.flow, charge);
   }
 
-  #deductAdvanceCredit(size: number): number {
+  /** A grant from the send budget can start another reader's read, so less credit may be left than before it. */
+  #deductAdvanceCredit(size: number, sizeMin: number): number {
     this.subscription.hasAdvanceCredit = true;
-    return this.#deductCredit(size);
+    return this.#deductCredit(Math.max(sizeMin, Math.min(size, this.subscription.credit)));
   }
 
   #deductCredit(size: number): number {
@@ -291,7 +298,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   refund(unused: number): void {
-    this.#ports.sendBudget.aheadCount -= 1;
+    this.#ports.sendBudget.liveCounts[this.#kind] -= 1;
     this.subscription.credit += unused;
   }
 

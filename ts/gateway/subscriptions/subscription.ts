@@ -144,12 +144,17 @@ export class Subscription implements ReaderOwner, Deadline {
     this.advance();
   }
 
-  /** The readers of idle partitions may hold the missing credit. A publish may be in progress, so they return it afterwards. */
   onStarved(): void {
-    const wasStarved = this.#isStarved;
+    if (!this.#isStarved) this.#scheduleReclaim();
     this.#isStarved = true;
-    if (wasStarved || !this.hasAdvanceCredit) return;
+  }
+
+  /** The readers of idle partitions may hold the missing credit. A publish may be in progress, so they return it afterwards. */
+  #scheduleReclaim(): void {
+    if (!this.hasAdvanceCredit) return;
     queueMicrotask(() => {
+      // A read in flight returns the credit that it does not use, which is cheaper than recalling every feed.
+      if (!this.#isStarved || this.#readers.some(({ state }) => state === 'reading')) return;
       this.reclaimAdvanceCredit();
       this.onCreditReturned();
     });
@@ -162,7 +167,9 @@ export class Subscription implements ReaderOwner, Deadline {
   }
 
   onCreditReturned(): void {
-    if (this.#isStarved && this.credit > 0) this.advance();
+    if (!this.#isStarved) return;
+    if (this.credit > 0) this.advance();
+    else this.#scheduleReclaim();
   }
 
   advance(): void {
