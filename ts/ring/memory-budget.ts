@@ -34,6 +34,10 @@ export class MemoryBudget {
     return true;
   }
 
+  get freeSize(): number {
+    return Math.max(0, this.#sizeMax - this.#size);
+  }
+
   get hasWaiting(): boolean {
     return this.#waiting.length > 0;
   }

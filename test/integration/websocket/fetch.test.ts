@@ -572,3 +572,12 @@ test('serves a borrowed fetch from the tail, and reads if the tail is too large,
   expect(harness.takeEndOffsets()).toEqual([6]);
   expect(harness.isMemoryFree).toBe(true);
 });
+
+test('responses shrink as slow consumers hold more of the fetch memory, so that later fetches need not wait', () => {
+  const harness = new Harness();
+  const [memory, sizeMax] = [new MemoryBudget(32 << 20), 8 << 20];
+  const fetch = new Fetch({ ...harness.fetch.ports, memory, sizeMax });
+  const entries = [{ routed: harness.routed(0), offset: 0 as Offset, sizeMax }];
+  for (let count = 0; count < 10; count++) fetch.start({ entries, sizeMax, sizeMin: 1, waitMs: 0 }, () => undefined);
+  expect([harness.shard.pending.length, memory.hasWaiting]).toEqual([10, false]);
+});

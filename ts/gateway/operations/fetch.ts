@@ -5,6 +5,9 @@ import { DelayedFetch } from './delayed-fetch.js';
 import { findDivergences, mayHaveDiverged } from './fetch-divergence.js';
 import type { FetchPorts, FetchRequest, FetchResult } from './fetch-types.js';
 
+/** A socket's send buffer usually accepts a response of this size at once. */
+const shrunkSizeMin = 64 << 10;
+
 type BatchRange = Pick<Batches, 'base' | 'next' | 'size' | 'generation'>;
 
 /** Ends a fetch's wait. Without `needsResults` it is cancelled, and may complete with no results. */
@@ -63,8 +66,13 @@ export class Fetch {
     return (options) => cancel(options);
   }
 
+  /** Responses shrink as the fetch memory fills, so that a few slow consumers cannot hold all of it. */
+  get #heldSizeMax(): number {
+    return Math.min(this.ports.sizeMax, Math.max(shrunkSizeMin, Math.floor(this.ports.memory.freeSize / 2)));
+  }
+
   #read(request: FetchRequest, done: (result: FetchResult) => void): StopFetch {
-    const sizeMax = request.isBorrowed ? request.sizeMax : Math.min(request.sizeMax, this.ports.sizeMax);
+    const sizeMax = request.isBorrowed ? request.sizeMax : Math.min(request.sizeMax, this.#heldSizeMax);
     // Never wait for more bytes than fit in a response.
     const sizeMin = Math.min(request.sizeMin, sizeMax);
     const waitMs = this.#isShuttingDown ? 0 : request.waitMs;

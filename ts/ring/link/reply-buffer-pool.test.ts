@@ -35,3 +35,9 @@ test('throws when a buffer is released twice', () => {
   memory.release(index);
   expect(() => memory.release(index)).toThrow('twice');
 });
+
+test('many small replies leave space for large ones', () => {
+  const memory = new ReplyBufferPool(4 << 20);
+  for (let count = 0; count < 100; count++) memory.take(1);
+  expect(memory.take(1 << 20)).toBeDefined();
+});

@@ -48,7 +48,9 @@ export class ReplyBufferPool {
 
   #allocate(sizeIndex: number): PooledBuffer | undefined {
     const size = bufferSizeMin << sizeIndex;
-    if (sizeIndex >= sizeCount || this.#size + size > this.#sizeMax) return undefined;
+    // Buffers are never retired, so one fetch of many small replies must not fill the pool with the smallest class.
+    const sizeMax = sizeIndex === 0 ? this.#sizeMax / 2 : this.#sizeMax;
+    if (sizeIndex >= sizeCount || this.#size + size > sizeMax) return undefined;
     this.#size += size;
     const buffer = { index: this.#buffers.length, bytes: allocateShared(size), isTaken: true, isKnown: false };
     this.#buffers.push(buffer);
