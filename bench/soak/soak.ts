@@ -59,8 +59,8 @@ async function soak({ seconds, rate }: Options, directory: string): Promise<void
   startJava(load, java);
   startKcat(load);
   const written = runSdkClients(load);
-  const idle = await until(patienceMs / 1000, () => history.progress.stalled().join(', ') || undefined);
-  if (idle !== undefined) throw new Error(`part of the load did not start: ${idle}`);
+  const notStarted = await until(patienceMs / 1000, () => history.progress.stalled().join(', ') || undefined);
+  if (notStarted !== undefined) throw new Error(`part of the load did not start: ${notStarted}`);
   await startRetention(admin, seconds);
   history.progress.require(...activities);
   await watch(load, history.progress, seconds);

@@ -19,7 +19,7 @@ use std::sync::Arc;
 const MIN_REMAINDER_DIVISOR: usize = 16;
 /// Bounds the work that one request with tiny partition limits causes on a shard at a time.
 const LOOKUPS_PER_ROUND_MAX: usize = 64;
-/// A pause of one millisecond is about ten times the CPU time of visiting this many entries, or of this many lookups.
+/// A fetch pauses 1 ms for this many entries or lookups, which limits its repeated passes to roughly a tenth of the thread.
 const ENTRIES_PER_PAUSE_MS: usize = 1000;
 const LOOKUPS_PER_PAUSE_MS: usize = 20;
 
@@ -49,32 +49,32 @@ impl Entry {
         Self { key, tail, offsets, offset, size_max, lookup_size: 0, first_batch_size: 0, records: Records::None }
     }
 
-    fn may_be_aborted(&self, is_committed: bool) -> bool {
-        is_committed && self.offset < self.offsets.aborted_end
+    fn may_be_aborted(&self, is_read_committed: bool) -> bool {
+        is_read_committed && self.offset < self.offsets.aborted_end
     }
 
     /// Refreshes the offsets, and returns the tail's batches if they can serve the entry.
-    fn read_tail(&mut self, links: &Links, is_committed: bool, size_max: usize) -> Result<Option<Batches>, ReadError> {
+    fn read_tail(&mut self, links: &Links, is_read_committed: bool, size_max: usize) -> Result<Option<Batches>, ReadError> {
         let mut tail = self.tail.lock();
         self.offsets = tail.offsets_since(&self.offsets)?;
         if self.offset < self.offsets.local_start {
             return Err(ReadError::OutOfRange { log_start: self.offsets.local_start, end: self.offsets.high_watermark });
         }
-        if size_max == 0 || self.may_be_aborted(is_committed) {
+        if size_max == 0 || self.may_be_aborted(is_read_committed) {
             return Ok(None);
         }
-        let range = self.offset..self.offsets.end(is_committed);
+        let range = self.offset..self.offsets.end(is_read_committed);
         Ok(Batches::in_ring(tail.batches(range, size_max, links.ring_floors(self.key.shard)), self.offsets.generation))
     }
 
-    fn lookup(&self, is_committed: bool, must_read: bool) -> Lookup {
+    fn lookup(&self, is_read_committed: bool, must_read: bool) -> Lookup {
         Lookup {
             handle: self.key.handle,
-            range: self.offset..self.offsets.end(is_committed),
+            range: self.offset..self.offsets.end(is_read_committed),
             size_max: self.lookup_size,
             truncation_count: self.offsets.truncation_count,
             generation: None,
-            lists_aborted: self.may_be_aborted(is_committed),
+            lists_aborted: self.may_be_aborted(is_read_committed),
             must_read,
         }
     }
@@ -89,7 +89,7 @@ pub enum Progress {
         size: usize,
     },
     /// Waiting would not help: more is available than the response can hold, or a partition has failed.
-    Complete,
+    RespondNow,
 }
 
 #[derive(Default)]
@@ -98,8 +98,7 @@ struct Pass {
     next: usize,
     /// The entries that need another lookup, and whether it must read from disk.
     unread: Vec<(usize, bool)>,
-    /// Lookups in flight, and lookups that have ended.
-    lookups_count: usize,
+    lookups_in_flight: usize,
     ended_lookups_count: usize,
     found_size: usize,
     is_complete: bool,
@@ -108,17 +107,17 @@ struct Pass {
 pub struct Collector {
     pub entries: Vec<Entry>,
     size_max: usize,
-    is_committed: bool,
+    is_read_committed: bool,
     pass: Pass,
 }
 
 impl Collector {
-    pub fn new(entries: Vec<Entry>, size_max: usize, is_committed: bool) -> Self {
-        Self { entries, size_max, is_committed, pass: Pass::default() }
+    pub fn new(entries: Vec<Entry>, size_max: usize, is_read_committed: bool) -> Self {
+        Self { entries, size_max, is_read_committed, pass: Pass::default() }
     }
 
     pub fn has_lookups(&self) -> bool {
-        self.pass.lookups_count > 0
+        self.pass.lookups_in_flight > 0
     }
 
     /// How long to pause before repeating a pass like this one. It is 0 for a cheap pass.
@@ -134,7 +133,7 @@ impl Collector {
     }
 
     /// Asks every tail to notify the thread of this shard. Returns false if one has already changed since the last pass.
-    pub fn await_change(&self, shard: u32) -> bool {
+    pub fn register_waiter(&self, shard: u32) -> bool {
         self.entries.iter().all(|entry| {
             let mut tail = entry.tail.lock();
             tail.notify_on_change(shard);
@@ -142,16 +141,17 @@ impl Collector {
         })
     }
 
-    /// Starts the next round, once the previous one has ended. An urgent fetch does not wait for read memory.
+    /// Starts the next round, once the previous one has ended. `is_urgent` means that the fetch must respond now, so it does not
+    /// wait for read memory.
     pub fn advance(&mut self, lookups: &mut LookupClient, links: &mut Links, op: PendingOp, is_urgent: bool) -> Progress {
         let mut requested_size = 0;
         self.pass.unread.sort_unstable();
         self.pass.unread.retain(|&(index, must_read)| {
             let entry = &self.entries[index];
             let op = PendingOp { entry: index, ..op };
-            let is_sent = lookups.send(links, entry.key.shard, op, entry.lookup(self.is_committed, must_read), is_urgent);
+            let is_sent = lookups.send(links, entry.key.shard, op, entry.lookup(self.is_read_committed, must_read), is_urgent);
             requested_size += entry.lookup_size;
-            self.pass.lookups_count += usize::from(is_sent);
+            self.pass.lookups_in_flight += usize::from(is_sent);
             !is_sent
         });
         while self.pass.next < self.entries.len() {
@@ -168,7 +168,7 @@ impl Collector {
     /// The space for one more partition in this round.
     fn free_size(&self, requested_size: usize) -> usize {
         let free_size = self.size_max.saturating_sub(self.pass.found_size + requested_size);
-        let is_round_full = self.pass.lookups_count + self.pass.unread.len() >= LOOKUPS_PER_ROUND_MAX;
+        let is_round_full = self.pass.lookups_in_flight + self.pass.unread.len() >= LOOKUPS_PER_ROUND_MAX;
         if is_round_full || free_size <= self.size_max / MIN_REMAINDER_DIVISOR {
             return 0;
         }
@@ -179,15 +179,15 @@ impl Collector {
     fn visit(&mut self, lookups: &mut LookupClient, links: &mut Links, op: PendingOp, free_size: usize) -> usize {
         let entry = &mut self.entries[op.entry];
         let size_max = entry.size_max.min(free_size);
-        match entry.read_tail(links, self.is_committed, size_max) {
+        match entry.read_tail(links, self.is_read_committed, size_max) {
             Err(error) => self.fail(op.entry, error),
             Ok(Some(batches)) => self.add(op.entry, HeldBatches::new(batches, None), Vec::new()),
-            Ok(None) if entry.offset >= entry.offsets.end(self.is_committed) => {}
+            Ok(None) if entry.offset >= entry.offsets.end(self.is_read_committed) => {}
             Ok(None) if size_max == 0 => self.pass.is_complete = true,
             Ok(None) => {
                 entry.lookup_size = size_max;
-                lookups.send(links, entry.key.shard, op, entry.lookup(self.is_committed, false), false);
-                self.pass.lookups_count += 1;
+                lookups.send(links, entry.key.shard, op, entry.lookup(self.is_read_committed, false), false);
+                self.pass.lookups_in_flight += 1;
                 return size_max;
             }
         }
@@ -201,14 +201,14 @@ impl Collector {
         } else if lacks_memory && self.pass.found_size == 0 && !is_urgent {
             Progress::AwaitsMemory
         } else if lacks_memory || self.pass.is_complete {
-            Progress::Complete
+            Progress::RespondNow
         } else {
             Progress::Drained { size: self.pass.found_size }
         }
     }
 
     pub fn on_lookup_result(&mut self, index: usize, result: LookupResult, memory: Option<Reservation>) {
-        self.pass.lookups_count -= 1;
+        self.pass.lookups_in_flight -= 1;
         self.pass.ended_lookups_count += 1;
         match result {
             LookupResult::Found(batches, aborted) => self.add(index, HeldBatches::new(batches, memory), aborted),
@@ -228,7 +228,7 @@ impl Collector {
         let entry = &mut self.entries[index];
         self.pass.found_size += held.batches.size;
         // The rest of this partition can only come with the next request.
-        self.pass.is_complete |= held.batches.next < entry.offsets.end(self.is_committed);
+        self.pass.is_complete |= held.batches.next < entry.offsets.end(self.is_read_committed);
         entry.records = Records::Found { held, aborted };
     }
 

@@ -129,13 +129,13 @@ impl FastPath {
             match fetch.collector.advance(&mut self.lookups, &mut self.links, op, fetch.must_respond) {
                 Progress::AwaitsLookups | Progress::AwaitsMemory => return None,
                 Progress::Drained { size } if size < fetch.size_min && !fetch.must_respond => {}
-                Progress::Drained { .. } | Progress::Complete => return Some(self.build_fetch_response(connection, fetch)),
+                Progress::Drained { .. } | Progress::RespondNow => return Some(self.build_fetch_response(connection, fetch)),
             }
             let pause_ms = fetch.collector.pause_ms();
             // The client chooses how long it waits, so a delayed fetch must hold no memory.
             fetch.collector.reset();
             let is_first_pass = !std::mem::replace(&mut fetch.has_waited, true);
-            if (is_first_pass || pause_ms == 0) && fetch.collector.await_change(self.links.local_shard) {
+            if (is_first_pass || pause_ms == 0) && fetch.collector.register_waiter(self.links.local_shard) {
                 self.delayed_fetches.add(connection, fetch.collector.entries.iter().map(|entry| entry.key));
                 return None;
             }

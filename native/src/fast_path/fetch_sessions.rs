@@ -2,7 +2,7 @@
 //! offsets last reported for each, so that requests and responses carry only changes. A request's session epoch gives its kind:
 //!
 //! ```text
-//!    0        Full request. It opens a session if there is capacity.
+//!    0        Full request. It opens a session if there is capacity and it names enough partitions.
 //!   -1        Full request without a session. It closes the session that it names.
 //!    1, 2, …  Incremental request. Rejected unless the session is at this epoch; the client then restarts with 0.
 //! ```
@@ -143,7 +143,7 @@ impl FetchSessions {
         let session = self.store(connection, session, request, frame).ok_or(SessionError::NotFound)?;
         let partitions: Vec<_> = session.partitions.iter().map(|partition| (&*partition.topic, partition.request)).collect();
         let full = request.encode_with(frame, &partitions);
-        // The decoder declines what is unusually large.
+        // The decoder declines a request with more than 65,536 array elements.
         request.read(&full).then_some(full).ok_or(SessionError::NotFound)
     }
 

@@ -62,7 +62,7 @@ impl TailState {
         self.offsets.clone()?.unless_truncated_since(earlier.truncation_count)
     }
 
-    /// The leading batches of the range, if the tail lists them. `floor` returns the floor of one of the shard's rings.
+    /// The leading batches of the range, if the tail lists them. `floor` returns the oldest valid position of a ring.
     pub fn batches(&mut self, range: Range<Offset>, size_max: usize, floor: impl Fn(u32) -> u64) -> Vec<HotSlice> {
         self.has_readers = true;
         hot_slices(&self.batches, range.start, range.end, size_max, floor)
@@ -74,7 +74,7 @@ impl TailState {
         self.waiters |= 1 << shard;
     }
 
-    /// Returns the waiters to notify.
+    /// Publishes the offsets, and returns the bits of the threads to notify.
     fn update(&mut self, offsets: Result<LeaderOffsets, ReadError>, hot: &VecDeque<HotBatch>) -> u64 {
         match (&self.offsets, &offsets) {
             (Ok(old), Ok(new)) if self.has_readers && old.has_same_bytes(new) => {

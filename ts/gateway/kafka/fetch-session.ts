@@ -15,6 +15,7 @@ export type TopicResponse = FetchResponse['responses'][number];
 export type PartitionResponse = TopicResponse['partitions'][number];
 
 const [initialEpoch, finalEpoch] = [0, -1];
+const sizePrefixLength = 4;
 const notFound = failed(kafkaErrors.FETCH_SESSION_ID_NOT_FOUND.code);
 
 /** A fetch request resolved against its session: the partitions to read and how to build the response. */
@@ -51,8 +52,8 @@ export class FetchSession {
   }
 
   #fullResponse(request: FetchRequest, version: number, responses: readonly TopicResponse[]): FetchResponse {
-    const isSessionless = request.sessionEpoch === finalEpoch && request.sessionId === 0;
-    const accepted = isSessionless ? notFound : this.#accept(request, version);
+    if (request.sessionEpoch === finalEpoch && request.sessionId === 0) return { sessionId: 0, responses };
+    const accepted = this.#accept(request, version);
     return accepted.ok ? this.#recordResponse(accepted.value, responses) : { sessionId: 0, responses };
   }
 
@@ -61,9 +62,10 @@ export class FetchSession {
     // A long name that is not valid UTF-8 grows when it is decoded, and might not be encodable again.
     const hasOverlongName = [...topics, ...forgottenTopicsData].some(({ topic }) => topic.length > topicNameLengthMax);
     if (this.#fastPath === undefined || hasOverlongName) return notFound;
+    // The session ignores the wait time and the sizes.
     const changes = { maxWaitMs: 0, minBytes: 0, sessionId, sessionEpoch, topics, forgottenTopicsData };
     const { bytes } = encodeRequest(fetch, version, { correlationId: 0, clientId: null }, changes);
-    return this.#fastPath.acceptFetch(this.#connection, bytes.subarray(4));
+    return this.#fastPath.acceptFetch(this.#connection, bytes.subarray(sizePrefixLength));
   }
 
   /** Leaves out the partitions that have nothing new for the client. */
@@ -78,6 +80,7 @@ export class FetchSession {
   }
 }
 
+/** The fields of native code's `PartitionReport`. */
 function reportOf(response: PartitionResponse): readonly number[] {
   const { errorCode, highWatermark, logStartOffset = -1, records, divergingEpoch, preferredReadReplica = -1 } = response;
   const recordsSize = records instanceof Uint8Array ? records.length : (records?.size ?? 0);

@@ -39,8 +39,8 @@ impl LeaderOffsets {
 
     /// The offset at which a read with this isolation level ends.
     #[must_use]
-    pub fn end(&self, is_committed: bool) -> Offset {
-        if is_committed {
+    pub fn end(&self, is_read_committed: bool) -> Offset {
+        if is_read_committed {
             self.last_stable
         } else {
             self.high_watermark
