@@ -398,7 +398,8 @@ fn truncation_waits_for_a_send_that_another_thread_has_started_without_a_lease()
     fixture.release(&region);
     let sending = region.span.file().expect("the file is still open");
     fixture.partition_op(PartitionOp::Truncate { to: Offset(3) });
-    assert!(!fixture.is_op_done());
+    // A truncation that does not wait still needs several syncs.
+    assert!((0..50).all(|_| !fixture.is_op_done()));
     assert!(region.span.file().is_none(), "no further send may start");
     drop(sending);
     fixture.await_event(|event| matches!(event, Event::Done { request_id: RequestId(9), .. }));
