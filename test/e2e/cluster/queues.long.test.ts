@@ -31,8 +31,8 @@ afterAll(async () => {
   killAll();
 });
 
-const queueOf = (member: Client, name: string) =>
-  member.queue({ group: name, topics: [name], from: 'beginning', prefetch: 3, valueDeserializer: text.deserialize });
+const queueOf = (member: Client, name: string, options: { onError?: () => void } = {}) =>
+  member.queue({ group: name, topics: [name], from: 'beginning', prefetch: 3, valueDeserializer: text.deserialize, ...options });
 
 async function untilInSync(name: string): Promise<void> {
   const counts = async (topic: string) =>
@@ -81,7 +81,8 @@ test.for(['SIGTERM', 'SIGKILL'] as const)(
     const [processed, acknowledged, violations] = [new Set<unknown>(), new Set<unknown>(), [] as string[]];
     const { gateways } = cluster;
     const members = await Promise.all(gateways.map((_, at) => connectTo([...gateways.slice(at), ...gateways.slice(0, at)])));
-    const queues = members.map((member) => queueOf(member, signal));
+    // An acknowledgement fails when its partition has a new leader. Without `onError`, awaiting it would end the run.
+    const queues = members.map((member) => queueOf(member, signal, { onError: () => undefined }));
     const runs = queues.map((queue) =>
       queue.run({
         concurrency: 4,

@@ -249,7 +249,9 @@ test('an aborted transaction rolls the state back, and queries never see it', lo
   await admin.abortTransaction(`app-${application.status().instanceId}`);
   release();
   await expect.poll(() => application.query('counts'), patience).toMatchObject([{ key: 'a', value: 2 }]);
-  expect(application.status()).toMatchObject({ rollbacks: 1, processedRecords: 4 });
+  expect(application.status()).toMatchObject({ rollbacks: 1 });
+  // The aborted transaction held one record or both, depending on when the abort was noticed.
+  expect([3, 4]).toContain(application.status().processedRecords);
   await expect.poll(() => fixture.latest('out'), patience).toEqual({ a: 2 });
 });
 

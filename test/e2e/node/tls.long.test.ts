@@ -85,7 +85,9 @@ test.each([
     expect(reader.records.filter(({ value }, number) => value === textOf(number))).toHaveLength(count);
   }
   const metrics = await currentMetricsOf(node.url);
-  expect(totalOf('millrace_gateway_kafka_zero_copy_bytes_total', metrics)).toBeGreaterThan(5_000_000);
+  // The slow path copies the records of a Kafka fetch.
+  if (option !== '--fast-path false')
+    expect(totalOf('millrace_gateway_kafka_zero_copy_bytes_total', metrics)).toBeGreaterThan(5_000_000);
   if (pushesFiles) expect(totalOf('millrace_gateway_websocket_zero_copy_bytes_total', metrics)).toBeGreaterThan(0);
   expect(await node.kill('SIGTERM')).toBe(0);
   await late.until(() => late.closed !== undefined);

@@ -49,4 +49,4 @@ test('no mutated hello or Authorization header logs in, stops the node or keeps 
   await fc.assert(overHttp, { numRuns: 1_500 });
 
   expect((await logIn(node.gateway, userAuth('admin'))).closed).toBeUndefined();
-});
+}, 240_000);

@@ -107,18 +107,24 @@ export class Simulation implements World {
   }
 
   onRemoved(run: NodeRun): void {
+    // A leader learns of its own removal in the event that commits it, before the checker has seen that.
+    run.process.after(0, () => this.#checkRemoved(run.nodeId));
     this.#forget(run.nodeId);
     this.stopCleanly(run);
   }
 
   onFatal({ nodeId, process }: NodeRun, message: string): void {
     if (!message.includes('was removed from the cluster')) throw new Error(`node ${nodeId} stopped itself: ${message}`);
+    this.#checkRemoved(nodeId);
     this.#forget(nodeId);
     process.after(0, () => this.crash(nodeId, 'exit'));
   }
 
-  #forget(nodeId: number): void {
+  #checkRemoved(nodeId: number): void {
     if (!this.#checker.latestImage.removedNodes.has(nodeId)) throw new Error(`node ${nodeId} stops without having been removed`);
+  }
+
+  #forget(nodeId: number): void {
     this.trace(nodeId, 'learns of its removal');
     this.nodes = this.nodes.filter((other) => other !== nodeId);
   }

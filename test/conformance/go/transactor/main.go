@@ -65,7 +65,9 @@ func initialize(ctx context.Context, args lines.Args) error {
 		producer.Close()
 	}
 	transactionalID = args.ID
-	producer = client(kgo.TransactionalID(args.ID), kgo.TransactionTimeout(time.Duration(args.TimeoutMs)*time.Millisecond))
+	// The default, snappy, removes the padding that makes the segments of the compacted topic fill.
+	uncompressed := kgo.ProducerBatchCompression(kgo.NoCompression())
+	producer = client(kgo.TransactionalID(args.ID), uncompressed, kgo.TransactionTimeout(time.Duration(args.TimeoutMs)*time.Millisecond))
 	_, _, err := producer.ProducerID(ctx)
 	return err
 }
