@@ -7,13 +7,15 @@ import { configDefaults, defineConfig, type TestProjectInlineConfiguration } fro
 type Options = NonNullable<TestProjectInlineConfiguration['test']>;
 
 const longTests = '**/*.long.test.ts';
+const diskTests = 'test/fault/disk';
 
 /** Loading extra certificates triples the time that Node takes to start, and only tests that run `npm install` need them. */
 const withoutExtraCertificates = { NODE_EXTRA_CA_CERTS: '' };
 const projectsThatDownload = ['conformance', 'packages'];
 
 function project(name: string, include: readonly string[], options: Options = {}): TestProjectInlineConfiguration {
-  const exclude = [...configDefaults.exclude, '**/target/**', 'dist/**', ...(name === 'long' ? [] : [longTests])];
+  const exclude = [...configDefaults.exclude, '**/target/**', 'dist/**', ...(name.endsWith('long') ? [] : [longTests])];
+  if (name === 'long') exclude.push(`${diskTests}/**`);
   const env = projectsThatDownload.includes(name) ? {} : withoutExtraCertificates;
   // Time limits are generous: they end a hang, and do not judge speed on a busy machine.
   return { test: { name, include: [...include], exclude, env, testTimeout: 60_000, hookTimeout: 60_000, ...options } };
@@ -34,8 +36,9 @@ export default defineConfig({
       // Only `npm run test:all` runs these.
       project('long', [`{ts,bench,test}/${longTests}`]),
       project('browser', testsIn('test/e2e/browser'), { fileParallelism: false, expect: { poll: { timeout: 30_000 } } }),
-      // Needs root. Its stage runs in a private mount namespace.
-      project('disk', testsIn('test/fault/disk')),
+      // These need root. Their stages run in a private mount namespace.
+      project('disk', testsIn(diskTests)),
+      project('disk-long', [`${diskTests}/${longTests}`], { testTimeout: 300_000 }),
       // Needs an empty network namespace, whose one throttled interface all files share.
       project('network', testsIn('test/fault/network'), { fileParallelism: false }),
       // Needs root. Only `npm run test:all` runs it.

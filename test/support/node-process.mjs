@@ -26,6 +26,7 @@ const running = new Set();
  * @property {number} [filesMax] Limit on open descriptors, including sockets.
  * @property {boolean} [choosesShards] Whether the node picks its own number of shards, from its profile or the cores.
  * @property {string} [main] The `millrace` script of another release.
+ * @property {Readonly<Record<string, string>>} [env] Further environment variables, such as those of a `FaultyClock`.
  */
 
 const anyPorts = { '--gateway': '127.0.0.1:0', '--kafka': '127.0.0.1:0' };
@@ -40,13 +41,16 @@ const severalShards = { '--shards': '3' };
  * @param {readonly string[]} options
  * @param {ProcessOptions} [processOptions]
  */
-function spawnNode(data, options, { filesMax, choosesShards = false, main = currentMain } = {}) {
+function spawnNode(data, options, { filesMax, choosesShards = false, main = currentMain, env } = {}) {
   // A config file has its own addresses.
   const defaults = { ...(!options.includes('--config') && anyPorts), ...(!choosesShards && severalShards) };
   const added = Object.entries(defaults).flatMap(([name, value]) => (options.includes(name) ? [] : [name, value]));
   const args = [main, 'start', '--data', data, ...added, ...options];
   const limit = filesMax === undefined ? '' : `ulimit -n ${filesMax}; `;
-  const child = spawn('sh', ['-c', `${limit}exec "$0" "$@"`, process.execPath, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn('sh', ['-c', `${limit}exec "$0" "$@"`, process.execPath, ...args], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+    env: { ...process.env, ...env },
+  });
   running.add(child);
   const exited = once(child, 'close').then(([code]) => {
     running.delete(child);

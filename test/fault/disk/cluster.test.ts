@@ -4,8 +4,8 @@ import { type Client, connect } from '../../../ts/sdk/node/index.js';
 import { SdkLoad } from '../../e2e/cluster/sdk-load.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { FaultyDisk } from '../../support/faulty-disk.mjs';
 import { killAll } from '../../support/node-process.mjs';
-import { SmallDisk } from './small-disk.js';
 
 // Node 3 of three keeps its data on a small disk of its own.
 
@@ -13,12 +13,12 @@ removeDirectoriesAfterwards();
 
 const partitionsCount = 6;
 const patience = { timeout: 30_000 };
-let disk: SmallDisk;
+let disk: FaultyDisk;
 let client: Client;
 let load: SdkLoad;
 
 beforeEach(async () => {
-  disk = new SmallDisk(256);
+  disk = new FaultyDisk(256);
   const cluster = await ProcessCluster.plan(await newDirectory(), { options: ['--journal', '8MiB'] });
   symlinkSync(disk.path, cluster.dataOf(3));
   await Promise.all(cluster.nodeIds.map((nodeId) => cluster.start(nodeId)));

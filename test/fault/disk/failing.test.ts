@@ -7,25 +7,25 @@ import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
 import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
 import { fetch as fetchApi } from '../../../ts/wire/kafka/schema/01-fetch.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { FaultyDisk } from '../../support/faulty-disk.mjs';
 import { Client } from '../../support/gateway/client.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode, startFailingNode, startNode } from '../../support/node-process.mjs';
 import { batchOf } from '../../support/store.js';
 import { numbersIn, Writer } from './records.js';
-import { SmallDisk } from './small-disk.js';
 
 const options = ['--journal', '8MiB', '--shards', '1'];
 
 removeDirectoriesAfterwards();
 
-let disk: SmallDisk;
+let disk: FaultyDisk;
 let data: string;
 let node: RunningNode;
 let sdk: Sdk;
 let writer: Writer;
 
 beforeEach(async () => {
-  disk = new SmallDisk(96);
+  disk = new FaultyDisk(96);
   data = join(disk.path, 'data');
   node = await startNode(data, options);
   sdk = await connect(node.gateway);

@@ -3,22 +3,22 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { connect } from '../../../ts/sdk/node/index.js';
+import { FaultyDisk } from '../../support/faulty-disk.mjs';
 import { Client } from '../../support/gateway/client.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 import { batchOf } from '../../support/store.js';
 import { numbersIn, Writer } from './records.js';
-import { SmallDisk } from './small-disk.js';
 
 // With the threshold at 100 %, the node hits ENOSPC instead of its own disk usage limit.
 const options = ['--disk-full-percent', '100', '--journal', '8MiB', '--shards', '1'];
 /** The delivery timeout. A full disk is a retriable error, so clients keep retrying until then. */
 const deliveryTimeoutMs = 2_000;
 
-let disk: SmallDisk;
+let disk: FaultyDisk;
 let data: string;
 
 beforeEach(() => {
-  disk = new SmallDisk(48);
+  disk = new FaultyDisk(48);
   data = join(disk.path, 'data');
 });
 

@@ -3,7 +3,7 @@ import { chromiumPath } from './chromium.js';
 import { postgresProgram } from './postgres.js';
 
 const diskProbe = `
-place=$(mktemp -d) && command -v fstrim resizepart >/dev/null && unshare --mount sh -ec '
+place=$(mktemp -d) && ls /usr/lib/*/faketime && command -v fstrim resizepart >/dev/null && unshare --mount sh -ec '
   mount -t tmpfs -o size=8m tmpfs "$0" && cd "$0" && truncate -s 4M image && mkdir disk
   device=$(losetup --find --show --partscan image) && trap "losetup --detach $device" EXIT
   addpart "$device" 1 2048 4096 && mkfs.ext4 -q "\${device}p1" && mount "\${device}p1" disk' "$place"
@@ -25,10 +25,10 @@ export const optionalTools = {
     probe: [chromiumPath(), '--version'],
     install: 'apt-get install chromium, or MILLRACE_CHROMIUM=/path/to/chromium',
   },
-  // Partitioned loop devices in a private mount namespace, as test/fault/disk/small-disk.ts requires.
+  // Partitioned loop devices in a private mount namespace, as test/support/faulty-disk.mjs requires, and libfaketime.
   disks: {
     probe: ['sh', '-c', diskProbe],
-    install: 'root with loop devices; apt-get install e2fsprogs mount util-linux',
+    install: 'root with loop devices; apt-get install e2fsprogs mount util-linux perl-base libfaketime',
   },
   // A token bucket filter on loopback in a private network namespace, as test/fault/network/link.ts requires.
   tc: {

@@ -182,6 +182,13 @@ export const allStages: readonly Stage[] = [
     count: byCargo,
   },
   { name: 'typescript-long', command: vitest('long'), ...vitestResults, secondsMax: 2400 },
+  {
+    name: 'disk-long',
+    command: ['unshare', '--mount', ...vitest('disk-long')],
+    ...vitestResults,
+    needs: 'disks',
+    secondsMax: 1800,
+  },
   ...otherClients,
   { name: 'cluster-faults', command: vitest('cluster-faults'), ...vitestResults, needs: 'clusterFaults', secondsMax: 900 },
   { name: 'package', command: [process.execPath, 'dist/tools/package.js'], count: byExitCode, secondsMax: 600 },

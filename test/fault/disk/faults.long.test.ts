@@ -1,0 +1,97 @@
+import { closeSync, existsSync, fsyncSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { connect } from '../../../ts/sdk/node/index.js';
+import { flipBit, journalWrites, metadataFrames, segmentBatches, segmentFiles } from '../../support/bit-rot.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { FaultyClock } from '../../support/faulty-clock.mjs';
+import { FaultyDisk } from '../../support/faulty-disk.mjs';
+import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
+import { Writer } from './records.js';
+
+// A test that survives a fault proves nothing unless the fault is real. These tests show that each one is.
+
+removeDirectoriesAfterwards();
+
+const options = ['--journal', '8MiB', '--shards', '1'];
+let disk: FaultyDisk;
+
+beforeEach(() => {
+  disk = new FaultyDisk(96);
+});
+
+afterEach(async () => {
+  killAll();
+  await disk.remove();
+});
+
+function writeDurably(name: string): void {
+  const descriptor = openSync(join(disk.path, name), 'w');
+  writeFileSync(descriptor, name);
+  fsyncSync(descriptor);
+  closeSync(descriptor);
+}
+
+const isOnDisk = (name: string) => existsSync(join(disk.path, name)) && readFileSync(join(disk.path, name), 'utf8') === name;
+
+test('a power cut keeps what was synced and loses the page cache', async () => {
+  writeDurably('synced');
+  writeFileSync(join(disk.path, 'cached'), 'cached');
+  await disk.cutPower();
+  expect(['synced', 'cached'].filter(isOnDisk)).toEqual(['synced']);
+});
+
+test('a rollback loses what was synced after the snapshot', async () => {
+  writeDurably('before');
+  await disk.snapshot();
+  writeDurably('after');
+  await disk.rollBack();
+  expect(['before', 'after'].filter(isOnDisk)).toEqual(['before']);
+});
+
+test('a sync on a hung disk completes only after the release, and on a slow disk between two stalls', async () => {
+  const file = await open(join(disk.path, 'file'), 'w');
+  await disk.hang();
+  const synced = file.write('text').then(() => file.sync());
+  expect(await Promise.race([synced, sleep(500, 'hangs')])).toBe('hangs');
+  await disk.release();
+  await synced;
+  disk.stallRepeatedly(100, 50);
+  await file.write('more').then(() => file.sync());
+  await file.close();
+});
+
+test('a node notices a flipped bit in its journal and in its metadata', async () => {
+  const data = join(disk.path, 'data');
+  const node = await startNode(data, options);
+  const client = await connect(node.gateway);
+  const writer = await new Writer(client, 'kept').create();
+  for (let round = 0; round < 3; round++) await writer.writeAll(8);
+  await expect.poll(() => segmentFiles(data).flatMap(segmentBatches).length, { timeout: 30_000 }).toBeGreaterThan(0);
+  await client.destroy();
+  await node.kill('SIGKILL');
+  for (const [extent, complaint] of [
+    [journalWrites(data)[0]?.at(-2), /journal/],
+    [metadataFrames(data)[0], /metadata/],
+  ] as const) {
+    if (extent === undefined) throw new Error(`found nothing to damage for ${complaint}`);
+    flipBit(extent);
+    expect((await startFailingNode(data, options)).log).toMatch(complaint);
+    flipBit(extent);
+  }
+});
+
+test("a node's wall clock is wrong from its start, and changes while it runs", async () => {
+  const dayMs = 86_400_000;
+  const clock = new FaultyClock(join(await newDirectory(), 'clock'), 30 * dayMs);
+  const node = await startNode(join(disk.path, 'data'), options, { env: clock.env });
+  const daysAhead = async () => {
+    const date = (await fetch(`${node.url}/healthz`)).headers.get('date') ?? '';
+    return Math.round((Date.parse(date) - Date.now()) / dayMs);
+  };
+  expect(await daysAhead()).toBe(30);
+  clock.set(-30 * dayMs);
+  await expect.poll(daysAhead, { timeout: 30_000 }).toBe(-30);
+});
