@@ -89,6 +89,7 @@ export async function startLink(memory = 64 << 20) {
       partition,
       ...alone,
       elr: [],
+      lastKnownElr: [],
       uncleanEpoch: -1,
       ...change,
     }));

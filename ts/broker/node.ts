@@ -26,6 +26,7 @@ import { createConnectionLimiter } from '../native/connection-limiter.js';
 import { diskSpace } from '../native/disk-space.js';
 import type { DataDirectory } from '../native/log.js';
 import type { PeerListener } from '../peer/listener.js';
+import { recordCleanStop, takeCleanStop } from './clean-stop.js';
 import { LogCleaner } from './cleaner/log-cleaner.js';
 import { CleanerReporter } from './cleaner/reporter.js';
 import { systemRandom } from './clock.js';
@@ -202,8 +203,9 @@ export class Node {
       return topics.get(topicId)?.name ?? deleted.get(topicId);
     };
     this.#shardFailures = new ShardFailures(clock, log, nameOf);
+    const options = controlPlaneOptions(config, directory, takeCleanStop(config.data, directory), shardsCount, peerTls);
     this.#controlPlane = new ControlPlane(
-      { ...controlPlaneOptions(config, directory, shardsCount, peerTls), log: consensus.value, clock, random: systemRandom },
+      { ...options, log: consensus.value, clock, random: systemRandom },
       {
         onAssignment: (number, assignment) => this.#hostOf(assignment.shard).assign(number, assignment),
         onRoles: (update) => this.#hostOf(update.shard).roles(update),
@@ -526,6 +528,7 @@ export class Node {
     await repairStopped;
     const problems = await Promise.all(this.#threads.map((thread) => thread.close()));
     await this.#records.close();
+    if (problems.flat().length === 0) recordCleanStop(this.#data, this.#directory);
     // Remove the file before releasing the lock, after which it could belong to another node.
     removeNodeFile(this.#data, this.#log);
     this.#directory.close();

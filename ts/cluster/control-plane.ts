@@ -129,8 +129,14 @@ export class ControlPlane {
     this.#events = events;
     const onFatal = (reason: ExitReason, message: string) => this.#fatal(reason, message);
     const own = () => this.#bootstrap.own;
-    // A replica that is between two shards would be reported as empty.
-    const logEnds: ControlPlaneEvents['logEnds'] = (names, done) => publisher.afterShardMoves(() => events.logEnds(names, done));
+    const isServing = () => this.#phase === 'opened' || this.#phase === 'ready';
+    // A replica that is not open yet or is between two shards would be reported as empty, and one that has a leader can change.
+    const logEnds: ControlPlaneEvents['logEnds'] = (names, done) => {
+      const isOffline = ({ topicId, partition }: PartitionName) =>
+        replica.image.topics.get(topicId)?.partitions[partition]?.leader === noNode;
+      if (isServing()) publisher.afterShardMoves(() => events.logEnds(names.filter(isOffline), done));
+      else done([]);
+    };
     const replica = new MetadataReplica(options.log, clock, {
       onDelta: (delta) => this.#onDelta(delta),
       onProgress: () => this.#onProgress(),
@@ -146,7 +152,8 @@ export class ControlPlane {
         serveRequest({ links, clock, controller, client, publications, balancing, logEnds, onRepairRequest }, ...request),
       onChange: () => this.#review(),
     });
-    const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own });
+    const reportsOf = (name: PartitionName) => this.#elections.reportsOf(name);
+    const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own, reportsOf });
     const client = new ControllerClient(raft, links, controller, 2 * capacity);
     const publisher = new MetadataPublisher(
       { nodeId, shardsCount: description.shardsCount, clock },
@@ -166,9 +173,13 @@ export class ControlPlane {
     const onRejected = (message: string) =>
       peers === undefined ? onFatal('corruption', message) : onFatal('wrongUsage', message);
     this.#registration = new Registration({ replica, client, links, clock, description, freshClusterId, own, onRejected });
-    this.#elections = new LongestLogElections(replica, controller, (candidate, names, done) =>
-      candidate === nodeId ? logEnds(names, done) : requestLogEnds(links.toNode(candidate), names, done),
-    );
+    this.#elections = new LongestLogElections({
+      replica,
+      controller,
+      longWaitMs: settings.recoveryTimeoutMs,
+      ask: (other, names, done) => (other === nodeId ? logEnds(names, done) : requestLogEnds(links.toNode(other), names, done)),
+      onLog: events.onLog,
+    });
     const balancing: Balancing = new Balancing({
       nodeId,
       links,
@@ -183,7 +194,6 @@ export class ControlPlane {
       measureUsage: events.measureUsage,
       onLog: events.onLog,
     });
-    const isServing = () => this.#phase === 'opened' || this.#phase === 'ready';
     this.commands = new AdminCommands({
       nodeId,
       replica,

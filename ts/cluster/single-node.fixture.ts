@@ -39,6 +39,7 @@ export function singleNodeOptions(node: SingleNode): ControlPlaneOptions {
       offsetsTopic,
       transactionsTopic: { configs: {} },
       auditTopic: { configs: {} },
+      recoveryTimeoutMs: 0,
       groupSettings: defaultGroupConfigSettings,
     },
   };

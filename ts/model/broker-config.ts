@@ -124,6 +124,14 @@ export const brokerSettings = {
     max: metadataVersions.max,
     help: "Highest metadata version that this node accepts. During an upgrade, set it to the cluster's current one to keep a rollback possible after the last node is upgraded.",
   },
+  'unclean.recovery.timeout.ms': {
+    kind: 'count',
+    value: 'MS',
+    default: 300_000,
+    min: 0,
+    max: 2 ** 31 - 1,
+    help: 'How long a partition stays offline to wait for absent replicas, if those that are running have crashed and may have lost records. Afterwards the longest available log is elected.',
+  },
   'follower-reads': {
     kind: 'flag',
     default: true,

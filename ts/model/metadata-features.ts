@@ -18,6 +18,7 @@ export const metadataFeatures = {
   'tiered storage': 4,
   mirroring: 4,
   'schema ID validation': 4,
+  'keeping idle replicas eligible': 5,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

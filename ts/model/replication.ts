@@ -18,6 +18,8 @@ export interface PartitionRole extends PartitionName {
   readonly isr: readonly number[];
   /** Eligible leader replicas: not in sync, but known to hold every committed record. */
   readonly elr: readonly number[];
+  /** Replicas that were eligible until they crashed. The leader commits nothing while this list or `elr` has a member. */
+  readonly lastKnownElr: readonly number[];
   /** `min.insync.replicas`, capped by the number of replicas. A change to it alone does not raise `partitionEpoch`. */
   readonly minInSyncReplicas: number;
   /**
@@ -73,4 +75,6 @@ export interface ReplicaLogEnd extends PartitionName {
   /** The leader epoch of the last batch, or -1 if the log has none. */
   readonly leaderEpoch: number;
   readonly end: number;
+  /** Where the last few epochs before `leaderEpoch` end in this log. Older releases do not say. */
+  readonly earlierEpochs?: readonly { readonly leaderEpoch: number; readonly end: number }[] | undefined;
 }

@@ -517,6 +517,10 @@ export function minInSyncReplicasOf(configs: TopicConfigs, defaults: TopicDefaul
   return Number(effectiveConfig(configs, 'min.insync.replicas', defaults));
 }
 
+export function allowsUncleanElection(configs: TopicConfigs, defaults: TopicDefaults): boolean {
+  return effectiveConfig(configs, 'unclean.leader.election.enable', defaults) === 'true';
+}
+
 export interface DescribedConfig {
   readonly name: string;
   readonly value: string;

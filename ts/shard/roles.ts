@@ -5,13 +5,16 @@ import type { LogStore } from '../native/log.js';
 import { keyOf, type Partition } from './partition.js';
 
 export interface RolesPorts {
-  readonly store: Pick<LogStore, 'setRole' | 'setActiveNodes' | 'takeIsrProposals' | 'partition' | 'extent'>;
+  readonly store: Pick<LogStore, 'setRole' | 'setActiveNodes' | 'takeIsrProposals' | 'partition' | 'extent' | 'epochEnd'>;
   readonly partitions: ReadonlyMap<number, Partition>;
   /** Called for a partition with watchers that this node leads, whose high watermark may have moved while it did not. */
   readonly onLeading: (partition: Partition) => void;
   /** Called when the store refuses to lead a partition. The partition then has no role until its next leader epoch. */
   readonly onRoleRejected: (name: PartitionName, reason: string) => void;
 }
+
+/** A disk that forgets its last seconds loses few leader epochs. */
+const reportedEpochsMax = 4;
 
 /**
  * Passes the controller's roles to the store, which applies the rules (native/src/storage/replica), and the store's ISR
@@ -132,7 +135,14 @@ export class Roles {
     return names.map(({ topicId, partition }) => {
       const handle = this.#byName.get(keyOf({ topicId, partition }))?.handle;
       const state = handle === undefined ? undefined : this.#ports.store.partition(handle);
-      return { topicId, partition, leaderEpoch: state?.lastBatchEpoch ?? -1, end: state?.end ?? 0 };
+      if (handle === undefined || state === undefined) return { topicId, partition, leaderEpoch: -1, end: 0 };
+      const leaderEpoch = state.lastBatchEpoch;
+      return { topicId, partition, leaderEpoch, end: state.end, earlierEpochs: this.#epochsBefore(handle, leaderEpoch) };
     });
+  }
+
+  #epochsBefore(handle: number, leaderEpoch: number, count = reportedEpochsMax): NonNullable<ReplicaLogEnd['earlierEpochs']> {
+    const found = count > 0 && leaderEpoch > 0 ? this.#ports.store.epochEnd(handle, leaderEpoch - 1) : undefined;
+    return found === undefined ? [] : [found, ...this.#epochsBefore(handle, found.leaderEpoch, count - 1)];
   }
 }

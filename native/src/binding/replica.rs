@@ -11,6 +11,7 @@ pub struct BindingRole {
     pub replicas: Vec<i32>,
     pub isr: Vec<i32>,
     pub elr: Vec<i32>,
+    pub last_known_elr: Vec<i32>,
     pub min_in_sync_replicas: u32,
     pub unclean_epoch: i32,
 }
@@ -32,9 +33,19 @@ pub struct BindingIsrProposal {
 
 impl From<BindingRole> for RoleAssignment {
     fn from(role: BindingRole) -> Self {
-        let BindingRole { leader, leader_epoch, partition_epoch, replicas, isr, elr, min_in_sync_replicas, unclean_epoch } = role;
+        let BindingRole {
+            leader,
+            leader_epoch,
+            partition_epoch,
+            replicas,
+            isr,
+            elr,
+            last_known_elr,
+            min_in_sync_replicas,
+            unclean_epoch,
+        } = role;
         let min_in_sync_replicas = min_in_sync_replicas as usize;
-        Self { leader, leader_epoch, partition_epoch, replicas, isr, elr, min_in_sync_replicas, unclean_epoch }
+        Self { leader, leader_epoch, partition_epoch, replicas, isr, elr, last_known_elr, min_in_sync_replicas, unclean_epoch }
     }
 }
 

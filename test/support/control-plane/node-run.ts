@@ -98,6 +98,7 @@ export class NodeRun {
           transactionsTopic: { configs: {} },
           auditTopic: { configs: {} },
           balance: world.balance,
+          recoveryTimeoutMs: 300_000,
           groupSettings: defaultGroupConfigSettings,
         },
         peers: {

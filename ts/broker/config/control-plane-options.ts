@@ -18,6 +18,7 @@ import { transactionsTopicSettings } from './transaction-settings.js';
 export function controlPlaneOptions(
   config: BrokerConfig,
   { report }: DataDirectory,
+  hasStoppedCleanly: boolean,
   shardsCount: number,
   peerTls: PeerTls | undefined,
 ): Omit<ControlPlaneOptions, 'log' | 'clock' | 'random'> {
@@ -35,6 +36,7 @@ export function controlPlaneOptions(
     description: {
       shardsCount,
       version,
+      hasStoppedCleanly,
       rack: config.rack,
       peer: peer && formatAddress(peer),
       gateway: gateways.map(formatListener).join(','),
@@ -47,6 +49,7 @@ export function controlPlaneOptions(
       transactionsTopic: transactionsTopicSettings(config),
       auditTopic: auditTopicSettings(config),
       groupSettings: groupConfigSettingsOf(config),
+      recoveryTimeoutMs: config['unclean.recovery.timeout.ms'],
       balance: {
         leaderCheckMs: config['auto.leader.rebalance.enable']
           ? 1000 * config['leader.imbalance.check.interval.seconds']

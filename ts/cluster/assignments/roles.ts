@@ -21,7 +21,7 @@ export function roleChanges(before: Image, after: Image, touched: Iterable<Topic
     const hasNewMin = min !== minInSyncReplicasOf(previous?.configs ?? {}, before.topicDefaults);
     const [shardOf, local] = [shardsOfTopic(topicId), localShards(layout, topicId)];
     for (const [partition, state] of topic.partitions.entries()) {
-      const { leader, leaderEpoch, partitionEpoch, replicas, isr, elr, uncleanEpoch } = state;
+      const { leader, leaderEpoch, partitionEpoch, replicas, isr, elr, lastKnownElr, uncleanEpoch } = state;
       const isRemoved = !replicas.includes(nodeId);
       if (isRemoved && previous?.partitions[partition]?.replicas.includes(nodeId) !== true) continue;
       if (!hasNewMin && previous?.partitions[partition]?.partitionEpoch === partitionEpoch) continue;
@@ -37,6 +37,7 @@ export function roleChanges(before: Image, after: Image, touched: Iterable<Topic
         replicas,
         isr,
         elr,
+        lastKnownElr,
         minInSyncReplicas: requiredIsrCount(state, min),
         uncleanEpoch,
         ...(isRemoved && { leader: noNode, isRemoved }),

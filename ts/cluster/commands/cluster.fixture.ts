@@ -68,6 +68,10 @@ export class TestCluster {
     this.commit(registerNode(this.image, { ...nextStart(this.image, nodeId), ...overrides }));
   }
 
+  startAfterCleanStop(nodeId: number): void {
+    this.start(nodeId, { hasStoppedCleanly: true });
+  }
+
   startWith(nodeId: number, settings: SettingValues): void {
     this.start(nodeId, nextStart(this.image, nodeId, settings));
   }

@@ -3,6 +3,7 @@ import type { Failure } from '../../model/errors.js';
 import { ok } from '../../model/result.js';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
+import { compareLogs, type ReportsOf } from './elect-longest-logs.js';
 import { PartitionChanges } from './partition-changes.js';
 
 type ElectionKind = LeaderElectionRequest['kind'];
@@ -11,11 +12,12 @@ type ElectionKind = LeaderElectionRequest['kind'];
 export function electLeaders(
   image: Image,
   { kind, partitions }: LeaderElectionRequest,
+  reportsOf: ReportsOf = () => [],
 ): Decision<readonly LeaderElectionResult[]> {
   const changes = new PartitionChanges(image);
   const results: LeaderElectionResult[] = [];
   for (const { topic, partition } of partitions ?? allPartitions(image)) {
-    const failure = elect(image, changes, kind, topic, partition);
+    const failure = elect(image, changes, kind, topic, partition, reportsOf);
     if (failure === undefined) results.push({ topic, partition });
     else if (partitions !== undefined || failure.error !== 'election-not-needed') results.push({ topic, partition, failure });
   }
@@ -32,6 +34,7 @@ function elect(
   kind: ElectionKind,
   topic: string,
   partition: number,
+  reportsOf: ReportsOf,
 ): Failure | undefined {
   const topicId = image.byName.get(topic)?.topicId;
   if (topicId === undefined) return { error: 'unknown-topic' };
@@ -41,9 +44,10 @@ function elect(
   const { leader, replicas, failed } = state;
   if (isPreferred ? leader === replicas[0] : leader !== noNode && !failed.includes(leader))
     return { error: 'election-not-needed' };
+  const compared = compareLogs(image, { topicId, partition }, reportsOf({ topicId, partition }));
   let isElected = false;
   changes.change({ topicId, partition }, (draft) => {
-    isElected = isPreferred ? draft.electPreferred() : draft.electUnclean();
+    isElected = isPreferred ? draft.electPreferred() : draft.electUnclean(compared?.longest, compared?.absent);
   });
   if (isElected) return undefined;
   return { error: isPreferred ? 'preferred-leader-not-available' : 'eligible-leaders-not-available' };

@@ -1,63 +1,134 @@
-// Recovers `buffered` partitions whose candidates for leader have all restarted. Each may have lost an unsynced tail, so
-// the controller asks them all for their log ends and elects the one that has the most.
+// Elects a leader for a partition whose available candidates have all crashed. Any of them may have lost the end of its log:
+// a `buffered` topic its unsynced tail, and any topic whatever a faulty disk forgot or damaged. The controller therefore asks
+// every replica where its log ends, and elects the longest (decision 0127).
+//
+//   the candidates that have reported                       wait for the other replicas
+//   all, and at least two                                   none
+//   the only one                                            short, in case its disk has lost what another replica holds
+//   two, of an `fsync` topic                                short: one faulty disk cannot have shortened both logs
+//   fewer                                                   long, or short if the topic allows unclean elections
+//   none                                                    until an operator asks for an unclean election
 
 import type { PartitionName } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
 import { ok } from '../../model/result.js';
-import type { Image, TopicImage } from '../metadata/image.js';
-import type { Decision } from './decision.js';
+import { allowsUncleanElection } from '../../model/topic-config.js';
+import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
+import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
-import { logEndCandidates } from './partition-rules.js';
 import { cheapest } from './tally.js';
 
-export interface AwaitingPartition extends PartitionName {
-  readonly partitionEpoch: number;
-  /** The nodes to ask. All of them are active. */
-  readonly candidates: readonly number[];
+/** The log end of one run of a node. It holds for as long as the partition stays offline in the leader epoch `offlineEpoch`. */
+export interface LogEndReport extends ReplicaLogEnd, NodeRun {
+  readonly offlineEpoch: number;
 }
 
-/** One node's log end, with the partition epoch as of the time when it was requested. */
-export interface LogEndReport extends ReplicaLogEnd {
-  readonly nodeId: number;
-  readonly partitionEpoch: number;
+export type ReportsOf = (name: PartitionName) => readonly LogEndReport[];
+
+export type ElectionWait = 'none' | 'short' | 'long' | 'operator';
+
+export interface LogComparison {
+  /** The replicas that have the longest log. */
+  readonly longest: readonly number[];
+  /** The candidates that have not reported. */
+  readonly absent: readonly number[];
+  readonly wait: ElectionWait;
+}
+
+export interface OfflinePartition extends PartitionName {
+  readonly offlineEpoch: number;
+  /** The running nodes whose replicas have data. */
+  readonly runs: readonly NodeRun[];
 }
 
 /** Topics in which every partition has a leader. The controller checks after each entry, and most topics are unchanged by it. */
 const onlineTopics = new WeakSet<TopicImage>();
 
-export function partitionsAwaitingLogEnds({ topics, nodes }: Image): readonly AwaitingPartition[] {
-  const stateOf = (nodeId: number) => nodes.get(nodeId)?.state;
-  const awaiting: AwaitingPartition[] = [];
-  for (const topic of topics.values()) {
-    const { topicId, partitions } = topic;
+export function offlinePartitions(image: Image): readonly OfflinePartition[] {
+  const offline: OfflinePartition[] = [];
+  for (const topic of image.topics.values()) {
     if (onlineTopics.has(topic)) continue;
-    if (partitions.every(({ leader }) => leader !== noNode)) {
-      onlineTopics.add(topic);
-      continue;
-    }
+    const { topicId, partitions } = topic;
+    if (partitions.every(({ leader }) => leader !== noNode)) onlineTopics.add(topic);
     for (const [partition, state] of partitions.entries()) {
-      const candidates = logEndCandidates(state, stateOf);
-      if (candidates.length > 0) awaiting.push({ topicId, partition, partitionEpoch: state.partitionEpoch, candidates });
+      const runs = state.leader === noNode ? runsWithData(image, state) : [];
+      if (runs.length > 0) offline.push({ topicId, partition, offlineEpoch: state.leaderEpoch, runs });
     }
   }
-  return awaiting;
+  return offline;
 }
 
-/** Elects a leader for each waiting partition that has a current report from every candidate. */
-export function electLongestLogs(image: Image, reports: readonly LogEndReport[]): Decision<undefined> {
-  const reported = new Map(reports.map((report) => [keyOf(report, report.nodeId), report]));
+function runsWithData({ nodes }: Image, { replicas, emptied }: PartitionImage): readonly NodeRun[] {
+  return replicas.flatMap((nodeId) => {
+    const node = nodes.get(nodeId);
+    return node?.state === 'active' && !emptied.includes(nodeId) ? [{ nodeId, brokerEpoch: node.brokerEpoch }] : [];
+  });
+}
+
+/** Returns `undefined` if the partition has a leader, or none of the reports is current. */
+export function compareLogs(image: Image, name: PartitionName, all: readonly LogEndReport[]): LogComparison | undefined {
+  const topic = image.topics.get(name.topicId);
+  const state = topic?.partitions[name.partition];
+  if (topic === undefined || state?.leader !== noNode) return undefined;
+  const { replicas, elr, lastKnownElr, emptied, failed } = state;
+  const candidates = [...elr, ...lastKnownElr];
+  const reports = all.filter(
+    (report) =>
+      report.offlineEpoch === state.leaderEpoch &&
+      nodeOfRun(image, report)?.state === 'active' &&
+      !emptied.includes(report.nodeId) &&
+      (candidates.includes(report.nodeId) || !failed.includes(report.nodeId)),
+  );
+  if (reports.length === 0) return undefined;
+  const present = reports.filter(({ nodeId }) => candidates.includes(nodeId));
+  const absent = candidates.filter((nodeId) => !present.some((report) => report.nodeId === nodeId));
+
+  const waitFor = (): ElectionWait => {
+    if (present.length === 0) return 'operator';
+    // An eligible replica has not crashed. It is compared only because it has reported a failure.
+    if (present.some(({ nodeId }) => elr.includes(nodeId))) return 'none';
+    if (absent.length === 0) return present.length > 1 || reports.length === replicas.length - emptied.length ? 'none' : 'short';
+    const hasTwoSyncedLogs = topic.settings.durability === 'fsync' && present.length > 1;
+    return hasTwoSyncedLogs || allowsUncleanElection(topic.configs, image.topicDefaults) ? 'short' : 'long';
+  };
+
+  // A replica that is no candidate may hold an uncommitted batch of a higher epoch in the place of committed ones. It wins only
+  // if its log continues the best candidate's.
+  const contenders = present.length > 0 ? present : reports;
+  const best = latest(contenders);
+  const longer = reports.filter((report) => continues(report, best));
+  const winner = longer.length > 0 ? latest(longer) : best;
+  const tied = (longer.length > 0 ? longer : contenders).filter(
+    ({ leaderEpoch, end }) => leaderEpoch === winner.leaderEpoch && end === winner.end,
+  );
+  return { longest: tied.map(({ nodeId }) => nodeId), absent, wait: waitFor() };
+}
+
+function latest(reports: readonly LogEndReport[]): LogEndReport {
+  return cheapest(reports, [({ leaderEpoch }) => -leaderEpoch, ({ end }) => -end]);
+}
+
+/** Whether `log` is longer than `prefix`, and agrees with it. A log without batches agrees with any other. */
+function continues(log: ReplicaLogEnd, prefix: ReplicaLogEnd): boolean {
+  if (log.end <= prefix.end) return false;
+  if (log.leaderEpoch < 0 || prefix.leaderEpoch < 0) return true;
+  return [log, ...(log.earlierEpochs ?? [])].some(
+    ({ leaderEpoch, end }) => leaderEpoch === prefix.leaderEpoch && end >= prefix.end,
+  );
+}
+
+/** Elects the longest log of each partition whose wait, which the controller has timed, is over. */
+export function electLongestLogs(
+  image: Image,
+  waited: readonly (PartitionName & { readonly wait: ElectionWait })[],
+  reportsOf: ReportsOf,
+): Decision<undefined> {
   const changes = new PartitionChanges(image);
-  for (const awaiting of partitionsAwaitingLogEnds(image)) {
-    const ends = awaiting.candidates.flatMap((nodeId) => reported.get(keyOf(awaiting, nodeId)) ?? []);
-    if (ends.length < awaiting.candidates.length) continue;
-    const longest = cheapest(ends, [({ leaderEpoch }) => -leaderEpoch, ({ end }) => -end]);
-    const tied = ends.filter(({ leaderEpoch, end }) => leaderEpoch === longest.leaderEpoch && end === longest.end);
-    changes.change(awaiting, (draft) => draft.electLongest(tied.map(({ nodeId }) => nodeId)));
+  for (const name of waited) {
+    const comparison = compareLogs(image, name, reportsOf(name));
+    if (comparison?.wait === name.wait)
+      changes.change(name, (draft) => draft.electLongest(comparison.longest, comparison.absent));
   }
   return ok({ records: changes.records, response: undefined });
-}
-
-function keyOf({ topicId, partition, partitionEpoch }: AwaitingPartition | LogEndReport, nodeId: number): string {
-  return `${topicId}/${partition}/${partitionEpoch}/${nodeId}`;
 }

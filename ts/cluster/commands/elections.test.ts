@@ -5,7 +5,7 @@ import { alterIsr } from './alter-isr.js';
 import { alterTopic } from './alter-topic.js';
 import { TestCluster } from './cluster.fixture.js';
 import { electLeaders } from './elect-leaders.js';
-import { electLongestLogs, partitionsAwaitingLogEnds } from './elect-longest-logs.js';
+import { compareLogs, electLongestLogs, type LogEndReport } from './elect-longest-logs.js';
 import { failReplicas } from './fail-replicas.js';
 import { fenceNodes, stopNode, unfenceNode } from './node-state.js';
 import { alterTopicDefaults } from './topic-defaults.js';
@@ -40,12 +40,23 @@ class OnePartition extends TestCluster {
   }
 
   /** Returns the error, if any. */
-  elect(kind: 'preferred' | 'unclean') {
-    return this.commit(electLeaders(this.image, { kind, partitions: [{ topic: 't', partition: 0 }] }))[0]?.failure?.error;
+  elect(kind: 'preferred' | 'unclean', ...reports: readonly LogEndReport[]) {
+    const request = { kind, partitions: [{ topic: 't', partition: 0 }] };
+    return this.commit(electLeaders(this.image, request, () => reports))[0]?.failure?.error;
   }
 
-  report(nodeId: number, leaderEpoch: number, end: number) {
-    return { ...this.name, nodeId, partitionEpoch: this.state?.partitionEpoch ?? 0, leaderEpoch, end };
+  report(nodeId: number, leaderEpoch: number, end: number): LogEndReport {
+    return { ...this.name, ...this.run(nodeId), offlineEpoch: this.state?.leaderEpoch ?? 0, leaderEpoch, end };
+  }
+
+  compare(...reports: readonly LogEndReport[]) {
+    return compareLogs(this.image, this.name, reports);
+  }
+
+  /** All nodes crash. These register one by one, before the controller has fenced any other. */
+  restartAfterPowerCut(...nodes: readonly number[]): void {
+    for (const nodeId of nodes) this.start(nodeId);
+    this.fence(...[1, 2, 3].filter((nodeId) => !nodes.includes(nodeId)));
   }
 }
 
@@ -56,7 +67,8 @@ describe('fencing', () => {
   test('a fenced leader is replaced from the ISR under a new epoch, and a fenced follower only leaves the ISR', () => {
     const cluster = new OnePartition();
     cluster.fence(1);
-    expect(cluster.state).toMatchObject({ leader: 2, leaderEpoch: 1, isr: [2, 3], elr: [], uncleanEpoch: -1 });
+    expect(cluster.state).toMatchObject({ leader: 2, leaderEpoch: 1, isr: [2, 3], elr: [1], uncleanEpoch: -1 });
+    cluster.setIsr('t', [2, 3]);
     cluster.fence(3);
     expect(cluster.state).toMatchObject({ leader: 2, leaderEpoch: 1, isr: [2], elr: [3] });
   });
@@ -69,6 +81,7 @@ describe('fencing', () => {
 
   test('an offline partition gets a leader when an eligible replica returns, and not when another does', () => {
     const cluster = new OnePartition();
+    cluster.setIsr('t', [1, 2]);
     for (const nodeId of [3, 2, 1]) cluster.fence(nodeId);
     cluster.unfence(3);
     expect(cluster.state).toMatchObject({ leader: noNode, isr: [], elr: [1, 2] });
@@ -76,6 +89,13 @@ describe('fencing', () => {
     expect(cluster.state).toMatchObject({ leader: 2, isr: [2], elr: [1], uncleanEpoch: -1 });
     cluster.setIsr('t', [2, 3]);
     expect(cluster.state).toMatchObject({ isr: [2, 3], elr: [] });
+  });
+
+  test('in a cluster with a node of the previous release, a large enough ISR clears the ELR at once', () => {
+    const cluster = new TestCluster(3, () => ({ metadataVersions: { min: 1, max: 4 } }));
+    cluster.create('t');
+    cluster.fence(3);
+    expect(cluster.partitions('t')).toMatchObject([{ elr: [] }]);
   });
 
   test('requests from an earlier run of a node change nothing', () => {
@@ -131,19 +151,42 @@ describe('ISR proposals', () => {
 });
 
 describe('restarts', () => {
-  test('the last replica standing is elected again after a power failure if the topic is fsync', () => {
-    const cluster = new OnePartition({ 'min.insync.replicas': '1' });
-    cluster.setIsr('t', [1]);
-    cluster.start(1);
-    expect(cluster.state).toMatchObject({ leader: 1, leaderEpoch: 1, isr: [1], uncleanEpoch: -1 });
+  test.each(['fsync', 'buffered'])('after all nodes have stopped cleanly, any complete %s replica is elected', (durability) => {
+    const cluster = new OnePartition({ durability, 'min.insync.replicas': '1' });
+    for (const nodeId of [1, 2]) cluster.stop(nodeId);
+    cluster.fence(1, 2);
+    cluster.startAfterCleanStop(1);
+    cluster.fence(3);
+    expect(cluster.state).toMatchObject({ leader: 1, uncleanEpoch: -1 });
   });
 
-  test('the last replica standing yields to an eligible replica after a power failure if the topic is buffered', () => {
-    const cluster = new OnePartition(buffered);
+  test('a replica is not eligible once the leader has committed without it', () => {
+    const cluster = new OnePartition({ 'min.insync.replicas': '1' });
+    cluster.stop(2);
+    cluster.setIsr('t', [1]);
+    cluster.fence(1, 2);
+    cluster.startAfterCleanStop(2);
+    expect(cluster.compare(cluster.report(2, 0, 5), cluster.report(3, 0, 7))).toMatchObject({ wait: 'operator' });
+    expect(cluster.elect('unclean', cluster.report(2, 0, 5), cluster.report(3, 0, 7))).toBeUndefined();
+    expect(cluster.state).toMatchObject({ leader: 3 });
+  });
+
+  test('a clean stop does not make up for an earlier crash', () => {
+    const cluster = new OnePartition();
+    cluster.fence(1, 2, 3);
+    cluster.start(1);
+    cluster.startAfterCleanStop(1);
+    // The run with start count 2 never registered.
+    cluster.start(2, { hasStoppedCleanly: true, startCount: 3 });
+    expect(cluster.state).toMatchObject({ leader: noNode, elr: [3], lastKnownElr: [1, 2] });
+  });
+
+  test.each(['fsync', 'buffered'])('the last %s replica standing yields to an eligible one after a crash', (durability) => {
+    const cluster = new OnePartition({ durability });
+    cluster.setIsr('t', [1, 2]);
     for (const nodeId of [3, 2]) cluster.fence(nodeId);
     cluster.start(1);
     expect(cluster.state).toMatchObject({ leader: noNode, elr: [2], lastKnownElr: [1] });
-    expect(partitionsAwaitingLogEnds(cluster.image)).toEqual([]);
     cluster.unfence(2);
     expect(cluster.state).toMatchObject({ leader: 2, uncleanEpoch: -1 });
   });
@@ -154,33 +197,12 @@ describe('restarts', () => {
     expect(cluster.state).toMatchObject({ leader: 2, leaderEpoch: 1, uncleanEpoch: 1 });
   });
 
-  test('once every buffered candidate has restarted and reported, the highest epoch and then the longest log wins', () => {
-    const cluster = new OnePartition(buffered);
-    cluster.fence(1, 2, 3);
-    for (const nodeId of [1, 2, 3]) cluster.start(nodeId);
-    cluster.fence(3);
-    expect(partitionsAwaitingLogEnds(cluster.image)).toEqual([]);
-    cluster.unfence(3);
-    expect(partitionsAwaitingLogEnds(cluster.image)).toMatchObject([{ ...cluster.name, candidates: [1, 2, 3] }]);
-    const reports = () => [cluster.report(1, 0, 99), cluster.report(2, 1, 10), cluster.report(3, 1, 11)];
-    expect(electLongestLogs(cluster.image, reports().slice(1))).toMatchObject(nothing);
-    const stale = reports();
-    cluster.start(3);
-    expect(electLongestLogs(cluster.image, stale)).toMatchObject(nothing);
-    cluster.commit(electLongestLogs(cluster.image, reports()));
-    expect(cluster.state).toMatchObject({ leader: 3, isr: [3], uncleanEpoch: cluster.state?.leaderEpoch });
-  });
-
-  test('a run that began before the topic became fsync still counts as buffered, and the next run does not', () => {
-    const cluster = new OnePartition(buffered);
-    cluster.setIsr('t', [1, 2]);
-    cluster.fence(2);
+  test('a sole replica whose run began before the topic became fsync may have lost records, and its next run has not', () => {
+    const cluster = new OnePartition(buffered, [2]);
     cluster.alter({ durability: 'fsync' });
     cluster.start(2);
-    expect(cluster.state).toMatchObject({ elr: [], lastKnownElr: [2] });
-    cluster.setIsr('t', [1, 2]);
     cluster.start(2);
-    expect(cluster.state).toMatchObject({ elr: [2], lastKnownElr: [] });
+    expect(cluster.state).toMatchObject({ leader: 2, leaderEpoch: 2, uncleanEpoch: 1 });
   });
 
   test.each([{ directoryId: 'another' }, { memberId: 99 }])('a registration with %j loses every seat', (identity) => {
@@ -191,6 +213,68 @@ describe('restarts', () => {
     expect(cluster.elect('unclean')).toBeUndefined();
     expect(cluster.state).toMatchObject({ leader: 1, uncleanEpoch: cluster.state?.leaderEpoch });
   });
+
+  test('a node whose metadata log has lost entries remains a candidate under its new member ID', () => {
+    const cluster = new OnePartition();
+    cluster.start(1, { memberId: 99, hasStoppedCleanly: true });
+    expect(cluster.state).toMatchObject({ lastKnownElr: [1], emptied: [] });
+  });
+});
+
+describe('comparing logs', () => {
+  test.each(['1', '2'])(
+    'after a power cut with min.insync.replicas=%s, the highest epoch and then the longest log wins',
+    (min) => {
+      const cluster = new OnePartition({ 'min.insync.replicas': min });
+      cluster.restartAfterPowerCut(1, 2, 3);
+      expect(cluster.state).toMatchObject({ leader: noNode, lastKnownElr: [1, 2, 3] });
+      const reports = [cluster.report(1, 0, 99), cluster.report(2, 1, 11), cluster.report(3, 1, 10)];
+      cluster.commit(electLongestLogs(cluster.image, [{ ...cluster.name, wait: 'none' }], () => reports));
+      expect(cluster.state).toMatchObject({ leader: 2, isr: [2], uncleanEpoch: cluster.state?.leaderEpoch });
+    },
+  );
+
+  test('a report from an earlier run does not count', () => {
+    const cluster = new OnePartition();
+    cluster.restartAfterPowerCut(1, 2, 3);
+    const reports = [1, 2, 3].map((nodeId) => cluster.report(nodeId, 0, nodeId));
+    cluster.start(3);
+    expect(cluster.compare(...reports)).toEqual({ longest: [2], absent: [3], wait: 'short' });
+    expect(electLongestLogs(cluster.image, [{ ...cluster.name, wait: 'none' }], () => reports)).toMatchObject(nothing);
+  });
+
+  test.each([
+    [{}, [1, 2], 'short'],
+    [{}, [1], 'long'],
+    [buffered, [1, 2], 'long'],
+    [{ 'unclean.leader.election.enable': 'true' }, [1], 'short'],
+  ] as const)('with the configs %j and the candidates %j of three, the wait is %s', (configs, nodes, wait) => {
+    const cluster = new OnePartition(configs);
+    cluster.restartAfterPowerCut(...nodes);
+    expect(cluster.compare(...nodes.map((nodeId) => cluster.report(nodeId, 0, 5)))).toMatchObject({ longest: nodes, wait });
+  });
+
+  test('an election without a candidate skips leader epochs, and that candidate is compared before it can lead', () => {
+    const cluster = new OnePartition();
+    cluster.restartAfterPowerCut(1);
+    cluster.commit(electLongestLogs(cluster.image, [{ ...cluster.name, wait: 'long' }], () => [cluster.report(1, 0, 5)]));
+    expect(cluster.state).toMatchObject({ leader: 1, elr: [], lastKnownElr: [2, 3] });
+    expect(cluster.state?.leaderEpoch).toBeGreaterThan(100);
+  });
+
+  test.each([
+    ['continues its epoch', { leaderEpoch: 4, end: 12 }, 2],
+    ['continues it in a later epoch', { leaderEpoch: 6, end: 12, earlierEpochs: [{ leaderEpoch: 4, end: 10 }] }, 2],
+    ['has diverged from it', { leaderEpoch: 6, end: 12, earlierEpochs: [{ leaderEpoch: 4, end: 9 }] }, 1],
+    ['is the same', { leaderEpoch: 4, end: 10 }, 1],
+  ])('the only candidate waits for the other replicas, and meets one that %s', (_, end, winner) => {
+    const cluster = new OnePartition({ 'min.insync.replicas': '1' }, [1, 2]);
+    cluster.setIsr('t', [1]);
+    cluster.start(1);
+    const own = cluster.report(1, 4, 10);
+    expect(cluster.compare(own)).toMatchObject({ wait: 'short' });
+    expect(cluster.compare(own, { ...cluster.report(2, 0, 0), ...end })).toEqual({ longest: [winner], absent: [], wait: 'none' });
+  });
 });
 
 describe('controlled shutdown', () => {
@@ -198,6 +282,7 @@ describe('controlled shutdown', () => {
     const cluster = new OnePartition();
     cluster.stop(1);
     expect(cluster.state).toMatchObject({ leader: 2, isr: [2, 3] });
+    cluster.setIsr('t', [2, 3]);
     cluster.setIsr('t', [2]);
     cluster.stop(2);
     expect(cluster.state).toMatchObject({ leader: 2, leaderEpoch: 1, isr: [2], elr: [3] });
@@ -263,11 +348,12 @@ describe('configs', () => {
   const viaNewNode = (cluster: OnePartition, set: TopicConfigs) => cluster.startWith(4, set);
   const ways = Object.entries({ 'a topic config': viaTopic, 'a dynamic default': viaDefaults, 'a node setting': viaNewNode });
 
-  test.each(ways)('lowering min.insync.replicas through %s clears the ELR in the same entry', (_, set) => {
+  test.each(ways)('lowering min.insync.replicas through %s lets the leader drop the ELR', (_, set) => {
     const cluster = new OnePartition();
     cluster.setIsr('t', [1]);
     expect(cluster.state?.elr).toEqual([2, 3]);
     set(cluster, { 'min.insync.replicas': '1' });
+    cluster.setIsr('t', [1]);
     expect(cluster.state?.elr).toEqual([]);
   });
 

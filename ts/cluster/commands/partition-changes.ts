@@ -1,7 +1,8 @@
 import type { PartitionName } from '../../model/assignment.js';
 import type { TopicId } from '../../model/ids.js';
+import { hasFeature } from '../../model/metadata-features.js';
 import { isReadOnlyEpoch, isReadOnlyTopic } from '../../model/read-only.js';
-import { effectiveConfig, minInSyncReplicasOf } from '../../model/topic-config.js';
+import { allowsUncleanElection, minInSyncReplicasOf } from '../../model/topic-config.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { partitionsRecord } from '../metadata/records/partitions-reassigned.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
@@ -44,8 +45,8 @@ export class PartitionChanges {
   }
 
   /**
-   * Applies a topic's new configs to its partitions. A lower min.insync.replicas lets the high watermark move, so it must
-   * clear the ELR in the same entry. Enabling unclean elections brings offline partitions back. A change of read.only
+   * Applies a topic's new configs to its partitions. A lower min.insync.replicas lets a leader of an older release commit, so
+   * it must clear the ELR in the same entry. Enabling unclean elections brings offline partitions back. A change of read.only
    * takes effect with a new leader epoch.
    */
   reconsider(topic: TopicImage): void {
@@ -70,7 +71,8 @@ export class PartitionChanges {
     if (before === undefined) return;
     const draft = new PartitionDraft(before, {
       minInSyncReplicas: minInSyncReplicasOf(configs, topicDefaults),
-      allowsUncleanElection: effectiveConfig(configs, 'unclean.leader.election.enable', topicDefaults) === 'true',
+      allowsUncleanElection: allowsUncleanElection(configs, topicDefaults),
+      leadersWaitForCandidates: hasFeature(this.#image, 'keeping idle replicas eligible'),
       isReadOnly: isReadOnlyTopic(topic),
       stateOf: (nodeId) => nodes.get(nodeId)?.state,
       isLeaving: (nodeId) => nodes.get(nodeId)?.departure !== undefined,

@@ -1,17 +1,18 @@
 // The rules for a partition's leader, in-sync replicas (ISR) and eligible leader replicas (ELR). Every command that changes
 // a partition does so through this file.
 //
-// The leader commits a record only when every ISR member has it, and commits nothing while the ISR is below
-// min.insync.replicas. A replica that leaves an ISR which is then below the minimum therefore keeps every committed record,
-// and joins the ELR (KIP-966). Once the ISR reaches the minimum again, the high watermark moves and the ELR is cleared.
+// The leader commits a record only when every ISR member has it. A replica that leaves the ISR joins the ELR (KIP-966), and the
+// leader commits nothing while there is such a candidate, which therefore keeps every committed record. These candidates are
+// dropped only when the leader itself proposes an ISR of at least min.insync.replicas. So a cluster that stops, or that fences
+// and registers its nodes one by one after a power cut, forgets no replica that is complete.
 //
-// A candidate that restarts with unsynced records moves to the *last known ELR*, because it may have lost some of them. One
-// that loses its disk is *emptied*, and is no candidate at all until it has rejoined the ISR.
+// A candidate that restarts after a crash moves to the *last known ELR*, because it may have lost the end of its log. One that
+// loses its disk is *emptied*, and is no candidate at all until it has rejoined the ISR.
 //
 // A leader is elected from the first of these that applies:
 //   1. the ISR;
 //   2. the ELR;
-//   3. the last known ELR, once the ELR is empty and all members are back. The longest log wins;
+//   3. the last known ELR, by comparing logs (elect-longest-logs.ts);
 //   4. any replica, if the topic or an operator allows an unclean election.
 //
 // A replica that has reported a failure but kept its data leads only while no other candidate is available. That costs
@@ -33,6 +34,8 @@ export interface PartitionContext {
   readonly minInSyncReplicas: number;
   readonly allowsUncleanElection: boolean;
   readonly isReadOnly: boolean;
+  /** False while a node of an older release may lead, which commits as soon as its ISR is large enough. */
+  readonly leadersWaitForCandidates: boolean;
   stateOf(nodeId: number): NodeState | undefined;
   /** Whether the node is being drained or removed. It then leads only while no other in-sync replica can. */
   isLeaving(nodeId: number): boolean;
@@ -40,11 +43,19 @@ export interface PartitionContext {
   choose(candidates: readonly number[]): number;
 }
 
+/**
+ * The leader epochs that an election skips if it goes without a candidate. That node may know of later epochs than the metadata
+ * does, if a voter's disk has lost them, and an epoch must never be used twice.
+ */
+const epochsSkipped = 100;
+
 /** The next state of one partition. A command calls the methods for what has happened, and then `finish`. */
 export class PartitionDraft {
   readonly #before: PartitionImage;
   readonly #context: PartitionContext;
   readonly #next: { -readonly [K in keyof PartitionImage]: PartitionImage[K] };
+  #hasLeaderProposed = false;
+  #epochsSkipped = 0;
 
   constructor(before: PartitionImage, context: PartitionContext) {
     this.#before = before;
@@ -71,17 +82,14 @@ export class PartitionDraft {
     if (this.#next.leader !== nodeId) this.leaveIsr(nodeId);
   }
 
-  /** The replica's node has started again with the same disk. */
-  restart(nodeId: number, mayHaveLostRecords: boolean): void {
-    const { lastKnownElr } = this.#next;
-    const wasCandidate = this.#isCandidate(nodeId);
+  /** The replica's node has started again with the same disk. A sole synced replica has no other log to be compared with. */
+  restart(nodeId: number, previousRun: 'clean' | 'crashed' | 'crashed unsynced'): void {
+    const mayHaveLostRecords = previousRun === 'crashed' ? this.#next.replicas.length > 1 : previousRun !== 'clean';
     this.leaveIsr(nodeId);
     this.#remove('failed', nodeId);
-    if (!wasCandidate || !(mayHaveLostRecords || lastKnownElr.includes(nodeId))) return;
+    if (!mayHaveLostRecords || !this.#next.elr.includes(nodeId)) return;
     this.#remove('elr', nodeId);
     this.#add('lastKnownElr', nodeId);
-    // A log end that the previous run reported may no longer be true.
-    this.touch();
   }
 
   /** The replica's node has started again with an empty disk. */
@@ -129,6 +137,7 @@ export class PartitionDraft {
   /** Replaces the ISR with a set that the leader has proposed, and that includes the leader. */
   setIsr(isr: readonly number[]): void {
     const next = this.#next;
+    this.#hasLeaderProposed = true;
     for (const nodeId of next.isr) if (!isr.includes(nodeId)) this.leaveIsr(nodeId);
     for (const nodeId of isr) {
       if (next.isr.includes(nodeId)) continue;
@@ -147,23 +156,26 @@ export class PartitionDraft {
   }
 
   /** Elects one of these replicas, whose logs are the longest that are left. Committed records may be missing from them. */
-  electLongest(nodes: readonly number[]): void {
-    this.#elect(this.#context.choose(nodes));
+  electLongest(nodes: readonly number[], absent: readonly number[] = []): void {
+    if (absent.length > 0) this.#epochsSkipped = epochsSkipped;
+    // The new leader's log now defines what is committed, and an eligible replica may disagree with it.
+    for (const nodeId of this.#next.elr) this.#add('lastKnownElr', nodeId);
+    this.#next.elr = [];
+    this.#elect(this.#choose(nodes) ?? this.#context.choose(nodes));
     this.#next.uncleanEpoch = this.#next.leaderEpoch;
   }
 
-  /** Elects a replica that may lack committed records. Returns false if no replica is available. */
-  electUnclean(): boolean {
+  /** Elects a replica that may lack committed records: one of `longest` if the logs were compared. Returns false if none is available. */
+  electUnclean(longest: readonly number[] = [], absent: readonly number[] = []): boolean {
     const next = this.#next;
     const intact = next.replicas.filter((nodeId) => !next.emptied.includes(nodeId));
-    const candidates = [next.lastKnownElr, intact, next.replicas].map((nodes) => this.#electable(nodes));
+    const candidates = [longest, next.lastKnownElr, intact, next.replicas].map((nodes) => this.#electable(nodes));
     const best = candidates.find((nodes) => nodes.length > 0);
     if (best === undefined) return false;
     this.leaveIsr(next.leader);
-    // The new leader's log now defines what is committed, and the former candidates may disagree with it.
     next.elr = [];
     next.lastKnownElr = [];
-    this.electLongest(best);
+    this.electLongest(best, absent);
     return true;
   }
 
@@ -202,7 +214,9 @@ export class PartitionDraft {
     this.#relieveLeavingLeader();
     const target = next.reassignment?.target;
     if (target !== undefined && next.leader !== noNode && this.#obstacleTo(target) === undefined) this.#endReassignment(target);
-    const mayCommit = next.isr.length >= requiredIsrCount(next, this.#context.minInSyncReplicas);
+    const { minInSyncReplicas, leadersWaitForCandidates } = this.#context;
+    const mayCommit =
+      next.isr.length >= requiredIsrCount(next, minInSyncReplicas) && (this.#hasLeaderProposed || !leadersWaitForCandidates);
     if (mayCommit && next.elr.length + next.lastKnownElr.length > 0) {
       next.elr = [];
       next.lastKnownElr = [];
@@ -280,8 +294,9 @@ export class PartitionDraft {
       return;
     }
     const { stateOf, allowsUncleanElection, choose } = this.#context;
-    const restarted = logEndCandidates(next, stateOf);
-    if (restarted.length === 1) this.electLongest(restarted);
+    const restarted = next.lastKnownElr.filter((nodeId) => stateOf(nodeId) === 'active');
+    const isOnlyCopy = restarted.length === 1 && next.replicas.length - next.emptied.length === 1;
+    if (isOnlyCopy) this.electLongest(restarted);
     if (restarted.length > 0 || (allowsUncleanElection && this.electUnclean())) return;
     const failed = next.elr.filter((nodeId) => stateOf(nodeId) === 'active');
     if (failed.length > 0) this.#elect(choose(failed));
@@ -306,7 +321,7 @@ export class PartitionDraft {
 
   #setLeader(nodeId: number): void {
     this.#next.leader = nodeId;
-    this.#next.leaderEpoch = leaderEpochFrom(this.#before.leaderEpoch + 1, this.#context.isReadOnly);
+    this.#next.leaderEpoch = leaderEpochFrom(this.#before.leaderEpoch + 1 + this.#epochsSkipped, this.#context.isReadOnly);
     this.touch();
   }
 
@@ -344,14 +359,4 @@ type NodeList = (typeof nodeLists)[number];
 export function isNeededInIsr(partition: PartitionImage, nodeId: number, minInSyncReplicas: number): boolean {
   const { isr } = partition;
   return isr.includes(nodeId) && isr.length <= Math.max(minInSyncReplicas, 2) && isr.length < replicationFactorOf(partition);
-}
-
-/**
- * The replicas whose logs must be compared to elect a leader. Empty unless every candidate has restarted and is available,
- * because the one that is missing may be the only one that lost nothing.
- */
-export function logEndCandidates(partition: PartitionImage, stateOf: PartitionContext['stateOf']): readonly number[] {
-  const { leader, elr, lastKnownElr } = partition;
-  const isAwaiting = leader === noNode && elr.length === 0;
-  return isAwaiting && lastKnownElr.every((nodeId) => stateOf(nodeId) === 'active') ? lastKnownElr : [];
 }

@@ -21,6 +21,8 @@ export interface NodeRegistration
     Pick<NodeImage, 'directoryId' | 'memberId' | 'runId' | 'startCount'> {
   /** Becomes the cluster ID if the cluster has none yet. */
   readonly freshClusterId: string;
+  /** The run with the previous start count synced everything, and recovery found it so. */
+  readonly hasStoppedCleanly?: boolean | undefined;
   /** The topic defaults in the node's own settings. */
   readonly topicDefaults: TopicDefaults;
   /** `off` removes the node's recorded policy. Without a value the record stays, and keeps unsecured nodes from starting. */
@@ -47,7 +49,13 @@ export function registerNode(image: Image, registration: NodeRegistration): Deci
   const topicDefaults = hasNewDefaults ? clusterTopicDefaults(staticSettings, dynamicSettings) : image.topicDefaults;
   const records: readonly MetadataRecord[] = [
     ...(image.clusterId === undefined ? [{ type: 'cluster-named', clusterId: registration.freshClusterId } as const] : []),
-    ...endPreviousRun({ ...image, nodes, topicDefaults }, previous, node, hasNewDefaults),
+    ...endPreviousRun(
+      { ...image, nodes, topicDefaults },
+      previous,
+      node,
+      hasNewDefaults,
+      registration.hasStoppedCleanly === true,
+    ),
     { type: 'node-registered', node },
     ...raised,
     ...(hasNewDefaults ? [{ type: 'topic-defaults-set', staticSettings, dynamicSettings } as const] : []),
@@ -64,15 +72,20 @@ function recordPolicy(image: Image, { nodeId, security }: NodeRegistration): rea
 }
 
 function nodeImageOf(registration: NodeRegistration, brokerEpoch: number): NodeImage {
-  const { freshClusterId: _, security: __, topicDefaults, rack, peer, ...rest } = registration;
+  const { freshClusterId: _, security: __, hasStoppedCleanly: ___, topicDefaults, rack, peer, ...rest } = registration;
   const given = Object.values(topicDefaults).flatMap((topicDefault) => topicDefault.given);
   const settings: SettingValues = Object.fromEntries(given.map(({ name, value }) => [name, value]));
   return { ...rest, rack: rack || undefined, peer: peer || undefined, brokerEpoch, state: 'active', settings };
 }
 
-/** A node that has never registered ran alone, so the metadata log that mentions it lies in its own directory. */
-function isSameDisk(previous: NodeImage, { directoryId, memberId }: NodeImage): boolean {
-  return previous.brokerEpoch === 0 || (previous.directoryId === directoryId && previous.memberId === memberId);
+/**
+ * Whether the node has the directory of its previous run, at most without its last writes. A node that has never registered ran
+ * alone, so the metadata log that mentions it lies in its own directory. A new member ID alone means that the node's metadata log
+ * has lost entries, which is no reason to give up its records.
+ */
+function isSameDisk(previous: NodeImage, { directoryId, memberId, startCount }: NodeImage): boolean {
+  if (previous.brokerEpoch === 0) return true;
+  return previous.directoryId === directoryId && (previous.memberId === memberId || startCount > previous.startCount);
 }
 
 /** Rejects values that the record cannot hold or that the reducer would not accept. */
@@ -117,6 +130,7 @@ function endPreviousRun(
   previous: NodeImage | undefined,
   node: NodeImage,
   hasNewDefaults: boolean,
+  hasStoppedCleanly: boolean,
 ): readonly MetadataRecord[] {
   const { nodeId, startCount } = node;
   const isWiped = previous !== undefined && !isSameDisk(previous, node);
@@ -125,9 +139,12 @@ function endPreviousRun(
   if (image.nodes.size === 1 && !isWiped && !hasEmptiedReplicas(image)) return [{ type: 'node-started', nodeId, startCount }];
   const changes = new PartitionChanges(image);
   const previousEpoch = previous?.brokerEpoch ?? 0;
+  // A run in between that never registered may have stopped cleanly after a crash of the registered one.
+  const isIntact = hasStoppedCleanly && previous?.startCount === startCount - 1 && previous.memberId === node.memberId;
   changes.changeReplicasOf(new Set([nodeId]), (draft, _, { settings, bufferedUntilEpoch }) => {
+    const wasBuffered = settings.durability === 'buffered' || previousEpoch <= bufferedUntilEpoch;
     if (isWiped) draft.wipe(nodeId);
-    else draft.restart(nodeId, settings.durability === 'buffered' || previousEpoch <= bufferedUntilEpoch);
+    else draft.restart(nodeId, isIntact ? 'clean' : wasBuffered ? 'crashed unsynced' : 'crashed');
   });
   if (hasNewDefaults) for (const topic of image.topics.values()) changes.reconsider(topic);
   return changes.records;

@@ -1,5 +1,5 @@
 // Checks the controller's decisions against a model of one partition's replicas. The nodes learn the metadata late, their
-// requests are delayed and repeated, and they crash, lose unsynced records and lose their disks. Meanwhile the
+// requests are delayed and repeated, and they crash, lose unsynced or even synced records, and lose their disks. Meanwhile the
 // partition is reassigned, and a node that learns of its removal deletes its log.
 
 import fc from 'fast-check';
@@ -13,7 +13,7 @@ import { type AlterIsr, alterIsr } from './alter-isr.js';
 import { alterTopic } from './alter-topic.js';
 import { deltaOf, TestCluster, testDefaults } from './cluster.fixture.js';
 import { electLeaders } from './elect-leaders.js';
-import { electLongestLogs, type LogEndReport, partitionsAwaitingLogEnds } from './elect-longest-logs.js';
+import { compareLogs, electLongestLogs, type LogEndReport, offlinePartitions } from './elect-longest-logs.js';
 import { failReplicas } from './fail-replicas.js';
 import { stopNode, unfenceNode } from './node-state.js';
 import { reassignPartitions } from './reassign-partitions.js';
@@ -34,6 +34,8 @@ class Replica {
   /** The index of the image that the node has applied. `undefined` while the node is down. */
   applied: number | undefined = 0;
   isWiped = false;
+  hasStoppedCleanly = false;
+  hasLostSyncedRecords = false;
   /** Whether the log has lost records that the controller does not know about yet. */
   hasLostRecords = false;
   /** A leader's knowledge of its followers, in the current leader epoch. */
@@ -52,8 +54,9 @@ class Model {
   readonly #committed = new Map<number, Log>();
   readonly #leaders = new Map<number, string>();
   readonly #requests: AlterIsr[] = [];
-  readonly #reports: LogEndReport[] = [];
+  readonly #reports = new Map<number, LogEndReport>();
   readonly #seen: Set<string>;
+  #lostEpoch = -1;
 
   constructor(nodesCount: number, configs: Record<string, string>, seen: Set<string>) {
     this.#seen = seen;
@@ -126,12 +129,12 @@ class Model {
     this.#advance(leader);
   }
 
-  /** The high watermark covers the committed ISR and proposed additions, and stops below the minimum ISR. */
+  /** The high watermark covers the committed ISR and proposed additions, and stops below the minimum ISR or with other candidates. */
   #advance(nodeId: number): void {
     const view = this.#viewOf(nodeId);
-    const { leader, leaderEpoch, isr } = stateIn(view);
+    const { leader, leaderEpoch, isr, elr, lastKnownElr } = stateIn(view);
     const min = minInSyncReplicasOf(view.byName.get('t')?.configs ?? {}, view.topicDefaults);
-    if (leader !== nodeId || isr.length < requiredIsrCount(stateIn(view), min)) return;
+    if (leader !== nodeId || isr.length < requiredIsrCount(stateIn(view), min) || elr.length + lastKnownElr.length > 0) return;
     const replica = this.#replica(nodeId);
     const members = [...isr, ...(replica.proposed?.proposals[0]?.isr.map((member) => member.nodeId) ?? [])];
     const ends = members.map((member) => (member === nodeId ? replica.log.length : (replica.followers.get(member)?.end ?? 0)));
@@ -139,12 +142,14 @@ class Model {
     this.#committed.set(leaderEpoch, replica.log.slice(0, replica.highWatermark));
   }
 
-  /** Every leader proposes to remove this follower, or to add it if it has caught up. */
+  /** Every leader proposes to remove this follower, or to add it if it has caught up. Given itself, it proposes the same ISR. */
   propose(follower: number): void {
     for (const [nodeId, replica] of this.#replicas) {
       const { leader, leaderEpoch, partitionEpoch, isr } = stateIn(this.#viewOf(nodeId));
-      if (leader !== nodeId || follower === nodeId || replica.proposed !== undefined) continue;
-      const members = isr.filter((member) => member !== follower).map((member) => ({ nodeId: member, brokerEpoch: 0 }));
+      if (leader !== nodeId || replica.proposed !== undefined) continue;
+      const members = isr
+        .filter((member) => member !== follower || member === nodeId)
+        .map((member) => ({ nodeId: member, brokerEpoch: 0 }));
       if (!isr.includes(follower)) {
         const progress = replica.followers.get(follower);
         if (progress === undefined || progress.end < Math.max(replica.highWatermark, replica.epochStart)) continue;
@@ -164,12 +169,14 @@ class Model {
     if (request !== undefined) this.cluster.commit(alterIsr(this.cluster.image, request));
   }
 
-  crash(nodeId: number, loss: 'none' | 'unsynced' | 'disk'): void {
+  crash(nodeId: number, loss: 'none' | 'unsynced' | 'synced' | 'disk'): void {
     const replica = this.#replica(nodeId);
+    replica.hasLostSyncedRecords ||= loss === 'synced';
+    replica.hasStoppedCleanly = loss === 'none' && (replica.applied !== undefined || replica.hasStoppedCleanly);
     replica.applied = undefined;
     replica.proposed = undefined;
     replica.isWiped ||= loss === 'disk';
-    const kept = { none: replica.log.length, unsynced: replica.synced, disk: 0 }[loss];
+    const kept = { none: replica.log.length, unsynced: replica.synced, synced: replica.synced >> 1, disk: 0 }[loss];
     replica.hasLostRecords ||= kept < replica.log.length;
     replica.log = replica.log.slice(0, kept);
     replica.synced = Math.min(replica.synced, kept);
@@ -183,9 +190,12 @@ class Model {
       cluster.commit(unfenceNode(cluster.image, cluster.run(nodeId)));
       return;
     }
-    replica.hasLostRecords = false;
+    // Nothing can make up for the faulty disk of a sole replica.
+    if (replica.hasLostSyncedRecords && `${stateIn(cluster.image).replicas}` === `${nodeId}`)
+      this.#lostEpoch = stateIn(cluster.image).leaderEpoch;
+    replica.hasLostRecords = replica.hasLostSyncedRecords = false;
     if (replica.isWiped) cluster.wipe(nodeId);
-    else cluster.start(nodeId);
+    else cluster.start(nodeId, { hasStoppedCleanly: replica.hasStoppedCleanly });
     replica.isWiped = false;
     replica.synced = replica.log.length;
     replica.applied = this.#images.length - 1;
@@ -206,22 +216,26 @@ class Model {
   }
 
   askForLogEnds(): void {
-    for (const { candidates, partitionEpoch } of partitionsAwaitingLogEnds(this.cluster.image)) {
-      for (const nodeId of candidates) {
-        const { applied, log } = this.#replica(nodeId);
-        const end = { leaderEpoch: log.at(-1)?.leaderEpoch ?? -1, end: log.length };
-        if (applied !== undefined) this.#reports.push({ ...this.#name, nodeId, partitionEpoch, ...end });
+    for (const { runs, offlineEpoch } of offlinePartitions(this.cluster.image)) {
+      for (const run of runs) {
+        const { applied, log } = this.#replica(run.nodeId);
+        if (applied === undefined || stateIn(this.#viewOf(run.nodeId)).leaderEpoch !== offlineEpoch) continue;
+        const ends = new Map(log.map(({ leaderEpoch }, offset) => [leaderEpoch, offset + 1]));
+        const earlierEpochs = [...ends].map(([leaderEpoch, end]) => ({ leaderEpoch, end }));
+        const last = earlierEpochs.pop() ?? { leaderEpoch: -1, end: 0 };
+        this.#reports.set(run.nodeId, { ...this.#name, ...run, offlineEpoch, ...last, earlierEpochs });
       }
     }
   }
 
   /** Lets the running nodes do all that they can without a fault. */
   settle(): void {
-    this.askForLogEnds();
-    this.electLongest();
     const learnAll = () => {
       for (const nodeId of this.nodes) this.learn(nodeId, this.#images.length);
     };
+    learnAll();
+    this.askForLogEnds();
+    this.electLongest();
     learnAll();
     for (const { proposed } of this.#replicas.values())
       if (proposed !== undefined) this.cluster.commit(alterIsr(this.cluster.image, proposed));
@@ -233,13 +247,16 @@ class Model {
       this.deliver(0);
     }
     learnAll();
+    this.propose(stateIn(this.cluster.image).leader);
+    this.deliver(0);
+    learnAll();
   }
 
   /** Whether the replica has every record that was committed since the last election that could lose some. */
   #isComplete(nodeId: number, { uncleanEpoch }: PartitionImage): boolean {
     const { log } = this.#replica(nodeId);
     return [...this.#committed].every(
-      ([epoch, records]) => epoch < uncleanEpoch || commonPrefix(records, log) === records.length,
+      ([epoch, records]) => epoch < uncleanEpoch || epoch <= this.#lostEpoch || commonPrefix(records, log) === records.length,
     );
   }
 
@@ -273,16 +290,19 @@ class Model {
     if ([...this.#committed.values()].some((records) => records.length > 0)) this.#seen.add(kind);
   }
 
-  /** Elects the longest log, which must be complete if any candidate's is. */
+  /** Elects the longest log, after any wait. It must be complete if that of any candidate that has reported is. */
   electLongest(): void {
     const before = stateIn(this.cluster.image);
-    this.cluster.commit(electLongestLogs(this.cluster.image, this.#reports));
+    const reports = [...this.#reports.values()];
+    const { wait = 'operator', absent = [] } = compareLogs(this.cluster.image, this.#name, reports) ?? {};
+    if (wait === 'operator') return;
+    this.cluster.commit(electLongestLogs(this.cluster.image, [{ ...this.#name, wait }], () => reports));
     const { leader } = stateIn(this.cluster.image);
     if (leader === before.leader || this.#replica(leader).hasLostRecords) return;
     // If the longest log is on a failed replica, a topic that allows unclean elections hands over to a working one at once.
     const allowsUnclean = this.cluster.image.byName.get('t')?.configs['unclean.leader.election.enable'] === 'true';
     if (allowsUnclean && before.lastKnownElr.some((nodeId) => before.failed.includes(nodeId))) return;
-    if (before.lastKnownElr.some((nodeId) => this.#isComplete(nodeId, before)))
+    if (before.lastKnownElr.some((nodeId) => !absent.includes(nodeId) && this.#isComplete(nodeId, before)))
       expect(this.#isComplete(leader, before)).toBe(true);
   }
 
@@ -307,7 +327,11 @@ const steps: Record<string, readonly [number, (model: Model, nodeId: number, num
   propose: [5, (model, nodeId) => model.propose(nodeId)],
   deliver: [4, (model, _, number) => model.deliver(number < 9 ? 0 : number - 8)],
   settle: [5, (model) => model.settle()],
-  crash: [5, (model, nodeId, number) => model.crash(nodeId, number < 3 ? 'none' : number < 10 ? 'unsynced' : 'disk')],
+  crash: [
+    5,
+    (model, nodeId, number) =>
+      model.crash(nodeId, number < 3 ? 'none' : number < 7 ? 'unsynced' : number < 10 ? 'synced' : 'disk'),
+  ],
   revive: [10, (model, nodeId) => model.revive(nodeId)],
   fence: [3, (model, nodeId) => model.cluster.fence(nodeId)],
   stop: [1, ({ cluster }, nodeId) => cluster.commit(stopNode(cluster.image, cluster.run(nodeId)))],

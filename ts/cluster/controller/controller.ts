@@ -6,6 +6,7 @@ import { failed, ok, type Result } from '../../model/result.js';
 import type { Failure as LogFailure } from '../../native/failure.js';
 import type { Decision, NodeRun } from '../commands/decision.js';
 import { refusal } from '../commands/departures.js';
+import type { ReportsOf } from '../commands/elect-longest-logs.js';
 import { fenceNodes } from '../commands/node-state.js';
 import { isOffsetsTopicOutdated, upgradeOffsetsTopic } from '../commands/upgrade-offsets-topic.js';
 import type { Image } from '../metadata/image.js';
@@ -31,6 +32,7 @@ export interface ControllerPorts {
   readonly clock: Clock;
   readonly settings: ControllerSettings;
   readonly capacity: number;
+  readonly reportsOf: ReportsOf;
   own(): RunIdentity;
 }
 
@@ -70,7 +72,9 @@ export class Controller {
     else
       this.submit(
         (image) =>
-          this.#checkMember(image, request) ?? this.#checkRemoval(image, request) ?? decide(image, request, this.#ports.settings),
+          this.#checkMember(image, request) ??
+          this.#checkRemoval(image, request) ??
+          decide(image, request, this.#ports.settings, this.#ports.reportsOf),
         respond,
       );
   }

@@ -1,74 +1,173 @@
 import type { PartitionName } from '../../model/assignment.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
+import type { NodeRun } from '../commands/decision.js';
 import {
-  type AwaitingPartition,
+  compareLogs,
+  type ElectionWait,
   electLongestLogs,
+  type LogComparison,
   type LogEndReport,
-  partitionsAwaitingLogEnds,
+  type OfflinePartition,
+  offlinePartitions,
 } from '../commands/elect-longest-logs.js';
 import type { Image } from '../metadata/image.js';
+import type { ClusterLogLine } from '../node/cluster-log.js';
+import { tickMs } from '../quorum/network.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import type { Controller } from './controller.js';
 
-/** Asks a node where its replicas end. The result is `undefined` if the node does not say. */
-export type AskLogEnds = (
-  nodeId: number,
-  names: readonly PartitionName[],
-  done: (ends: readonly ReplicaLogEnd[] | undefined) => void,
-) => void;
+export interface LongestLogPorts {
+  readonly replica: MetadataReplica;
+  readonly controller: Controller;
+  /** `unclean.recovery.timeout.ms`. */
+  readonly longWaitMs: number;
+  /** Asks a node where its replicas end. It omits those that it cannot report yet. */
+  ask(nodeId: number, names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[] | undefined) => void): void;
+  onLog(line: ClusterLogLine): void;
+}
 
-/** A round that has not elected every waiting partition after a second is repeated. */
-const roundTicks = 10;
+/** What the controller has learned about a partition since it went offline. */
+interface Election {
+  partition: OfflinePartition;
+  reports: readonly LogEndReport[];
+  /** The wait that the reports call for, and the tick at which it began. */
+  timer?: { readonly wait: ElectionWait; readonly since: number; isLogged?: true } | undefined;
+}
 
-/** On the controller, collects the log ends that `electLongestLogs` needs. */
+/** Long enough for nodes that were started together. */
+const shortWaitMs = 5000;
+/** Missing reports are requested again after 200 ms, and running waits are checked every second. */
+const askTicks = 2;
+const waitTicks = 10;
+const namesMax = 10;
+
+const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}/${partition}`;
+
+/** On the controller, collects the log ends of offline partitions and times the waits of `elect-longest-logs.ts`. */
 export class LongestLogElections {
-  readonly #replica: MetadataReplica;
-  readonly #controller: Controller;
-  readonly #ask: AskLogEnds;
-  /** The image in which no partition was waiting, or for which a round has started. */
-  #checkedImage: Image | undefined;
+  readonly #ports: LongestLogPorts;
+  #elections = new Map<string, Election>();
+  #reviewedImage: Image | undefined;
   /** The nodes that have not responded yet. None is asked twice at once, so a stalled one collects no requests. */
   readonly #asked = new Set<number>();
-  #ticksLeft = 0;
+  #isElecting = false;
+  #ticks = 0;
+  #nextReview = Number.POSITIVE_INFINITY;
 
-  constructor(replica: MetadataReplica, controller: Controller, ask: AskLogEnds) {
-    this.#replica = replica;
-    this.#controller = controller;
-    this.#ask = ask;
+  constructor(ports: LongestLogPorts) {
+    this.#ports = ports;
   }
 
+  readonly reportsOf = (name: PartitionName): readonly LogEndReport[] => this.#elections.get(keyOf(name))?.reports ?? [];
+
   review(): void {
-    const { image, raft } = this.#replica;
-    if (!raft.isActiveLeader || image === this.#checkedImage || image.nodes.size === 1) return;
-    this.#checkedImage = image;
-    const awaiting = partitionsAwaitingLogEnds(image);
-    this.#ticksLeft = awaiting.length > 0 ? roundTicks : 0;
-    const reports: LogEndReport[] = [];
-    for (const nodeId of new Set(awaiting.flatMap(({ candidates }) => candidates))) {
-      const held = awaiting.filter(({ candidates }) => candidates.includes(nodeId));
-      if (!this.#asked.has(nodeId)) this.#collect(nodeId, held, reports);
+    const { image, raft } = this.#ports.replica;
+    if (!raft.isActiveLeader) {
+      this.#elections.clear();
+      this.#reviewedImage = undefined;
     }
+    if (!raft.isActiveLeader || (image === this.#reviewedImage && this.#ticks < this.#nextReview)) return;
+    this.#reviewedImage = image;
+    this.#nextReview = Number.POSITIVE_INFINITY;
+    this.#elections = new Map(
+      offlinePartitions(image).map((partition) => {
+        const known = this.#elections.get(keyOf(partition));
+        const isSameOutage = known?.partition.offlineEpoch === partition.offlineEpoch;
+        return [keyOf(partition), isSameOutage ? Object.assign(known, { partition }) : { partition, reports: [] }];
+      }),
+    );
+    this.#elect();
+    this.#askForMissingReports();
   }
 
   tick(): void {
-    if (this.#ticksLeft > 0 && --this.#ticksLeft === 0) this.#checkedImage = undefined;
+    this.#ticks += 1;
   }
 
-  #collect(nodeId: number, partitions: readonly AwaitingPartition[], reports: LogEndReport[]): void {
-    const epochs = new Map(
-      partitions.map(({ topicId, partition, partitionEpoch }) => [`${topicId}/${partition}`, partitionEpoch]),
-    );
-    const names = partitions.map(({ topicId, partition }) => ({ topicId, partition }));
-    this.#asked.add(nodeId);
-    this.#ask(nodeId, names, (ends = []) => {
-      this.#asked.delete(nodeId);
-      for (const end of ends)
-        reports.push({ ...end, nodeId, partitionEpoch: epochs.get(`${end.topicId}/${end.partition}`) ?? -1 });
-      if (ends.length === 0) return;
-      this.#controller.submit(
-        (image) => electLongestLogs(image, reports),
-        () => undefined,
-      );
+  #reviewWithin(ticks: number): void {
+    this.#nextReview = Math.min(this.#nextReview, this.#ticks + ticks);
+  }
+
+  #askForMissingReports(): void {
+    const missing = new Map<number, { readonly run: NodeRun; readonly elections: Map<string, Election> }>();
+    for (const [key, election] of this.#elections) {
+      for (const run of election.partition.runs) {
+        if (election.reports.some(({ nodeId, brokerEpoch }) => nodeId === run.nodeId && brokerEpoch === run.brokerEpoch))
+          continue;
+        const ofNode = missing.get(run.nodeId) ?? { run, elections: new Map() };
+        missing.set(run.nodeId, ofNode);
+        ofNode.elections.set(key, election);
+      }
+    }
+    if (missing.size > 0) this.#reviewWithin(askTicks);
+    for (const { run, elections } of missing.values()) if (!this.#asked.has(run.nodeId)) this.#ask(run, elections);
+  }
+
+  #ask(run: NodeRun, elections: ReadonlyMap<string, Election>): void {
+    const names = [...elections.values()].map(({ partition: { topicId, partition } }) => ({ topicId, partition }));
+    this.#asked.add(run.nodeId);
+    this.#ports.ask(run.nodeId, names, (ends = []) => {
+      this.#asked.delete(run.nodeId);
+      for (const end of ends) {
+        const election = elections.get(keyOf(end));
+        if (election === undefined) continue;
+        const others = election.reports.filter(({ nodeId }) => nodeId !== run.nodeId);
+        election.reports = [...others, { ...end, ...run, offlineEpoch: election.partition.offlineEpoch }];
+      }
+      if (ends.length > 0) this.#elect();
     });
   }
+
+  #elect(): void {
+    const { replica, controller, longWaitMs } = this.#ports;
+    const waitsMs = { none: 0, short: Math.min(shortWaitMs, longWaitMs), long: longWaitMs, operator: Number.POSITIVE_INFINITY };
+    const due: Compared[] = [];
+    const waiting: Compared[] = [];
+    for (const election of this.#elections.values()) {
+      const { partition, reports } = election;
+      const comparison = compareLogs(replica.image, partition, reports);
+      if (comparison?.wait !== election.timer?.wait) election.timer = comparison && { wait: comparison.wait, since: this.#ticks };
+      const { timer } = election;
+      if (comparison === undefined || timer === undefined || timer.wait === 'operator') continue;
+      this.#reviewWithin(waitTicks);
+      const waitedMs = (this.#ticks - timer.since) * tickMs;
+      if (waitedMs >= waitsMs[timer.wait]) due.push({ ...partition, ...comparison });
+      else if (waitedMs >= shortWaitMs && !timer.isLogged) {
+        timer.isLogged = true;
+        waiting.push({ ...partition, ...comparison });
+      }
+    }
+    this.#warn(waiting, waitingText);
+    if (due.length === 0 || this.#isElecting) return;
+    this.#isElecting = true;
+    controller.submit(
+      (image) => electLongestLogs(image, due, this.reportsOf),
+      ({ result }) => {
+        this.#isElecting = false;
+        this.#reviewWithin(0);
+        const gaveUp = due.filter(({ wait }) => result.ok && wait === 'long');
+        this.#warn(gaveUp, gaveUpText);
+      },
+    );
+  }
+
+  #warn(partitions: readonly Compared[], text: string): void {
+    if (partitions.length === 0) return;
+    const { replica, longWaitMs, onLog } = this.#ports;
+    const nameOf = ({ topicId, partition }: PartitionName) => `${replica.image.topics.get(topicId)?.name}-${partition}`;
+    const fields = {
+      count: partitions.length,
+      partitions: partitions.slice(0, namesMax).map(nameOf),
+      absentNodes: [...new Set(partitions.flatMap(({ absent }) => absent))],
+      timeoutMs: longWaitMs,
+    };
+    onLog({ level: 'warn', text, fields });
+  }
 }
+
+type Compared = PartitionName & LogComparison;
+
+const waitingText =
+  'partitions wait up to unclean.recovery.timeout.ms for absent nodes, because the replicas that are running have crashed and ' +
+  'may have lost records; start those nodes, or run millrace cluster elect-leaders --unclean';
+const gaveUpText = 'partitions have a leader without the absent nodes, which may hold records that it lacks';

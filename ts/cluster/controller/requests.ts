@@ -1,7 +1,7 @@
 // The requests that a node sends to the controller. They cross the network as JSON, so each has a check for its shape. The
 // values are validated where the request is decided.
 
-import type { DepartureRequest, QuorumDescription } from '../../model/cluster.js';
+import type { DepartureRequest, LeaderElectionRequest, QuorumDescription } from '../../model/cluster.js';
 import type { GroupConfigSettings } from '../../model/group-config.js';
 import { isTopicId, type TopicId } from '../../model/ids.js';
 import { auditTopic, offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
@@ -25,6 +25,7 @@ import type { ClusterDefaults, Decision } from '../commands/decision.js';
 import { deleteTopic } from '../commands/delete-topic.js';
 import { setDeparture } from '../commands/departures.js';
 import { electLeaders } from '../commands/elect-leaders.js';
+import type { ReportsOf } from '../commands/elect-longest-logs.js';
 import { failReplicas } from '../commands/fail-replicas.js';
 import { moveToShards } from '../commands/move-to-shards.js';
 import { stopNode, unfenceNode } from '../commands/node-state.js';
@@ -53,6 +54,8 @@ export interface ControllerSettings {
   readonly groupSettings: GroupConfigSettings;
   /** `manualBalancing` by default. */
   readonly balance?: BalanceSettings;
+  /** `unclean.recovery.timeout.ms`. */
+  readonly recoveryTimeoutMs: number;
 }
 
 /**
@@ -104,7 +107,7 @@ interface DecisionRow<B, A> {
   readonly check: Check;
   /** Whether a second copy of the request does no harm, so that it can be sent again when its outcome is unknown. */
   readonly isRepeatable: boolean;
-  decide(image: Image, body: B, settings: ControllerSettings): Decision<A>;
+  decide(image: Image, body: B, settings: ControllerSettings, reportsOf: ReportsOf): Decision<A>;
 }
 
 function repeatable<B, A>(fields: Readonly<Record<string, Check>>, decide: DecisionRow<B, A>['decide']): DecisionRow<B, A> {
@@ -184,7 +187,7 @@ const decisions = {
       kind: (kind) => kind === 'preferred' || kind === 'unclean',
       partitions: optional(listOf(shape({ topic: isText, partition: isNumber }))),
     },
-    electLeaders,
+    (image, body: LeaderElectionRequest, _, reportsOf) => electLeaders(image, body, reportsOf),
   ),
   // A second copy could restart a reassignment that was cancelled in between.
   reassignPartitions: once(
@@ -226,6 +229,7 @@ const decisions = {
       directoryId: isText,
       startCount: isCount,
       freshClusterId: isText,
+      hasStoppedCleanly: optional(isBoolean),
       rack: optional(isText),
       shardsCount: isCount,
       version: isText,
@@ -290,6 +294,7 @@ export function decide<N extends DecisionName>(
   image: Image,
   { name, body }: { readonly name: N; readonly body: BodyOf<N> },
   settings: ControllerSettings,
+  reportsOf: ReportsOf = () => [],
 ): Decision<ResultOf<N>> {
-  return (decisions[name] as unknown as DecisionRow<BodyOf<N>, ResultOf<N>>).decide(image, body, settings);
+  return (decisions[name] as unknown as DecisionRow<BodyOf<N>, ResultOf<N>>).decide(image, body, settings, reportsOf);
 }

@@ -20,7 +20,7 @@ export interface PartitionImage {
   readonly isr: readonly number[];
   /** Eligible leader replicas: not in sync, but they hold every committed record. */
   readonly elr: readonly number[];
-  /** Replicas that would be eligible, had they not restarted with records that may not have been synced. */
+  /** Replicas that would be eligible, had they not crashed. Each may have lost the end of its log. */
   readonly lastKnownElr: readonly number[];
   /** Replicas that reported a failure, and have neither rejoined the ISR nor restarted since. */
   readonly failed: readonly number[];

@@ -5,7 +5,7 @@ import { isTopicId } from '../../model/ids.js';
 import type { Clock } from '../../model/ports.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
 import { failed } from '../../model/result.js';
-import { isCount, isText, listOf, shape } from '../../peer/json.js';
+import { isCount, isText, listOf, optional, shape } from '../../peer/json.js';
 import type { Balancing } from '../balance/balancing.js';
 import type { ControllerClient } from '../controller/client.js';
 import type { Controller, ControllerResponse } from '../controller/controller.js';
@@ -31,8 +31,14 @@ const publishWaitMs = 1000;
 
 const isJoinRequest = shape({ memberId: isCount });
 const isPublishedRequest = shape({ index: isCount });
+const epochEnd = { leaderEpoch: Number.isSafeInteger, end: isCount };
 const isLogEnds = listOf(
-  shape({ topicId: (id) => isText(id) && isTopicId(id), partition: isCount, leaderEpoch: Number.isSafeInteger, end: isCount }),
+  shape({
+    topicId: (id) => isText(id) && isTopicId(id),
+    partition: isCount,
+    ...epochEnd,
+    earlierEpochs: optional(listOf(shape(epochEnd))),
+  }),
 );
 
 /** Handles a request from another node. */

@@ -14,6 +14,11 @@ const namesMax = 10;
 const changeKinds: readonly ChangeKind[] = [
   {
     level: 'warn',
+    text: 'partitions are led by the longest log that was found, because their available replicas had all crashed',
+    matches: (before, after) => after.uncleanEpoch !== before.uncleanEpoch && before.lastKnownElr.length > 0,
+  },
+  {
+    level: 'warn',
     text: 'partitions have a new leader that may lack committed records, because no replica is known to have all of them',
     matches: (before, after) => after.uncleanEpoch !== before.uncleanEpoch,
   },

@@ -1320,6 +1320,7 @@ export interface Role {
   readonly replicas: ReadonlyArray<number>
   readonly isr: ReadonlyArray<number>
   readonly elr: ReadonlyArray<number>
+  readonly lastKnownElr: ReadonlyArray<number>
   readonly minInSyncReplicas: number
   readonly uncleanEpoch: number
 }

@@ -28,6 +28,7 @@ fn elect(fixture: &mut Fixture, leader: i32, leader_epoch: i32) {
         replicas,
         isr,
         elr: vec![],
+        last_known_elr: vec![],
         min_in_sync_replicas: 2,
         unclean_epoch: -1,
     };

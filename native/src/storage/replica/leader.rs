@@ -2,6 +2,10 @@
 //!
 //! Only the controller changes the ISR. While a proposal is pending the leader cannot tell which set is in force, so the high
 //! watermark waits for the members of both (KIP-497): an addition counts at once, and a removal only when it is committed.
+//!
+//! A replica that the controller takes out of the ISR stays a candidate for leader, so the high watermark must not move without
+//! it. A leader that has something to commit therefore proposes first, if need be the same ISR, and the controller drops the
+//! other candidates when it accepts. A partition that is idle, or whose leader is dead, keeps them all (decision 0127).
 
 use super::held_acks::HeldAcks;
 use super::{NodeId, RoleAssignment};
@@ -52,7 +56,10 @@ pub struct Leader {
     node: NodeId,
     /// The log end at the election. Earlier leaders may have committed anything below it.
     pub epoch_start: Offset,
+    log_end: Offset,
     min_in_sync_replicas: usize,
+    /// The controller may elect a replica that is not in the ISR.
+    has_other_candidates: bool,
     followers: Vec<Progress>,
     proposal: Option<Proposal>,
     pub held: HeldAcks,
@@ -61,13 +68,23 @@ pub struct Leader {
 impl Leader {
     /// Call `update` next.
     pub fn new(node: NodeId, epoch_start: Offset) -> Self {
-        Self { node, epoch_start, min_in_sync_replicas: 1, followers: Vec::new(), proposal: None, held: HeldAcks::default() }
+        Self {
+            node,
+            epoch_start,
+            log_end: epoch_start,
+            min_in_sync_replicas: 1,
+            has_other_candidates: false,
+            followers: Vec::new(),
+            proposal: None,
+            held: HeldAcks::default(),
+        }
     }
 
     /// Applies the committed replicas and ISR. A new partition epoch settles the pending proposal, because the controller
     /// rejects every copy of it from then on.
     pub fn update(&mut self, assignment: &RoleAssignment, is_new_partition_epoch: bool, log_end: Offset, now_ms: u64) {
         self.min_in_sync_replicas = assignment.min_in_sync_replicas;
+        self.has_other_candidates = !assignment.elr.is_empty() || !assignment.last_known_elr.is_empty();
         self.followers.retain(|follower| assignment.replicas.contains(&follower.node));
         for &node in &assignment.replicas {
             if node != self.node && self.follower(node).is_none() {
@@ -97,7 +114,7 @@ impl Leader {
 
     /// Moves the start of the epoch to the end of a truncation that was running at the election. Nothing was appended since.
     pub fn restart_epoch_at(&mut self, log_end: Offset, now_ms: u64) {
-        self.epoch_start = log_end;
+        (self.epoch_start, self.log_end) = (log_end, log_end);
         self.followers.iter_mut().for_each(|follower| follower.target = Some(Target { end: log_end, since_ms: now_ms }));
     }
 
@@ -135,9 +152,9 @@ impl Leader {
     }
 
     /// The offset below which every replica that may be in the ISR is durable. `None` if one of them has not reported. Also
-    /// `None` below the minimum ISR, so that the replicas that left last keep every committed record (KIP-966).
+    /// `None` below the minimum ISR (KIP-966), and while there are other candidates, so that they keep every committed record.
     pub fn committed_end(&self, durable_end: Offset) -> Option<Offset> {
-        if self.is_under_min_isr() {
+        if self.is_under_min_isr() || self.has_other_candidates {
             return None;
         }
         let mut counted = self.followers.iter().filter(|follower| follower.is_in_isr || follower.is_joining);
@@ -145,6 +162,7 @@ impl Leader {
     }
 
     pub fn on_append(&mut self, log_end: Offset, now_ms: u64) {
+        self.log_end = log_end;
         for follower in &mut self.followers {
             follower.target.get_or_insert(Target { end: log_end, since_ms: now_ms });
         }
@@ -197,7 +215,8 @@ impl Leader {
                 follower.end >= Some(needed) && !follower.is_lagging(now_ms) && is_active()
             }
         };
-        if self.followers.iter().all(|follower| belongs(follower) == follower.is_in_isr) {
+        let is_held_back = self.has_other_candidates && !self.is_under_min_isr() && high_watermark < self.log_end;
+        if !is_held_back && self.followers.iter().all(|follower| belongs(follower) == follower.is_in_isr) {
             return None;
         }
         let mut isr = vec![(self.node, 0)];

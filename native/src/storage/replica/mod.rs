@@ -35,6 +35,8 @@ pub struct RoleAssignment {
     pub isr: Vec<NodeId>,
     /// The eligible leader replicas, which are not in sync but hold every committed record.
     pub elr: Vec<NodeId>,
+    /// Replicas that held every committed record when they crashed, and still do unless their disk lost writes.
+    pub last_known_elr: Vec<NodeId>,
     /// Already capped by the number of replicas.
     pub min_in_sync_replicas: usize,
     /// The leader epoch of the last election that may have lost committed records, or -1.

@@ -27,6 +27,7 @@ impl Harness {
             isr: isr.to_vec(),
             min_in_sync_replicas: 2,
             elr: Vec::new(),
+            last_known_elr: Vec::new(),
             unclean_epoch: -1,
         };
         let mut harness = Self {
@@ -325,5 +326,25 @@ proptest! {
         let responded: BTreeSet<u64> = model.leader.released.iter().map(|(next, _)| *next).collect();
         prop_assert_eq!((responded.len() as u64, model.leader.released.len() as u64), (end, end));
         prop_assert!(!model.leader.replica.needs_timer());
+    }
+}
+
+#[test]
+fn a_leader_with_other_candidates_commits_nothing_and_asks_to_drop_them_only_once_it_has_a_record() {
+    for (elr, last_known_elr) in [(vec![3], vec![]), (vec![], vec![3])] {
+        let mut harness = Harness::elected(&[1, 2], 0);
+        harness.assign(RoleAssignment { elr, last_known_elr, partition_epoch: 1, ..harness.role.clone() });
+        assert_eq!(harness.replica.propose(0, &harness.active, true, 0), None);
+
+        harness.append();
+        harness.sync_one();
+        harness.replica.on_follower_progress(4, (2, BROKER_EPOCH), Offset(1), harness.log, 0);
+        harness.advance();
+        assert_eq!((harness.replica.high_watermark(), harness.released.len()), (Offset(0), 0));
+        let proposal = harness.replica.propose(0, &harness.active, false, 0);
+        assert_eq!(proposal.map(|proposal| proposal.isr), Some(vec![(1, 0), (2, 0)]));
+
+        harness.assign(RoleAssignment { elr: vec![], last_known_elr: vec![], partition_epoch: 2, ..harness.role.clone() });
+        assert_eq!(harness.released, [(1, Ok(()))]);
     }
 }

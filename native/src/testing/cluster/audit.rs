@@ -60,7 +60,7 @@ pub fn heal(world: &mut World) -> Result<(), String> {
     for partition in 0..world.models.len() {
         // Every replica that had all the records was wiped.
         let state = &world.controller.metadata.partitions[partition];
-        if state.role.leader == NO_NODE && state.last_known_elr.is_empty() {
+        if state.role.leader == NO_NODE && state.role.last_known_elr.is_empty() {
             world.controller.elect_unclean(partition);
         }
     }

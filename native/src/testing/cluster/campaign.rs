@@ -212,7 +212,7 @@ fn maybe_fence(world: &mut World, node: NodeId) {
 fn describe(world: &World) -> String {
     let mut lines = format!("  at {} ms\n", world.now_ms);
     for (partition, state) in world.controller.metadata.partitions.iter().enumerate() {
-        let (role, elr, last_known) = (&state.role, &state.role.elr, &state.last_known_elr);
+        let (role, elr, last_known) = (&state.role, &state.role.elr, &state.role.last_known_elr);
         lines += &format!(
             "  {partition}: leader {} in {}, ISR {:?}, ELR {elr:?} {last_known:?}\n",
             role.leader, role.leader_epoch, role.isr

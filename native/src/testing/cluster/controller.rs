@@ -11,8 +11,6 @@ use crate::storage::types::Durability;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionState {
     pub role: RoleAssignment,
-    /// Former candidates of a `buffered` partition that have restarted, and so may have lost records.
-    pub last_known_elr: Vec<NodeId>,
     /// Replicas that really lost power since they were last in sync. The real controller cannot know this.
     lost_tails: Vec<NodeId>,
     /// The leader epoch of the last election that was allowed to lose committed records, or -1.
@@ -78,7 +76,7 @@ impl PartitionState {
     }
 
     fn join_isr(&mut self, node: NodeId) {
-        for nodes in [&mut self.role.elr, &mut self.last_known_elr, &mut self.lost_tails, &mut self.role.isr] {
+        for nodes in [&mut self.role.elr, &mut self.role.last_known_elr, &mut self.lost_tails, &mut self.role.isr] {
             remove(nodes, node);
         }
         self.role.isr.push(node);
@@ -93,9 +91,9 @@ impl PartitionState {
         self.leave_isr(node);
         if loss == DiskLoss::Everything {
             remove(&mut self.role.elr, node);
-            remove(&mut self.last_known_elr, node);
+            remove(&mut self.role.last_known_elr, node);
         } else if self.is_buffered && remove(&mut self.role.elr, node) {
-            self.last_known_elr.push(node);
+            self.role.last_known_elr.push(node);
         }
         if loss == DiskLoss::UnsyncedData && !self.lost_tails.contains(&node) {
             self.lost_tails.push(node);
@@ -125,9 +123,9 @@ impl Controller {
                 isr: partition.replicas.clone(),
                 min_in_sync_replicas: partition.min_in_sync_replicas,
                 elr: Vec::new(),
+                last_known_elr: Vec::new(),
                 unclean_epoch: -1,
             },
-            last_known_elr: Vec::new(),
             lost_tails: Vec::new(),
             lossy_epoch: -1,
             is_buffered: partition.config.durability == Durability::Buffered,
@@ -146,10 +144,6 @@ impl Controller {
                 self.stats.add(if in_sync.is_empty() { "elections from the ELR" } else { "elections from the ISR" }, 1);
                 state.elect(pick(&mut self.random, candidates));
             }
-        }
-        if state.role.isr.len() >= state.role.min_in_sync_replicas {
-            state.role.elr.clear();
-            state.last_known_elr.clear();
         }
         if state != self.metadata.partitions[partition] {
             state.role.partition_epoch += 1;
@@ -219,13 +213,18 @@ impl Controller {
             if is_accepted {
                 role.isr.iter().filter(|member| !members.contains(member)).for_each(|member| state.leave_isr(*member));
                 members.iter().filter(|member| !role.isr.contains(member)).for_each(|member| state.join_isr(*member));
+                if state.role.isr.len() >= state.role.min_in_sync_replicas {
+                    state.role.elr.clear();
+                    state.role.last_known_elr.clear();
+                }
             }
         });
     }
 
     /// The replicas whose logs must be compared to elect a leader. Empty unless every candidate has restarted and is back.
     pub fn log_end_candidates(&self, partition: usize) -> &[NodeId] {
-        let PartitionState { role, last_known_elr, .. } = &self.metadata.partitions[partition];
+        let role = &self.metadata.partitions[partition].role;
+        let last_known_elr = &role.last_known_elr;
         let is_awaiting = role.leader == NO_NODE && role.elr.is_empty();
         if is_awaiting && self.metadata.active_among(last_known_elr).len() == last_known_elr.len() {
             last_known_elr
@@ -238,7 +237,7 @@ impl Controller {
     pub fn elect_longest(&mut self, partition: usize, node: NodeId) {
         self.stats.add("elections of the longest log", 1);
         self.change(partition, |state| {
-            let is_lossy = state.last_known_elr.iter().all(|candidate| state.lost_tails.contains(candidate));
+            let is_lossy = state.role.last_known_elr.iter().all(|candidate| state.lost_tails.contains(candidate));
             state.elect(node);
             state.role.unclean_epoch = state.role.leader_epoch;
             state.lossy_epoch = if is_lossy { state.role.leader_epoch } else { state.lossy_epoch };
@@ -256,7 +255,7 @@ impl Controller {
         self.stats.add("unclean elections", 1);
         self.change(partition, |state| {
             state.role.elr.clear();
-            state.last_known_elr.clear();
+            state.role.last_known_elr.clear();
             state.elect(node);
             (state.role.unclean_epoch, state.lossy_epoch) = (state.role.leader_epoch, state.role.leader_epoch);
         });

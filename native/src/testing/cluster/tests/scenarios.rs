@@ -240,7 +240,7 @@ fn an_empty_eligible_replica_keeps_its_log_start_after_a_restart() {
     world.controller.move_leader(0, 2);
     world.controller.fence(1);
     world.controller.fence(3);
-    assert_eq!(world.controller.metadata.partitions[0].role.elr, [3]);
+    assert_eq!(world.controller.metadata.partitions[0].role.elr, [1, 3]);
     world.start(3).unwrap();
     world.run_for(500).unwrap();
     assert_eq!((offsets(&world, 2).log_start, offsets(&world, 3).log_start), (Offset(0), Offset(1)));

@@ -19,6 +19,7 @@ pub fn role(leader: NodeId, leader_epoch: i32) -> RoleAssignment {
         isr: vec![1, 2, 3],
         min_in_sync_replicas: 2,
         elr: Vec::new(),
+        last_known_elr: Vec::new(),
         unclean_epoch: -1,
     }
 }
