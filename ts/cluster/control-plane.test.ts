@@ -4,7 +4,7 @@ import type { HostedPartition, ShardAssignment } from '../model/assignment.js';
 import type { ExitReason } from '../model/exit-codes.js';
 import type { Clock } from '../model/ports.js';
 import { failed, ok } from '../model/result.js';
-import type { LogEntry } from '../native/raft.js';
+import type { LogCompaction, LogEntry } from '../native/raft.js';
 import { ControlPlane, type ControlPlaneEvents, type ControlPlaneOptions } from './control-plane.js';
 import { encodeRecords } from './metadata/records/record.js';
 import type { MetadataLog } from './raft/host.js';
@@ -60,7 +60,7 @@ function notAlone(): never {
   throw new Error('a node that runs alone has no other members');
 }
 
-/** A fake single-node consensus engine. Like the real one, it makes a proposal durable in the same tick. */
+/** A fake single-node consensus engine. Its disk responds at once. */
 class TestLog implements MetadataLog {
   readonly #disk: TestDisk;
   #proposed: Uint8Array[] = [];
@@ -82,6 +82,8 @@ class TestLog implements MetadataLog {
     const log = {
       lastIndex: this.#last,
       commitIndex: index,
+      durableIndex: this.#last,
+      needsWrite: this.#proposed.length > 0,
       snapshotIndex: snapshot.index,
       snapshotSize: snapshot.content.length,
     };
@@ -131,30 +133,29 @@ class TestLog implements MetadataLog {
   }
 
   processReady() {
-    const failure: IoFailure = { code: 'io', message: 'the disk is gone' };
-    for (const content of this.#proposed.splice(0)) {
-      if (this.#disk.writesLeft <= 0) return failed(failure);
-      this.#disk.writesLeft -= 1;
-      this.#disk.size += 8192;
-      this.#disk.entries.push({ index: this.#last + 1, quorumEpoch: this.#disk.quorumEpoch, content });
-    }
     const committed = this.#disk.entries.slice(this.#handedOut - this.#disk.snapshot.index);
     this.#handedOut = this.#last;
     return ok({ committed, outgoing: [] });
   }
 
-  compact(index: number, content: Uint8Array) {
+  write(compaction: LogCompaction | undefined, done: (failure: IoFailure | undefined) => void) {
+    if (compaction !== undefined) this.#compact(compaction);
+    else if (this.#proposed.length === 0) this.#disk.commitMarkers += 1;
+    for (const content of this.#proposed.splice(0)) {
+      if (this.#disk.writesLeft <= 0) return done({ code: 'io', message: 'the disk is gone' });
+      this.#disk.writesLeft -= 1;
+      this.#disk.size += 8192;
+      this.#disk.entries.push({ index: this.#last + 1, quorumEpoch: this.#disk.quorumEpoch, content });
+    }
+    done(undefined);
+  }
+
+  #compact({ index, content }: LogCompaction) {
     const { entries, snapshot, quorumEpoch } = this.#disk;
     this.#disk.entries = entries.slice(index - snapshot.index);
     this.#disk.snapshot = { index, quorumEpoch, content };
     this.#disk.size = content.length;
     this.#disk.rewrites += 1;
-    return undefined;
-  }
-
-  writeCommitMarker() {
-    this.#disk.commitMarkers += 1;
-    return undefined;
   }
 
   close() {

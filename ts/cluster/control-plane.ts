@@ -157,7 +157,12 @@ export class ControlPlane {
     const client = new ControllerClient(raft, links, controller, 2 * capacity);
     const publisher = new MetadataPublisher(
       { nodeId, shardsCount: description.shardsCount, clock },
-      { ...events, onShardMoveFailed: (move, reason) => this.#onShardMoveFailed(move, reason) },
+      {
+        ...events,
+        // Recovery would set aside the files of a topic that this node's own metadata log does not know (durability.md rule 12).
+        onAssignment: (number, assignment) => raft.afterDurable(() => events.onAssignment(number, assignment)),
+        onShardMoveFailed: (move, reason) => this.#onShardMoveFailed(move, reason),
+      },
     );
     this.#growth = new TopicGrowth(replica, controller, settings);
     const publications = new Publications(raft, publisher);

@@ -3,31 +3,38 @@ import type { Result } from '../model/result.js';
 import { type Failure, resultOf } from './failure.js';
 import type {
   BindingConsensus,
+  BindingWakeup,
   ConsensusMember,
   ConsensusReady,
   ConsensusState,
+  LogCompaction,
   LogEntry,
   LogPosition,
   MemberChangeKind,
 } from './generated/addon.js';
+import { watchEvent } from './wakeup.js';
 
 export type {
   ConsensusMember,
   ConsensusReady,
   ConsensusState,
+  LogCompaction,
   LogEntry,
   LogPosition,
   MemberChangeKind,
 } from './generated/addon.js';
 
 /**
- * The metadata log: Raft on top of the metadata journal. Every call blocks until its result is durable. After a disk
- * failure every call fails. The node then exits, and the next start shows which of the last proposals survived.
+ * The metadata log: Raft on top of the metadata journal. Only `foundWith`, `awaitWrite` and `close` wait for the disk.
+ * After a disk failure every call fails. The node then exits, and the next start shows which of the last proposals survived.
  *
  * Runs on the thread that opened the data directory, and must be closed before that directory.
  */
 export class Consensus {
   readonly #native: BindingConsensus;
+  /** Stays open between writes, because the process may have run out of file descriptors by the next one. */
+  #completions: BindingWakeup | undefined;
+  #onWritten: ((failure: Failure | undefined) => void) | undefined;
 
   constructor(native: BindingConsensus) {
     this.#native = native;
@@ -76,7 +83,7 @@ export class Consensus {
     return this.#native.members();
   }
 
-  /** Durably takes on the member ID that the controller has issued to this node. */
+  /** Takes on the member ID that the controller has issued to this node. */
   join(member: number): Failure | undefined {
     return this.#native.join(member) ?? undefined;
   }
@@ -98,22 +105,53 @@ export class Consensus {
     return this.#native.tick() ?? undefined;
   }
 
-  /** Persists pending Raft state, then returns the committed entries and outgoing messages that depend on it. */
+  /** Returns the entries that have been committed and the messages that may be sent. */
   processReady(): Result<ConsensusReady, Failure> {
     return resultOf(this.#native.processReady());
   }
 
-  /** Replaces the log up to an already delivered index with records that produce the same metadata image. */
-  compact(index: number, content: Uint8Array): Failure | undefined {
-    return this.#native.compact(index, content) ?? undefined;
+  /**
+   * Writes all that the journal lacks or, if it lacks nothing, its commit marker. Only one write may run at a time. After
+   * `done`, `processReady` returns what has waited for it.
+   */
+  write(compaction: LogCompaction | undefined, done: (failure: Failure | undefined) => void): void {
+    const failure = this.beginWrite(compaction);
+    if (failure !== undefined) {
+      done(failure);
+      return;
+    }
+    this.#onWritten = done;
+    this.#completions ??= watchEvent(this.#native.wakeupDescriptor() ?? -1, () => this.#poll());
+    this.#poll();
   }
 
-  /** Writes the commit marker for the last append. Call when commands pause. */
-  writeCommitMarker(): Failure | undefined {
-    return this.#native.writeCommitMarker() ?? undefined;
+  #poll(): void {
+    const done = this.#onWritten;
+    const outcome = done !== undefined && this.#native.pollWrite();
+    if (outcome === false) return;
+    this.#onWritten = undefined;
+    done?.(outcome === true ? undefined : outcome);
   }
 
+  /** `beginWrite` and `awaitWrite` are the two halves of `write`, for a simulation that decides when the disk responds. */
+  beginWrite(compaction: LogCompaction | undefined): Failure | undefined {
+    return this.#native.beginWrite(compaction) ?? undefined;
+  }
+
+  awaitWrite(): Failure | undefined {
+    return this.#native.awaitWrite() ?? undefined;
+  }
+
+  /** Closes the log without another write, as a crash does. */
+  release(): void {
+    this.#native.release();
+    this.close();
+  }
+
+  /** Writes all that the journal lacks. A `write` that is running does not call back. */
   close(): Failure | undefined {
+    this.#onWritten = undefined;
+    this.#completions?.close();
     return this.#native.close() ?? undefined;
   }
 }

@@ -1,4 +1,4 @@
-//! Exports the Raft metadata log to JavaScript. Every call blocks until its effects are durable.
+//! Exports the Raft metadata log to JavaScript. Only `found_with`, `await_write` and `close` wait for the disk.
 //!
 //! Runs on the thread that opened the data directory, because it shares that directory's `Io`.
 
@@ -6,7 +6,10 @@ use super::data_directory::Directory;
 use super::event_abi::exact;
 use super::failure::BindingFailure;
 use super::guarded;
-use crate::consensus::{Consensus, ConsensusError, LogEntry, MemberChange, MemberChangeKind, ReadyOutput};
+use crate::consensus::{
+    Compaction, Consensus, ConsensusError, FinishedWrite, JournalWrite, LogEntry, MemberChange, MemberChangeKind, ReadyOutput,
+};
+use crate::io::disk::task::Tasks;
 use crate::io::Io;
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
@@ -53,6 +56,10 @@ pub struct BindingConsensusState {
     pub quorum_epoch: f64,
     pub last_index: f64,
     pub commit_index: f64,
+    /// The journal holds the log up to this index. It may be below the commit index.
+    pub durable_index: f64,
+    /// The log has changed since the last write began.
+    pub needs_write: bool,
     pub snapshot_index: f64,
     pub snapshot_size: f64,
     pub journal_size: f64,
@@ -77,14 +84,57 @@ pub enum BindingMemberChangeKind {
     Demote,
 }
 
+/// Replaces the log up to an index that has been delivered with records that produce the same metadata image.
+#[napi(object, js_name = "LogCompaction")]
+pub struct BindingCompaction {
+    pub index: f64,
+    pub content: Uint8Array,
+}
+
 #[napi]
 pub struct BindingConsensus {
     open: Option<(Consensus, Arc<Directory>)>,
+    /// A write that has begun, and that the first `advance_write` submits.
+    begun: Option<JournalWrite>,
+    running: Tasks<FinishedWrite>,
+}
+
+impl Drop for BindingConsensus {
+    /// The kernel may still be reading the buffer of a running write.
+    fn drop(&mut self) {
+        self.release();
+    }
 }
 
 impl BindingConsensus {
     pub(super) fn new(consensus: Consensus, directory: Arc<Directory>) -> Self {
-        Self { open: Some((consensus, directory)) }
+        Self { open: Some((consensus, directory)), begun: None, running: Tasks::new(0) }
+    }
+
+    /// Returns true once no write is left.
+    fn advance_write(&mut self, may_block: bool) -> Result<bool, BindingFailure> {
+        let (consensus, directory) = self.open.as_mut().ok_or_else(BindingFailure::closed)?;
+        let (begun, running) = (self.begun.take(), &mut self.running);
+        directory.with_io(|io| {
+            if let Some(write) = begun {
+                running.spawn(io, write.run(running.files()));
+            }
+            let mut completions = Vec::new();
+            while running.count() > 0 {
+                if may_block {
+                    io.wait(&mut completions);
+                } else {
+                    io.flush();
+                    io.poll(&mut completions);
+                    if completions.is_empty() {
+                        return Ok(false);
+                    }
+                }
+                completions.drain(..).for_each(|completion| running.complete(io, completion.token, completion.result));
+            }
+            running.take_finished().into_iter().try_for_each(|finished| consensus.end_write(finished))?;
+            Ok(true)
+        })
     }
 
     fn run<T>(
@@ -117,6 +167,8 @@ impl BindingConsensus {
                 quorum_epoch: exact(state.term),
                 last_index: exact(state.last_index),
                 commit_index: exact(state.commit_index),
+                durable_index: exact(state.durable_index),
+                needs_write: state.needs_write,
                 snapshot_index: exact(state.snapshot_index),
                 snapshot_size: exact(state.snapshot_size),
                 journal_size: exact(state.journal_size),
@@ -191,7 +243,7 @@ impl BindingConsensus {
 
     #[napi]
     pub fn join(&mut self, member: f64) -> Option<BindingFailure> {
-        guarded(|| self.run(|consensus, io| consensus.join(io, member as u64)).err())
+        guarded(|| self.run(|consensus, _| consensus.join(member as u64)).err())
     }
 
     #[napi]
@@ -222,27 +274,54 @@ impl BindingConsensus {
 
     #[napi]
     pub fn process_ready(&mut self) -> Either<BindingReady, BindingFailure> {
-        guarded(|| either(self.run(Consensus::process_ready), ready_of))
+        guarded(|| either(self.run(|consensus, _| consensus.take_ready()), ready_of))
+    }
+
+    /// Begins a write of all that the journal lacks. Nothing reaches the disk before `poll_write` or `await_write`.
+    #[napi]
+    pub fn begin_write(&mut self, compaction: Option<BindingCompaction>) -> Option<BindingFailure> {
+        guarded(|| {
+            let compaction = compaction.map(|given| Compaction { index: given.index as u64, content: given.content.to_vec() });
+            self.run(|consensus, _| consensus.begin_write(compaction)).map(|write| self.begun = Some(write)).err()
+        })
+    }
+
+    /// Advances the write without blocking. Returns true once it is durable.
+    #[napi]
+    pub fn poll_write(&mut self) -> Either<bool, BindingFailure> {
+        guarded(|| either(self.advance_write(false), |is_done| is_done))
     }
 
     #[napi]
-    pub fn compact(&mut self, index: f64, content: Uint8Array) -> Option<BindingFailure> {
-        guarded(|| self.run(|consensus, io| consensus.compact(io, index as u64, content.to_vec())).err())
+    pub fn await_write(&mut self) -> Option<BindingFailure> {
+        guarded(|| self.advance_write(true).err())
     }
 
+    /// An eventfd that is readable when `poll_write` can make progress.
     #[napi]
-    pub fn write_commit_marker(&mut self) -> Option<BindingFailure> {
-        guarded(|| self.run(Consensus::write_commit_marker).err())
+    pub fn wakeup_descriptor(&self) -> Option<i32> {
+        guarded(|| self.open.as_ref()?.1.with_io(|io| io.wakeup_fd()))
     }
 
-    /// Writes the final commit marker and releases the data directory.
+    /// Writes all that the journal lacks and the final commit marker, and releases the data directory.
     #[napi]
     pub fn close(&mut self) -> Option<BindingFailure> {
         guarded(|| {
-            let failure = if self.open.is_some() { self.run(Consensus::close).err() } else { None };
-            drop(self.open.take());
+            self.open.as_ref()?;
+            let failure = self.advance_write(true).and_then(|_| self.run(Consensus::close)).err();
+            self.release();
             failure
         })
+    }
+
+    /// Releases the data directory without another write, as a crash does.
+    #[napi]
+    pub fn release(&mut self) {
+        guarded(|| {
+            self.begun = None;
+            let _ = self.advance_write(true);
+            self.open = None;
+        });
     }
 }
 

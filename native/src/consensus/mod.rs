@@ -1,17 +1,18 @@
-//! The replicated metadata log. Wraps the raft crate's `RawNode` in a small API (`propose`, `step`, `tick`,
-//! `process_ready`) and stores the Raft log in the metadata journal. The consensus algorithm is entirely the crate's.
+//! The replicated metadata log. Wraps the raft crate's `RawNode` in a small API (`propose`, `step`, `tick`, `take_ready`)
+//! and stores the Raft log in the metadata journal. The consensus algorithm is entirely the crate's.
 //!
 //! ```text
-//!   propose, step, tick ─► RawNode ─► Ready: hard state + entries ─► one durable journal append ─► committed entries, messages
-//!   compact (snapshot from the caller) ─► journal is rewritten: snapshot, hard state, later entries
+//!   propose, step, tick ─► RawNode ─► take_ready ─► the log in memory ─► committed entries, messages that need not wait
+//!   begin_write ─► JournalWrite::run (append, or rewrite with a snapshot) ─► end_write ─► the messages that waited
 //! ```
-//! No entry is delivered and no message is sent until the state it depends on is durable (durability.md rule 12). With a
-//! single voter, a proposal commits in the next call to `process_ready`. After a restart, all entries after the snapshot are
-//! delivered again in the same order.
+//! Raft never waits for the disk. An entry is delivered once a majority of the voters has it durably, even if this node does
+//! not yet. `persistence.rs` says which messages wait. After a restart, all entries after the snapshot are delivered again
+//! in the same order.
 
 mod election;
 mod members;
 mod message_check;
+mod persistence;
 mod record;
 mod storage;
 mod stored;
@@ -19,18 +20,19 @@ mod stored;
 mod tests;
 
 pub use members::{MemberChange, MemberChangeKind, Members};
+pub use persistence::{FinishedWrite, JournalWrite};
 pub use record::{EngineRecord, HardState, LogEntry, Snapshot};
 pub use stored::{StoredLog, UNCLAIMED};
 
-use crate::io::disk::task::{block_on, Files};
-use crate::io::{Io, IoError, IoResult};
-use crate::storage::journal::metadata::{self, decode_records, MetadataError, MetadataJournal, Record};
+use crate::io::disk::task::block_on;
+use crate::io::{Io, IoError};
+use crate::storage::journal::metadata::{self, decode_records, MetadataError, MetadataJournal};
 use election::{ELECTION_TICKS, HEARTBEAT_TICKS};
 use members::node_of;
+use persistence::Persistence;
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 use raft::{RawNode, SnapshotStatus, StateRole, INVALID_ID};
-use std::future::Future;
 use std::path::Path;
 use storage::{from_hard_state, from_raft_entry, from_raft_snapshot, LogStorage};
 
@@ -68,13 +70,20 @@ pub struct Outgoing {
     pub message: Vec<u8>,
 }
 
-/// The result of processing Raft's pending work. Everything in it is backed by durable state.
+/// The result of processing Raft's pending work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadyOutput {
     /// A snapshot received from the leader. It replaces everything delivered earlier and must be applied before `committed`.
     pub snapshot: Option<Snapshot>,
     pub committed: Vec<LogEntry>,
     pub outgoing: Vec<Outgoing>,
+}
+
+/// Replaces the log up to `index`, which must have been delivered, with a snapshot. That bounds the journal's size.
+pub struct Compaction {
+    pub index: u64,
+    /// Records that reproduce the same metadata image.
+    pub content: Vec<u8>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +96,10 @@ pub struct ConsensusState {
     pub term: u64,
     pub last_index: u64,
     pub commit_index: u64,
+    /// The journal holds the log up to this index. It may be below the commit index.
+    pub durable_index: u64,
+    /// The log in memory has changed since the last write began.
+    pub needs_write: bool,
     pub snapshot_index: u64,
     pub snapshot_size: u64,
     pub journal_size: u64,
@@ -99,17 +112,15 @@ const MESSAGE_SIZE_MAX: u64 = 1 << 20;
 const UNCOMMITTED_SIZE_MAX: u64 = 64 << 20;
 const MESSAGES_IN_FLIGHT_MAX: usize = 256;
 
-/// One node of the metadata Raft group. Runs on the thread that opened the data directory. All I/O blocks, and no other I/O
-/// runs on that thread.
+/// One node of the metadata Raft group. Only the methods that take an `Io` block. They are for startup, shutdown and
+/// offline tools, and no write may be running when they are called.
 pub struct Consensus {
     node: RawNode<LogStorage>,
     /// The members as of the last delivered entry.
     members: Members,
-    /// `None` while an operation on the journal is running.
-    journal: Option<MetadataJournal>,
-    /// Raft's current hard state. `persisted_hard_state` is the last one persisted in the journal.
-    hard_state: HardState,
-    persisted_hard_state: HardState,
+    persistence: Persistence,
+    /// Messages that a finished write has released, for the next `take_ready`.
+    released: Vec<Message>,
     failed: Option<IoError>,
 }
 
@@ -132,7 +143,7 @@ impl Consensus {
         let stored = changed.unwrap_or(found);
         let mut consensus = Self::from_stored(stored, journal, owner)?;
         if is_changed {
-            consensus.rewrite_journal(io, &consensus.stored().clone())?;
+            consensus.persistence.on_replaced();
         }
         consensus.close(io)?;
         Ok(consensus)
@@ -153,20 +164,19 @@ impl Consensus {
 
     fn from_stored(stored: StoredLog, journal: MetadataJournal, owner: Option<u64>) -> Result<Self, ConsensusError> {
         let member = stored.own_member.or(owner).unwrap_or_else(|| stored.snapshot.voters[0]);
-        let (hard_state, members) = (stored.hard_state, stored.members_at(stored.snapshot.index));
+        let (persistence, members) = (Persistence::new(journal, &stored), stored.members_at(stored.snapshot.index));
         let node = start_raft(member, stored, 0)?;
-        Ok(Self { node, members, journal: Some(journal), hard_state, persisted_hard_state: hard_state, failed: None })
+        Ok(Self { node, members, persistence, released: Vec::new(), failed: None })
     }
 
     /// Takes on the member id that the controller has issued to this node. A log without any record is emptied, so that
     /// the leader sends a snapshot. Any other log must be a copy of the same cluster's, and is kept.
     ///
     /// # Errors
-    /// Same as `process_ready`. Also fails if the member id belongs to another node.
-    pub fn join(&mut self, io: &mut dyn Io, member: u64) -> Result<(), ConsensusError> {
+    /// The member id belongs to another node, or an earlier journal write failed.
+    pub fn join(&mut self, member: u64) -> Result<(), ConsensusError> {
         self.ensure_not_failed()?;
         let (mut stored, mut applied) = (self.stored().clone(), self.node.raft.raft_log.applied);
-        stored.hard_state = self.hard_state;
         if stored.records().is_ok_and(|records| records.is_empty()) {
             (stored, applied) = (StoredLog::from_snapshot(Snapshot::default()), 0);
         }
@@ -174,10 +184,7 @@ impl Consensus {
         if node_of(member) != node_of(self.node.raft.id) || stored.check().is_err() {
             return Err(ConsensusError::Malformed);
         }
-        self.rewrite_journal(io, &stored)?;
-        (self.hard_state, self.members) = (stored.hard_state, stored.members_at(applied));
-        self.node = start_raft(member, stored, applied)?;
-        Ok(())
+        self.restart_raft(member, stored, applied)
     }
 
     /// Replaces the whole log, in one atomic step, with that of a new cluster which this node has founded. `content` holds
@@ -188,18 +195,25 @@ impl Consensus {
     pub fn found_with(&mut self, io: &mut dyn Io, content: Vec<u8>) -> Result<(), ConsensusError> {
         self.ensure_not_failed()?;
         let member = node_of(self.node.raft.id);
-        let (index, term) = (self.stored().last_index() + 1, self.hard_state.term + 1);
+        let (index, term) = (self.stored().last_index() + 1, self.stored().hard_state.term + 1);
         let stored = StoredLog::from_snapshot(Snapshot { index, term, voters: vec![member], learners: Vec::new(), content });
         if stored.check().is_err() || stored.records().is_err() {
             return Err(ConsensusError::Malformed);
         }
-        self.rewrite_journal(io, &stored)?;
-        (self.hard_state, self.members) = (stored.hard_state, stored.members_at(index));
-        self.node = start_raft(member, stored, 0)?;
+        self.restart_raft(member, stored, index)?;
+        self.write_now(io, None)
+    }
+
+    fn restart_raft(&mut self, member: u64, stored: StoredLog, applied: u64) -> Result<(), ConsensusError> {
+        self.members = stored.members_at(applied);
+        self.node = start_raft(member, stored, applied)?;
+        self.persistence.on_replaced();
+        self.persistence.drop_held();
+        self.released.clear();
         Ok(())
     }
 
-    /// The log as persisted in the journal.
+    /// The log in memory. The journal holds it up to `durable_index`.
     #[must_use]
     pub fn stored(&self) -> &StoredLog {
         &self.node.store().stored
@@ -216,9 +230,11 @@ impl Consensus {
             term: raft.term,
             last_index: raft.raft_log.last_index(),
             commit_index: raft.raft_log.committed,
+            durable_index: self.persistence.durable_index(),
+            needs_write: self.persistence.needs_write(stored),
             snapshot_index: stored.snapshot.index,
             snapshot_size: stored.snapshot.content.len() as u64,
-            journal_size: self.journal.as_ref().map_or(0, MetadataJournal::size),
+            journal_size: self.persistence.journal_size(),
             has_outdated_snapshot: self.members != stored.members_at(stored.snapshot.index),
         }
     }
@@ -261,6 +277,9 @@ impl Consensus {
         }
         let is_readable = decode_records(&content).is_some_and(|records| !records.is_empty());
         assert!(is_readable, "a proposal must be a non-empty list of records, or recovery could not read it");
+        if self.persistence.is_full() {
+            return Err(ConsensusError::Busy);
+        }
         match self.node.propose(Vec::new(), content) {
             Ok(()) => Ok((self.node.raft.raft_log.last_index(), self.node.raft.term)),
             Err(_) => Err(ConsensusError::Busy),
@@ -314,71 +333,70 @@ impl Consensus {
             let is_from_leader = message.term >= raft.term && self.members.contains(from);
             return Err(if is_from_leader { ConsensusError::LogWentBack } else { ConsensusError::Malformed });
         }
+        if message.get_msg_type() == MessageType::MsgAppend && self.persistence.is_full() {
+            return Ok(());
+        }
         election::yield_to_better_candidate(raft, &message);
         // Raft rejects responses from former members. Ignore them.
         let _ = self.node.step(message);
         Ok(())
     }
 
+    /// A candidate does not time out, because its votes take as long as the voters' syncs. The caller campaigns again.
     pub fn tick(&mut self) {
+        if self.node.raft.state == StateRole::Candidate {
+            return;
+        }
         election::set_timeout_by_rank(&mut self.node.raft, &self.members.voters);
         self.node.tick();
     }
 
-    /// Persists Raft's pending state, then returns the committed entries and outgoing messages that depend on it.
+    /// Takes Raft's pending state into the log in memory, and returns what has been committed and what may be sent. Call
+    /// it after each other method, and begin a write if `needs_write` is then set.
     ///
     /// # Errors
-    /// An I/O error. Pending proposals may or may not be present after a restart, and all further operations fail.
-    pub fn process_ready(&mut self, io: &mut dyn Io) -> Result<ReadyOutput, ConsensusError> {
+    /// An earlier journal write failed.
+    pub fn take_ready(&mut self) -> Result<ReadyOutput, ConsensusError> {
         self.ensure_not_failed()?;
         let mut output = ReadyOutput::default();
+        std::mem::take(&mut self.released).iter().for_each(|message| self.send(message, &mut output));
         while self.node.has_ready() {
-            self.handle_ready(io, &mut output)?;
+            self.handle_ready(&mut output);
         }
         Ok(output)
     }
 
-    fn handle_ready(&mut self, io: &mut dyn Io, output: &mut ReadyOutput) -> Result<(), ConsensusError> {
-        let mut handle_ready = self.node.ready();
-        if let Some(hard_state) = handle_ready.hs() {
-            self.hard_state = from_hard_state(hard_state);
-        }
-        if !handle_ready.snapshot().is_empty() {
-            let snapshot = from_raft_snapshot(handle_ready.snapshot());
-            self.install_snapshot(io, &snapshot)?;
+    fn handle_ready(&mut self, output: &mut ReadyOutput) {
+        let mut ready = self.node.ready();
+        let stored = &mut self.node.mut_store().stored;
+        let hard_state = ready.hs().map_or(stored.hard_state, from_hard_state);
+        if !ready.snapshot().is_empty() {
+            let snapshot = from_raft_snapshot(ready.snapshot());
+            *stored = StoredLog { own_member: stored.own_member, ..StoredLog::from_snapshot(snapshot.clone()) };
+            self.members = stored.members_at(snapshot.index);
+            self.persistence.on_replaced();
             output.committed.clear();
             output.snapshot = Some(snapshot);
         }
-        let entries: Vec<LogEntry> = handle_ready.entries().iter().map(from_raft_entry).collect();
-        if handle_ready.must_sync() || !entries.is_empty() {
-            self.append(io, &entries)?;
+        stored.hard_state = hard_state;
+        for entry in ready.entries().iter().map(from_raft_entry) {
+            self.persistence.on_entry(&entry);
+            stored.put(entry).expect("Raft only appends entries that follow the stored log");
         }
-        for entry in entries {
-            self.node.mut_store().stored.put(entry).expect("Raft only appends entries that follow the stored log");
-        }
-        let mut messages = [handle_ready.take_messages(), handle_ready.take_persisted_messages()].concat();
-        let mut committed = handle_ready.take_committed_entries();
-        let mut light = self.node.advance_append(handle_ready);
-        if let Some(commit) = light.commit_index() {
-            self.hard_state.commit = commit;
-        }
-        messages.extend(light.take_messages());
-        committed.extend(light.take_committed_entries());
+        let messages = [ready.take_messages(), ready.take_persisted_messages()].concat();
+        let (number, committed) = (ready.number(), ready.take_committed_entries());
+        self.node.advance_append_async(ready);
+        // The crate delivers only what it takes for persisted, so the log in memory counts as that. Setting the index first
+        // keeps `on_persist_ready` from also counting a leader's copy towards the majority, which `end_write` does.
+        self.node.raft.raft_log.persisted = self.node.raft.raft_log.last_index();
+        self.node.on_persist_ready(number);
         committed.iter().for_each(|entry| self.deliver(from_raft_entry(entry), output));
         self.node.advance_apply_to(self.stored().snapshot.index.max(self.node.raft.raft_log.applied));
-        messages.iter().for_each(|message| self.send(message, output));
-        Ok(())
-    }
-
-    /// The journal gets the snapshot's own commit index. Raft's may be higher, but the entries up to it are not stored yet,
-    /// and a crash would leave a journal that commits entries which it does not have.
-    fn install_snapshot(&mut self, io: &mut dyn Io, snapshot: &Snapshot) -> Result<(), ConsensusError> {
-        let hard_state = HardState { commit: snapshot.index, ..self.hard_state };
-        let stored = StoredLog { hard_state, own_member: self.stored().own_member, ..StoredLog::from_snapshot(snapshot.clone()) };
-        self.rewrite_journal(io, &stored)?;
-        self.members = stored.members_at(snapshot.index);
-        self.node.mut_store().stored = stored;
-        Ok(())
+        for message in messages {
+            if let Some(message) = self.persistence.release_or_hold(message, &self.node.store().stored) {
+                self.send(&message, output);
+            }
+        }
     }
 
     fn deliver(&mut self, entry: LogEntry, output: &mut ReadyOutput) {
@@ -400,60 +418,74 @@ impl Consensus {
         }
     }
 
-    /// Appends the entries and, if it changed, the hard state. A new commit index alone never triggers a write: it is
-    /// persisted with the next append.
-    fn append(&mut self, io: &mut dyn Io, entries: &[LogEntry]) -> Result<(), ConsensusError> {
-        let entries = entries.iter().map(|entry| EngineRecord::Entry(entry.clone()));
-        let hard_state = (self.hard_state != self.persisted_hard_state).then_some(EngineRecord::HardState(self.hard_state));
-        let records: Vec<Record> = entries.chain(hard_state).map(|record| record.encode()).collect();
-        if records.is_empty() {
-            return Ok(());
-        }
-        self.with_journal(io, |mut journal, files| async move {
-            let result = journal.append(&files, &records).await;
-            (journal, result)
-        })?;
-        self.persisted_hard_state = self.hard_state;
-        self.node.mut_store().stored.hard_state = self.hard_state;
-        Ok(())
-    }
-
-    /// Replaces the log up to `index` with a snapshot, which bounds the journal's size. `content` holds records that
-    /// reproduce the same metadata image. `index` must already have been delivered. Does nothing if the current snapshot
-    /// covers `index` or if the disk is full.
+    /// Begins a write of all that the journal lacks or, if it lacks nothing, of its commit marker. Only one may run at a time.
     ///
     /// # Errors
-    /// Same as `process_ready`.
-    pub fn compact(&mut self, io: &mut dyn Io, index: u64, content: Vec<u8>) -> Result<(), ConsensusError> {
+    /// An earlier journal write failed.
+    pub fn begin_write(&mut self, compaction: Option<Compaction>) -> Result<JournalWrite, ConsensusError> {
         self.ensure_not_failed()?;
+        let compacted = compaction.and_then(|compaction| self.compacted(compaction));
+        let write = self.persistence.begin_write(&self.node.store().stored, compacted.as_ref());
+        if let Some(compacted) = compacted {
+            self.node.mut_store().stored = compacted;
+        }
+        Ok(write)
+    }
+
+    /// Returns `None` if the present snapshot covers the index.
+    fn compacted(&self, Compaction { index, content }: Compaction) -> Option<StoredLog> {
         assert!(index <= self.node.raft.raft_log.applied, "cannot snapshot entries that have not been applied");
         let stored = self.stored();
         if index <= stored.snapshot.index {
-            return Ok(());
+            return None;
         }
         let term = stored.term_of(index).expect("applied entries are in the stored log");
         let Members { voters, learners } = stored.members_at(index);
         let snapshot = Snapshot { index, term, voters, learners, content };
         let entries = stored.entries[(index - stored.snapshot.index) as usize..].to_vec();
-        let compacted =
-            StoredLog { snapshot, hard_state: self.hard_state, entries, is_legacy: false, own_member: stored.own_member };
-        match self.rewrite_journal(io, &compacted) {
-            Ok(()) => self.node.mut_store().stored = compacted,
-            Err(ConsensusError::Io(error)) if error.is_transient() && self.failed.is_none() => {}
-            Err(error) => return Err(error),
+        Some(StoredLog { snapshot, entries, is_legacy: false, ..*stored })
+    }
+
+    /// Takes the result of a write. The next `take_ready` returns what has waited for it.
+    ///
+    /// # Errors
+    /// An I/O error. Pending proposals may or may not be present after a restart, and all further operations fail.
+    pub fn end_write(&mut self, finished: FinishedWrite) -> Result<(), ConsensusError> {
+        match self.persistence.end_write(finished) {
+            Ok(messages) => self.released.extend(messages),
+            Err(error) => self.failed = Some(error),
+        }
+        self.ensure_not_failed()?;
+        let (raft, index) = (&mut self.node.raft, self.persistence.durable_index());
+        let (member, is_leader) = (raft.id, raft.state == StateRole::Leader);
+        if is_leader && raft.mut_prs().get_mut(member).is_some_and(|own| own.maybe_update(index)) && raft.maybe_commit() {
+            raft.bcast_append();
         }
         Ok(())
     }
 
-    fn rewrite_journal(&mut self, io: &mut dyn Io, stored: &StoredLog) -> Result<(), ConsensusError> {
-        let records = stored.encode();
-        let hard_state = stored.hard_state;
-        self.with_journal(io, |mut journal, files| async move {
-            let result = journal.rewrite(&files, &records).await;
-            (journal, result)
-        })?;
-        self.persisted_hard_state = hard_state;
-        Ok(())
+    /// Runs one write from `begin_write` to `end_write`.
+    ///
+    /// # Errors
+    /// Same as `end_write`.
+    pub fn write_now(&mut self, io: &mut dyn Io, compaction: Option<Compaction>) -> Result<(), ConsensusError> {
+        let write = self.begin_write(compaction)?;
+        self.end_write(block_on(io, |files| write.run(files)))
+    }
+
+    /// Like `take_ready`, but makes everything durable, so that nothing is held back.
+    ///
+    /// # Errors
+    /// Same as `end_write`.
+    pub fn process_ready(&mut self, io: &mut dyn Io) -> Result<ReadyOutput, ConsensusError> {
+        let mut output = self.take_ready()?;
+        if self.state().needs_write {
+            self.write_now(io, None)?;
+            let ReadyOutput { committed, outgoing, .. } = self.take_ready()?;
+            output.committed.extend(committed);
+            output.outgoing.extend(outgoing);
+        }
+        Ok(output)
     }
 
     /// Proposes and commits an entry synchronously, then closes the file. For tools that change metadata without a running
@@ -479,45 +511,20 @@ impl Consensus {
         self.close(io)
     }
 
-    /// Writes the commit marker for the last append. Call it when commands pause. The file stays open, because the process
-    /// may have run out of file descriptors by the time the next command arrives.
+    /// Writes all that the journal lacks and its commit marker. Then closes the file, so that a different `Io` can continue.
     ///
     /// # Errors
-    /// Same as `process_ready`. Entries that were already delivered remain durable.
-    pub fn write_commit_marker(&mut self, io: &mut dyn Io) -> Result<(), ConsensusError> {
-        self.ensure_not_failed()?;
-        self.with_journal(io, |mut journal, files| async move {
-            let marked = journal.write_commit_marker(&files).await;
-            (journal, marked)
-        })
-    }
-
-    /// Writes the commit marker and closes the file, so that a different `Io` can continue.
-    ///
-    /// # Errors
-    /// Same as `write_commit_marker`.
+    /// Same as `end_write`.
     pub fn close(&mut self, io: &mut dyn Io) -> Result<(), ConsensusError> {
-        self.ensure_not_failed()?;
-        self.with_journal(io, |mut journal, files| async move {
-            let marked = journal.write_commit_marker(&files).await;
-            let closed = journal.close(&files).await;
-            (journal, marked.and(closed))
-        })
+        if self.state().needs_write {
+            self.write_now(io, None)?;
+        }
+        self.write_now(io, None)?;
+        self.persistence.close_file(io).map_err(ConsensusError::Io)
     }
 
     fn ensure_not_failed(&self) -> Result<(), ConsensusError> {
         self.failed.map_or(Ok(()), |error| Err(ConsensusError::Io(error)))
-    }
-
-    fn with_journal<F>(&mut self, io: &mut dyn Io, work: impl FnOnce(MetadataJournal, Files) -> F) -> Result<(), ConsensusError>
-    where
-        F: Future<Output = (MetadataJournal, IoResult<()>)> + 'static,
-    {
-        let journal = self.journal.take().expect("only one journal operation runs at a time");
-        let (journal, result) = block_on(io, |files| work(journal, files));
-        self.failed = journal.failure();
-        self.journal = Some(journal);
-        result.map_err(ConsensusError::Io)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Implements the raft crate's `Storage` trait over the in-memory log. Everything in it is already persisted in the journal.
+//! Implements the raft crate's `Storage` trait over the in-memory log.
 
 use super::members::{MemberChange, Members};
 use super::record::{HardState, LogEntry, Snapshot};

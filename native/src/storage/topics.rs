@@ -8,7 +8,7 @@ mod record;
 mod tests;
 
 use super::{Catalog, OpenError};
-use crate::consensus::{Consensus, ConsensusError, StoredLog};
+use crate::consensus::{Compaction, Consensus, ConsensusError, StoredLog};
 use crate::io::{Io, IoResult};
 use crate::storage::journal::ab_file::AbFile;
 use crate::storage::journal::metadata::{encode_records, Record};
@@ -193,7 +193,9 @@ fn rewrite_if_long(consensus: &mut Consensus, io: &mut dyn Io) -> Result<(), Ope
     }
     let records = consensus.stored().records().map_err(OpenError::Corrupt)?;
     let records: Vec<Record> = records.into_iter().map(|(_, record)| record).collect();
-    consensus.compact(io, log_state.commit_index, encode_records(&records)).map_err(open_error)
+    consensus
+        .write_now(io, Some(Compaction { index: log_state.commit_index, content: encode_records(&records) }))
+        .map_err(open_error)
 }
 
 /// Whether the directory never had a superblock, which means nothing in it was ever acknowledged.

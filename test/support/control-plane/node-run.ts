@@ -65,6 +65,10 @@ export class NodeRun {
   readonly roles = new Map<string, PartitionRole>();
   /** By shard. */
   readonly throttles = new Map<number, readonly LinkThrottle[]>();
+  /** How long each write to the metadata journal takes, at most. */
+  syncMsMax = 1;
+  /** No write to the metadata journal ends before this time. */
+  stalledUntilMs = 0;
   isReady = false;
   readonly #world: World;
   readonly #directory: DataDirectory;
@@ -82,6 +86,10 @@ export class NodeRun {
     this.view = new View({ nodeId, autoCreateTopics: false });
     this.#directory = openDirectory(disk.path, { nodeId, journalSize: 1 << 20, batchSizeMax: 1 << 16 });
     this.log = opened(this.#directory.takeConsensus());
+    this.log.write = (compaction, done) => {
+      const failure = this.log.beginWrite(compaction);
+      this.#afterSync(random.below(this.syncMsMax + 1), () => done(failure ?? this.log.awaitWrite()));
+    };
     const contact = world.contactOf(nodeId);
     this.contact = contact;
     const addresses = { peer: addressOf(nodeId), gateway: '', kafka: [] };
@@ -117,12 +125,26 @@ export class NodeRun {
     this.#proposeIsrs();
   }
 
+  /** Ends a pause of the process, and any trouble with its disk. */
+  recover(): void {
+    [this.syncMsMax, this.stalledUntilMs] = [1, 0];
+    this.process.resume();
+  }
+
   /** Ends the process without giving the control plane a chance to act. */
   end(isPowerCut: boolean): void {
     this.process.isAlive = false;
     this.#world.network.disconnect(this.nodeId, isPowerCut);
-    this.log.close();
+    // A write that was running may or may not have reached the disk.
+    if (this.#world.random.below(2) === 0) this.log.awaitWrite();
+    this.log.release();
     this.#directory.close();
+  }
+
+  #afterSync(delayMs: number, action: () => void): void {
+    this.process.after(delayMs, () =>
+      this.#world.scheduler.nowMs < this.stalledUntilMs ? this.#afterSync(50, action) : action(),
+    );
   }
 
   #events(): ControlPlaneEvents {

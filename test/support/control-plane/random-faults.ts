@@ -85,6 +85,16 @@ export const faults: readonly Action[] = [
       if (direction !== 'to') network.block(other, nodeId);
     }
   },
+  (simulation, run) => {
+    const { random, scheduler } = simulation;
+    const stallMs = random.pick([300, 2000, 4000, Number.POSITIVE_INFINITY]);
+    simulation.trace(run.nodeId, `has a disk that stalls for ${stallMs} ms`);
+    run.stalledUntilMs = scheduler.nowMs + stallMs;
+  },
+  (simulation, run) => {
+    run.syncMsMax = simulation.random.pick([10, 100, 1000]);
+    simulation.trace(run.nodeId, `has syncs of up to ${run.syncMsMax} ms`);
+  },
   ({ network }) => network.resetOne(),
   ({ network, random }) => {
     network.delayMsMax = random.pick([2, 2, 20, 200]);
@@ -95,9 +105,9 @@ function repair(simulation: Simulation): void {
   const { random, network, nodes, runs } = simulation;
   for (const nodeId of nodes) if (random.below(2) === 0) simulation.start(nodeId);
   if (random.below(2) > 0) return;
-  simulation.trace(0, 'pauses and partitions end');
+  simulation.trace(0, 'pauses, stalls and partitions end');
   network.unblockAll();
-  for (const { process } of runs) process.resume();
+  for (const run of runs) run.recover();
 }
 
 /** Each step takes an action from one of the lists, or repairs some faults. At the end, the cluster must heal. */

@@ -260,7 +260,7 @@ export class Simulation implements World {
     this.trace(0, 'all faults end');
     this.network.unblockAll();
     this.network.delayMsMax = 2;
-    for (const { process } of this.runs) process.resume();
+    for (const run of this.runs) run.recover();
     const deadlineMs = this.scheduler.nowMs + healMsMax;
     for (let problem = this.#problem(); problem !== undefined; problem = this.#problem()) {
       if (this.scheduler.nowMs > deadlineMs) throw new Error(`the cluster has not healed: ${problem}`);

@@ -5,7 +5,7 @@ import type { RaftHost } from '../raft/host.js';
 const rankDelayMs = 30;
 /** Ticks to wait once an election has reached the real vote, which needs a sync on each voter. It doubles with each. */
 const votingTicksMin = 3;
-const votingTicksMax = 12;
+const votingTicksMax = 50;
 /** A learner forgets a leader that has sent it no Raft message for 2 s. Raft's own timeout applies only to voters. */
 const leaderSilenceTicksMax = 20;
 
@@ -53,7 +53,8 @@ export class Campaigner {
       this.#ticksLeft = this.#votingTicks;
       this.#votingTicks = Math.min(2 * this.#votingTicks, votingTicksMax);
     } else if (this.#ticksLeft > 0) {
-      this.#ticksLeft -= 1;
+      // No vote leaves this node before its sync ends, and the other voters' disks may be just as slow.
+      this.#ticksLeft = Math.min(this.#ticksLeft + (this.#raft.isWriting ? 2 : -1), votingTicksMax);
     } else {
       this.#raft.campaign();
     }

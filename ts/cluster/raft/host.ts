@@ -4,12 +4,13 @@ import type {
   ConsensusMember,
   ConsensusReady,
   ConsensusState,
+  LogCompaction,
   LogEntry,
   LogPosition,
   MemberChangeKind,
 } from '../../native/raft.js';
 
-/** The metadata log, as implemented by ts/native/raft.ts. Every call blocks until its result is durable. */
+/** The metadata log, as implemented by ts/native/raft.ts. Only `close` waits for the disk. */
 export interface MetadataLog {
   state(): ConsensusState;
   members(): readonly ConsensusMember[];
@@ -23,8 +24,7 @@ export interface MetadataLog {
   step(from: number, message: Uint8Array): Failure | undefined;
   tick(): Failure | undefined;
   processReady(): Result<ConsensusReady, Failure>;
-  compact(index: number, content: Uint8Array): Failure | undefined;
-  writeCommitMarker(): Failure | undefined;
+  write(compaction: LogCompaction | undefined, done: (failure: Failure | undefined) => void): void;
   close(): Failure | undefined;
 }
 
@@ -39,6 +39,8 @@ export interface RaftEvents {
   send(to: number, message: Uint8Array): void;
   /** Entries were applied, or the leader has changed. Unlike the other events, it may call back into the host. */
   onProgress(): void;
+  /** A write has ended that leaves the journal without a commit marker. */
+  onAppended(): void;
   /** The journal has failed or the log is invalid, and the node must exit. */
   fail(failure: Failure): void;
 }
@@ -58,9 +60,9 @@ interface Proposal {
 const journalGrowthMax = 2 ** 20;
 
 /**
- * Drives the Raft consensus engine. This is the only part of the control plane that touches the disk. Runs on the cluster
- * thread. Every method that changes Raft's state also persists it, sends the resulting messages and applies what has
- * been committed, before it returns.
+ * Drives the Raft consensus engine. This is the only part of the control plane that touches the disk, and it never waits
+ * for it. Runs on the cluster thread. Every method that changes Raft's state sends the messages that need no sync, applies
+ * what has been committed, and starts a journal write unless one is running.
  */
 export class RaftHost {
   readonly #log: MetadataLog;
@@ -72,7 +74,9 @@ export class RaftHost {
   #isProcessing = false;
   #hasMoreToProcess = false;
   #isStopped = false;
-  #hasCommitMarker = true;
+  #isWriting = false;
+  /** In the order of their indexes. */
+  readonly #durableWaiters: { readonly index: number; readonly callback: () => void }[] = [];
 
   constructor(log: MetadataLog, events: RaftEvents) {
     this.#log = log;
@@ -163,15 +167,21 @@ export class RaftHost {
     return failure;
   }
 
-  get hasCommitMarker(): boolean {
-    return this.#hasCommitMarker;
+  /** Whether the disk has yet to finish a write. */
+  get isWriting(): boolean {
+    return this.#isWriting;
   }
 
-  /** Writes the journal's commit marker. Called once each time commands pause. */
+  /** Calls back once this node's own journal holds the entries applied so far. The caller bounds the number of callbacks. */
+  afterDurable(callback: () => void): void {
+    const { index } = this.#applied;
+    if (index <= this.#state.durableIndex && this.#durableWaiters.length === 0) callback();
+    else this.#durableWaiters.push({ index, callback });
+  }
+
+  /** Writes the journal's commit marker, unless another write is running. Called when commands pause. */
   writeCommitMarker(): void {
-    if (this.#isStopped || this.#hasCommitMarker) return;
-    this.#hasCommitMarker = true;
-    this.#check(this.#log.writeCommitMarker());
+    if (!this.#isStopped && !this.#isWriting) this.#write(undefined);
   }
 
   close(): void {
@@ -213,13 +223,14 @@ export class RaftHost {
     const hasEntries = committed.length > 0 || snapshot !== undefined;
     this.#state = this.#log.state();
     if (hasEntries) this.#members = this.#log.members();
-    if (hasEntries || this.#state.lastIndex !== before.lastIndex) this.#hasCommitMarker = false;
     for (const { to, message } of outgoing) this.#events.send(to, message);
     if (snapshot !== undefined) this.#restore(snapshot);
     for (const entry of committed) this.#commit(entry);
     const { isLeader, leader, quorumEpoch } = this.#state;
     if (!isLeader || quorumEpoch !== before.quorumEpoch) this.#abandonProposals();
-    if (hasEntries) this.#compactIfDue();
+    this.#writeIfDue();
+    while (!this.#isStopped && (this.#durableWaiters[0]?.index ?? Number.POSITIVE_INFINITY) <= this.#state.durableIndex)
+      this.#durableWaiters.shift()?.callback();
     if (!this.#isStopped && (hasEntries || leader !== before.leader)) this.#events.onProgress();
   }
 
@@ -241,11 +252,23 @@ export class RaftHost {
     for (const { onOutcome } of this.#proposals.splice(0)) onOutcome('unknown');
   }
 
-  #compactIfDue(): void {
-    const { journalSize, snapshotSize, snapshotIndex, hasOutdatedSnapshot } = this.#state;
-    const isDue = hasOutdatedSnapshot || journalSize > journalGrowthMax + 4 * snapshotSize;
-    if (!isDue || this.#isStopped || this.#applied.index <= snapshotIndex) return;
-    this.#check(this.#log.compact(this.#applied.index, this.#events.takeSnapshot()));
+  #writeIfDue(): void {
+    if (this.#isStopped || this.#isWriting) return;
+    const { journalSize, snapshotSize, snapshotIndex, hasOutdatedSnapshot, needsWrite } = this.#state;
+    const { index } = this.#applied;
+    const isLong = journalSize > journalGrowthMax + 4 * snapshotSize;
+    if ((hasOutdatedSnapshot || isLong) && index > snapshotIndex) this.#write({ index, content: this.#events.takeSnapshot() });
+    else if (needsWrite) this.#write(undefined);
+  }
+
+  #write(compaction: LogCompaction | undefined): void {
+    const { needsWrite } = this.#state;
+    this.#isWriting = true;
+    this.#log.write(compaction, (failure) => {
+      this.#isWriting = false;
+      this.#run(() => failure);
+      if (needsWrite && !this.#isStopped) this.#events.onAppended();
+    });
   }
 
   /** Stops applying and proposing, for good. The log stays open until `close`. */

@@ -16,7 +16,7 @@ export interface MetadataReplicaEvents {
   onFatal(reason: ExitReason, message: string): void;
 }
 
-/** Delay between a commit and writing the journal's commit marker. */
+/** Delay between an append and writing the journal's commit marker. */
 const commitMarkerDelayMs = 100;
 
 /** This node's copy of the metadata log, and the image that its committed entries reduce to. */
@@ -35,7 +35,8 @@ export class MetadataReplica {
       apply: (content) => this.#apply(this.#image, content, []),
       takeSnapshot: () => encodeRecords(snapshotRecords(this.#image)),
       send: (to, message) => events.send(to, message),
-      onProgress: () => this.#onProgress(),
+      onProgress: () => events.onProgress(),
+      onAppended: () => this.#writeCommitMarkerSoon(),
       fail: ({ code, message }) => events.onFatal(code === 'io' ? 'diskOffline' : 'failed', message),
     });
   }
@@ -66,14 +67,11 @@ export class MetadataReplica {
     this.#events.onDelta({ before, after: this.#image, touched: new Set([...replaced, ...reduced.value.touched]) });
   }
 
-  #onProgress(): void {
-    if (!this.raft.hasCommitMarker) {
-      this.#cancelCommitMarker ??= this.#clock.after(commitMarkerDelayMs, () => {
-        this.#cancelCommitMarker = undefined;
-        this.raft.writeCommitMarker();
-      });
-    }
-    this.#events.onProgress();
+  #writeCommitMarkerSoon(): void {
+    this.#cancelCommitMarker ??= this.#clock.after(commitMarkerDelayMs, () => {
+      this.#cancelCommitMarker = undefined;
+      this.raft.writeCommitMarker();
+    });
   }
 
   #fatal(reason: ExitReason, message: string): void {

@@ -158,10 +158,17 @@ export interface BindingConsensus {
   step(from: number, message: Uint8Array): Failure | null
   tick(): Failure | null
   processReady(): ConsensusReady | Failure
-  compact(index: number, content: Uint8Array): Failure | null
-  writeCommitMarker(): Failure | null
-  /** Writes the final commit marker and releases the data directory. */
+  /** Begins a write of all that the journal lacks. Nothing reaches the disk before `poll_write` or `await_write`. */
+  beginWrite(compaction?: LogCompaction | undefined | null): Failure | null
+  /** Advances the write without blocking. Returns true once it is durable. */
+  pollWrite(): boolean | Failure
+  awaitWrite(): Failure | null
+  /** An eventfd that is readable when `poll_write` can make progress. */
+  wakeupDescriptor(): number | null
+  /** Writes all that the journal lacks and the final commit marker, and releases the data directory. */
   close(): Failure | null
+  /** Releases the data directory without another write, as a crash does. */
+  release(): void
 }
 
 export interface BindingDataDirectory {
@@ -887,6 +894,10 @@ export interface ConsensusState {
   readonly quorumEpoch: number
   readonly lastIndex: number
   readonly commitIndex: number
+  /** The journal holds the log up to this index. It may be below the commit index. */
+  readonly durableIndex: number
+  /** The log has changed since the last write began. */
+  readonly needsWrite: boolean
   readonly snapshotIndex: number
   readonly snapshotSize: number
   readonly journalSize: number
@@ -1027,6 +1038,12 @@ export interface Listener {
   readonly index: number
   readonly host: string
   readonly port: number
+}
+
+/** Replaces the log up to an index that has been delivered with records that produce the same metadata image. */
+export interface LogCompaction {
+  readonly index: number
+  readonly content: Uint8Array
 }
 
 /** A log entry: its content, its index, and the term of the leader that proposed it. */

@@ -3,13 +3,16 @@
 use super::*;
 use MemberChangeKind::{AddLearner, Demote, Promote, Remove};
 
-struct Node {
+pub struct Node {
     disk: SimDisk,
     io: SimIo,
-    consensus: Consensus,
-    delivered: Vec<u8>,
+    pub consensus: Consensus,
+    pub delivered: Vec<u8>,
     applied: u64,
-    is_reachable: bool,
+    pub is_reachable: bool,
+    /// The write that a hung disk has not finished.
+    hung_write: Option<JournalWrite>,
+    pub is_hung: bool,
 }
 
 impl Node {
@@ -17,12 +20,19 @@ impl Node {
         let mut io = SimIo::new(&disk);
         let consensus = Consensus::open(&mut io, directory(), is_fresh, Some(node)).expect("the log opens");
         let Snapshot { index, content, .. } = consensus.stored().snapshot.clone();
-        Self { disk, io, consensus, delivered: content, applied: index, is_reachable: true }
+        Self { disk, io, consensus, delivered: content, applied: index, is_reachable: true, hung_write: None, is_hung: false }
     }
 
     /// Does what the control plane does after every step, and returns the messages to send.
-    fn process(&mut self) -> Vec<Outgoing> {
-        let output = self.consensus.process_ready(&mut self.io).expect("durable");
+    pub fn process(&mut self) -> Vec<Outgoing> {
+        if let Some(write) = self.hung_write.take_if(|_| !self.is_hung) {
+            self.consensus.end_write(block_on(&mut self.io, |files| write.run(files))).expect("durable");
+        }
+        let output = if self.is_hung { self.consensus.take_ready() } else { self.consensus.process_ready(&mut self.io) };
+        let output = output.expect("no failure");
+        if self.is_hung && self.hung_write.is_none() && self.consensus.state().needs_write {
+            self.hung_write = self.consensus.begin_write(None).ok();
+        }
         if let Some(snapshot) = output.snapshot {
             (self.delivered, self.applied) = (snapshot.content, snapshot.index);
         }
@@ -30,22 +40,22 @@ impl Node {
             self.delivered.extend(entry.content);
             self.applied = entry.index;
         }
-        if self.consensus.state().has_outdated_snapshot {
+        if self.consensus.state().has_outdated_snapshot && !self.is_hung {
             self.consensus.compact(&mut self.io, self.applied, self.delivered.clone()).expect("durable");
         }
         output.outgoing
     }
 }
 
-const fn member_id(node: u64, generation: u64) -> u64 {
+pub const fn member_id(node: u64, generation: u64) -> u64 {
     node + (generation << 32)
 }
 
-struct Quorum(Vec<Node>);
+pub struct Quorum(pub Vec<Node>);
 
 impl Quorum {
     /// Node 1 founds a cluster and commits one entry. The others join and become voters.
-    fn of(count: u64) -> Self {
+    pub fn of(count: u64) -> Self {
         let mut quorum = Self((1..=count).map(|node| Node::open(node, disk(node), true)).collect());
         quorum.0[0].consensus.campaign().expect("no failure");
         quorum.commit(0, 1);
@@ -58,22 +68,22 @@ impl Quorum {
 
     fn admit(&mut self, member: u64) {
         self.change(AddLearner, member);
-        let Node { consensus, io, .. } = &mut self.0[node_of(member) as usize - 1];
-        consensus.join(io, member).expect("durable");
+        let Node { consensus, .. } = &mut self.0[node_of(member) as usize - 1];
+        consensus.join(member).expect("durable");
         self.tick(2 * HEARTBEAT_TICKS);
     }
 
-    fn change(&mut self, kind: MemberChangeKind, member: u64) {
+    pub fn change(&mut self, kind: MemberChangeKind, member: u64) {
         self.0[0].consensus.propose_change(MemberChange { kind, member }).expect("the change is allowed");
         self.settle();
     }
 
-    fn commit(&mut self, leader: usize, number: u8) {
+    pub fn commit(&mut self, leader: usize, number: u8) {
         self.0[leader].consensus.propose(content(number)).expect("the node is the leader");
         self.settle();
     }
 
-    fn tick(&mut self, count: usize) {
+    pub fn tick(&mut self, count: usize) {
         for _ in 0..count {
             self.0.iter_mut().filter(|node| node.is_reachable).for_each(|node| node.consensus.tick());
             self.settle();
@@ -81,7 +91,7 @@ impl Quorum {
     }
 
     /// Delivers messages in rounds, so that those sent at the same time cross each other.
-    fn settle(&mut self) {
+    pub fn settle(&mut self) {
         loop {
             let reachable = self.0.iter_mut().filter(|node| node.is_reachable);
             let sent: Vec<(u64, Vec<Outgoing>)> = reachable.map(|node| (node.consensus.state().member, node.process())).collect();
@@ -97,13 +107,13 @@ impl Quorum {
         }
     }
 
-    fn restart(&mut self, index: usize) {
+    pub fn restart(&mut self, index: usize) {
         let Node { disk, .. } = self.0.remove(index);
         disk.restart(7);
         self.0.insert(index, Node::open(index as u64 + 1, disk, false));
     }
 
-    fn leaders(&self) -> Vec<usize> {
+    pub fn leaders(&self) -> Vec<usize> {
         (0..self.0.len()).filter(|index| self.0[*index].is_reachable && self.0[*index].consensus.state().is_leader).collect()
     }
 }
@@ -130,8 +140,9 @@ fn a_node_that_crashes_right_after_joining_opens_an_empty_log() {
     quorum.0.push(Node::open(2, disk(2), true));
     quorum.change(AddLearner, member_id(2, 1));
     let Node { consensus, io, .. } = &mut quorum.0[1];
-    assert_eq!(consensus.join(io, member_id(3, 1)), Err(ConsensusError::Malformed));
-    consensus.join(io, member_id(2, 1)).expect("durable");
+    assert_eq!(consensus.join(member_id(3, 1)), Err(ConsensusError::Malformed));
+    consensus.join(member_id(2, 1)).expect("the id is this node's");
+    consensus.process_ready(io).expect("durable");
     quorum.restart(1);
     assert_eq!(quorum.0[1].consensus.state().last_index, 0);
     quorum.0[1].consensus.campaign().expect("a learner ignores it");
@@ -146,8 +157,7 @@ fn a_wiped_node_cannot_help_elect_a_voter_that_lacks_a_committed_entry() {
     quorum.commit(0, 2);
     quorum.0[2] = Node::open(3, disk(9), true);
     (quorum.0[0].is_reachable, quorum.0[1].is_reachable) = (false, true);
-    let Node { consensus, io, .. } = &mut quorum.0[2];
-    consensus.join(io, member_id(3, 2)).expect("durable");
+    quorum.0[2].consensus.join(member_id(3, 2)).expect("durable");
     quorum.tick(10 * ELECTION_TICKS);
     assert_eq!(quorum.leaders(), [0usize; 0]);
 }

@@ -57,7 +57,7 @@ fn check_log(records: &[Record]) {
         assert_eq!(output.committed.last().map(|entry| (entry.index, entry.term)), Some(proposed_at));
         assert_eq!(proposed_at.1, term);
     }
-    consensus.write_commit_marker(&mut io).expect("durable");
+    consensus.write_now(&mut io, None).expect("durable");
     let reopened = Topics::open(&mut io, data(), false).expect("the log opened before");
     assert!(reopened.list().eq(topics.list()));
 }

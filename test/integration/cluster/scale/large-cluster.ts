@@ -161,7 +161,9 @@ export class LargeCluster implements World {
 function stopApplying({ log }: NodeRun): void {
   const members = log.members();
   log.members = () => members;
-  log.writeCommitMarker = () => undefined;
+  const write = log.write.bind(log);
+  // It writes no commit markers.
+  log.write = (compaction, done) => (log.state().needsWrite ? write(compaction, done) : done(undefined));
   const state = log.state.bind(log);
   // Otherwise every node would write a snapshot for each later node that joins.
   log.state = () => ({ ...state(), hasOutdatedSnapshot: false });
