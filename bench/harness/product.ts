@@ -40,6 +40,9 @@ export const { joinGroup } = (await load(
 export const { syncGroup } = (await load(
   `${apis}/14-sync-group.js`,
 )) as typeof import('../../ts/wire/kafka/schema/14-sync-group.js');
+export const { saslHandshake } = (await load(
+  `${apis}/17-sasl-handshake.js`,
+)) as typeof import('../../ts/wire/kafka/schema/17-sasl-handshake.js');
 export const { apiVersions } = (await load(
   `${apis}/18-api-versions.js`,
 )) as typeof import('../../ts/wire/kafka/schema/18-api-versions.js');
@@ -49,6 +52,9 @@ export const { createTopics } = (await load(
 export const { deleteTopics } = (await load(
   `${apis}/20-delete-topics.js`,
 )) as typeof import('../../ts/wire/kafka/schema/20-delete-topics.js');
+export const { saslAuthenticate } = (await load(
+  `${apis}/36-sasl-authenticate.js`,
+)) as typeof import('../../ts/wire/kafka/schema/36-sasl-authenticate.js');
 export const { electLeaders } = (await load(
   `${apis}/43-elect-leaders.js`,
 )) as typeof import('../../ts/wire/kafka/schema/43-elect-leaders.js');

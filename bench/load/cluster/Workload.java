@@ -183,7 +183,9 @@ public final class Workload {
     workload.get("addresses").forEach(address -> addresses.add(address.asText()));
     Map<String, Object> config = new HashMap<>(fixed);
     config.put("bootstrap.servers", addresses);
-    workload.path(field).properties().forEach(each -> config.put(each.getKey(), each.getValue().asText()));
+    for (String settings : List.of("login", field)) {
+      workload.path(settings).properties().forEach(each -> config.put(each.getKey(), each.getValue().asText()));
+    }
     return config;
   }
 

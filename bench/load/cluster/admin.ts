@@ -8,7 +8,7 @@ import {
   listOffsets,
   metadata,
 } from '../../harness/product.js';
-import { KafkaConnection } from '../kafka/connection.js';
+import { KafkaConnection, type Login } from '../kafka/connection.js';
 
 export interface PartitionState {
   /** TOPIC-NUMBER */
@@ -32,6 +32,13 @@ const requestMsMax = 5000;
 const electionMsMax = 30_000;
 const preferredElection = 0;
 const latest = -1;
+
+let login: Login | undefined;
+
+/** Makes all later requests of this process use TLS and log in. */
+export function useLogin(given: Login): void {
+  login = given;
+}
 
 /** Returns all partitions, including internal ones, as one node sees them. */
 export async function partitionStatesAt(address: string): Promise<readonly PartitionState[]> {
@@ -130,7 +137,7 @@ export async function throttleNode(address: string, nodeId: number, rate: number
 
 /** The time limit also covers connecting, because a node may be frozen or unreachable. */
 async function withConnection<T>(address: string, timeoutMs: number, use: (connection: KafkaConnection) => Promise<T>) {
-  const connection = await KafkaConnection.open(address, AbortSignal.timeout(timeoutMs));
+  const connection = await KafkaConnection.open(address, AbortSignal.timeout(timeoutMs), login);
   try {
     return await use(connection);
   } finally {

@@ -9,7 +9,7 @@ const unackedMax = 10_000;
 const tickMs = 5;
 const printIntervalMs = 50;
 
-const { name, addresses, partitions, rate, secondsMax, sizes, consumes } = JSON.parse(process.argv[2] ?? '') as Workload;
+const { name, addresses, partitions, rate, secondsMax, sizes, consumes, login } = JSON.parse(process.argv[2] ?? '') as Workload;
 let output = '';
 let isProducing = true;
 
@@ -68,6 +68,6 @@ process.stdin.on('end', () => process.exit(0));
 process.stdin.on('data', () => {
   isProducing = false;
 });
-const client = await sdk.connect(addresses.join(','), { clientId: name });
+const client = await sdk.connect(addresses.join(','), { clientId: name, ...login });
 if (consumes) consume().catch((error) => print(`error ${name} ${error}`));
 await produce();

@@ -17,7 +17,7 @@ MEMBERSHIP_SECONDS = 17
 workload = json.loads(sys.argv[1])
 name = workload["name"]
 partitions = [(each["topic"], each["partition"]) for each in workload["partitions"]]
-common = {"bootstrap.servers": ",".join(workload["addresses"]), "client.id": name}
+common = {"bootstrap.servers": ",".join(workload["addresses"]), "client.id": name, **workload.get("login", {})}
 output = []
 stopped = threading.Event()
 

@@ -29,6 +29,8 @@ export interface Workload {
   readonly consumes: boolean;
   /** The consumer group to join. The member commits what it has read, and regularly leaves and joins again. */
   readonly group?: string;
+  /** The library's own settings for TLS and logging in. */
+  readonly login?: Readonly<Record<string, unknown>>;
   /** Settings of the Kafka libraries, on top of their defaults. */
   readonly producerConfig?: Readonly<Record<string, string>>;
   readonly consumerConfig?: Readonly<Record<string, string>>;

@@ -1,10 +1,17 @@
 import { connect, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import type { Api } from '../../../ts/wire/kafka/api.js';
 import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
-import { encodeRequest, Reader, responseHeaderVersion } from '../../harness/product.js';
+import { encodeRequest, Reader, responseHeaderVersion, saslAuthenticate, saslHandshake } from '../../harness/product.js';
 
 const responseSecondsMax = 60;
 const prefixSize = 4;
+
+/** What a SASL_SSL listener needs, in the shape of the SDK's options. */
+export interface Login {
+  readonly ssl: { readonly ca: string };
+  readonly auth: { readonly username: string; readonly password: string };
+}
 
 interface PendingRequest {
   readonly onResponse: (frame: Uint8Array) => void;
@@ -31,14 +38,26 @@ export class KafkaConnection {
   }
 
   /** Aborting `signal` closes the connection, or ends the attempt to open it. */
-  static async open(address: string, signal?: AbortSignal): Promise<KafkaConnection> {
+  static async open(address: string, signal?: AbortSignal, login?: Login): Promise<KafkaConnection> {
     const [host = '', port] = address.split(':');
-    const socket = connect({ host, port: Number(port), noDelay: true });
+    const options = { host, port: Number(port) };
+    const socket = (login === undefined ? connect(options) : connectTls({ ...options, ...login.ssl })).setNoDelay();
     signal?.addEventListener('abort', () => socket.destroy(new Error(`timed out connecting to ${address}`)));
     await new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('error', reject));
     // From here on, errors are reported through the close event.
     socket.on('error', () => undefined);
-    return new KafkaConnection(socket);
+    const connection = new KafkaConnection(socket);
+    if (login !== undefined) await connection.#logIn(login);
+    return connection;
+  }
+
+  async #logIn({ auth }: Login): Promise<void> {
+    await this.request(saslHandshake, 1, { mechanism: 'PLAIN' });
+    const authBytes = Buffer.from(['', auth.username, auth.password].join('\0'));
+    const { errorCode, errorMessage } = await this.request(saslAuthenticate, 1, { authBytes });
+    if (errorCode === 0) return;
+    this.close();
+    throw new Error(`failed to log in as ${auth.username}: ${errorMessage ?? errorCode}`);
   }
 
   async request<Request extends Fields, Response extends Fields>(

@@ -2,13 +2,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { loadBuilt } from '../../support/built.mjs';
 import { respondToAll } from './lines.mjs';
 
-// The driver of Millrace's SDK for test/support/transactions/transactors.mjs. Its argument is the gateway addresses.
+// The driver of Millrace's SDK for test/support/transactions/transactors.mjs.
 
 /** @type {typeof import('../../../ts/sdk/node/index.js')} */
 const { connect, text } = await loadBuilt('sdk/node/index.js');
 
 const waitMs = 20_000;
-const client = await connect(process.argv[2], { connectTimeoutMs: waitMs, requestTimeoutMs: waitMs });
+const client = await connect(process.argv[2], {
+  connectTimeoutMs: waitMs,
+  requestTimeoutMs: waitMs,
+  ...JSON.parse(process.argv[3] ?? '{}'),
+});
 const abortion = new Error('aborted on purpose');
 
 /** @type {ReturnType<typeof newProducer>} */

@@ -21,18 +21,20 @@ public final class Transactor {
   private static final int WAIT_MS = 20_000;
 
   private final String addresses;
+  private final JsonNode login;
   /** A consumer for each group, which never joins it. */
   private final Map<String, KafkaConsumer<String, String>> groups = new HashMap<>();
   private KafkaProducer<String, String> producer;
   private KafkaConsumer<String, String> reader;
 
   public static void main(String[] args) throws Exception {
-    Lines.serve(new Transactor(args[0])::handle);
+    Lines.serve(new Transactor(args[0], Lines.json.readTree(args[1]))::handle);
     System.exit(0);
   }
 
-  private Transactor(String addresses) {
+  private Transactor(String addresses, JsonNode login) {
     this.addresses = addresses;
+    this.login = login;
   }
 
   private JsonNode handle(String name, JsonNode args) throws Exception {
@@ -102,6 +104,7 @@ public final class Transactor {
   private Map<String, Object> config(Map<String, Object> more) {
     Map<String, Object> config = new HashMap<>(more);
     config.putAll(Map.of("bootstrap.servers", addresses, "request.timeout.ms", 4000, "reconnect.backoff.max.ms", 500));
+    login.fieldNames().forEachRemaining(name -> config.put(name, login.get(name).asText()));
     return config;
   }
 }

@@ -1,6 +1,7 @@
 """The confluent-kafka (librdkafka) driver for test/support/transactions/transactors.mjs."""
 
 import faulthandler
+import json
 import sys
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
@@ -12,6 +13,7 @@ BASE = {
     "topic.metadata.refresh.interval.ms": 2000,
     "socket.timeout.ms": 4000,
     "log_level": 3,
+    **json.loads(sys.argv[2]),
 }
 WAIT_SECONDS = 20
 

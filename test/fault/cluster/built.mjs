@@ -1,8 +1,15 @@
 // The compiled modules that the campaign uses: the SDK, and the cluster clients that it shares with the benchmarks.
+import { fileURLToPath } from 'node:url';
 import { loadBuilt as load } from '../../support/built.mjs';
+
+export const millrace = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));
 
 /** @type {typeof import('../../../ts/sdk/node/index.js')} */
 export const sdk = await load('sdk/node/index.js');
+/** @type {typeof import('../../../ts/cli/client/rest.js')} */
+export const { requestNode } = await load('cli/client/rest.js');
+/** @type {typeof import('../../../ts/cli/cluster/scrub-page.js')} */
+export const { requestScrub } = await load('cli/cluster/scrub-page.js');
 /** @type {typeof import('../../../ts/wire/records/header.js')} */
 export const { BatchHeader, recordsOf } = await load('wire/records/header.js');
 /** @type {typeof import('../../../ts/wire/records/iterate.js')} */

@@ -5,17 +5,28 @@
 //   node test/fault/cluster/campaign.mjs --seed S --seconds N
 // ```
 //
-// The program runs itself again in new network and process namespaces. That network has no route to any other. When the
-// inner process ends, in whatever way, the kernel ends all its descendants, and their namespaces disappear with them.
+// The program runs itself again in new network, process and mount namespaces. That network has no route to any other. When the
+// inner process ends, in whatever way, the kernel ends all its descendants, and their namespaces and mounts disappear with them.
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { installTransactor } from '../../support/transactions/transactors.mjs';
 import { installWorkloads } from './built.mjs';
+import { memoryDirectory } from './nodes.mjs';
 import { parseOptions } from './options.mjs';
 import { Run } from './run.mjs';
 
 const insideVariable = 'CLUSTER_CAMPAIGN_IS_ISOLATED';
+
+/**
+ * The first process in the namespaces. It thaws any hung disk before it exits, because a node that waits for one cannot be
+ * killed. Its own session keeps it alive for that when the campaign's process group is killed.
+ */
+const initScript = `
+mount -t tmpfs tmpfs ${memoryDirectory} || exit
+trap : TERM; "$@" & wait $!; status=$?
+for backing in ${memoryDirectory}/*/backing; do fsfreeze --unfreeze "$backing"; done 2> /dev/null
+exit $status`;
 
 const options = parseOptions(process.argv.slice(2));
 if (typeof options === 'string') {
@@ -28,7 +39,19 @@ for (const library of options.transactors) programs.transactors.set(library, awa
 process.exit(process.env[insideVariable] === undefined ? runIsolated() : await runCampaign(options));
 
 function runIsolated() {
-  const unshare = ['unshare', '--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
+  const unshare = [
+    'unshare',
+    '--net',
+    '--pid',
+    '--fork',
+    '--kill-child=TERM',
+    '--mount-proc',
+    'setsid',
+    'sh',
+    '-c',
+    initScript,
+    'sh',
+  ];
   // The history of a long run has millions of records.
   const node = [process.execPath, '--max-old-space-size=8192', ...process.argv.slice(1)];
   const { status, error } = spawnSync('setpriv', ['--pdeathsig', 'KILL', ...unshare, ...node], {

@@ -12,12 +12,27 @@ async function runCampaign(...options: string[]) {
   return { status, output: stdout + stderr };
 }
 
-test('anomalies 1 to 7, 10 to 14: three nodes under load survive a minute of mixed faults', async () => {
-  const { status, output } = await runCampaign('--seed', '1', '--seconds', '60');
+test('anomalies 1 to 7, 10 to 14: three nodes under load survive a minute of kills and network faults', async () => {
+  const { status, output } = await runCampaign('--seed', '1', '--seconds', '60', '--faults', 'process,network');
   expect(status, output).toBe(0);
   expect(output).toMatch(/^records: [1-9]\d{3,} acknowledged, [1-9]\d{3,} read, [1-9]\d+ offsets committed$/m);
   expect(output).toMatch(/^transactions: [1-9]\d+ committed, [1-9]\d+ aborted, [1-9]\d* abandoned/m);
   expect(output).toMatch(/compaction removed [1-9]\d+ of/);
+  expect(output).toMatch(/compared the replicas of [1-9]\d+ partitions/);
+});
+
+test('anomalies 15 to 17, 23: three secured nodes survive power cuts, a faulty disk and a wrong clock', async () => {
+  const faults = [
+    'power-cut-all+forget',
+    'power-cut-all+flip-journal',
+    'power-cut-all+flip-metadata',
+    'hang',
+    'full-all',
+    'start-ahead',
+  ];
+  const { status, output } = await runCampaign('--secure', '--seconds', '150', '--rate', '50', '--faults', faults.join(','));
+  expect(status, output).toBe(0);
+  expect(output).toMatch(/volatile lost \d+ of [1-9]\d+ records in [1-9]\d* power cuts/);
   expect(output).toMatch(/compared the replicas of [1-9]\d+ partitions/);
 });
 

@@ -3,7 +3,6 @@ import { appendFileSync, createWriteStream } from 'node:fs';
 import { join } from 'node:path';
 import { AckGaps, parseEvent, WorkloadProcess } from './built.mjs';
 import { History } from './history.mjs';
-import { addressOf } from './network.mjs';
 
 /** Mostly small records, with a few that span disk blocks and take the paths for large batches. The count is prime. */
 const sizes = Array.from({ length: 499 }, (_, index) => (index === 250 ? 70_000 : index % 50 === 25 ? 5000 : 100));
@@ -72,16 +71,15 @@ export class Clients {
 
   /**
    * @param {import('../../../bench/load/cluster/workload.js').WorkloadPrograms} programs
-   * @param {readonly number[]} nodeIds
+   * @param {import('./access.mjs').Access} access
    */
-  start(programs, nodeIds) {
+  start(programs, access) {
     const { libraries, rate, seconds } = this.#options;
     this.#processes = libraries.map((name) => {
-      const addresses = nodeIds.map((nodeId) => addressOf(nodeId, name === 'sdk' ? 'gateway' : 'kafka'));
       const load = { partitions: this.#partitions, rate, secondsMax: seconds + 600, sizes, consumes: true };
       return new WorkloadProcess(
         programs[name],
-        { name, addresses, ...load, ...configs[name] },
+        { name, addresses: access.addressesFor(name), login: access.loginFor(name), ...load, ...configs[name] },
         {
           onLine: (line) => this.#onLine(line),
           onLog: (text) => appendFileSync(join(this.#directory, `${name}.log`), text),

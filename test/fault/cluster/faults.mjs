@@ -4,7 +4,8 @@ import { rename, rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { admin } from './built.mjs';
-import { addressOf, clientHost } from './network.mjs';
+import { hostInjectors } from './host-faults.mjs';
+import { addressOf, between, clientHost, towards } from './network.mjs';
 
 /** @typedef {import('./network.mjs').Block} Block */
 /** @typedef {import('./schedule.mjs').Fault} Fault */
@@ -13,18 +14,31 @@ import { addressOf, clientHost } from './network.mjs';
  * @typedef {object} Scene
  * @property {import('./nodes.mjs').Nodes} nodes
  * @property {import('./network.mjs').Network} network
+ * @property {import('./volatile.mjs').VolatileTopic} volatile
+ * @property {string} bufferedTopicId As in the names of its directories.
+ * @property {(text: string) => void} print
+ * @property {(findObstacle: import('./run.mjs').FindObstacle) => Promise<boolean>} waitFor Reports an obstacle that stays.
+ * @property {() => Promise<unknown>} service Resolves once all clients make progress.
+ * @property {() => Promise<unknown>} drainage Resolves once consumers have read and committed everything.
  * @property {() => Promise<unknown>} recovery Resolves once the cluster is healthy and all clients make progress.
+ * @property {() => Promise<unknown>} scrub Resolves once the cluster is healthy, and a scrub has left no damage.
  */
 
 /**
  * What a fault is applied to. `others` are the remaining nodes, in an order that depends on the seed.
- * @typedef {Scene & { victim: number, others: readonly number[], choice: number }} Target
+ * @typedef {Scene & { victim: number, others: readonly number[], choice: number, holdMs: number }} Target
  */
 
-/** @typedef {{ detail?: string, heal: () => unknown }} Injected */
+/**
+ * @typedef {object} Injected
+ * @property {string} [detail]
+ * @property {() => Promise<unknown>} [check] Waits for what must work in spite of the fault. A long fault lasts until then.
+ * @property {() => unknown} heal
+ */
 
 /** @type {Readonly<Record<Fault['kind'], (target: Target) => Promise<Injected>>>} */
 const injectors = {
+  ...hostInjectors,
   kill: (target) => endNode(target, 'SIGKILL'),
   restart: (target) => endNode(target, 'SIGTERM'),
   async 'kill-all'({ nodes }) {
@@ -74,25 +88,29 @@ const injectors = {
 
 /**
  * Injects and heals the faults of one episode.
- * @param {readonly Fault[]} faults @param {Scene} scene @param {(text: string) => void} report
+ * @param {readonly Fault[]} faults @param {Scene} scene
  */
-export async function runFaults(faults, scene, report) {
+export async function runFaults(faults, scene) {
   /** @type {Set<number>} */
   const victims = new Set();
   /** @type {Promise<unknown>[]} */
   const healings = [];
   for (const fault of faults) {
-    const { kind, aim, choice, delayMs, holdMs } = fault;
+    const { kind, aim, choice, delayMs, holdMs, isShort } = fault;
     await sleep(delayMs);
     const candidates = scene.nodes.ids.filter((nodeId) => !victims.has(nodeId));
     const aimed = await holderOf(fault, candidates, scene.nodes).catch(() => undefined);
     const victim = aimed ?? rotated(candidates, choice)[0] ?? 0;
     victims.add(victim);
     const others = rotated(scene.nodes.ids, choice).filter((nodeId) => nodeId !== victim);
-    const { detail, heal } = await injectors[kind]({ ...scene, victim, others, choice });
+    const { detail, check, heal } = await injectors[kind]({ ...scene, victim, others, choice, holdMs });
     const role = aimed === undefined ? '' : ` (${aim})`;
-    report(`${kind}: node ${victim}${role}${detail === undefined ? '' : ` ${detail}`}, for ${holdMs} ms`);
-    healings.push(sleep(holdMs).then(heal));
+    scene.print(`${kind}: node ${victim}${role}${detail === undefined ? '' : ` ${detail}`}, for ${holdMs} ms`);
+    healings.push(
+      sleep(holdMs)
+        .then(isShort ? undefined : check)
+        .then(heal),
+    );
   }
   await Promise.all(healings);
 }
@@ -130,16 +148,6 @@ function startAll(nodes) {
 /** @param {Scene['network']} network @param {string} detail @param {readonly Block[]} blocks */
 async function block(network, detail, blocks) {
   return { detail, heal: await network.block(blocks) };
-}
-
-/** @param {readonly number[]} senders @param {readonly number[]} receivers @param {Block['how']} how */
-function towards(senders, receivers, how) {
-  return senders.flatMap((from) => receivers.map((to) => ({ from, to, how })));
-}
-
-/** @param {readonly number[]} some @param {readonly number[]} others @param {Block['how']} how */
-function between(some, others, how) {
-  return [...towards(some, others, how), ...towards(others, some, how)];
 }
 
 /** @template T @param {readonly T[]} items @param {number} by */

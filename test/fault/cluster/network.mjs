@@ -32,6 +32,16 @@ export function addressOf(nodeId, service) {
   return `${ipOf(nodeId)}:${ports[service]}`;
 }
 
+/** @param {readonly number[]} senders @param {readonly number[]} receivers @param {Block['how']} how */
+export function towards(senders, receivers, how) {
+  return senders.flatMap((from) => receivers.map((to) => ({ from, to, how })));
+}
+
+/** @param {readonly number[]} some @param {readonly number[]} others @param {Block['how']} how */
+export function between(some, others, how) {
+  return [...towards(some, others, how), ...towards(others, some, how)];
+}
+
 export class Network {
   /**
    * For each node, the process that keeps its namespace alive across restarts.

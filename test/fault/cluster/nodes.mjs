@@ -1,12 +1,17 @@
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, closeSync, openSync } from 'node:fs';
+import { appendFileSync, closeSync, existsSync, openSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { FaultyClock } from '../../support/faulty-clock.mjs';
+import { FaultyDisk } from '../../support/faulty-disk.mjs';
 import { eagerOptions } from '../../support/transactions/workload.mjs';
-import { addressOf } from './network.mjs';
+import { Access } from './access.mjs';
+import { millrace } from './built.mjs';
+import { hasFaultsOf } from './schedule.mjs';
 
-export const millrace = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));
+/** Holds the faulty disks, and what libfaketime leaves behind. The campaign has a private one. */
+export const memoryDirectory = '/dev/shm';
+const damageExitCode = 11;
 
 /** A node gives up on a clean stop after 30 s. */
 const stopMsMax = 45_000;
@@ -24,6 +29,10 @@ const stopMsMax = 45_000;
 export class Nodes {
   /** @type {Map<number, NodeProcess>} */
   #running = new Map();
+  /** Only a campaign with disk faults has these. @type {Map<number, FaultyDisk>} */
+  #disks = new Map();
+  /** Only a campaign with clock faults has these. @type {Map<number, FaultyClock>} */
+  #clocks = new Map();
   #directory;
   #network;
   #options;
@@ -41,11 +50,30 @@ export class Nodes {
     this.#options = options;
     this.#onViolation = onViolation;
     this.ids = Array.from({ length: options.nodesCount }, (_, index) => index + 1);
+    this.access = new Access(directory, this.ids, options.isSecure);
+    const { faults, seconds, rate, libraries } = options;
+    // A record takes about 500 bytes, and the transactions about as much as 100 records per second.
+    const diskMiB = 512 + Math.ceil((seconds * (rate + 100) * libraries.length * 500) / 2 ** 20);
+    for (const nodeId of this.ids) {
+      if (hasFaultsOf('disk', faults)) this.#disks.set(nodeId, new FaultyDisk(diskMiB, memoryDirectory));
+      if (hasFaultsOf('clock', faults)) this.#clocks.set(nodeId, new FaultyClock(join(directory, `node-${nodeId}.clock`)));
+    }
+  }
+
+  /** @param {number} nodeId */
+  diskOf(nodeId) {
+    return /** @type {FaultyDisk} */ (this.#disks.get(nodeId));
+  }
+
+  /** @param {number} nodeId */
+  clockOf(nodeId) {
+    return /** @type {FaultyClock} */ (this.#clocks.get(nodeId));
   }
 
   /** @param {number} nodeId */
   dataOf(nodeId) {
-    return join(this.#directory, `node-${nodeId}`);
+    const disk = this.#disks.get(nodeId);
+    return disk === undefined ? join(this.#directory, `node-${nodeId}`) : join(disk.path, 'data');
   }
 
   /** @param {number} nodeId */
@@ -53,17 +81,30 @@ export class Nodes {
     return this.#running.get(nodeId)?.isReady === true;
   }
 
-  /** Starts a node without waiting for it, since it cannot become ready while there is no quorum. @param {number} nodeId */
-  start(nodeId) {
+  /**
+   * Starts a node without waiting for it, since it cannot become ready while there is no quorum.
+   * @param {number} nodeId
+   * @param {object} [run]
+   * @param {readonly string[]} [run.options]
+   * @param {() => void} [run.onDamage] Allows the node to refuse to start because of damaged files, and is called if it does.
+   */
+  start(nodeId, { options = [], onDamage } = {}) {
     const log = openSync(this.#logOf(nodeId), 'a');
-    const command = this.#network.commandOn(nodeId, [process.execPath, millrace, 'start', ...this.#argumentsOf(nodeId)]);
+    const command = this.#network.commandOn(nodeId, [
+      process.execPath,
+      millrace,
+      'start',
+      ...this.#argumentsOf(nodeId),
+      ...options,
+    ]);
     // Extra certificates only slow down the start.
     const { NODE_EXTRA_CA_CERTS: _, ...env } = process.env;
-    const child = spawn(...command, { stdio: ['ignore', 'pipe', log], env });
+    const child = spawn(...command, { stdio: ['ignore', 'pipe', log], env: { ...env, ...this.#clocks.get(nodeId)?.env } });
     closeSync(log);
     const exited = once(child, 'exit').then(([code, signal]) => {
       this.#running.delete(nodeId);
-      if (!node.isExitExpected) this.#onViolation('node-exit', `node ${nodeId} exited by itself with ${code ?? signal}`);
+      if (code === damageExitCode && !node.isReady && onDamage !== undefined) onDamage();
+      else if (!node.isExitExpected) this.#onViolation('node-exit', `node ${nodeId} exited by itself with ${code ?? signal}`);
       return code ?? signal;
     });
     /** @type {NodeProcess} */
@@ -105,17 +146,25 @@ export class Nodes {
     await Promise.all(this.ids.map((nodeId) => this.end(nodeId, signal)));
   }
 
+  /** Kills the nodes, also those that wait for a hung disk. */
+  async destroy() {
+    await Promise.all([this.endAll('SIGKILL'), ...[...this.#disks.values()].map((disk) => disk.release())]);
+  }
+
+  /** Copies the data from the faulty disks, which end with the campaign, to its directory. */
+  saveData() {
+    for (const nodeId of this.#disks.keys())
+      if (existsSync(this.dataOf(nodeId)))
+        execFileSync('cp', ['-a', this.dataOf(nodeId), join(this.#directory, `node-${nodeId}`)]);
+  }
+
   /** @param {number} nodeId */
   #argumentsOf(nodeId) {
     const settings = {
       data: this.dataOf(nodeId),
-      'node-id': nodeId,
-      kafka: addressOf(nodeId, 'kafka'),
-      gateway: addressOf(nodeId, 'gateway'),
-      peer: addressOf(nodeId, 'peer'),
-      quorum: this.ids.map((voter) => `${voter}@${addressOf(voter, 'peer')}`).join(','),
       shards: this.#options.shardsCount ?? (nodeId % 2 === 0 ? 3 : 2),
       memory: '256MiB',
+      ...(this.#disks.size > 0 && { journal: '32MiB' }),
       'log-level': this.#options.logLevel,
       // A lost topic must not be replaced by an empty one.
       'auto-create-topics-enable': false,
@@ -123,8 +172,15 @@ export class Nodes {
       // With one partition, its leader is the group's coordinator.
       'offsets-topic-num-partitions': 1,
       'transaction-state-log-num-partitions': 3,
+      // A wrong clock gets many chances to expire offsets and transactional IDs.
+      'offsets-retention-check-interval-ms': 2000,
+      'transaction-remove-expired-transaction-cleanup-interval-ms': 2000,
     };
-    return ['--insecure', ...eagerOptions, ...Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)])];
+    return [
+      ...this.access.optionsOf(nodeId),
+      ...eagerOptions,
+      ...Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]),
+    ];
   }
 
   /** @param {number} nodeId */

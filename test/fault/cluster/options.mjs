@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { faultKinds, plantedLoss } from './schedule.mjs';
+import { faultGroups, faultKinds, plantedLoss } from './schedule.mjs';
 
 /** @typedef {import('./schedule.mjs').FaultKind} FaultKind */
 /** @typedef {import('../../../bench/load/cluster/workload.js').Library} Library */
@@ -16,7 +16,11 @@ const usage = `usage: npm run sim -- --target cluster [OPTIONS]
   --seconds N       how long to inject faults
   --nodes N         3 or 5 (default: 3)
   --shards N        shards per node (default: 2, and 3 on every second node)
-  --faults KIND,…   ${faultKinds.join(', ')} (default: all)
+  --secure          TLS, logins and ACLs, on nodes from millrace init --secure
+  --faults KIND,…   kinds, or groups of them (default: all)
+${Object.entries(faultGroups)
+  .map(([group, kinds]) => `                      ${group}: ${kinds.join(', ')}`)
+  .join('\n')}
   --faults none     saturate every core instead, and fail on any election or fencing
   --faults ${plantedLoss} restore old copies of all data directories, which must fail
   --resize          drain two nodes, or undo that, before each fault; needs --nodes 5
@@ -52,6 +56,7 @@ function parseOrThrow(args) {
       faults: { type: 'string', default: faultKinds.join(',') },
       clients: { type: 'string', default: libraries.join(',') },
       transactions: { type: 'string' },
+      secure: { type: 'boolean', default: false },
       resize: { type: 'boolean', default: false },
       plant: { type: 'boolean', default: false },
       rate: { type: 'string' },
@@ -60,8 +65,10 @@ function parseOrThrow(args) {
       keep: { type: 'boolean', default: false },
     },
   });
+  const groups = new Map(Object.entries(faultGroups));
+  const kinds = values.faults.split(',').flatMap((word) => groups.get(word) ?? word);
   /** @type {readonly FaultKind[]} */
-  const faults = values.faults === 'none' ? [] : listOf('faults', values.faults, [...faultKinds, plantedLoss]);
+  const faults = values.faults === 'none' ? [] : listOf('faults', kinds.join(','), [...faultKinds, plantedLoss]);
   const transactors = values.transactions ?? values.clients;
   if (values.resize && values.nodes !== '5') throw new Error('--resize needs --nodes 5');
   return {
@@ -69,6 +76,7 @@ function parseOrThrow(args) {
     seconds: integerOf('seconds', values.seconds, 1, 7200),
     nodesCount: Number(listOf('nodes', values.nodes, ['3', '5'])[0]),
     shardsCount: values.shards === undefined ? undefined : integerOf('shards', values.shards, 1, 8),
+    isSecure: values.secure,
     faults,
     libraries: listOf('clients', values.clients, libraries),
     transactors: transactors === 'none' ? [] : listOf('transactions', transactors, libraries),

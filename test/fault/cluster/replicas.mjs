@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { millrace } from './nodes.mjs';
+import { millrace } from './built.mjs';
 
 /** @typedef {{ base: number, end: number, producerEpoch: number, digest: string }} BatchSummary */
 /** @typedef {BatchSummary & { recordsCount: number, bytes: Uint8Array }} StoredBatch */

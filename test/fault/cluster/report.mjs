@@ -15,6 +15,8 @@ export class Report {
   #violations = new Map();
   /** @type {Map<string, number>} */
   #longestGapsMs = new Map();
+  /** The longest gap of any client, for each fault of a disk or a clock. @type {Map<string, number>} */
+  #longestGapsByFaultMs = new Map();
 
   /** @param {string} directory */
   constructor(directory) {
@@ -41,9 +43,15 @@ export class Report {
     if (increment(this.#violations, kind) <= shownPerKindMax) this.print(`VIOLATION ${kind}: ${description}`);
   };
 
-  /** Remembers the gaps for the summary, and returns them as text. @param {ReadonlyMap<string, number>} gapsMs */
-  noteGaps(gapsMs) {
-    for (const [client, ms] of gapsMs) this.#longestGapsMs.set(client, Math.max(ms, this.#longestGapsMs.get(client) ?? 0));
+  /**
+   * Remembers the gaps for the summary, and returns them as text.
+   * @param {ReadonlyMap<string, number>} gapsMs @param {string} [kind] The fault that caused them, if there was only one.
+   */
+  noteGaps(gapsMs, kind) {
+    for (const [client, ms] of gapsMs) {
+      raise(this.#longestGapsMs, client, ms);
+      if (kind !== undefined) raise(this.#longestGapsByFaultMs, kind, ms);
+    }
     return listOf(gapsMs, secondsOf);
   }
 
@@ -52,6 +60,7 @@ export class Report {
     console.log(`faults: ${listOf(this.#faults, String)}`);
     console.log(`records: ${acksCount} acknowledged, ${readsCount} read, ${commitsCount} offsets committed`);
     console.log(`longest acknowledgement gap: ${listOf(this.#longestGapsMs, secondsOf)}`);
+    console.log(`longest gap by disk or clock fault: ${listOf(this.#longestGapsByFaultMs, secondsOf)}`);
     console.log(`violations: ${listOf(this.#violations, String)}`);
   }
 }
@@ -59,6 +68,11 @@ export class Report {
 /** @param {number} ms */
 export function secondsOf(ms) {
   return `${(ms / 1000).toFixed(2)} s`;
+}
+
+/** @param {Map<string, number>} maxima @param {string} key @param {number} value */
+function raise(maxima, key, value) {
+  maxima.set(key, Math.max(value, maxima.get(key) ?? 0));
 }
 
 /** @param {Map<string, number>} counts @param {string} key */

@@ -1,6 +1,6 @@
 // Changes the cluster's membership at the start of each episode, so that votes and replicas move while its faults are active.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { addressOf } from './network.mjs';
+import { requestNode } from './built.mjs';
 
 const attemptsMax = 240;
 
@@ -9,10 +9,12 @@ export class Resizing {
   /** @type {readonly number[]} */
   drained = [];
   #ids;
+  #access;
 
-  /** @param {readonly number[]} ids */
-  constructor(ids) {
+  /** @param {import('./nodes.mjs').Nodes} nodes */
+  constructor({ ids, access }) {
     this.#ids = ids;
+    this.#access = access;
   }
 
   /** Resolves with a description once the controller has accepted the change. @param {number} choice */
@@ -27,14 +29,13 @@ export class Resizing {
     return undone.length > 0 ? `undo the drain: nodes ${undone}` : `drain: nodes ${this.drained}`;
   }
 
-  /** Repeats the request while the cluster recovers from the previous episode. @param {string} method @param {number} nodeId */
+  /** Repeats the request while the cluster recovers from the previous episode. @param {'PUT' | 'DELETE'} method @param {number} nodeId */
   async #request(method, nodeId) {
+    const request = { method, path: `/api/v1/cluster/nodes/${nodeId}/drain` };
     let outcome = '';
     for (let attempt = 0; attempt < attemptsMax; attempt++, await sleep(250)) {
-      const gateway = addressOf(1 + (attempt % this.#ids.length), 'gateway');
-      const response = await fetch(`http://${gateway}/api/v1/cluster/nodes/${nodeId}/drain`, { method }).catch(() => undefined);
-      outcome = (await response?.text().catch(String)) ?? 'no response';
-      if (response?.status === 202) return;
+      outcome = await requestNode(this.#access.gatewayOf(1 + (attempt % this.#ids.length)), request).then(() => '', String);
+      if (outcome === '') return;
     }
     throw new Error(`${method} of node ${nodeId}'s drain keeps failing: ${outcome}`);
   }

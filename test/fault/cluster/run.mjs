@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { admin, monotonicMs, sdk, until } from './built.mjs';
+import { admin, monotonicMs, requestScrub, until } from './built.mjs';
 import { Churn } from './churn.mjs';
 import { Clients } from './clients.mjs';
 import { findCompactedDifference } from './compacted.mjs';
@@ -15,16 +15,25 @@ import { Nodes } from './nodes.mjs';
 import { findDifference, isResentByLibrdkafka, readBatches } from './replicas.mjs';
 import { Report, secondsOf } from './report.mjs';
 import { Resizing } from './resizing.mjs';
-import { planEpisodes } from './schedule.mjs';
+import { hasFaultsOf, isHostFault, planEpisodes } from './schedule.mjs';
 import { Transactions } from './transactions.mjs';
+import { VolatileTopic } from './volatile.mjs';
 
-/** How long a healed cluster and its clients may take for each step of their recovery. */
+/** @typedef {() => Promise<string | undefined> | string | undefined} FindObstacle */
+
+/** How long the cluster and its clients may take for each step of their recovery, or to work around a faulty node. */
 const recoverySecondsMax = 60;
 const progressIntervalMs = 10_000;
 const replicationFactor = 3;
 /** One transactional client is killed in every so many episodes. */
 const episodesPerClientCrash = 3;
 const compactedPartitions = /^(__|table-)/;
+/** The topics of the load. Their retention is the default, a week, so only a wrong clock makes a record expire. */
+const topicsFor = (/** @type {number} */ nodesCount) => [
+  { topic: 'fsync', partitions: 2 * nodesCount, configs: {} },
+  { topic: 'buffered', partitions: nodesCount, configs: { durability: 'buffered' } },
+  { topic: 'min-isr-one', partitions: nodesCount, configs: { 'min.insync.replicas': '1' } },
+];
 
 export class Run {
   #options;
@@ -39,6 +48,7 @@ export class Run {
   #clients;
   #transactions;
   #churn = new Churn();
+  #volatile = new VolatileTopic();
   #episodesCount = 0;
 
   /**
@@ -54,10 +64,9 @@ export class Run {
     this.#programs = programs;
     this.#report = new Report(directory);
     this.#nodes = new Nodes(directory, this.#network, options, this.#report.onViolation);
-    this.#resizing = new Resizing(this.#nodes.ids);
-    // Each topic is named after its durability.
-    this.#topics = Object.entries({ fsync: 2 * options.nodesCount, buffered: options.nodesCount });
-    this.#partitions = this.#topics.flatMap(([topic, length]) =>
+    this.#resizing = new Resizing(this.#nodes);
+    this.#topics = topicsFor(options.nodesCount);
+    this.#partitions = this.#topics.flatMap(({ topic, partitions: length }) =>
       Array.from({ length }, (_, partition) => ({ topic, partition })),
     );
     this.#clients = new Clients(directory, options, this.#partitions, this.#report.onViolation);
@@ -75,7 +84,8 @@ export class Run {
     } catch (error) {
       this.#report.onViolation('aborted', error instanceof Error ? `${error.stack}` : String(error));
     }
-    await Promise.all([this.#clients.end(), this.#transactions?.load.end(), this.#nodes.endAll('SIGKILL')]);
+    await Promise.all([this.#clients.end(), this.#transactions?.load.end(), this.#nodes.destroy()]);
+    if (this.#options.keeps || !this.#report.isClean) this.#nodes.saveData();
     this.#report.noteGaps(this.#clients.gaps.takeLongest());
     this.#transactions?.printSummary();
     this.#report.printSummary(this.#clients.history);
@@ -83,18 +93,19 @@ export class Run {
   }
 
   async #start() {
-    const { ids } = this.#nodes;
+    const { ids, access } = this.#nodes;
     await this.#network.create(ids);
     for (const nodeId of ids) this.#nodes.start(nodeId);
     if (!(await this.#await(() => this.#findUnhealthy()))) return;
     const client = await this.#connect();
-    for (const [topic, partitions] of this.#topics) {
-      const configs = { durability: topic, 'segment.bytes': String(1 << 20) };
+    await access.createLoadUser(client);
+    for (const { topic, partitions, configs: own } of this.#topics) {
+      const configs = /** @type {Record<string, string>} */ ({ ...own, 'segment.bytes': String(1 << 20) });
       await client.admin.createTopic(topic, { partitions, replicationFactor, configs });
     }
-    await this.#transactions?.start(client, this.#programs.transactors, ids);
+    await this.#transactions?.start(client, this.#programs.transactors, access);
     await client.close();
-    this.#clients.start(this.#programs.workloads, ids);
+    this.#clients.start(this.#programs.workloads, access);
     if (await this.#awaitRecovery()) this.#report.print(`${ids.length} nodes serve ${this.#options.libraries.join(', ')}`);
     // The clients' own startup is not a gap.
     this.#clients.gaps.takeLongest();
@@ -103,21 +114,91 @@ export class Run {
   async #injectFaults() {
     const { seed, seconds, faults: kinds } = this.#options;
     await this.#churn.start(await this.#connect(), replicationFactor);
+    if (hasFaultsOf('disk', kinds)) await this.#volatile.start(await this.#connect(), replicationFactor);
     const episodes = planEpisodes(seed, seconds, kinds);
     writeFileSync(join(this.#directory, 'schedule.json'), JSON.stringify(episodes, undefined, 1));
-    const scene = { nodes: this.#nodes, network: this.#network, recovery: () => this.#awaitRecovery() };
+    const scene = await this.#createScene();
     const endMs = monotonicMs() + seconds * 1000;
     for (const { faults, awaitsRecovery, restMs } of episodes) {
       if (monotonicMs() >= endMs || !this.#report.isClean) return;
       this.#episodesCount += 1;
       for (const { kind } of faults) this.#report.countFault(kind);
       if (this.#options.resizes) this.#report.print(await this.#resizing.change(faults[0]?.choice ?? 0));
-      await Promise.all([runFaults(faults, scene, (text) => this.#report.print(text)), this.#crashClientIfDue()]);
+      await Promise.all([runFaults(faults, scene), this.#crashClientIfDue()]);
       const healedMs = monotonicMs();
+      const hostFault = faults.map(({ kind }) => kind).find(isHostFault);
       if (awaitsRecovery && (await this.#awaitRecovery()))
-        this.#printProgress(`recovered in ${secondsOf(monotonicMs() - healedMs)}`);
+        this.#printProgress(`recovered in ${secondsOf(monotonicMs() - healedMs)}`, hostFault);
+      if (hostFault !== undefined) await this.#checkLogStarts();
       await sleep(restMs);
     }
+  }
+
+  /** @returns {Promise<import('./faults.mjs').Scene>} */
+  async #createScene() {
+    const { topicId } = await this.#withClient((client) => client.admin.describeTopic('buffered'));
+    /** @param {string} what @param {() => Promise<boolean>} wait */
+    const timed = (what, wait) => async () => {
+      const startMs = monotonicMs();
+      if (await wait()) this.#report.print(`  ${what} during the fault, after ${secondsOf(monotonicMs() - startMs)} more`);
+    };
+    return {
+      nodes: this.#nodes,
+      network: this.#network,
+      volatile: this.#volatile,
+      bufferedTopicId: topicId,
+      print: (text) => this.#report.print(text),
+      waitFor: (findObstacle) => this.#await(findObstacle),
+      service: timed('all clients are served', () => this.#awaitService('unavailable')),
+      drainage: timed('consumers read and commit', () => this.#awaitDrainage()),
+      recovery: () => this.#awaitRecovery(),
+      scrub: () => this.#scrub(),
+    };
+  }
+
+  /** The consumers of the load have little left to do when producers are rejected, so a new group reads and commits too. */
+  async #awaitDrainage() {
+    const ends = this.#clients.history.ends();
+    await this.#await(() => this.#clients.findLaggingConsumer(ends), 'unavailable');
+    const group = `drain-${this.#episodesCount}`;
+    /** @type {string | undefined} */
+    let obstacle = `the new group ${group} has not read and committed`;
+    const draining = this.#withClient(async (client) => {
+      const member = client.consumer({ group, topics: ['fsync'], from: 'beginning', autoCommit: false });
+      for await (const { topic, partition, offset } of member) {
+        await member.commit([{ topic, partition, offset: offset + 1 }]);
+        return undefined;
+      }
+      return `the consumer of ${group} ended`;
+    });
+    void draining.catch(String).then((failure) => (obstacle = failure));
+    return this.#await(() => obstacle, 'unavailable');
+  }
+
+  async #scrub() {
+    const gateway = this.#nodes.access.gatewayOf(1);
+    if (!(await this.#awaitRecovery())) return;
+    await this.#await(() => requestScrub(gateway, 'POST').then(() => undefined));
+    await this.#await(async () => {
+      const nodes = await requestScrub(gateway, 'GET');
+      const busy = nodes.find(({ status }) => status?.damagedCount !== 0 || status.progress?.isRequested === true);
+      return busy && `the scrub reports ${JSON.stringify(busy)}`;
+    });
+  }
+
+  /** The consumers of the load are at the end of the logs, where they do not notice that the start was deleted. */
+  async #checkLogStarts() {
+    await this.#await(() =>
+      this.#withClient(async (client) => {
+        for (const { topic } of this.#topics) {
+          for (const { partition, offset, error } of await client.admin.listOffsets(topic, 'beginning')) {
+            if (error !== undefined) throw error;
+            if (offset !== 0) this.#report.onViolation('expired-early', `${topic}-${partition} starts at ${offset}`);
+          }
+        }
+        return undefined;
+      }),
+    );
   }
 
   async #crashClientIfDue() {
@@ -165,8 +246,9 @@ export class Run {
   async #checkHealedCluster() {
     const [clients, report] = [this.#clients, this.#report];
     if (this.#resizing.drained.length > 0) report.print(await this.#resizing.change(0));
-    const churnStopped = this.#churn.stop();
-    if (await this.#awaitRecovery()) await churnStopped;
+    const isRecovered = await this.#awaitRecovery();
+    const stopped = Promise.all([this.#churn.stop(), this.#volatile.stop()]);
+    if (isRecovered) await stopped;
     clients.stopProducing();
     await this.#finishTransactions();
     await this.#await(() => clients.findUnflushedProducer());
@@ -182,8 +264,7 @@ export class Run {
 
   async #finishTransactions() {
     const client = await this.#connect();
-    const addresses = this.#nodes.ids.map((nodeId) => addressOf(nodeId, 'kafka'));
-    await this.#transactions?.load.finish(client, addresses);
+    await this.#transactions?.load.finish(client, this.#nodes.access.addressesFor('java'));
     await client.close();
   }
 
@@ -202,6 +283,7 @@ export class Run {
       }
       logs.set(name, log);
     }
+    await this.#volatile.check(client, this.#report);
     await client.close();
     return logs;
   }
@@ -236,14 +318,19 @@ export class Run {
     report.print(`compared the replicas of ${partitions.length} partitions`);
   }
 
-  /** The progress watchdog: all replicas are in sync, every producer is served everywhere, and consumers get that far. */
+  /** The progress watchdog: the clients are served, and all replicas are in sync. */
   async #awaitRecovery() {
-    const [healedMs, healedAtMs] = [monotonicMs(), performance.now()];
-    await this.#await(() => this.#clients.findWaitingProducer(healedMs));
-    await this.#await(() => this.#transactions?.load.findStuck(healedAtMs));
-    const ends = this.#clients.history.ends();
-    await this.#await(() => this.#clients.findLaggingConsumer(ends));
+    await this.#awaitService('stuck');
     return this.#await(() => this.#findUnhealthy());
+  }
+
+  /** Waits until every producer is served everywhere, and consumers get that far. @param {string} violation */
+  async #awaitService(violation) {
+    const [sinceMs, sinceAtMs] = [monotonicMs(), performance.now()];
+    await this.#await(() => this.#clients.findWaitingProducer(sinceMs) ?? this.#volatile.findStuck(sinceAtMs), violation);
+    await this.#await(() => this.#transactions?.load.findStuck(sinceAtMs), violation);
+    const ends = this.#clients.history.ends();
+    return this.#await(() => this.#clients.findLaggingConsumer(ends), violation);
   }
 
   async #findUnhealthy() {
@@ -261,25 +348,30 @@ export class Run {
 
   /**
    * Waits until an obstacle is gone, and reports it if it stays. Returns whether the run is still free of violations.
-   * @param {() => Promise<string | undefined> | string | undefined} findObstacle
+   * @param {FindObstacle} findObstacle @param {string} [violation]
    */
-  async #await(findObstacle) {
+  async #await(findObstacle, violation = 'stuck') {
     const obstacle = await until(recoverySecondsMax, () => (this.#report.isClean ? findObstacle() : undefined));
     if (obstacle !== undefined) {
       const unhealthy = (await this.#findUnhealthy().catch(String)) ?? 'all replicas are in sync';
-      this.#report.onViolation('stuck', `after ${recoverySecondsMax} s, ${obstacle} (${unhealthy})`);
+      this.#report.onViolation(violation, `after ${recoverySecondsMax} s, ${obstacle} (${unhealthy})`);
     }
     return this.#report.isClean;
   }
 
-  /** @param {string} text */
-  #printProgress(text) {
-    const gaps = this.#report.noteGaps(this.#clients.gaps.takeLongest());
+  /** @param {string} text @param {string} [hostFault] */
+  #printProgress(text, hostFault) {
+    const gaps = this.#report.noteGaps(this.#clients.gaps.takeLongest(), hostFault);
     this.#report.print(`  ${text}; ${this.#clients.history.acksCount} records; longest gaps: ${gaps}`);
   }
 
   #connect() {
-    const gateways = this.#nodes.ids.map((nodeId) => addressOf(nodeId, 'gateway'));
-    return sdk.connect(gateways.join(','), { connectTimeoutMs: recoverySecondsMax * 1000 });
+    return this.#nodes.access.connect();
+  }
+
+  /** @template T @param {(client: import('./churn.mjs').Client) => Promise<T>} use */
+  async #withClient(use) {
+    const client = await this.#connect();
+    return use(client).finally(() => client.destroy());
   }
 }

@@ -5,11 +5,10 @@ import { TransactionLoad } from '../../support/transactions/load.mjs';
 import { table } from '../../support/transactions/workload.mjs';
 import { monotonicMs } from './built.mjs';
 import { replay } from './compacted.mjs';
-import { addressOf } from './network.mjs';
 import { withPlantedFaults } from './planted.mjs';
 
 /** @typedef {Awaited<ReturnType<typeof import('../../support/transactions/transactors.mjs').installTransactor>>} StartTransactor */
-/** @typedef {ReadonlyMap<string, StartTransactor>} Transactors */
+/** @typedef {ReadonlyMap<import('./options.mjs').Library, StartTransactor>} Transactors */
 
 export class Transactions {
   #directory;
@@ -27,13 +26,13 @@ export class Transactions {
   /**
    * @param {import('../../support/transactions/load.mjs').Client} client
    * @param {Transactors} transactors
-   * @param {readonly number[]} nodeIds
+   * @param {import('./access.mjs').Access} access
    */
-  start(client, transactors, nodeIds) {
+  start(client, transactors, access) {
     const { seconds, seed, plantsFaults } = this.#options;
     const clients = [...transactors].map(([name, start]) => {
-      const addresses = nodeIds.map((nodeId) => addressOf(nodeId, name === 'sdk' ? 'gateway' : 'kafka')).join(',');
-      const open = () => start(addresses, { secondsMax: seconds + 600, onLog: (text) => this.#log(`${name}: ${text}`) });
+      const [addresses, login] = [access.addressesFor(name).join(','), access.loginFor(name)];
+      const open = () => start(addresses, { login, secondsMax: seconds + 600, onLog: (text) => this.#log(`${name}: ${text}`) });
       return [name, plantsFaults ? () => withPlantedFaults(open) : open];
     });
     return this.load.start(client, Object.fromEntries(clients), seed);

@@ -1,5 +1,6 @@
-// A transactor is a driver (../driver.mjs) with one transactional producer and one consumer. Its argument is a list of
-// addresses. Every command waits for its outcome, and fails after about 20 s.
+// A transactor is a driver (../driver.mjs) with one transactional producer and one consumer. Its arguments are a list of
+// addresses, and the library's settings for TLS and logging in, as JSON. Every command waits for its outcome, and fails after
+// about 20 s.
 //
 // ```
 //   init {id, timeoutMs}                     drops the producer without aborting, and starts a new one
@@ -47,9 +48,9 @@ const installers = {
 /**
  * Downloads and compiles whatever a library's transactor needs, and returns a function that starts one.
  * @param {keyof typeof installers} library
- * @returns {Promise<(addresses: string, options?: import('../driver.mjs').DriverOptions) => Driver>}
+ * @returns {Promise<(addresses: string, options?: import('../driver.mjs').DriverOptions & { login?: object }) => Driver>}
  */
 export async function installTransactor(library) {
   const [command = '', ...args] = await installers[library]();
-  return (addresses, options) => new Driver(command, [...args, addresses], {}, options);
+  return (addresses, options) => new Driver(command, [...args, addresses, JSON.stringify(options?.login ?? {})], {}, options);
 }

@@ -10,7 +10,7 @@ place=$(mktemp -d) && ls /usr/lib/*/faketime && command -v fstrim resizepart >/d
 status=$?; rmdir "$place"; exit $status`;
 
 const clusterFaultsProbe = `
-ip link add hub type bridge; nft add table inet probe; mvn --version; javac -version
+ip link add hub type bridge; nft add table inet probe; mvn --version; javac -version; losetup --find; ls /usr/lib/*/faketime
 python3 -c 'import sys, venv, ensurepip; sys.exit(not (3, 11) <= sys.version_info < (3, 15))'`;
 
 const everyClientProbe = `
@@ -35,10 +35,11 @@ export const optionalTools = {
     probe: ['unshare', '--net', 'tc', ...'qdisc add dev lo root tbf rate 1mbit burst 64k latency 1ms'.split(' ')],
     install: 'root and a kernel with sch_tbf; apt-get install iproute2 util-linux',
   },
-  // Packet filters in private namespaces, and the Java and Python clients, as test/fault/cluster requires.
+  // Packet filters and disks in private namespaces, libfaketime, and the Java and Python clients, as test/fault/cluster requires.
   clusterFaults: {
     probe: ['unshare', '--net', '--pid', '--fork', '--mount-proc', 'sh', '-ec', clusterFaultsProbe],
-    install: 'root; apt-get install nftables iproute2 util-linux maven default-jdk-headless python3-venv, Python 3.11 to 3.14',
+    install:
+      'root; apt-get install nftables iproute2 util-linux e2fsprogs libfaketime maven default-jdk-headless python3-venv, Python 3.11 to 3.14',
   },
   // A Debian system that boots in a container, and the clients that test/packages points at it.
   debianContainer: {

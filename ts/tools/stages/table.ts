@@ -190,7 +190,7 @@ export const allStages: readonly Stage[] = [
     secondsMax: 1800,
   },
   ...otherClients,
-  { name: 'cluster-faults', command: vitest('cluster-faults'), ...vitestResults, needs: 'clusterFaults', secondsMax: 900 },
+  { name: 'cluster-faults', command: vitest('cluster-faults'), ...vitestResults, needs: 'clusterFaults', secondsMax: 1200 },
   { name: 'package', command: [process.execPath, 'dist/tools/package.js'], count: byExitCode, secondsMax: 600 },
   { name: 'packages', command: vitest('packages'), ...vitestResults, needs: 'debianContainer', secondsMax: 1800 },
   ...campaigns.map(sliceOf),
