@@ -114,6 +114,12 @@ groups:
         annotations:
           summary: "Damaged replicas have not been repaired from another node. See millrace cluster scrub."
           runbook: docs/OPERATING.md#millracedamagedreplicas
+      - alert: MillraceRecordsDropped
+        expr: millrace_dropped_record_files > 0
+        labels: { severity: page }
+        annotations:
+          summary: "A replica dropped records that may have been acknowledged, and kept them in a file. See millrace cluster status."
+          runbook: docs/OPERATING.md#millracerecordsdropped
       - alert: MillraceTieredStorageFailing
         expr: increase(millrace_tier_errors_total[10m]) > 0
         for: 15m

@@ -56,7 +56,7 @@ export async function startLink(memory = 64 << 20) {
     coordinators: coordinatorDefaults,
     cluster: new FakeGroupCluster(),
     onGroupsProblem: () => undefined,
-    log: { debug: () => undefined, info: () => undefined },
+    log: { debug: () => undefined, info: () => undefined, error: () => undefined },
   };
   const subsystem = startShard(thread.shards[0], options);
   const port = openGatewayLinks(thread.gateways[0], {

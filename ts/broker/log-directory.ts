@@ -65,6 +65,12 @@ export function exitForPortError(data: string, problem: string): NodeExit {
 function logRecoveryReport({ report }: DataDirectory, config: BrokerConfig, log: Logger): void {
   if (report.isFresh) logNewDirectory(config, log);
   log.info({ recovery: report, profile: config.profile }, 'data directory opened');
+  if (report.damaged.length > 0) {
+    const text =
+      'started without damaged parts of the data directory; check the disk. Replicas copy what they lack from other nodes, ' +
+      'and millrace cluster scrub lists those that cannot';
+    log.error({ damaged: report.damaged.slice(0, 20) }, text);
+  }
   const { batchSizeMax } = report;
   if (batchSizeMax < config['message-size-max']) {
     const text =

@@ -4,7 +4,7 @@ import { ShardGroups } from '../coordinator/shard-groups.js';
 import { assert } from '../model/assert.js';
 import type { PartitionName } from '../model/assignment.js';
 import type { GroupCluster } from '../model/group-cluster.js';
-import type { Clock, DebugLog } from '../model/ports.js';
+import type { Clock } from '../model/ports.js';
 import type { IsrProposal, RoleUpdate } from '../model/replication.js';
 import type { RemoteLogs } from '../model/tiering.js';
 import { LogStore } from '../native/log.js';
@@ -17,7 +17,7 @@ import { RingReader } from '../ring/reader.js';
 import { ringWords } from '../ring/words.js';
 import { RingWriter } from '../ring/writer.js';
 import type { Suspect } from '../shard/repair.js';
-import { Replication } from '../shard/replication.js';
+import { Replication, type ShardLog } from '../shard/replication.js';
 import { Shard } from '../shard/shard.js';
 import { systemRandom } from './clock.js';
 import { openTierLink } from './services/tier-link.js';
@@ -54,7 +54,7 @@ export interface ShardSubsystemOptions {
   readonly cluster: GroupCluster;
   /** Receives a message for the operator that says why some groups are currently unavailable. */
   readonly onGroupsProblem: (problem: string) => void;
-  readonly log: DebugLog;
+  readonly log: ShardLog;
   /** Absent if nodes do not use TLS. */
   readonly peerTls?: PeerTls | undefined;
 }

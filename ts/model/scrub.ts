@@ -1,5 +1,7 @@
 // The state of the scrub and of repairs, as operators see it.
 
+import type { DroppedFile } from './dropped-records.js';
+
 /** A replica on which damage was found and has not been repaired yet. */
 export interface DamagedReplica {
   readonly topic: string;
@@ -31,6 +33,9 @@ export interface ScrubStatus {
   readonly damaged: readonly DamagedReplica[];
   /** Replicas that were repaired or replaced since the node started. */
   readonly repairedCount: number;
+  /** The files of dropped records, and at most 20 of them. A node of the previous release reports neither. */
+  readonly droppedCount?: number;
+  readonly dropped?: readonly DroppedFile[];
 }
 
 export interface NodeScrubStatus {

@@ -65,7 +65,9 @@ export class ShardRepair {
     if (call.step === 'copy') return repair.copyBatches(handle, requestId, call.offset, call.sizeMax);
     if (call.step === 'patch') return repair.patchSegment(handle, requestId, call.at, call.batches);
     if (call.step === 'confirm') return this.#ports.roles.isSuspended(name);
-    return call.step === 'resume' || this.#ports.roles.suspend(name);
+    const isSuspended = call.step === 'suspend' && this.#ports.roles.suspend(name);
+    repair.setBeingReplaced(handle, isSuspended);
+    return isSuspended || call.step === 'resume';
   }
 
   takeNotices(): void {

@@ -10,6 +10,11 @@ import { LeaderDialer } from './leader-dialer.js';
 import { keyOf } from './partition.js';
 import { ReplicationMetrics } from './replication-metrics.js';
 
+export interface ShardLog extends DebugLog {
+  /** Logs a problem that needs an operator. Rate-limited like `info`. */
+  error(fields: Readonly<Record<string, unknown>>, text: string): void;
+}
+
 export interface ReplicationPorts {
   readonly shard: number;
   readonly store: LogStore;
@@ -17,7 +22,7 @@ export interface ReplicationPorts {
   /** Limit on the memory of batches that are received from leaders and not yet written to their segments. */
   readonly receiveSizeMax: number;
   readonly metricsBuffer: MetricsBuffer;
-  readonly log: DebugLog;
+  readonly log: ShardLog;
   readonly peerTls: PeerTls | undefined;
   /** Runs the thread's tick loop. Called from the event loop. */
   readonly wake: () => void;
@@ -28,6 +33,9 @@ const noticeTexts: Readonly<Record<ReplicationNotice['kind'], string>> = {
   'link-failed': 'a replication link failed; the follower will connect again',
   truncated: 'truncating a replica, because the leader does not have its last records',
   reset: "discarding a replica's log, because the leader's log does not continue it; it will be copied again",
+  refused:
+    'the leader has lost committed records that this replica holds, so it keeps its log and stays out of sync; ' +
+    "stop the leader's node, so that a complete replica is elected (docs/operating/repair.md)",
   failed: 'a partition could not be replicated; the follower keeps trying',
 };
 
@@ -138,6 +146,7 @@ export class Replication {
     const { log, shard } = this.#ports;
     const fields = { shard, otherNode: nodeId, ...details };
     if (kind === 'link-ended') log.debug(fields, noticeTexts[kind]);
+    else if (kind === 'refused') log.error(fields, noticeTexts[kind]);
     else if (kind === 'truncated' || kind === 'reset') log.info(fields, noticeTexts[kind]);
     // A failure repeats with every retry, and only its numbers vary.
     else log.info(fields, noticeTexts[kind], `replication ${nodeId} ${details.topicId} ${details.reason?.replace(/\d+/g, '')}`);

@@ -130,7 +130,7 @@ pub struct BindingThrottle {
 #[napi(object, js_name = "ReplicationNotice")]
 pub struct BindingNotice {
     /// A link that `link-ended` reports was closed in the normal course of a restart.
-    #[napi(ts_type = "'link-ended' | 'link-failed' | 'truncated' | 'reset' | 'failed'")]
+    #[napi(ts_type = "'link-ended' | 'link-failed' | 'truncated' | 'reset' | 'refused' | 'failed'")]
     pub kind: String,
     /// The other node.
     pub node_id: i32,
@@ -383,6 +383,10 @@ fn binding_notice(notice: Notice) -> BindingNotice {
         }
         Notice::Truncated { partition, leader, old_end, to } => ("truncated", leader, Some(partition), Some((old_end, to)), None),
         Notice::Reset { partition, leader, old_end, to } => ("reset", leader, Some(partition), Some((old_end, to)), None),
+        Notice::Refused { partition, leader, high_watermark, to } => {
+            let reason = format!("the leader lacks offsets {to} to {}", high_watermark.0 - 1);
+            ("refused", leader, Some(partition), None, Some(reason))
+        }
         Notice::Failed { partition, node, reason } => ("failed", node, Some(partition), None, Some(reason)),
     };
     BindingNotice {

@@ -33,11 +33,10 @@ pub fn continuation(leader: &LeaderLog<'_>, follower: &Open) -> Continuation {
     let matched = divergence.map(|offset| Offset(offset as u64)).filter(|end| *end >= leader.log_start.max(follower.log_start));
     let is_behind_purge = follower.log_end < leader.purged_below && follower.epochs.latest().is_some();
     match matched {
-        _ if is_behind_purge && !(leader.has_counted_follower && matched.is_some()) => {
-            Continuation::Rebuild(restart_offset(leader, follower))
-        }
-        Some(end) if end == follower.log_end => Continuation::Stream,
-        Some(end) => Continuation::Truncate(end),
+        // This comes before a rebuild, so that a rebuild drops only records that the leader has.
+        Some(end) if end < follower.log_end => Continuation::Truncate(end),
+        Some(_) if is_behind_purge && !leader.has_counted_follower => Continuation::Rebuild(restart_offset(leader, follower)),
+        Some(_) => Continuation::Stream,
         None => {
             let start = restart_offset(leader, follower);
             let is_blank_at_start =
@@ -108,6 +107,7 @@ mod tests {
         let leader: Log<'_> = (0, 20, &[(1, 0)]);
         assert_eq!(decide_after_purge(leader, (0, 6, &[(1, 0)]), false, (7, false)), Rebuild(Offset(0)));
         assert_eq!(decide_after_purge(leader, (0, 6, &[(1, 0)]), false, (7, true)), Stream);
+        assert_eq!(decide_after_purge(leader, (0, 6, &[(1, 0), (2, 4)]), false, (7, false)), Truncate(Offset(4)));
         assert_eq!(decide_after_purge(leader, (0, 7, &[(1, 0)]), false, (7, false)), Stream);
         assert_eq!(decide_after_purge(leader, (0, 0, &[]), false, (7, false)), Stream);
     }

@@ -44,6 +44,13 @@ pub enum Notice {
         old_end: Offset,
         to: Offset,
     },
+    /// The leader lacks committed records from `to` on, although no election was unclean. This replica keeps its log.
+    Refused {
+        partition: PartitionId,
+        leader: NodeId,
+        high_watermark: Offset,
+        to: Offset,
+    },
     /// The partition cannot be copied to or from the other node for now. The follower keeps trying.
     Failed {
         partition: PartitionId,

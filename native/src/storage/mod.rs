@@ -19,6 +19,7 @@
 //! | `checkpointer` | syncs segments and frees the journal |
 //! | `cleaning` | plans compaction passes and swaps their results in |
 //! | `repair` | verifies segments and overwrites damaged batches |
+//! | `dropped` | keeps records that a replica drops although they may have been acknowledged |
 //! | `partition_ops`, `handover` | create, truncate, delete and move partitions |
 //!
 //! Runs on the shard thread. `close` drains all work. Dropping the store earlier is equivalent to a crash, and is safe.
@@ -29,6 +30,7 @@ mod checkpointer;
 pub mod cleaning;
 mod commit_marker;
 mod config;
+mod dropped;
 mod environment;
 mod event;
 mod handle_set;

@@ -45,9 +45,9 @@ export class DamagedCluster {
     this.options = options;
   }
 
-  async createTopic(topic: string, configs: Readonly<Record<string, string>> = {}): Promise<void> {
+  async createTopic(topic: string, configs: Readonly<Record<string, string>> = {}, brokerIds = [1, 2, 3]): Promise<void> {
     const socket = await KafkaSocket.open(this.nodes.addressesOf(1).kafka);
-    const placement = { numPartitions: -1, replicationFactor: -1, assignments: [{ partitionIndex: 0, brokerIds: [1, 2, 3] }] };
+    const placement = { numPartitions: -1, replicationFactor: -1, assignments: [{ partitionIndex: 0, brokerIds }] };
     const topics = [{ name: topic, ...placement, configs: Object.entries(configs).map(([name, value]) => ({ name, value })) }];
     const [created] = (await socket.request(createTopics, 7, { topics, timeoutMs: 60_000 })).topics;
     socket.socket.destroy();

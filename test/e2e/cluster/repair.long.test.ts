@@ -197,11 +197,22 @@ describe('anomaly 19: damaged metadata on one node', { timeout }, () => {
   });
 
   test.each([
+    ['all checkpoints are damaged', flipping('checkpoint', /\.[ab]$/)],
+    ['the journals are truncated', truncating('journal', /./)],
+  ])('if %s, the node starts and copies its replicas again', async (_, damage) => {
+    const { t } = await startWith(['t']);
+    await cluster.restart(1, damage);
+    await untilMetric(1, 'damaged_replicas', 0);
+    await cluster.expectHealed('t', t);
+    expect(await cluster.metric(1, 'replaced_replicas_total')).toBeGreaterThan(0);
+    expect(await cluster.metric(1, 'dropped_record_files')).toBe(0);
+  });
+
+  test.each([
     ['the metadata log has a flipped bit', flipping('metadata', /^journal$/), 'refill'],
     ['the metadata log is truncated', truncating('metadata', /^journal$/), 'refill'],
     ['both superblocks are damaged', flipping('.', /^superblock/), 'refill'],
-    ['all checkpoints are damaged', flipping('checkpoint', /\.[ab]$/), 'quarantine'],
-    ['the journals are truncated', truncating('journal', /./), 'quarantine'],
+    ['the journals are missing', () => filesIn('journal', /./).map((file) => rmSync(file)), 'quarantine'],
   ])('if %s, the node deletes nothing, the others serve, and its advice restores it', async (_, damage, remedy) => {
     const { t } = await startWith(['t']);
     await cluster.nodes.node(1).kill('SIGTERM');

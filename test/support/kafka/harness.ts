@@ -107,7 +107,13 @@ export class KafkaHarness implements Peer {
       throw new Error(reason);
     };
     const none = () => undefined;
-    const here = { directory: directory.id, clock, loop: duty, doorbell: doorbell.id, log: { debug: none, info: none } };
+    const here = {
+      directory: directory.id,
+      clock,
+      loop: duty,
+      doorbell: doorbell.id,
+      log: { debug: none, info: none, error: none },
+    };
     const groupOptions = { coordinators: coordinatorDefaults, cluster: new FakeGroupCluster(), onGroupsProblem: fatal };
     const common = { ...here, ...groupOptions, onOffline: fatal, onNoSpace: none };
     const shardSubsystems = thread.shards.map((shard) => startShard(shard, common));

@@ -11,6 +11,11 @@ export const repairMetrics = {
     'none',
     'Replicas on this node with damage that is not repaired yet. millrace cluster scrub lists them, with the reason.',
   ),
+  droppedFiles: gauge(
+    'dropped_record_files',
+    'none',
+    'Files in DATA/dropped, with records that a replica dropped although they may have been acknowledged. It falls when you delete them.',
+  ),
   repaired: counter('repaired_replicas', 'none', 'Damaged replicas that were repaired in place with batches from other nodes.'),
   replaced: counter('replaced_replicas', 'none', 'Damaged replicas that were deleted, to be copied again from an intact leader.'),
   copiedSize: counter('repair_copied', 'bytes', 'Bytes from other nodes that repairs in place have written.'),

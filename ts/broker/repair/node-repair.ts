@@ -8,6 +8,7 @@ import type { Clock } from '../../model/ports.js';
 import type { NodeScrubStatus, ScrubStatus } from '../../model/scrub.js';
 import { minInSyncReplicasOf } from '../../model/topic-config.js';
 import { type Suspect, unavailable } from '../../shard/repair.js';
+import { DroppedFiles } from './dropped-files.js';
 import { Limiter } from './limiter.js';
 import { batchesIn, isPeerRequest, type PeerRequest, saysIntact, statusIn } from './peer-requests.js';
 import { type OtherReplicas, Repairer } from './repairer.js';
@@ -36,6 +37,7 @@ export class NodeRepair {
   readonly #ports: NodeRepairPorts;
   readonly #nodeId: number;
   readonly #file: ScrubStateFile;
+  readonly #dropped: DroppedFiles;
   readonly #scrubber: Scrubber;
   readonly #repairer: Repairer;
   readonly #verifications = new Limiter(2);
@@ -53,6 +55,7 @@ export class NodeRepair {
         this.#early ??
         this.#repairer.repairs.flatMap(({ name, segments }) => [...segments].map((offset) => ({ ...name, offset }))),
     }));
+    this.#dropped = new DroppedFiles(config.data, clock, (files, added) => reporter.onDroppedFiles(files, added));
     const { suspects, ...position } = this.#file.read();
     this.#early = [...suspects];
     reporter.setCompletedAt(position.completedAt);
@@ -101,12 +104,14 @@ export class NodeRepair {
     this.#early = undefined;
     for (const suspect of early) this.suspect(suspect);
     this.#scrubber.start();
+    void this.#dropped.watch();
   }
 
   /** Must complete before the data directory is released. */
   stop(): Promise<void> {
     this.#isStopped = true;
     this.#scrubber.stop();
+    this.#dropped.stop();
     this.#repairer.stop();
     return this.#file.flush();
   }
@@ -175,6 +180,8 @@ export class NodeRepair {
       damagedCount: damaged.length,
       damaged: damaged.slice(0, listedMax).map((repair) => reporter.describe(repair)),
       repairedCount: reporter.repairedCount,
+      droppedCount: this.#dropped.files.length,
+      dropped: this.#dropped.files.slice(0, listedMax).map((file) => reporter.withTopicName(file)),
     };
   }
 

@@ -48,6 +48,19 @@ const isStatus = shape({
   damagedCount: isCount,
   damaged: listOf(shape({ topic: isText, partition: isCount, offset: optional(isCount), file: optional(isText), state: isText })),
   repairedCount: isCount,
+  droppedCount: optional(isCount),
+  dropped: optional(
+    listOf(
+      shape({
+        topic: isText,
+        partition: isCount,
+        cause: isText,
+        firstOffset: isCount,
+        lastOffset: optional(isCount),
+        path: isText,
+      }),
+    ),
+  ),
 });
 
 export function statusIn(response: unknown): ScrubStatus | undefined {

@@ -1,5 +1,6 @@
 import type { Logger } from 'pino';
 import { type MetricsBuffer, MetricsWriter } from '../../metrics/buffer.js';
+import type { DroppedFile } from '../../model/dropped-records.js';
 import type { TopicId } from '../../model/ids.js';
 import type { DamagedReplica, ScrubProgress } from '../../model/scrub.js';
 import type { Repair, RepairEvent } from './repairer.js';
@@ -11,6 +12,10 @@ const lines = {
   replaced: ['warn', 'deleted a damaged replica that could not be repaired in place; it is copied again from an intact leader'],
   cleared: ['info', 'the damaged part of a replica has been deleted, so it needs no repair'],
 } as const;
+
+const droppedLine =
+  'a replica has dropped records that may have been acknowledged, and kept them in a file; read it with millrace log dump, ' +
+  'produce again what the topic lacks, and delete it';
 
 /** Turns the events of the scrub and of repairs into metrics and log lines. */
 export class RepairReporter {
@@ -30,6 +35,15 @@ export class RepairReporter {
   describe({ name, damage, obstacle: state = 'repairing' }: Repair): DamagedReplica {
     const topic = this.#nameOf(name.topicId) ?? name.topicId;
     return { topic, partition: name.partition, ...(damage && { offset: damage.at.offset, file: damage.path }), state };
+  }
+
+  withTopicName(file: DroppedFile): DroppedFile {
+    return { ...file, topic: this.#nameOf(file.topic as TopicId) ?? file.topic };
+  }
+
+  onDroppedFiles(files: readonly DroppedFile[], added: readonly DroppedFile[]): void {
+    this.#metrics.gauge('droppedFiles').set(files.length);
+    for (const file of added) this.#log.error(this.withTopicName(file), droppedLine);
   }
 
   onRead(size: number): void {

@@ -2,14 +2,14 @@ import { isLevelEnabled, type LogLevel } from '../../model/log-level.js';
 import type { Clock, DebugLog } from '../../model/ports.js';
 
 export interface LogLine {
-  readonly level: 'debug' | 'info';
+  readonly level: 'debug' | 'info' | 'error';
   readonly fields: Readonly<Record<string, unknown>>;
   readonly text: string;
   readonly onceKey?: string | undefined;
 }
 
 /** Maximum lines per second. Further lines are only counted, so that a connection flood cannot flood the log too. */
-const linesMax = { debug: 500, info: 20 } as const;
+const linesMax = { debug: 500, info: 20, error: 20 } as const;
 
 /** A data thread's logger. It forwards lines to the cluster thread, which writes the whole log. */
 export class ThreadLog implements DebugLog {
@@ -17,7 +17,7 @@ export class ThreadLog implements DebugLog {
   readonly #send: (line: LogLine) => void;
   #level: LogLevel = 'info';
   #second = 0;
-  readonly #counts = { debug: 0, info: 0 };
+  readonly #counts = { debug: 0, info: 0, error: 0 };
 
   constructor(clock: Clock, send: (line: LogLine) => void) {
     this.#clock = clock;
@@ -36,6 +36,10 @@ export class ThreadLog implements DebugLog {
     this.#write('info', fields, text, onceKey);
   }
 
+  error(fields: LogLine['fields'], text: string): void {
+    this.#write('error', fields, text);
+  }
+
   #write(level: LogLine['level'], fields: LogLine['fields'], text: string, onceKey?: string): void {
     if (!isLevelEnabled(this.#level, level)) return;
     const second = Math.floor(this.#clock.monotonicMs() / 1000);
@@ -46,7 +50,7 @@ export class ThreadLog implements DebugLog {
 
   #startSecond(second: number): void {
     this.#second = second;
-    for (const level of ['debug', 'info'] as const) {
+    for (const level of ['debug', 'info', 'error'] as const) {
       const omitted = this.#counts[level] - linesMax[level];
       this.#counts[level] = 0;
       if (omitted > 0) this.#send({ level, fields: { omitted }, text: 'log lines dropped: rate limit exceeded' });

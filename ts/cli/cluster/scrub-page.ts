@@ -1,3 +1,4 @@
+import { offsetsText } from '../../model/dropped-records.js';
 import type { NodeScrubStatus, ScrubStatus } from '../../model/scrub.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { columns, counted, durationText, sizeText } from '../client/columns.js';
@@ -16,7 +17,7 @@ export function scrubPage(nodes: readonly NodeScrubStatus[], nowMs: number): str
     return [nodeId, progressText(status), completed, status.damagedCount, status.repairedCount];
   });
   const table = columns(['node', 'scrub', 'last completed', 'damaged', 'repaired'], rows);
-  return [table, damageTable(nodes)].filter((part) => part !== '').join('\n');
+  return [table, damageTable(nodes), droppedTable(nodes)].filter((part) => part !== '').join('\n');
 }
 
 function progressText({ progress }: ScrubStatus): string {
@@ -31,8 +32,21 @@ export function damageTable(nodes: readonly NodeScrubStatus[]): string {
   const rows = nodes.flatMap(({ nodeId, status }) =>
     (status?.damaged ?? []).map(({ topic, partition, offset = 'all', state }) => [topic, partition, nodeId, offset, state]),
   );
+  const total = nodes.reduce((sum, { status }) => sum + (status?.damagedCount ?? 0), 0);
+  return partialTable(['damaged topic', 'partition', 'node', 'offset', 'state'], rows, total);
+}
+
+/** Empty if no node has a file of dropped records. */
+export function droppedTable(nodes: readonly NodeScrubStatus[]): string {
+  const rows = nodes.flatMap(({ nodeId, status }) =>
+    (status?.dropped ?? []).map((file) => [file.topic, file.partition, nodeId, offsetsText(file), file.path]),
+  );
+  const total = nodes.reduce((sum, { status }) => sum + (status?.droppedCount ?? 0), 0);
+  return partialTable(['dropped records of', 'partition', 'node', 'offsets', 'kept in'], rows, total);
+}
+
+function partialTable(headings: readonly string[], rows: readonly (string | number)[][], total: number): string {
   if (rows.length === 0) return '';
-  const more = nodes.reduce((sum, { status }) => sum + (status?.damagedCount ?? 0), 0) - rows.length;
-  const table = columns(['damaged topic', 'partition', 'node', 'offset', 'state'], rows);
+  const [table, more] = [columns(headings, rows), total - rows.length];
   return more > 0 ? `${table}and ${more} more; see the logs of the nodes\n` : table;
 }

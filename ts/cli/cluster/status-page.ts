@@ -2,7 +2,7 @@ import type { ClusterStatus, NodeStatus } from '../../model/cluster-status.js';
 import type { NodeScrubStatus } from '../../model/scrub.js';
 import type { NodeDescription } from '../../sdk/node/index.js';
 import { columns, counted, durationText, nodeIdText, sizeText } from '../client/columns.js';
-import { damageTable } from './scrub-page.js';
+import { damageTable, droppedTable } from './scrub-page.js';
 
 /** What `millrace cluster status` has found. */
 export interface StatusReport {
@@ -18,7 +18,14 @@ const unhealthyShownMax = 20;
 
 export function statusPage(report: StatusReport): string {
   const { cluster, node } = report;
-  return [summary(report), nodeTable(report), unhealthyTable(cluster), damageTable(report.scrub), nodeFacts(node)]
+  return [
+    summary(report),
+    nodeTable(report),
+    unhealthyTable(cluster),
+    damageTable(report.scrub),
+    droppedTable(report.scrub),
+    nodeFacts(node),
+  ]
     .filter((part) => part !== '')
     .join('\n');
 }

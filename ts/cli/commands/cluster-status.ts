@@ -61,7 +61,8 @@ async function unreachableOf(nodes: readonly NodeStatus[], { ssl }: GatewayAddre
 function jsonOf({ cluster, node, unreachable, scrub }: StatusReport) {
   const { clusterId, controllerId, nodes, quorum = null, counts, unhealthy } = cluster;
   const damaged = scrub.flatMap(({ nodeId, status }) => (status?.damaged ?? []).map((replica) => ({ nodeId, ...replica })));
-  return { clusterId, controllerId, nodes, quorum, ...counts, unhealthy, damaged, unreachable, node };
+  const dropped = scrub.flatMap(({ nodeId, status }) => (status?.dropped ?? []).map((file) => ({ nodeId, ...file })));
+  return { clusterId, controllerId, nodes, quorum, ...counts, unhealthy, damaged, dropped, unreachable, node };
 }
 
 /** One row per node. Readiness and disk usage are known only for the node that responded. */

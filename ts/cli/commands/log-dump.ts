@@ -1,10 +1,13 @@
 import { statSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
+import { droppedFolder, parseDroppedName } from '../../model/dropped-records.js';
 import type { ExitReason } from '../../model/exit-codes.js';
+import { ok } from '../../model/result.js';
 import { type InspectedBatch, Inspection } from '../../native/inspection.js';
 import { Progress } from '../client/progress.js';
 import { defineCommand, type Terminal } from '../command.js';
-import { dumpRecords } from '../log/dump-records.js';
+import { type BatchSource, DroppedFileReader } from '../log/dropped-file.js';
+import { type DumpedRecord, dumpRecords } from '../log/dump-records.js';
 import { type DumpRow, dumpRow } from '../log/dump-rows.js';
 import { runInspection } from '../log/run-inspection.js';
 
@@ -14,25 +17,32 @@ const textSizeMax = 64 << 10;
 export const command = defineCommand({
   summary: 'Print every batch that would survive recovery, without modifying the log',
   example: 'millrace log dump ./data --json',
-  positionals: [{ name: 'DIR/FILE', help: 'a data directory, or one of its segment files' }],
+  positionals: [{ name: 'DIR/FILE', help: 'a data directory, one of its segment files, or a file of dropped records' }],
   options: {
     json: {
       kind: 'flag',
       help: 'print one JSON object per batch: topic, partition, base, last, epoch, crc, segment, position, file, marker',
     },
     records: { kind: 'flag', help: 'also print the decoded records; non-UTF-8 bytes appear as {"base64": …}' },
+    'only-records': {
+      kind: 'flag',
+      help: 'print only the records, one JSON object each, as produce --json reads them; includes those of aborted transactions',
+    },
     io: { kind: 'choice', choices: ['auto', 'uring', 'fallback'], default: 'auto', help: 'disk I/O backend' },
   },
   async run({ options, positionals }, terminal) {
     const path = resolve(positionals[0] ?? '');
     const isSegment = statSync(path, { throwIfNoEntry: false })?.isFile() ?? false;
-    const opened = await runInspection(terminal, path, (watch) =>
-      isSegment ? Inspection.ofSegment(path, options.io, watch) : Inspection.ofDirectory(path, options.io, watch),
-    );
+    const dropped = isSegment ? parseDroppedName(basename(path)) : undefined;
+    const opened = dropped
+      ? ok(new DroppedFileReader(path, dropped))
+      : await runInspection(terminal, path, (watch) =>
+          isSegment ? Inspection.ofSegment(path, options.io, watch) : Inspection.ofDirectory(path, options.io, watch),
+        );
     if (!opened.ok) return opened.error;
     const inspection = opened.value;
     try {
-      return await print(inspection, options, terminal);
+      return await print(inspection, { ...options, file: dropped && `${droppedFolder}/${basename(path)}` }, terminal);
     } finally {
       inspection.close();
     }
@@ -42,9 +52,12 @@ export const command = defineCommand({
 interface OutputFormat {
   readonly json: boolean;
   readonly records: boolean;
+  readonly 'only-records': boolean;
+  /** Set if the batches are not in segments. */
+  readonly file: string | undefined;
 }
 
-async function print(inspection: Inspection, format: OutputFormat, terminal: Terminal): Promise<ExitReason> {
+async function print(inspection: BatchSource, format: OutputFormat, terminal: Terminal): Promise<ExitReason> {
   const startedAt = performance.now();
   let count = 0;
   let isInterrupted = false;
@@ -71,26 +84,20 @@ async function print(inspection: Inspection, format: OutputFormat, terminal: Ter
  * unreadable.
  */
 async function printAll(
-  inspection: Inspection,
+  inspection: BatchSource,
   format: OutputFormat,
   terminal: Terminal,
   shouldContinue: () => boolean,
 ): Promise<boolean> {
-  let isIntact = inspection.outcome !== 'corrupt';
-  let text = format.json ? '' : heading;
+  let isIntact = true;
+  let text = format.json || format['only-records'] ? '' : heading;
   for (const batch of inspection.batches()) {
-    const control = batch.isControl ? inspection.bytes(batch) : undefined;
-    const row = dumpRow(batch, control?.ok === true ? control.value : undefined);
-    text += format.json ? JSON.stringify(row).slice(0, -1) : tableRow(row, batch);
-    if (format.records) {
-      const records = recordsOf(inspection, batch);
-      isIntact &&= typeof records !== 'string';
-      text += format.json
-        ? `,${JSON.stringify({ records: typeof records === 'string' ? null : records }).slice(1, -1)}`
-        : recordRows(records);
-      if (typeof records === 'string') terminal.error(`millrace: ${row.topic} ${row.partition} offset ${row.base}: ${records}\n`);
+    const records = format.records || format['only-records'] ? recordsOf(inspection, batch) : undefined;
+    if (typeof records === 'string') {
+      terminal.error(`millrace: ${batch.topic} ${batch.partition} offset ${batch.base}: ${records}\n`);
+      isIntact = false;
     }
-    text += format.json ? '}\n' : '';
+    text += batchText(inspection, batch, typeof records === 'string' ? null : records, format);
     if (!shouldContinue()) break;
     if (text.length < textSizeMax) continue;
     await terminal.bytes(Buffer.from(text));
@@ -100,12 +107,28 @@ async function printAll(
   }
   terminal.out(text);
   for (const { message } of inspection.findings) terminal.error(`millrace: ${message}\n`);
-  return isIntact;
+  return isIntact && inspection.outcome !== 'corrupt';
 }
 
-type Records = ReturnType<typeof dumpRecords>;
+type Records = readonly DumpedRecord[];
 
-function recordsOf(inspection: Inspection, batch: InspectedBatch): Extract<Records, { ok: true }>['value'] | string {
+/** `records` is null if they cannot be decoded, and undefined if they are not wanted. */
+function batchText(
+  inspection: BatchSource,
+  batch: InspectedBatch,
+  records: Records | null | undefined,
+  format: OutputFormat,
+): string {
+  const lines = (line: (record: DumpedRecord) => string) => (records ?? []).map((record) => `${line(record)}\n`).join('');
+  if (format['only-records'])
+    return batch.isControl ? '' : lines((record) => JSON.stringify({ partition: batch.partition, ...record }));
+  const control = batch.isControl ? inspection.bytes(batch) : undefined;
+  const row = dumpRow(batch, control?.ok === true ? control.value : undefined);
+  if (format.json) return `${JSON.stringify({ ...row, file: format.file ?? row.file, records })}\n`;
+  return tableRow(row, batch) + lines((record) => `    ${JSON.stringify(record)}`);
+}
+
+function recordsOf(inspection: BatchSource, batch: InspectedBatch): Records | string {
   const bytes = inspection.bytes(batch);
   if (!bytes.ok) return bytes.error.message;
   const records = dumpRecords(bytes.value);
@@ -126,9 +149,4 @@ function tableRow(
 
 function row(topic: string | number, ...columns: readonly (string | number)[]): string {
   return `${String(topic).padEnd(24)}${columns.map((column) => String(column).padStart(12)).join('')}\n`;
-}
-
-function recordRows(records: ReturnType<typeof recordsOf>): string {
-  if (typeof records === 'string') return '';
-  return records.map((record) => `    ${JSON.stringify(record)}\n`).join('');
 }

@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
 import type { ClusterStatus, NodeStatus } from '../../model/cluster-status.js';
+import type { NodeScrubStatus } from '../../model/scrub.js';
 import { clusterProblem } from '../format/cluster-problem.js';
 import { count } from '../format/numbers.js';
 import { BalanceMonitor } from '../live/balance-monitor.js';
@@ -13,6 +14,7 @@ import { Addresses, Nodes } from './cluster-nodes.js';
 import { useConsole } from './context.js';
 import { DamagedReplicas, damagedCountOf } from './damaged-replicas.js';
 import { DrainDialog } from './drain.js';
+import { DroppedRecords, droppedCountOf } from './dropped-records.js';
 import { Reassignments } from './reassignments.js';
 import { RebalanceDialog, RunningRebalance } from './rebalance.js';
 
@@ -38,7 +40,7 @@ export function ClusterView() {
     <section aria-labelledby="cluster-title">
       <div class="bar">
         <h1 id="cluster-title">Cluster</h1>
-        {status.is === 'ready' && <Health status={status.value} damagedCount={damagedCountOf(monitor.scrubs)} />}
+        {status.is === 'ready' && <Health status={status.value} scrubs={monitor.scrubs} />}
         <span class="grow" />
         {mayRebalance && (
           <button type="button" onClick={() => app.open('rebalance')}>
@@ -62,6 +64,7 @@ export function ClusterView() {
           <Reassignments loaded={monitor.reassignments.value} />
           <Unhealthy status={status.value} />
           <DamagedReplicas nodes={monitor.scrubs} />
+          <DroppedRecords nodes={monitor.scrubs} />
           <Addresses nodes={status.value.nodes} />
         </>
       )}
@@ -71,9 +74,10 @@ export function ClusterView() {
   );
 }
 
-function Health({ status, damagedCount }: StatusProps & { readonly damagedCount: number }) {
+function Health({ status, scrubs }: StatusProps & { readonly scrubs: readonly NodeScrubStatus[] }) {
   const isCurrent = useConsole().link.state.value !== 'reconnecting';
-  const { text = 'Healthy', severity = 'connected' } = clusterProblem(status, damagedCount) ?? {};
+  const { text = 'Healthy', severity = 'connected' } =
+    clusterProblem(status, damagedCountOf(scrubs), droppedCountOf(scrubs)) ?? {};
   return (
     <span class={`state ${isCurrent ? severity : 'reconnecting'}`} role="status" aria-label="Cluster health">
       {isCurrent ? text : 'Last known state'}

@@ -45,7 +45,13 @@ export function visibleCluster(access: Access, cluster: ClusterStatus): ClusterS
 export function visibleDamage(access: Access, nodes: readonly NodeScrubStatus[]): readonly NodeScrubStatus[] {
   return nodes.map(({ nodeId, status }) => ({
     nodeId,
-    ...(status && { status: { ...status, damaged: ofVisibleTopics(access, status.damaged) } }),
+    ...(status && {
+      status: {
+        ...status,
+        damaged: ofVisibleTopics(access, status.damaged),
+        dropped: ofVisibleTopics(access, status.dropped ?? []),
+      },
+    }),
   }));
 }
 

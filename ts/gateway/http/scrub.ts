@@ -13,6 +13,11 @@ const status = object({
   damagedCount: number,
   damaged: { type: 'array', items: object({ topic: string, partition: number, offset: number, file: string, state: string }) },
   repairedCount: number,
+  droppedCount: number,
+  dropped: {
+    type: 'array',
+    items: object({ topic: string, partition: number, cause: string, firstOffset: number, lastOffset: number, path: string }),
+  },
 });
 const schema = object({ nodes: { type: 'array', items: object({ nodeId: number, status }) } });
 const replies = { 200: { description: 'Every node. One that did not respond has no status', schema } };
@@ -20,7 +25,7 @@ const replies = { 200: { description: 'Every node. One that did not respond has 
 export const getScrub: Route = {
   method: 'GET',
   path,
-  summary: "Get the progress of each node's scrub, and its damaged replicas",
+  summary: "Get the progress of each node's scrub, its damaged replicas and its files of dropped records",
   access: () => [actions.describeCluster],
   replies,
   handle: async ({ operations, access }) => {

@@ -622,6 +622,8 @@ export interface BindingStore {
   copyBatches(partition: number, requestId: number, offset: number, sizeMax: number): boolean
   /** Starts to overwrite damage with another replica's batches. Returns false if the store is closed. */
   patchSegment(partition: number, requestId: number, at: ScrubCursor, batches: Uint8Array): boolean
+  /** Says whether a deletion of the partition would be the replacement of a damaged replica. */
+  setBeingReplaced(partition: number, isBeingReplaced: boolean): void
   takeRepairNotices(): RepairNotices
   /** Attaches a ring and returns the number by which reads refer to its memory. `memory` must start at the ring's first byte. */
   attachRing(memory: SharedMemory, producer?: BindingDoorbell | undefined | null): number | Failure
@@ -1310,7 +1312,7 @@ export interface ReplicationNode {
 /** Something for the operator's log. */
 export interface ReplicationNotice {
   /** A link that `link-ended` reports was closed in the normal course of a restart. */
-  readonly kind: 'link-ended' | 'link-failed' | 'truncated' | 'reset' | 'failed'
+  readonly kind: 'link-ended' | 'link-failed' | 'truncated' | 'reset' | 'refused' | 'failed'
   /** The other node. */
   readonly nodeId: number
   /** The topic id as 32 hexadecimal digits. Absent for links, as is the next field. */

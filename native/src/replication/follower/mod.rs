@@ -10,13 +10,17 @@ use crate::io::socket::{SocketId, Sockets};
 use crate::io::AlignedBuffer;
 use crate::storage::replica::{NodeId, Role};
 use crate::storage::types::{Durability, Offset, PartitionId, RequestId};
-use crate::storage::{shard_of, PartitionOp, Store};
+use crate::storage::{shard_of, PartitionOp, Store, StoreError};
 use rustc_hash::FxHashMap;
 use session::{Followed, Session, State};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::ops::Range;
 use std::rc::Rc;
+
+/// A failed truncation is repeated this much later than a failed append, because each attempt to keep its records may fill the
+/// disk for a moment.
+const TRUNCATION_DELAY_FACTOR: u64 = 20;
 
 /// A link to one leader's shard.
 struct LeaderLink {
@@ -170,8 +174,10 @@ impl Follower {
         self.set_state(partition, State::Unlinked);
         self.partitions.remove(&partition);
         if let (Some((leader, leader_epoch)), Some(state)) = (role, cx.store.partition(partition)) {
-            self.partitions
-                .insert(partition, Followed { id: state.id, leader, leader_epoch, is_failing: false, state: State::Unlinked });
+            self.partitions.insert(
+                partition,
+                Followed { id: state.id, leader, leader_epoch, is_failing: false, has_refused: false, state: State::Unlinked },
+            );
             self.open(cx, partition);
         }
     }
@@ -283,7 +289,10 @@ impl Follower {
                 Some(Session { is_accepted: true, .. }) => {
                     return Err(LinkError::Protocol("truncated a log that it had accepted"))
                 }
-                Some(&mut Session { partition, .. }) => self.truncate(cx, partition, truncation_to(cx.store, partition, to)),
+                Some(&mut Session { partition, .. }) => {
+                    let op = truncation_to(cx.store, partition, to);
+                    self.truncate(cx, partition, op);
+                }
                 None => {}
             },
             Frame::Close { session } => {
@@ -313,7 +322,7 @@ impl Follower {
             let is_blank_at_base = log.epochs.latest().is_none() && (log.log_start, next) == (header.base, header.base);
             if header.is_reset && !is_blank_at_base {
                 if header.is_rebuild {
-                    cx.store.allow_rebuild(partition);
+                    cx.store.allow_rebuild(partition, next);
                 }
                 self.truncate(cx, partition, PartitionOp::Reset { to: header.base });
             } else if log.is_paused && size > 0 {
@@ -341,6 +350,11 @@ impl Follower {
             unreachable!("the session is open")
         };
         if let Err(error) = cx.store.try_partition_op(handle, request_id(id.0), op) {
+            let followed = self.partitions.get_mut(&handle).expect("the session is open");
+            if let (StoreError::BelowHighWatermark { high_watermark, to }, false) = (&error, followed.has_refused) {
+                cx.report.notify(Notice::Refused { partition, leader, high_watermark: *high_watermark, to: *to });
+                followed.has_refused = true;
+            }
             return self.fail(cx, handle, &error);
         }
         cx.has_unsubmitted = true;
@@ -373,7 +387,8 @@ impl Follower {
             let reason = format!("storing the leader's log failed: {error:?}");
             cx.report.notify(Notice::Failed { partition: followed.id, node: followed.leader, reason });
         }
-        self.set_state(partition, State::Delayed { until_ms: cx.now_ms + cx.settings.reopen_delay_ms });
+        let factor = if matches!(followed.state, State::Truncating(_)) { TRUNCATION_DELAY_FACTOR } else { 1 };
+        self.set_state(partition, State::Delayed { until_ms: cx.now_ms + factor * cx.settings.reopen_delay_ms });
     }
 
     /// Opens the sessions that have waited long enough, and sends acknowledgements and credit.
@@ -405,10 +420,14 @@ impl Follower {
 
 /// An unclean election can undo records that compaction has relied on. The values that they superseded are gone here but not on
 /// the leader, so the whole log is copied again. After a clean election, any gap that is truncated was imported (rule 48).
-fn truncation_to(store: &Store, partition: u32, to: Offset) -> PartitionOp {
+fn truncation_to(store: &mut Store, partition: u32, to: Offset) -> PartitionOp {
     let log = store.partition(partition);
     match log.filter(|log| log.replica.may_predate_unclean_election(log.epochs.latest().map(|latest| latest.leader_epoch))) {
-        Some(log) if to < log.compaction.progress.reach() => PartitionOp::Reset { to: log.log_start },
+        Some(log) if to < log.compaction.progress.reach() => {
+            let reset = PartitionOp::Reset { to: log.log_start };
+            store.allow_rebuild(partition, to);
+            reset
+        }
         _ => PartitionOp::Truncate { to },
     }
 }

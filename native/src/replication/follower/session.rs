@@ -26,6 +26,8 @@ pub struct Followed {
     pub leader_epoch: i32,
     /// The last session failed and nothing was stored since. Only the first of such failures is reported.
     pub is_failing: bool,
+    /// The replica has reported that it refuses to drop committed records.
+    pub has_refused: bool,
     pub state: State,
 }
 

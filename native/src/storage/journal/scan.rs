@@ -169,19 +169,31 @@ impl Scanner {
         self.search(JOURNAL_START, search.min(self.start.file_size.saturating_sub(JOURNAL_START))).await
     }
 
+    /// The entries that can still be read of the missing write and of all later ones, in order, each with the position of its
+    /// write. Their batches are not verified.
+    pub async fn entries_after_end(&mut self) -> IoResult<Vec<(u64, Entry)>> {
+        let mut entries = Vec::new();
+        for position in (JOURNAL_START..self.start.file_size).step_by(BLOCK_SIZE) {
+            if let Some(block) = self.block_after_end(position).await?.filter(|block| block.header.number >= self.number) {
+                entries.extend(block.entries.into_iter().map(|entry| (block.header.position, entry)));
+            }
+        }
+        entries.sort_by_key(|(_, entry)| entry.sequence);
+        Ok(entries)
+    }
+
+    /// Ignores an unreadable block, because most data past the last intact write is left over from earlier passes.
+    async fn block_after_end(&mut self, position: u64) -> IoResult<Option<HeaderBlock>> {
+        match self.header_block(position, 0).await {
+            Err(error) if error.is_unreadable() => Ok(None),
+            found => found,
+        }
+    }
+
     async fn search(&mut self, from: u64, size: u64) -> Result<(), ScanError> {
         let mut position = from;
         while position + BLOCK_SIZE as u64 <= from + size {
-            let found = match self.windows.load(position, BLOCK_SIZE as u64).await {
-                Ok(Some(at)) => {
-                    decode_block(&self.windows.buffer().bytes()[at..at + BLOCK_SIZE], position, &self.start.incarnation)
-                }
-                Ok(None) => break,
-                // This block lies past the last intact write, where most data is left over from earlier passes.
-                Err(error) if error.is_unreadable() => None,
-                Err(error) => return Err(error.into()),
-            };
-            if let Some(found) = found {
+            if let Some(found) = self.block_after_end(position).await? {
                 let later_write = found.header.number;
                 if later_write > self.number && found.header.durable >= self.number {
                     return Err(ScanError::Corrupt { number: self.number, position: self.position, later_write });

@@ -235,6 +235,8 @@ pub struct Partition {
     pub quarantined: Option<Box<PartitionRecord>>,
     /// Segments whose missing bytes recovery replaced with zeros (rule 44). Opening the store reports and clears them.
     pub segments_with_holes: Vec<Offset>,
+    /// Repair is about to delete this damaged replica, so that it is copied again (rule 45).
+    pub is_being_replaced: bool,
     /// The partition is being deleted or moved to another shard and accepts no more requests.
     pub is_leaving: bool,
     /// The partition's directory or its adoption is not durable yet, so no checkpoint record may include it.
@@ -299,6 +301,7 @@ impl Partition {
             is_paused: false,
             quarantined: None,
             segments_with_holes: Vec::new(),
+            is_being_replaced: false,
             is_leaving: false,
             is_arriving: false,
             is_move_pending: false,

@@ -170,6 +170,11 @@ impl DataPaths {
     }
 
     #[must_use]
+    pub fn dropped(&self) -> PathBuf {
+        self.root.join("dropped")
+    }
+
+    #[must_use]
     pub fn checkpoints(&self) -> PathBuf {
         self.root.join("checkpoint")
     }

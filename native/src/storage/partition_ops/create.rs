@@ -78,6 +78,10 @@ pub fn created(cx: &mut Context<'_>, request_id: RequestId, partitions: &[u32], 
                 let state = cx.partitions.live(*handle);
                 state.is_paused = false;
                 state.is_arriving = false;
+                // See `Store::set_role`. No checkpoint could record the partition until now.
+                if state.replica.is_replicated() {
+                    cx.checkpointer.request();
+                }
                 roles::on_log_changed(cx.env, state, *handle);
                 cx.appends.resume(*handle);
                 cx.env.events.push(Event::Done { partition: *handle, request_id });

@@ -2,8 +2,8 @@
 //! journal entry is durable before any file changes and before its result is reported (durability.md rule 5).
 //!
 //! ```text
-//!   pause appends ─► drain: all appended data is durable and written ─► prepare ─► entry durable ─► change files
-//!     ─► [done entry] ─► resume
+//!   pause appends ─► drain: all appended data is durable and written ─► [keep dropped records] ─► prepare
+//!     ─► entry durable ─► change files ─► [done entry] ─► resume
 //! ```
 //! `buffered` partitions need the second entry. Their appends are not journaled, so a replay that repeated the truncation
 //! would remove data appended after it.
@@ -24,10 +24,11 @@ use super::read::ReadPath;
 use super::rings::Rings;
 use super::segments::SegmentCache;
 use super::writeback::Writeback;
-use super::{read, repair, roles, AppendError, Event, JournalTag, ReadError, StoreError, TaskResult};
+use super::{dropped, read, repair, roles, AppendError, Event, JournalTag, ReadError, StoreError, TaskResult};
 use crate::io::{IoError, IoResult};
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
+use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{producers_at, LogPosition, Partition};
@@ -96,10 +97,13 @@ struct RunningOp {
     step: OpStep,
     /// The state of the log after the truncation.
     located: Option<Box<Located>>,
+    /// The records from this offset on may have been acknowledged, and have not been kept yet (rule 49).
+    keep_from: Option<Offset>,
 }
 
 /// The result of a partition operation's background task.
 pub enum OpTaskResult {
+    Kept(IoResult<()>),
     Located(Box<Located>),
     Changed(IoResult<()>),
     Unreadable(ReadError),
@@ -158,7 +162,8 @@ impl PartitionOps {
         } else {
             OpStep::Draining
         };
-        self.running.insert(partition, RunningOp { partition_op, request_id, step, located: None });
+        let keep_from = keep_from(cx.partitions.live(partition), partition_op).filter(|_| cx.env.config.needs_roles);
+        self.running.insert(partition, RunningOp { partition_op, request_id, step, located: None, keep_from });
         if matches!(partition_op, PartitionOp::LogStart { .. }) {
             self.stage_op_entry(cx, partition);
             return Ok(());
@@ -316,6 +321,9 @@ impl PartitionOps {
         self.running(handle).step = OpStep::Preparing;
         if partition_op.changes_files() {
             cx.reads.forget_partition(handle);
+        }
+        if let Some(first) = self.running(handle).keep_from.take() {
+            return keep_records(cx, handle, partition_op, first);
         }
         match partition_op {
             PartitionOp::Truncate { to } => truncation::locate(cx, handle, to),
@@ -478,7 +486,7 @@ impl PartitionOps {
         let removed = std::mem::take(&mut state.segments);
         state.log_start = to;
         state.compaction.progress.reset();
-        state.epochs = crate::storage::log::leader_epochs::LeaderEpochs::new();
+        state.epochs = LeaderEpochs::new();
         state.producers.reset(to.signed());
         set_log_end(cx.partitions, handle, log_position);
         // No earlier data is left, so the recovery point moves here too.
@@ -517,7 +525,11 @@ impl PartitionOps {
     /// the operation.
     pub fn on_task_done(&mut self, cx: &mut Context<'_>, handle: u32, outcome: OpTaskResult) -> IoResult<()> {
         match outcome {
-            OpTaskResult::Located(_) if cx.env.offline.is_some() => self.fail_op(cx, handle, StoreError::Offline),
+            OpTaskResult::Kept(_) | OpTaskResult::Located(_) if cx.env.offline.is_some() => {
+                self.fail_op(cx, handle, StoreError::Offline);
+            }
+            OpTaskResult::Kept(Ok(())) => self.prepare_op(cx, handle),
+            OpTaskResult::Kept(Err(error)) => self.fail_op(cx, handle, StoreError::Io(error)),
             OpTaskResult::Located(located) if located.point.offset == cx.partitions.live(handle).end => {
                 put_active_index(cx, handle, located.index);
                 self.complete_op(cx, handle);
@@ -631,6 +643,37 @@ fn check_role(state: &Partition, partition_op: PartitionOp) -> Result<(), StoreE
             Role::None | Role::Leader => Err(StoreError::NotFollower),
         },
         _ => Ok(()),
+    }
+}
+
+/// The offset from which the operation drops records that may have been acknowledged, and that the leader may lack.
+fn keep_from(state: &Partition, partition_op: PartitionOp) -> Option<Offset> {
+    let last_epoch = |epochs: &LeaderEpochs| epochs.latest().map_or(-1, |latest| latest.leader_epoch);
+    match partition_op {
+        // A reset also drops the records below `to`, which the leader has deleted.
+        PartitionOp::Truncate { to } | PartitionOp::Reset { to } => {
+            let first = state.replica.rebuild_matches().unwrap_or(to).max(state.log_start);
+            let first_epoch = state.epochs.epoch_of(first.signed()).unwrap_or(-1);
+            let has_records = first < state.end && state.epochs.latest().is_some();
+            (has_records && state.replica.may_have_acknowledged(first_epoch, last_epoch(&state.epochs))).then_some(first)
+        }
+        PartitionOp::Delete if state.is_being_replaced => {
+            let recorded = state.quarantined.as_ref().and_then(|record| LeaderEpochs::decode(&record.epochs).ok());
+            let last_epoch = last_epoch(recorded.as_ref().unwrap_or(&state.epochs));
+            state.replica.may_be_only_copy(last_epoch, state.is_quarantined()).then_some(state.log_start)
+        }
+        _ => None,
+    }
+}
+
+fn keep_records(cx: &mut Context<'_>, handle: u32, partition_op: PartitionOp, first: Offset) {
+    let (files, paths, state) = (cx.env.files(), cx.env.paths.clone(), cx.partitions.live(handle));
+    if partition_op == PartitionOp::Delete {
+        let kept = dropped::keep_segments(cx.env.io.as_mut(), files, paths, state);
+        spawn_op_task(cx.env, handle, async { OpTaskResult::Kept(kept.await) });
+    } else {
+        let kept = dropped::keep_tail(files, paths, state, first);
+        spawn_op_task(cx.env, handle, async { OpTaskResult::Kept(kept.await) });
     }
 }
 

@@ -60,6 +60,8 @@ impl Recovery<'_> {
                 Ok((ab_file, copies))
             })?;
             reject_newer_format(&copies, "a checkpoint")?;
+            // Without either file, a disk that is not mounted is more likely than damage.
+            let may_heal = self.options.has_other_nodes && copies.valid.len() + copies.damaged > 0;
             let own = copies.valid.into_iter().find_map(|copy| {
                 let checkpoint = Checkpoint::decode(&copy.payload)?;
                 (checkpoint.incarnation == superblock.incarnation).then_some((copy.generation, checkpoint))
@@ -67,7 +69,10 @@ impl Recovery<'_> {
             match own {
                 Some((generation, _)) => ab_file.generation = generation,
                 // Without a checkpoint, the replay start position is unknown.
-                None => self.handle_lost_journal(shard, format!("shard {shard} has no valid checkpoint for this incarnation"))?,
+                None => {
+                    let what = format!("shard {shard} has no valid checkpoint for this incarnation");
+                    self.handle_lost_journal(shard, what, may_heal)?;
+                }
             }
             found.push((ab_file, own.map(|(_, checkpoint)| checkpoint).unwrap_or_default()));
         }
@@ -79,11 +84,13 @@ impl Recovery<'_> {
         let entries = absent_is_empty(self.io.list(&topics)).map_err(OpenError::io("list the topics"))?;
         let checkpointed: HashSet<PartitionId> =
             checkpoints.iter().flat_map(|(_, checkpoint)| &checkpoint.partitions).map(|record| record.id).collect();
+        let records = checkpoints.iter().flat_map(|(_, checkpoint)| &checkpoint.partitions);
         // Without any partition directory, a disk that is not mounted is more likely than damage.
         if self.options.has_other_nodes && !entries.is_empty() {
-            let records = checkpoints.iter().flat_map(|(_, checkpoint)| &checkpoint.partitions);
-            self.restorable = records.filter(|record| record.high_watermark.is_some()).map(|record| record.id).collect();
+            self.restorable = records.clone().filter(|record| record.high_watermark.is_some()).map(|record| record.id).collect();
         }
+        let unrestorable = records.filter(|record| !self.restorable.contains(&record.id) && !record.is_damaged);
+        self.unrestorable = unrestorable.map(|record| record.id).collect();
         for entry in entries {
             let bare = entry.name.strip_suffix(TOMBSTONE_SUFFIX).unwrap_or(&entry.name);
             match PartitionId::from_directory(bare) {

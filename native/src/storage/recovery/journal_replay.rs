@@ -108,6 +108,8 @@ pub(super) struct ReplayStats {
     pub corrupt: Vec<(PartitionId, String)>,
     /// Number and position of a write that is intact in the journal, but whose direct appends are incomplete.
     pub torn: Option<(u64, u64)>,
+    /// Set if replay ended at a write that was durable: a description, and see `Scanner::entries_after_end`.
+    pub damage: Option<(String, Vec<(u64, Entry)>)>,
 }
 
 pub(super) enum ReplayFailure {
@@ -115,6 +117,8 @@ pub(super) enum ReplayFailure {
     /// A part of the journal that replay needs cannot be read from the device.
     Unreadable(IoError),
     Journal(String),
+    /// The journal is missing or belongs to another directory, as when the wrong disk is mounted.
+    Absent(String),
 }
 
 impl ReplayFailure {
@@ -144,9 +148,11 @@ pub(super) async fn replay(
     context: &ReplayContext,
     touched: &mut BTreeSet<PartitionId>,
 ) -> Result<ReplayStats, ReplayFailure> {
-    if owner_of(files, start.file, identity).await.map_err(ReplayFailure::from_journal_error)? != Owner::Own {
-        let what = "a journal file belongs to another data directory or shard, or its first block is damaged";
-        return Err(ReplayFailure::Journal(what.into()));
+    let what = "a journal file belongs to another data directory or shard, or its first block is damaged";
+    match owner_of(files, start.file, identity).await.map_err(ReplayFailure::from_journal_error)? {
+        Owner::Own => {}
+        Owner::Other => return Err(ReplayFailure::Absent(what.into())),
+        Owner::Unclaimed | Owner::Unknown => return Err(ReplayFailure::Journal(what.into())),
     }
     let mut scanner = Scanner::new(files.clone(), start);
     let result = apply_writes(files, &mut scanner, replays, context, touched).await;
@@ -219,9 +225,12 @@ async fn apply_writes(
     match scanner.check_end().await {
         Ok(()) => Ok(counts),
         Err(ScanError::Io(error)) => Err(ReplayFailure::from_journal_error(error)),
-        Err(ScanError::Corrupt { number, position, later_write }) => Err(ReplayFailure::Journal(format!(
-            "journal write {number} at position {position} is damaged, but write {later_write} records it as durable"
-        ))),
+        Err(ScanError::Corrupt { number, position, later_write }) => {
+            let what = format!(
+                "journal write {number} at position {position} is damaged, but write {later_write} records it as durable"
+            );
+            Ok(ReplayStats { damage: Some((what, scanner.entries_after_end().await?)), ..counts })
+        }
     }
 }
 

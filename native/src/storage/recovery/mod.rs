@@ -1,5 +1,5 @@
 //! Crash recovery. It opens a data directory, determines what the previous run left, replays the journals and starts a new
-//! incarnation (durability.md rules 4, 6, 11, 12, 22). All I/O here is blocking, since nothing is being served yet.
+//! incarnation (durability.md rules 4, 6, 11, 12, 22, 50). All I/O here is blocking, since nothing is being served yet.
 //!
 //! ```text
 //!   lock ─► superblock ─► checkpoints ─► directories ─► journals replayed ─► tails scanned ─► all synced
@@ -11,6 +11,7 @@ mod aborted_files;
 mod index_ends;
 mod inventory;
 mod journal_replay;
+mod lost_writes;
 mod next_incarnation;
 pub mod replay;
 mod tail_scan;
@@ -30,6 +31,8 @@ use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::{DataPaths, SegmentName};
 use crate::storage::recovery::index_ends::{index_ends, IndexFile};
 use crate::storage::recovery::journal_replay::{journal_identity, replay, ReplayContext, ReplayFailure, ReplayStats};
+use crate::storage::recovery::lost_writes::LostWrites;
+use crate::storage::recovery::next_incarnation::quarantined_journal;
 use crate::storage::recovery::replay::{Replay, ReplayError};
 use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::types::{PartitionId, TopicId};
@@ -48,7 +51,7 @@ pub struct OpenOptions {
     /// If a journal or partition is corrupt, quarantine it and serve the rest instead of failing.
     pub quarantine_corrupt: bool,
     /// The node belongs to a cluster that can restore its replicas. Damage to a partition that has other replicas then does
-    /// not prevent the start (rule 44).
+    /// not prevent the start (rules 44 and 50).
     pub has_other_nodes: bool,
     /// Fresh random bytes for the nonce of the new incarnation.
     pub nonce: [u8; 16],
@@ -138,6 +141,8 @@ struct Recovery<'a> {
     damaged: BTreeSet<PartitionId>,
     /// The partitions that other nodes can restore.
     restorable: HashSet<PartitionId>,
+    /// The partitions that they cannot. One that no checkpoint lists, or that is already quarantined, is not in this set.
+    unrestorable: HashSet<PartitionId>,
     /// For each partition, the checkpoint record of its latest owner.
     records: HashMap<PartitionId, PartitionRecord>,
     /// Shards of the previous incarnation whose journals cannot be replayed completely.
@@ -184,6 +189,7 @@ fn attempt(io: &mut dyn Io, options: &OpenOptions, catalog: &Catalog, paths: &Da
         deleted: BTreeSet::new(),
         damaged: BTreeSet::new(),
         restorable: HashSet::new(),
+        unrestorable: HashSet::new(),
         records: HashMap::new(),
         lost_journals: BTreeSet::new(),
     };
@@ -198,12 +204,14 @@ impl Recovery<'_> {
         let checkpoints = self.read_checkpoints(&old)?;
         self.read_directories(&checkpoints)?;
         self.start_replays(&checkpoints)?;
+        let mut lost_writes = Vec::new();
         for ((shard, location), (_, checkpoint)) in (0..).zip(&old.journals).zip(&checkpoints) {
             if !self.lost_journals.contains(&shard) {
-                self.replay_journal(shard, location, &old, checkpoint)?;
+                lost_writes.extend(self.replay_journal(shard, location, &old, checkpoint)?);
             }
         }
         self.mark_unadopted_damaged();
+        lost_writes.into_iter().try_for_each(|lost| self.keep_lost_batches(lost))?;
         self.finish_replays()?;
         let next = self.next_superblock(&old);
         let shards = self.prepare_shards(&next, &old, &checkpoints)?;
@@ -247,10 +255,15 @@ impl Recovery<'_> {
         self.options.journals.clone().unwrap_or_else(|| self.paths.journals())
     }
 
-    /// Handles a corrupt partition: fails startup, or quarantines the partition if other nodes can restore it or the
-    /// operator enabled that.
+    /// Whether the node may start by itself although the partition is damaged. If no checkpoint says how many replicas it has,
+    /// it is quarantined, which deletes nothing.
+    fn may_heal(&self, id: &PartitionId) -> bool {
+        self.options.has_other_nodes && !self.unrestorable.contains(id)
+    }
+
+    /// Handles a corrupt partition: fails startup, or quarantines the partition if it may heal or the operator enabled that.
     fn handle_corrupt(&mut self, id: PartitionId, what: String) -> Result<(), OpenError> {
-        if !self.options.quarantine_corrupt && !self.restorable.contains(&id) {
+        if !self.options.quarantine_corrupt && !self.may_heal(&id) {
             return Err(OpenError::Corrupt(what));
         }
         self.report.damaged.push(what);
@@ -264,26 +277,41 @@ impl Recovery<'_> {
         location: &JournalLocation,
         superblock: &Superblock,
         checkpoint: &Checkpoint,
-    ) -> Result<(), OpenError> {
+    ) -> Result<Option<LostWrites>, OpenError> {
         let path = self.options.data.join(&location.path);
-        let (outcome, touched) = self.scan_and_apply_journal(shard, location, superblock, checkpoint);
+        let (outcome, mut suspects) = self.scan_and_apply_journal(shard, location, superblock, checkpoint);
+        // If writes are lost, every partition that relied on this journal may miss batches. That includes partitions that
+        // joined it after its last checkpoint and partitions that no checkpoint lists.
+        suspects.extend(checkpoint.partitions.iter().map(|record| record.id));
+        let mut may_heal =
+            self.options.has_other_nodes && suspects.iter().all(|id| self.deleted.contains(id) || self.may_heal(id));
         let what = match outcome {
-            Ok(stats) => return self.add_replay_stats(shard, stats),
+            Ok(mut stats) => {
+                let Some((what, later)) = stats.damage.take() else { return self.add_replay_stats(shard, stats).map(|()| None) };
+                self.handle_lost_journal(shard, what, may_heal)?;
+                self.add_replay_stats(shard, stats)?;
+                self.mark_uncheckpointed_damaged();
+                let mut entries: BTreeMap<_, _> = suspects.into_iter().map(|id| (id, Vec::new())).collect();
+                later.into_iter().for_each(|found| entries.entry(found.1.partition).or_default().push(found));
+                return Ok(Some(LostWrites { journal: path, entries }));
+            }
             Err(ReplayFailure::Journal(what)) => what,
-            Err(ReplayFailure::Unreadable(error)) if self.options.quarantine_corrupt => {
+            Err(ReplayFailure::Absent(what)) => {
+                // A start that crashed before its last step may have renamed it.
+                may_heal &= self.is_file(&quarantined_journal(&path, superblock.incarnation.number))?;
+                what
+            }
+            Err(ReplayFailure::Unreadable(error)) if self.options.quarantine_corrupt || may_heal => {
                 format!("the journal {} cannot be read: {error}", path.display())
             }
             Err(ReplayFailure::Io(error) | ReplayFailure::Unreadable(error)) => {
                 return Err(OpenError::Io { what: format!("replay {}", location.path.display()), error });
             }
         };
-        self.handle_lost_journal(shard, what)?;
-        // It is unknown which batches are missing, so every partition that relied on this journal is suspect. That includes
-        // partitions that joined it after its last checkpoint and partitions that no checkpoint lists.
-        self.damaged.extend(checkpoint.partitions.iter().map(|record| record.id));
-        self.damaged.extend(touched);
+        self.handle_lost_journal(shard, what, may_heal)?;
+        self.damaged.extend(suspects);
         self.mark_uncheckpointed_damaged();
-        Ok(())
+        Ok(None)
     }
 
     /// Replays one journal. Also returns the partitions that had entries in it.
@@ -298,7 +326,7 @@ impl Recovery<'_> {
         let mut touched = BTreeSet::new();
         let size = match self.io.file_size(&path) {
             Ok(Some(size)) => size,
-            Ok(None) => return (Err(ReplayFailure::Journal(format!("the journal {} is missing", path.display()))), touched),
+            Ok(None) => return (Err(ReplayFailure::Absent(format!("the journal {} is missing", path.display()))), touched),
             Err(error) => return (Err(ReplayFailure::from_journal_error(error)), touched),
         };
         let mut replays = std::mem::take(&mut self.replays);
@@ -335,9 +363,10 @@ impl Recovery<'_> {
         stats.corrupt.into_iter().try_for_each(|(id, what)| self.handle_corrupt(id, what))
     }
 
-    /// Handles a corrupt journal: fails startup, or continues without the journal if the operator enabled that.
-    fn handle_lost_journal(&mut self, shard: u32, what: String) -> Result<(), OpenError> {
-        if !self.options.quarantine_corrupt {
+    /// Handles a corrupt journal: fails startup, or continues without the journal if its partitions may heal or the operator
+    /// enabled that.
+    fn handle_lost_journal(&mut self, shard: u32, what: String, may_heal: bool) -> Result<(), OpenError> {
+        if !self.options.quarantine_corrupt && !may_heal {
             return Err(OpenError::Corrupt(what));
         }
         self.report.damaged.push(what);

@@ -53,7 +53,7 @@ impl Recovery<'_> {
                 continue;
             }
             let mut number = last.incarnation.number;
-            let name = |number: u64| from.with_extension(format!("damaged-{number}"));
+            let name = |number: u64| quarantined_journal(&from, number);
             while self.is_file(&name(number))? {
                 number += 1;
             }
@@ -66,7 +66,7 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    fn is_file(&mut self, path: &Path) -> Result<bool, OpenError> {
+    pub(super) fn is_file(&mut self, path: &Path) -> Result<bool, OpenError> {
         Ok(self.io.file_size(path).map_err(OpenError::io("check for a journal file"))?.is_some())
     }
 
@@ -243,6 +243,10 @@ impl Recovery<'_> {
         }
         Ok(())
     }
+}
+
+pub(super) fn quarantined_journal(journal: &Path, incarnation: u64) -> PathBuf {
+    journal.with_extension(format!("damaged-{incarnation}"))
 }
 
 fn parent_of(journal: &Path) -> &Path {

@@ -12,6 +12,7 @@ use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, DirEntry, IoError, IoResult, Op, OpenMode, RawSlice};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::marker::Marker;
+use crate::storage::dropped::Source;
 use crate::storage::journal::direct_append::DirectAppend;
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::log::compaction::note_copied_batch;
@@ -489,6 +490,17 @@ impl Replay {
         aborted_files::remove_unused(files, &paths.partition(&self.id), &mut self.producers.transactions.aborted, names).await?;
         self.remove_excess(files, paths, names, index_end).await?;
         self.release_preallocated(files, paths).await
+    }
+
+    /// The bytes past the cursor that `finish` would remove from the segments of an `fsync` partition.
+    pub(super) fn excess(&self, paths: &DataPaths) -> Vec<Source> {
+        let LogPosition { segment, position, .. } = self.cursor;
+        let is_wanted = |name: &SegmentName| name.generation == Generation::APPENDED && name.base >= segment;
+        let mut names: Vec<SegmentName> = self.sizes.keys().copied().filter(is_wanted).collect();
+        names.sort_unstable();
+        let excess = names.into_iter().map(|name| (name, (if name.base == segment { position.0 } else { 0 })..self.sizes[&name]));
+        let excess = excess.filter(|(_, range)| !range.is_empty() && self.durability == Durability::Fsync);
+        excess.map(|(name, range)| Source::of(paths.log(&self.id, name), range)).collect()
     }
 
     /// Frees preallocated space in sealed segments that no checkpoint trimmed, or that an older version wrote.

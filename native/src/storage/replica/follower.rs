@@ -9,8 +9,8 @@ pub struct Follower {
     pub held_by_all: Offset,
     /// The leader has accepted this log as a prefix of its own.
     pub is_prefix: bool,
-    /// The leader has asked for a reset because this log has missed tombstones.
-    pub must_rebuild: bool,
+    /// Set if compaction requires a reset (rule 41): the offset up to which this log matches the leader's.
+    pub rebuild_matches: Option<Offset>,
     leader_log_start: Offset,
     /// The leader's high watermark when it first reported `leader_log_start`.
     log_start_needs: Offset,
@@ -23,7 +23,7 @@ impl Follower {
             leader_high_watermark: Offset(0),
             held_by_all: Offset(0),
             is_prefix: false,
-            must_rebuild: false,
+            rebuild_matches: None,
             leader_log_start: Offset(0),
             log_start_needs: Offset(0),
         }

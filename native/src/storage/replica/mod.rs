@@ -109,6 +109,8 @@ pub struct Replica {
     leader_epoch: i32,
     partition_epoch: i32,
     unclean_epoch: i32,
+    /// The last leader epoch of this run in which the replica led, or its leader accepted its log, or -1.
+    accepted_epoch: i32,
     /// The latest role lists this replica in the ISR or among the eligible leader replicas.
     is_eligible: bool,
     /// The latest role lists this replica in the ISR.
@@ -129,6 +131,7 @@ impl Replica {
             leader_epoch: -1,
             partition_epoch: -1,
             unclean_epoch: -1,
+            accepted_epoch: -1,
             is_eligible: false,
             is_in_sync: false,
             is_replicated,
@@ -308,6 +311,9 @@ impl Replica {
         self.leader_epoch = assignment.leader_epoch;
         self.partition_epoch = assignment.partition_epoch;
         self.unclean_epoch = assignment.unclean_epoch;
+        if self.is_leader() {
+            self.accepted_epoch = self.leader_epoch;
+        }
         self.is_in_sync = assignment.isr.contains(&node);
         self.is_eligible = self.is_in_sync || assignment.elr.contains(&node);
         self.is_replicated = is_replicated;
@@ -447,7 +453,10 @@ impl Replica {
     /// Records the leader's offsets. This log must be a prefix of the leader's. Call `advance` afterwards.
     pub fn on_leader_offsets(&mut self, leader_epoch: i32, high_watermark: Offset, log_start: Offset) {
         match &mut self.state {
-            State::Follower(follower) if leader_epoch == self.leader_epoch => follower.on_offsets(high_watermark, log_start),
+            State::Follower(follower) if leader_epoch == self.leader_epoch => {
+                follower.on_offsets(high_watermark, log_start);
+                self.accepted_epoch = leader_epoch;
+            }
             _ => {}
         }
     }
@@ -465,15 +474,40 @@ impl Replica {
     /// watermark, if the log holds one. Only an unclean election after that record was written can have lost it.
     #[must_use]
     pub fn may_truncate_to(&self, to: Offset, last_committed_epoch: Option<i32>) -> bool {
-        let must_rebuild = matches!(&self.state, State::Follower(follower) if follower.must_rebuild);
+        let must_rebuild = self.rebuild_matches().is_some();
         to >= self.high_watermark || must_rebuild || last_committed_epoch.is_none_or(|written_in| written_in < self.unclean_epoch)
     }
 
-    /// Lets a follower's next truncation drop committed records, because the log has missed tombstones (rule 41).
-    pub fn allow_rebuild(&mut self) {
+    /// Lets a follower's next truncation drop committed records, to copy them again (rule 41). The leader has those below
+    /// `matched_end`.
+    pub fn allow_rebuild(&mut self, matched_end: Offset) {
         if let State::Follower(follower) = &mut self.state {
-            follower.must_rebuild = true;
+            follower.rebuild_matches = Some(matched_end);
         }
+    }
+
+    /// See `allow_rebuild`.
+    #[must_use]
+    pub fn rebuild_matches(&self) -> Option<Offset> {
+        match &self.state {
+            State::Follower(follower) => follower.rebuild_matches,
+            _ => None,
+        }
+    }
+
+    /// Whether records that the leader lacks may have been acknowledged, given the leader epochs of the first and the last
+    /// (rule 49). The high watermark cannot rule that out, because it lags. A leader that was elected cleanly has every
+    /// acknowledged record, unless it has lost some of its own.
+    #[must_use]
+    pub fn may_have_acknowledged(&self, first_epoch: i32, last_epoch: i32) -> bool {
+        first_epoch < self.unclean_epoch || last_epoch >= self.leader_epoch
+    }
+
+    /// Whether this log, whose last batch has this leader epoch, may hold acknowledged records that the leader lacks. No leader
+    /// can have accepted the log of a quarantined replica.
+    #[must_use]
+    pub fn may_be_only_copy(&self, last_epoch: i32, is_quarantined: bool) -> bool {
+        last_epoch < self.unclean_epoch && (is_quarantined || self.accepted_epoch < self.unclean_epoch)
     }
 
     pub fn begin_truncation(&mut self) {

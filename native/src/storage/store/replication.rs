@@ -25,7 +25,14 @@ impl Store {
     /// The partition then has no role.
     pub fn set_role(&mut self, partition: u32, node: NodeId, assignment: &RoleAssignment) -> Result<(), StoreError> {
         assert!(self.env.config.needs_roles, "a store without a controller takes no roles");
-        roles::assign(&mut self.env, &mut self.partitions, &mut self.rings, partition, node, assignment)
+        let is_replicated = |store: &Self| store.partitions.get(partition).map(|state| state.replica.is_replicated());
+        let was_replicated = is_replicated(self);
+        let assigned = roles::assign(&mut self.env, &mut self.partitions, &mut self.rings, partition, node, assignment);
+        // Recovery learns from the checkpoint whether other replicas exist (rules 44 and 50).
+        if is_replicated(self) != was_replicated {
+            self.checkpointer.request();
+        }
+        assigned
     }
 
     /// Sets the unfenced nodes and their broker epochs. Only they are proposed for the in-sync replicas.
@@ -147,9 +154,9 @@ impl Store {
         self.partitions.get_mut(partition).into_iter().for_each(|state| state.replica.on_held_by_all(leader_epoch, offset));
     }
 
-    /// On a follower that has missed tombstones: allows the reset that must follow, although it drops committed records.
-    pub fn allow_rebuild(&mut self, partition: u32) {
-        self.partitions.get_mut(partition).into_iter().for_each(|state| state.replica.allow_rebuild());
+    /// See `Replica::allow_rebuild`.
+    pub fn allow_rebuild(&mut self, partition: u32, matched_end: Offset) {
+        self.partitions.get_mut(partition).into_iter().for_each(|state| state.replica.allow_rebuild(matched_end));
     }
 
     /// The largest batch that this store accepts, whatever the topic's settings.

@@ -118,6 +118,7 @@ fn a_follower_keeps_its_committed_records_and_stores_no_corrupt_batch() {
         (batches_frame(1, false, &corrupt), "Corrupt"),
     ] {
         let notices = attack(Side::Follower, &bytes);
-        assert!(matches!(&notices[..], [Notice::Failed { reason, .. }] if reason.contains(expected)), "{notices:?}");
+        assert!(matches!(&notices[..], [.., Notice::Failed { reason, .. }] if reason.contains(expected)), "{notices:?}");
+        assert_eq!(matches!(notices[..], [Notice::Refused { .. }, _]), expected == "BelowHighWatermark", "{notices:?}");
     }
 }

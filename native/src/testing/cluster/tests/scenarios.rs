@@ -127,6 +127,8 @@ fn a_truncation_that_was_delayed_across_leader_epochs_is_dropped() {
     assert_eq!(offsets(&world, 1).log_end, Offset(2));
     world.controller.move_leader(0, 1);
     world.controller.fence(2);
+    // Otherwise the producer may write to node 2 first, which would then have to truncate.
+    world.run_for(20).unwrap();
     commit(&mut world, 3);
     world.controller.unfence(2);
     world.controller.move_leader(0, 3);

@@ -131,6 +131,7 @@ fn truncation_and_its_recovery_read_a_bounded_part_of_the_log_and_keep_the_produ
         fixture.assign(&role(3, 2));
         cut_cheaply(&mut fixture, COUNT - 7);
         fixture.copy(COUNT - 7..COUNT - 5, 100);
+        fixture.assign(&role(2, 3));
         cut_cheaply(&mut fixture, COUNT - 6);
 
         let before = fixture.disk.segment_read_size();

@@ -7,6 +7,7 @@ mod concurrent_readers;
 mod corruption;
 mod direct_appends;
 mod direct_io;
+mod dropped;
 mod duplicates;
 mod every_crash;
 mod expiry;
