@@ -279,7 +279,21 @@ export interface Failure {
   readonly recordIndex?: number;
   /** For a sequence error, the epoch of the leader whose log was checked. */
   readonly leaderEpoch?: number;
+  /** For a sequence error, the sequence number that the log expects. */
+  readonly expectedSequence?: number;
 }
+
+/**
+ * The failure of a batch behind one that was rejected for a temporary reason. The producer resends both as they are.
+ *
+ * Kafka clients get a retriable error code for it, and never OUT_OF_ORDER_SEQUENCE_NUMBER. On that code librdkafka starts a
+ * new producer epoch, in which it stores the unacknowledged batches of all its partitions a second time.
+ */
+export const prematureSequence: Failure = {
+  error: 'out-of-order-sequence',
+  retry: 'later',
+  message: 'an earlier batch was rejected with a retriable error and must be stored first',
+};
 
 /** Returns whether and how the client may retry. */
 export function retryOf({ error, retry }: Failure): Retry {

@@ -64,6 +64,7 @@ export const rejectionCodes = [
   'leader-changed',
   'replication-timed-out',
   'read-only',
+  'premature-sequence',
 ] as const;
 
 type RejectionCode = (typeof rejectionCodes)[number];

@@ -1,4 +1,4 @@
-import type { ErrorName } from '../model/errors.js';
+import { type ErrorName, prematureSequence } from '../model/errors.js';
 import type { Failure } from '../model/ports.js';
 import { compressionNames } from '../model/produce-rules.js';
 import type { Rejection, RejectionReason, StoreFailure } from '../native/log.js';
@@ -30,6 +30,7 @@ const rejectionErrors: Readonly<Record<Rejection['code'], ErrorName>> = {
   'producer-fields': 'invalid-batch',
   'transactional-without-producer': 'invalid-batch',
   'out-of-order-sequence': 'out-of-order-sequence',
+  'premature-sequence': prematureSequence.error,
   'stale-producer-epoch': 'producer-fenced',
   'offset-below-end': 'invalid-batch',
   'leader-epoch-went-back': 'not-leader',
@@ -133,11 +134,12 @@ function errorOf({ code, details }: RejectionReason): ErrorName {
 /** `offlineReason` says why the log directory is offline, if it is. */
 export function failureOfRejection(rejection: RejectionReason, offlineReason: string | undefined): Failure {
   const { code, details } = rejection;
+  if (code === 'premature-sequence') return { ...prematureSequence, leaderEpoch: details[2] };
   const isOffline = code === 'offline' || code === 'unconfirmed';
   const message = isOffline ? offlineReason : messages[code]?.(...details);
   const error = errorOf(rejection);
   const failure = message === undefined ? { error } : { error, message };
-  return code === 'out-of-order-sequence' ? { ...failure, leaderEpoch: details[2] } : failure;
+  return code === 'out-of-order-sequence' ? { ...failure, expectedSequence: details[0], leaderEpoch: details[2] } : failure;
 }
 
 const storeErrors: Readonly<Record<StoreFailure['code'], ErrorName>> = {

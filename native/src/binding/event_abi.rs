@@ -39,7 +39,7 @@ pub const HEADER_WORDS: usize = 4;
 pub const EVENT_WORDS: usize = 10;
 
 /// Reasons for rejecting an append. Events carry an index into this list.
-pub const REJECTION_CODES: [&str; 52] = [
+pub const REJECTION_CODES: [&str; 53] = [
     "too-short",
     "unsupported-magic",
     "invalid-length",
@@ -92,6 +92,7 @@ pub const REJECTION_CODES: [&str; 52] = [
     "leader-changed",
     "replication-timed-out",
     "read-only",
+    "premature-sequence",
 ];
 
 /// Reasons why a partition operation or a read failed. Index 0 means success.
@@ -227,6 +228,9 @@ pub(super) fn rejection(error: &AppendError) -> Details {
         AppendError::Records(ref error) => records_rejection(error),
         AppendError::OutOfOrderSequence { expected, got, leader_epoch } => {
             ("out-of-order-sequence", [expected, got, leader_epoch].map(f64::from))
+        }
+        AppendError::PrematureSequence { expected, got, leader_epoch } => {
+            ("premature-sequence", [expected, got, leader_epoch].map(f64::from))
         }
         AppendError::StaleProducerEpoch { current, got } => ("stale-producer-epoch", pair(f64::from(current), f64::from(got))),
         AppendError::NoTransaction => ("no-transaction", [0.0; 3]),

@@ -27,6 +27,7 @@ use crate::storage::log::partition::{
     Ack, AppendOrigin, BatchMemory, HotBatch, LogPosition, Partition, PendingAppend, SpaceState, UnwrittenBatch,
 };
 use crate::storage::log::producer_state::SequenceCheck;
+use crate::storage::log::rejected_batches::Missing;
 use crate::storage::log::segment::Segment;
 use crate::storage::types::{Acks, BatchOffsets, Durability, FilePosition, Offset, RequestId};
 use record_validation::{RecordValidator, Verdict};
@@ -352,7 +353,7 @@ impl AppendPath {
         if is_abort && (state.producers.transactions.aborted.recent_count() + 1).is_multiple_of(ABORTED_PER_CHECKPOINT) {
             cx.checkpointer.request();
         }
-        state.rejected_first_batches.remove(stamped.producer_id);
+        state.rejected_batches.on_stored(&stamped);
         assert!(state.end <= plan.base && plan.base < next, "a batch must extend the log");
         assert!(after.position <= state.reserved, "a batch must lie in preallocated space");
         if append.origin.is_copy() {
@@ -532,12 +533,16 @@ fn plan(
         if matches!(sequence, SequenceCheck::Accept | SequenceCheck::OutOfOrderSequence { .. }) {
             transaction_rules::check(state, &header, marker, append.origin).map_err(Decision::Rejected)?;
         }
+        let missing = || state.rejected_batches.missing_before(&header, now_ms);
+        let gap = |expected| match (header.base_sequence, missing()) {
+            (got, Some(Missing { is_abandoned: false, .. })) => AppendError::PrematureSequence { expected, got, leader_epoch },
+            (got, _) => AppendError::OutOfOrderSequence { expected, got, leader_epoch },
+        };
         match sequence {
             SequenceCheck::Accept => {
                 let is_known = !has_sequence || state.producers.contains(header.producer_id);
-                let missing = if is_known { None } else { state.rejected_first_batches.missing_before(&header, now_ms) };
-                if let Some(expected) = missing {
-                    return rejected(AppendError::OutOfOrderSequence { expected, got: header.base_sequence, leader_epoch });
+                if let Some(first) = (!is_known).then(missing).flatten() {
+                    return rejected(gap(first.base_sequence));
                 }
             }
             SequenceCheck::Duplicate { base_offset, last_offset, timestamp } => {
@@ -553,9 +558,7 @@ fn plan(
                     is_duplicate: true,
                 }));
             }
-            SequenceCheck::OutOfOrderSequence { expected, got } => {
-                return rejected(AppendError::OutOfOrderSequence { expected, got, leader_epoch })
-            }
+            SequenceCheck::OutOfOrderSequence { expected, .. } => return rejected(gap(expected)),
             SequenceCheck::StaleEpoch { current, got } => return rejected(AppendError::StaleProducerEpoch { current, got }),
         }
     }

@@ -351,7 +351,7 @@ impl Checkpointer {
         let directory = std::mem::take(&mut state.is_directory_dirty).then(|| cx.env.paths.partition(&state.id));
         state.is_file_dirty = false;
         state.producers.expire(now.wall_ms, state.config.producer_expiration_ms);
-        state.rejected_first_batches.expire(now.monotonic_ms);
+        state.rejected_batches.expire(now.monotonic_ms);
         state.inherited_batches.expire(now.monotonic_ms);
         state.verifications.expire(now.monotonic_ms);
         // A truncation works on a copy of the producer state, which would not know about these changes.

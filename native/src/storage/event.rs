@@ -100,6 +100,12 @@ pub enum AppendError {
         /// Lets the producer see that a deposed leader, which lacks its successor's batches, has judged the sequence.
         leader_epoch: i32,
     },
+    /// Like `OutOfOrderSequence`, behind a batch that was rejected for a temporary reason. Both can be resent as they are.
+    PrematureSequence {
+        expected: i32,
+        got: i32,
+        leader_epoch: i32,
+    },
     StaleProducerEpoch {
         current: i16,
         got: i16,

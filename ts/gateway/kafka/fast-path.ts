@@ -11,7 +11,7 @@ import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';
 import { FastPathGrants } from '../sockets/fast-path-grants.js';
 import { type FastPathSockets, resultsOf } from '../sockets/fast-path-results.js';
 import { closeOnError, producedResponse, withLeaderHints } from './apis/00-produce.js';
-import type { Listener } from './brokers.js';
+import type { RequestContext } from './apis/handler.js';
 import { topicPolicyOf } from './fast-path-policy.js';
 import { FetchSession } from './fetch-session.js';
 
@@ -31,7 +31,7 @@ export interface FastPathPorts extends FastPathSockets {
 /** What the server knows about the connections whose requests were rejected. */
 interface RejectedConnections {
   /** Returns `undefined` if the connection's accept event has not reached JavaScript yet. */
-  listenerOf(connection: number): Listener | undefined;
+  contextOf(connection: number): Pick<RequestContext, 'listener' | 'sequenceGuard'> | undefined;
   close(connection: number, reason: string): void;
 }
 
@@ -108,15 +108,15 @@ export class KafkaFastPath {
     }
   }
 
-  #respond(rejection: FastPathRejection, { listenerOf, close }: RejectedConnections): void {
+  #respond(rejection: FastPathRejection, { contextOf, close }: RejectedConnections): void {
     const { fastPath, cluster, failureOf, countRejected } = this.#ports;
     const { connection, outline, outcomes } = rejection;
     const reader = new Reader(outline);
     const { version, correlationId, clientId } = readRequestHeader(reader);
     const request = produce.request.decode(version, reader);
     const results = resultsOf(outcomes, failureOf, countRejected);
-    const plain = producedResponse(request, results);
-    const listener = listenerOf(connection);
+    const { listener, sequenceGuard } = contextOf(connection) ?? {};
+    const plain = producedResponse(request, results, sequenceGuard);
     const response = listener === undefined ? plain : withLeaderHints(plain, version, cluster.view, listener);
     if (request.acks === 0) {
       closeOnError({ clientId, close: (reason) => close(connection, reason) }, response, () =>

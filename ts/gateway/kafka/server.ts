@@ -179,7 +179,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const hasMore = net.tick(nowMs, this);
     if (net.rejectionsCount > 0) {
       fastPath?.respondToRejections({
-        listenerOf: (number) => this.#connections.get(number)?.context.listener,
+        contextOf: (number) => this.#connections.get(number)?.context,
         close: (number, reason) => this.#closeRejected(number, reason),
       });
     }

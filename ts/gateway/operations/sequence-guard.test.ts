@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest';
+import { prematureSequence } from '../../model/errors.js';
 import { BatchPlan } from '../../wire/records/build.js';
 import { crc32c } from '../../wire/records/crc32c.js';
 import { ProducerSequenceGuard } from './sequence-guard.js';
 
 const overloaded = { error: 'overloaded' } as const;
+const logExpects = (expectedSequence: number) => ({ error: 'out-of-order-sequence', expectedSequence }) as const;
 
 function harness() {
   const gapChanges: boolean[] = [];
@@ -88,12 +90,32 @@ test('a gap from an earlier leader epoch never causes a sequence error, because 
   expect([errorFor(100), errorFor(100, 0, 't 0', 3)]).toEqual(['out-of-order-sequence', undefined]);
 });
 
-test('batches after one that lacked in-sync replicas get the same error, so that librdkafka keeps its producer epoch', () => {
-  const { batch, errorFor } = harness();
-  const [first, queued] = [batch(0), batch(100)];
-  first.onRejected({ error: 'not-enough-replicas' });
-  expect(errorFor(110)).toBe('not-enough-replicas');
-  expect([errorFor(0), queued.rejection()?.error, errorFor(100)]).toEqual([undefined, 'not-enough-replicas', undefined]);
+test.each(['overloaded', 'disk-full', 'storage-failed', 'not-enough-replicas', 'leader-not-available', 'unknown-topic'] as const)(
+  'batches after one that was rejected as %s are premature, so that librdkafka keeps its producer epoch',
+  (error) => {
+    const { batch } = harness();
+    const [first, queued] = [batch(0), batch(100)];
+    first.onRejected({ error });
+    const rejections = [batch(110), batch(0), queued, batch(100)].map((one) => one.rejection());
+    expect(rejections).toEqual([prematureSequence, undefined, prematureSequence, undefined]);
+  },
+);
+
+test('leaves the decision to the log once the producer has abandoned the missing batch', () => {
+  const { clock, guard, batch } = harness();
+  batch(0).onRejected(overloaded);
+  clock.nowMs += 1000;
+  const rejections = Array.from({ length: 11 }, () => batch(100).rejection());
+  expect(rejections).toEqual([...Array(10).fill(prematureSequence), undefined]);
+  expect(guard.reported('t 0', logExpects(0))).toEqual(logExpects(0));
+});
+
+test('redirects a late batch that the log finds out of order only because of the redirected one', () => {
+  const { clock, guard, batch, errorFor } = harness();
+  batch(50).onRejected({ error: 'not-leader' });
+  clock.nowMs += 1000;
+  expect(errorFor(100)).toBeUndefined();
+  expect([50, 60].map((sequence) => guard.reported('t 0', logExpects(sequence)).error)).toEqual(['not-leader', 'out-of-order-sequence']);
 });
 
 test('a leader that was still opening the partition keeps the gap for as long as it leads, since no other node can fill it', () => {

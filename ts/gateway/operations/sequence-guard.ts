@@ -1,4 +1,4 @@
-import type { ErrorName, Failure } from '../../model/errors.js';
+import { type ErrorName, type Failure, prematureSequence } from '../../model/errors.js';
 import type { Clock } from '../../model/ports.js';
 import { BatchHeader, noProducerId } from '../../wire/records/header.js';
 
@@ -28,6 +28,8 @@ interface Gap extends SequencedBatch {
   readonly error: ErrorName;
   /** The arrival number of the newest batch at the time of the rejection. */
   readonly lastArrival: number;
+  /** The later batches that were rejected because of this gap. */
+  prematureCount: number;
 }
 
 /** How long a gap is remembered. This is longer than clients keep retrying. */
@@ -40,16 +42,13 @@ const redirectedGapExpiryMs = 1000;
 const partitionsMax = 1000;
 /** A longer key names no topic that can exist, and gaps with such keys would hold megabytes. */
 const keyLengthMax = 300;
-const outOfOrder: Failure = {
-  error: 'out-of-order-sequence',
-  message: 'an earlier batch was rejected with a retriable error and must be stored first',
-};
+/**
+ * More batches behind a gap than two connections can have in flight mean that the producer will not retry the missing one.
+ * native/src/storage/log/rejected_batches.rs has the same limit.
+ */
+const prematureMax = 10;
+const afterTooLarge: Failure = { error: 'out-of-order-sequence', message: 'an earlier batch was too large and is missing' };
 const redirected: Failure = { error: 'not-leader', message: 'an earlier batch was rejected while the leader changed' };
-const lacksReplicas: Failure = {
-  error: 'not-enough-replicas',
-  message: 'an earlier batch was rejected for lack of in-sync replicas and must be stored first',
-};
-const unverified = 'an earlier batch could not be verified with the transaction coordinator and must be stored first';
 
 /**
  * Errors after which the batch is not stored and Kafka clients send it again, splitting it if it was too large. Other
@@ -63,6 +62,7 @@ const retriedErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'unknown-partition',
   'stale-topic-id',
   'not-leader',
+  'leader-not-available',
   'not-enough-replicas',
   'coordinator-not-available',
   'concurrent-transactions',
@@ -77,7 +77,7 @@ const retriedErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
  *
  * Kafka clients keep several batches in flight and rely on this behavior. Without it, a log that does not know the producer
  * yet would accept the next batch as its first, and librdkafka would then report the rejected batch as delivered. The store
- * tracks its own rejections separately (native/src/storage/log/rejected_first_batches.rs).
+ * tracks its own rejections separately (native/src/storage/log/rejected_batches.rs).
  */
 export class ProducerSequenceGuard {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
@@ -85,10 +85,10 @@ export class ProducerSequenceGuard {
   /** Open gaps by partition, in order of rejection. */
   readonly #gaps = new Map<string, Gap>();
   /**
-   * Gaps whose batch has been retried. Later batches that arrived before the rejection may still be queued. They must be
-   * rejected too, and the client resends them.
+   * Gaps that have closed, because their batch was retried here or may have been elsewhere. Later batches that arrived before
+   * the rejection may still be queued. They must be rejected too, and the client resends them.
    */
-  readonly #retried = new Map<string, Gap>();
+  readonly #closed = new Map<string, Gap>();
   #arrivalCount = 0;
   /** The earliest time of the next search for expired gaps. */
   #nextExpiryMs = 0;
@@ -116,24 +116,35 @@ export class ProducerSequenceGuard {
   }
 
   #rejection(partition: string, batch: SequencedBatch): Failure | undefined {
-    const retried = this.#retried.get(partition);
-    if (retried !== undefined && batch.arrival <= retried.lastArrival && isBefore(retried, batch))
-      return mayBeFilledElsewhere(retried, batch) ? redirected : rejectionAfter(retried);
+    const closed = this.#closed.get(partition);
+    if (closed !== undefined && batch.arrival <= closed.lastArrival && isBefore(closed, batch))
+      return mayBeFilledElsewhere(closed, batch) ? redirected : rejectionAfter(closed);
     if (this.#gaps.size === 0) return undefined;
     this.#expireGaps();
     const gap = this.#gaps.get(partition);
     if (gap === undefined || isBefore(batch, gap)) return undefined;
     if (isBefore(gap, batch)) {
-      if (!mayBeFilledElsewhere(gap, batch)) return rejectionAfter(gap);
-      // The batch may well be in order, and clients treat a sequence error for their oldest batch as data loss.
-      if (this.#clock.monotonicMs() - gap.sinceMs < redirectedGapExpiryMs) return redirected;
-      this.#forget(partition);
-      return undefined;
+      const isRecent = this.#clock.monotonicMs() - gap.sinceMs < redirectedGapExpiryMs;
+      if (mayBeFilledElsewhere(gap, batch)) {
+        // The batch may well be in order, and clients treat a sequence error for their oldest batch as data loss.
+        if (isRecent) return redirected;
+      } else if (++gap.prematureCount <= prematureMax || isRecent) {
+        return rejectionAfter(gap);
+      }
     }
-    // Either this is the retry, or the client has abandoned the missing batch.
-    putLast(this.#retried, partition, gap);
-    this.#forget(partition);
+    // Either this is the retry, or the client has abandoned the missing batch, or only the log can tell.
+    this.#close(partition, gap);
     return undefined;
+  }
+
+  /**
+   * Returns the failure to report for one that came from the log. The log does not know of the batches that were rejected
+   * before they reached it, so a batch that arrives after such a gap has closed looks out of order to it.
+   */
+  reported(partition: string, failure: Failure): Failure {
+    const gap = this.#closed.get(partition);
+    if (gap === undefined || gap.baseSequence !== failure.expectedSequence) return failure;
+    return ++gap.prematureCount <= prematureMax ? rejectionAfter(gap) : failure;
   }
 
   #onRejected(partition: string, batch: SequencedBatch, { error }: Failure): void {
@@ -143,7 +154,7 @@ export class ProducerSequenceGuard {
     if (gap !== undefined && isBefore(gap, batch)) return;
     if (this.#gaps.size === 0) this.#onGapChange(true);
     const sinceMs = this.#clock.monotonicMs();
-    putLast(this.#gaps, partition, { ...batch, sinceMs, error, lastArrival: this.#arrivalCount });
+    putLast(this.#gaps, partition, { ...batch, sinceMs, error, lastArrival: this.#arrivalCount, prematureCount: 0 });
   }
 
   #expireGaps(): void {
@@ -151,24 +162,21 @@ export class ProducerSequenceGuard {
     if (nowMs < this.#nextExpiryMs) return;
     this.#nextExpiryMs = nowMs + redirectedGapExpiryMs;
     for (const [partition, gap] of this.#gaps) {
-      if (nowMs - gap.sinceMs >= (isRetriedElsewhere(gap) ? redirectedGapExpiryMs : gapExpiryMs)) this.#forget(partition);
+      if (nowMs - gap.sinceMs >= (isRetriedElsewhere(gap) ? redirectedGapExpiryMs : gapExpiryMs)) this.#close(partition, gap);
     }
   }
 
-  #forget(partition: string): void {
+  #close(partition: string, gap: Gap): void {
+    putLast(this.#closed, partition, gap);
     this.#gaps.delete(partition);
     if (this.#gaps.size === 0) this.#onGapChange(false);
   }
 }
 
-/**
- * The error for the batches behind a gap. On a sequence error librdkafka starts a new producer epoch, in which it stores the
- * unacknowledged batches of all its partitions a second time. The routine errors of a failover must not cause one.
- */
+/** The error for the batches behind a gap. Only some clients split a batch that is too large; the others need the sequence error. */
 function rejectionAfter({ error }: Gap): Failure {
   if (error === 'not-leader') return redirected;
-  if (error === 'coordinator-not-available' || error === 'concurrent-transactions') return { error, message: unverified };
-  return error === 'not-enough-replicas' ? lacksReplicas : outOfOrder;
+  return error === 'batch-too-large' ? afterTooLarge : prematureSequence;
 }
 
 /** A leader that is still opening the partition also responds with `not-leader`, but the retry then returns to it. */

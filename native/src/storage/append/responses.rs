@@ -48,10 +48,8 @@ pub fn reject_from(
     append: &PendingAppend,
     error: AppendError,
 ) {
-    use AppendError::{NoSpace, NotEnoughReplicas, NotFollower, NotLeader, OutOfFiles, TooManyTransactions};
-    if matches!(error, NoSpace | OutOfFiles | NotLeader | NotEnoughReplicas | TooManyTransactions) {
-        record_rejection(env, state, append);
-    }
+    use AppendError::{NotFollower, NotLeader};
+    record_rejection(env, state, append, &error);
     // The partition may have become settled.
     if state.replica.is_replicated() {
         env.replicas.changed.insert(partition);
@@ -60,15 +58,19 @@ pub fn reject_from(
     reject(env, rings, partition, append, error);
 }
 
-/// Records a temporarily rejected batch. The client will resend it, and has already sent later batches.
-fn record_rejection(env: &Environment, state: &mut Partition, append: &PendingAppend) {
-    let Ok(header) = BatchHeader::parse(append.slice.bytes()) else { return };
-    if append.origin == AppendOrigin::Leader && header.has_producer() && !state.producers.contains(header.producer_id) {
-        state.rejected_first_batches.record(
-            (header.producer_id, header.producer_epoch),
-            header.base_sequence,
-            env.now.monotonic_ms,
-        );
+/// Records a batch that its producer will resend. The producer has already sent later ones.
+fn record_rejection(env: &Environment, state: &mut Partition, append: &PendingAppend, error: &AppendError) {
+    use AppendError::{Damaged, NoSpace, NotEnoughReplicas, NotLeader, OutOfFiles, PrematureSequence, TooManyTransactions};
+    let header = BatchHeader::parse(append.slice.bytes()).ok().filter(BatchHeader::has_producer);
+    let (AppendOrigin::Leader, Some(BatchHeader { producer_id, producer_epoch, base_sequence, .. })) = (append.origin, header) else {
+        return;
+    };
+    match error {
+        NoSpace | OutOfFiles | NotLeader | NotEnoughReplicas | TooManyTransactions | Damaged => {
+            state.rejected_batches.record((producer_id, producer_epoch), base_sequence, env.now.monotonic_ms);
+        }
+        PrematureSequence { .. } => state.rejected_batches.count_premature(producer_id),
+        _ => {}
     }
 }
 

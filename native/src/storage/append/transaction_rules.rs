@@ -104,7 +104,7 @@ pub fn begin_verification(
     let now_ms = env.now.monotonic_ms;
     // If this batch fails its verification and the next one passes, that must not become the producer's first.
     if base_sequence >= 0 && !state.producers.contains(producer.0) {
-        state.rejected_first_batches.record(producer, base_sequence, now_ms);
+        state.rejected_batches.record(producer, base_sequence, now_ms);
     }
     check_epoch(state, producer)?;
     if may_write(state, producer)? {

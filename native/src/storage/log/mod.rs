@@ -10,7 +10,7 @@ pub mod open_files;
 pub mod partition;
 pub mod producer_state;
 pub mod read_ahead;
-pub mod rejected_first_batches;
+pub mod rejected_batches;
 pub mod retention;
 pub mod segment;
 pub mod transactions;

@@ -11,7 +11,7 @@ use super::config::LogConfig;
 use super::inherited_batches::InheritedBatches;
 use super::leader_epochs::{is_read_only_epoch, EpochEnd, LeaderEpochs};
 use super::producer_state::{ProducerState, PRODUCERS_MAX};
-use super::rejected_first_batches::RejectedFirstBatches;
+use super::rejected_batches::RejectedBatches;
 use super::segment::{Segment, SegmentName};
 use super::transactions::verifications::Verifications;
 use crate::io::{prefetch, prefetch_next_slot, AlignedBuffer, IoError, RawSlice, BLOCK_SIZE};
@@ -171,7 +171,7 @@ pub struct Partition {
     pub compaction: Compaction,
     pub epochs: LeaderEpochs,
     pub producers: ProducerState,
-    pub rejected_first_batches: RejectedFirstBatches,
+    pub rejected_batches: RejectedBatches,
     pub inherited_batches: InheritedBatches,
     pub verifications: Verifications,
     /// Position after the last appended entry.
@@ -264,7 +264,7 @@ impl Partition {
             compaction: Compaction::default(),
             epochs: LeaderEpochs::new(),
             producers: ProducerState::new(0, PRODUCERS_MAX),
-            rejected_first_batches: RejectedFirstBatches::default(),
+            rejected_batches: RejectedBatches::default(),
             inherited_batches: InheritedBatches::default(),
             verifications: Verifications::default(),
             appended: LogPosition::default(),

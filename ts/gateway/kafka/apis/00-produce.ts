@@ -1,3 +1,4 @@
+import { prematureSequence } from '../../../model/errors.js';
 import type { ClusterView, Failure, TransactionVersion } from '../../../model/ports.js';
 import { failed, type Result } from '../../../model/result.js';
 import { actions } from '../../../model/security/actions.js';
@@ -7,6 +8,7 @@ import { produce } from '../../../wire/kafka/schema/00-produce.js';
 import { compressionOf } from '../../../wire/records/header.js';
 import { layout, magic } from '../../../wire/records/layout.js';
 import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../../operations/produce.js';
+import type { ProducerSequenceGuard } from '../../operations/sequence-guard.js';
 import type { Listener } from '../brokers.js';
 import { apiHandler, codeOf, messageOf, type RequestContext } from './handler.js';
 import { isLedElsewhere, LeaderHints, leadershipCheck, notLeader, routeIn } from './leadership.js';
@@ -147,7 +149,7 @@ function planOf({ operations, sequenceGuard, access }: RequestContext, { topicDa
     const denial = transactionDenial ?? (topic.ok ? access.check(actions.produce(topic.value)) : undefined);
     if (denial !== undefined) return partitionData.map(() => reject(denial));
     const sequenceCheck = (index: number, batch: Uint8Array, leaderEpoch?: number, isStillLeader?: () => boolean) =>
-      sequenceGuard.checkFor(`${isById ? topicId : name} ${index}`, batch, leaderEpoch, isStillLeader);
+      sequenceGuard.checkFor(guardKey({ name, topicId }, index), batch, leaderEpoch, isStillLeader);
     if (!topic.ok) {
       return partitionData.map(({ index, records }) => {
         sequenceCheck(index, records ?? none)?.onRejected(topic.error);
@@ -173,9 +175,22 @@ function planOf({ operations, sequenceGuard, access }: RequestContext, { topicDa
   });
   const mapResults = (results: readonly ProduceResult[]) => (topic: number, index: number, at: number) => {
     const slot = slots[topic]?.[at];
-    return typeof slot === 'number' ? partitionResponse(index, forVersion(results[slot], version)) : failure(index, slot);
+    if (typeof slot !== 'number') return failure(index, slot);
+    return partitionResponse(index, guarded(sequenceGuard, topicData[topic], index, forVersion(results[slot], version)));
   };
   return { entries, isReplicated, mapResults };
+}
+
+type NamedTopic = Pick<Request['topicData'][number], 'name' | 'topicId'>;
+
+/** A request has either the topic's name or its ID, and the default value for the other. */
+function guardKey({ name, topicId }: NamedTopic, index: number): string {
+  return `${name || topicId} ${index}`;
+}
+
+function guarded(guard: ProducerSequenceGuard | undefined, topic: NamedTopic | undefined, index: number, result?: AppendResult) {
+  if (result?.ok !== false || guard === undefined || topic === undefined) return result;
+  return failed(guard.reported(guardKey(topic, index), result.error));
 }
 
 /** Replaces the errors of a verification that the client's version does not know. */
@@ -221,9 +236,9 @@ export type AppendResult = Result<AppendInfo | undefined, Failure>;
  * Builds the response to a request whose batches were all submitted to the log. `results` are in the order of the request's
  * partitions.
  */
-export function producedResponse(request: Request, results: readonly AppendResult[]): Response {
+export function producedResponse(request: Request, results: readonly AppendResult[], guard?: ProducerSequenceGuard): Response {
   let next = 0;
-  return responseOf(request, (_, index) => partitionResponse(index, results[next++]));
+  return responseOf(request, (topic, index) => partitionResponse(index, guarded(guard, request.topicData[topic], index, results[next++])));
 }
 
 function partitionResponse(index: number, result: AppendResult | undefined): PartitionResponse {
@@ -247,6 +262,8 @@ const transientErrorCodes: Readonly<Partial<Record<Failure['error'], number>>> =
 };
 
 function produceCodeOf(failure: Failure): number {
+  if (failure.error === prematureSequence.error && failure.retry === prematureSequence.retry)
+    return kafkaErrors.NOT_ENOUGH_REPLICAS.code;
   return transientErrorCodes[failure.error] ?? codeOf(failure);
 }
 

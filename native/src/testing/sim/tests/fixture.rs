@@ -216,6 +216,10 @@ impl Fixture {
         AppendError::OutOfOrderSequence { expected, got, leader_epoch: self.partition(id).leader_epoch() }
     }
 
+    pub fn premature_error(&mut self, id: PartitionId, expected: i32, got: i32) -> AppendError {
+        AppendError::PrematureSequence { expected, got, leader_epoch: self.partition(id).leader_epoch() }
+    }
+
     /// Submits an append that must be rejected and returns its error.
     pub fn expect_rejection(&mut self, id: PartitionId, bytes: &[u8]) -> AppendError {
         let request_id = self.submit(id, bytes);

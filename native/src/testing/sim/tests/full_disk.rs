@@ -2,6 +2,7 @@
 //! (durability.md rule 8). The last test covers anomaly row 23, a restart on a full disk.
 
 use super::fixture::{batch_of, builder_of, id, sequenced, Fixture, Response};
+use crate::storage::log::rejected_batches::PREMATURE_MAX;
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk, SimIo};
 use crate::io::disk::task::block_on;
 use crate::io::{IoError, Op, OpenMode};
@@ -48,16 +49,35 @@ fn append_on_a_full_disk_is_rejected_before_it_gets_an_offset() {
     }
     assert_eq!((fixture.partition(id(1)).end, fixture.offline), (Offset(0), None));
     fixture.disk.set_capacity(None);
-    let missing = fixture.sequence_error(id(1), 0, 1);
+    let missing = fixture.premature_error(id(1), 0, 1);
     assert_eq!(
         fixture.expect_rejection(id(1), &sequenced(2, 1)),
         missing,
-        "the second batch is out of order until the first is resent"
+        "the second batch is premature until the first is resent"
     );
     assert_eq!(fixture.append(id(1), &sequenced(1, 0)).base, Offset(0), "the rejected batches consumed no sequence numbers");
     assert_eq!(fixture.append(id(1), &sequenced(2, 1)).base, Offset(1));
     fixture.reopen_after_power_loss(1);
     assert_eq!(fixture.contents(id(1)), vec![1, 2]);
+}
+
+#[test]
+fn batches_behind_a_rejected_one_get_a_sequence_error_only_once_it_is_abandoned() {
+    let mut fixture = Fixture::with_partition(1, LogConfig { segment_size_max: 1 << 20, ..small_log() });
+    fixture.append(id(1), &sequenced(0, 0));
+    fixture.run_until_idle();
+    fixture.disk.set_capacity(Some(0));
+    let large = builder_of(1, 200_000).producer(7, 0, 1).finish();
+    let (premature, out_of_order) = (fixture.premature_error(id(1), 1, 2), fixture.sequence_error(id(1), 1, 2));
+    for _ in 0..2 {
+        assert_eq!(fixture.expect_rejection(id(1), &large), AppendError::NoSpace);
+        (0..PREMATURE_MAX).for_each(|_| assert_eq!(fixture.expect_rejection(id(1), &sequenced(2, 2)), premature));
+    }
+    assert_eq!(fixture.expect_rejection(id(1), &sequenced(2, 2)), out_of_order);
+    assert_eq!(fixture.expect_rejection(id(1), &large), AppendError::NoSpace);
+    fixture.disk.set_capacity(None);
+    assert_eq!(fixture.append(id(1), &large).base, Offset(1));
+    assert_eq!(fixture.expect_rejection(id(1), &sequenced(3, 3)), fixture.sequence_error(id(1), 2, 3), "a gap without a cause");
 }
 
 #[test]

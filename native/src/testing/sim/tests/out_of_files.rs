@@ -35,15 +35,15 @@ fn append_is_rejected_after_waiting_too_long_for_a_file_descriptor() {
 /// Kafka clients pipeline batches behind a producer's first one, and treat an ack for a later batch as covering the earlier
 /// ones.
 #[test]
-fn batches_after_a_rejected_first_batch_are_out_of_order_until_it_is_resent() {
+fn batches_after_a_rejected_first_batch_are_premature_until_it_is_resent() {
     let mut fixture = Fixture::with_partition(1, small_log());
     fixture.disk.set_faults(FaultPlan::new().chance(OpKind::Open, ".log", 1.0, OUT_OF_FILES));
     assert_eq!(fixture.expect_rejection(id(1), &sequenced(0, 3)), AppendError::OutOfFiles);
     fixture.disk.set_faults(FaultPlan::new());
-    assert_eq!(fixture.expect_rejection(id(1), &sequenced(1, 4)), fixture.sequence_error(id(1), 3, 4));
+    assert_eq!(fixture.expect_rejection(id(1), &sequenced(1, 4)), fixture.premature_error(id(1), 3, 4));
     let other_producer = builder_of(9, 100).producer(8, 0, 4).finish();
     assert_eq!(fixture.append(id(1), &other_producer).base, Offset(0));
-    assert_eq!(fixture.expect_rejection(id(1), &sequenced(1, 4)), fixture.sequence_error(id(1), 3, 4));
+    assert_eq!(fixture.expect_rejection(id(1), &sequenced(1, 4)), fixture.premature_error(id(1), 3, 4));
     assert_eq!(
         [fixture.append(id(1), &sequenced(0, 3)).base, fixture.append(id(1), &sequenced(1, 4)).base],
         [Offset(1), Offset(2)]
