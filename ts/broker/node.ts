@@ -11,7 +11,7 @@ import type { BrokerConfig } from '../model/broker-config.js';
 import { retryOf } from '../model/errors.js';
 import { groupConfigSettingsOf } from '../model/group-config.js';
 import type { TopicId } from '../model/ids.js';
-import { offsetsTopic, transactionsTopic } from '../model/internal-topics.js';
+import { isCoordinatorTopic, offsetsTopic, transactionsTopic } from '../model/internal-topics.js';
 import type { LogLevel } from '../model/log-level.js';
 import { nodeSettings } from '../model/node-settings.js';
 import type { Clock, ConnectionUsage, Failure } from '../model/ports.js';
@@ -36,6 +36,7 @@ import { gatewaySettings } from './config/gateway-settings.js';
 import { coordinatorSettings } from './config/group-settings.js';
 import { planMemory } from './config/memory.js';
 import { transactionSettings } from './config/transaction-settings.js';
+import { consumerReserve } from './health/consumer-reserve.js';
 import { DiskWatch } from './health/disk-watch.js';
 import { GroupLags } from './health/group-lags.js';
 import { LogDeduplicator } from './health/log-dedup.js';
@@ -88,12 +89,10 @@ const reconnectAfterMs = 500;
 
 /**
  * Commands that are rejected whenever produce is. Otherwise a topic could be committed to the metadata and then be offline
- * for lack of disk space.
+ * for lack of disk space. The coordinators' topics are exempt, because consumers need them to drain a full disk.
  */
 const commandsThatCreateFiles: ReadonlySet<CommandName> = new Set<CommandName>([
   'createTopic',
-  'createOffsetsTopic',
-  'createTransactionsTopic',
   'createAuditTopic',
   'createServiceTopic',
   'addPartitions',
@@ -258,12 +257,16 @@ export class Node {
     this.#machine = new MachineWatch(clock, machineMetricsBuffer);
     this.#stallDetector = new StallDetector(clock, threads[0]?.metricsBuffers ?? [], log, () => this.#reportFailedShards());
     const space = () => diskSpace(config.data);
-    this.#disk = new DiskWatch(clock, space, config['disk-full-percent'], {
+    this.#disk = new DiskWatch(clock, space, config['disk-full-percent'], consumerReserve(config.data), {
       onSpace: (space) => this.#health.setSpace(space),
       onFull: (rejection) => {
         this.#health.setFullDisk(rejection);
-        this.#reportFailedShards();
+        this.#controlPlane.setDiskFull(rejection !== undefined);
         if (rejection === undefined) this.#controlPlane.onDiskSpaceAvailable();
+      },
+      onReserveReleased: () => {
+        log.warn({}, 'the disk has no free space; releasing a part of the reserve, so that consumers can go on committing');
+        this.#controlPlane.onDiskSpaceAvailable();
       },
     });
     const groupLags = new GroupLags(config['node-id'], (topic) => this.#controlPlane.image.byName.get(topic));
@@ -361,6 +364,7 @@ export class Node {
     await Promise.all(this.#threads.map((thread) => thread.opened()));
     this.#tls.clients?.start(advertisedTlsHosts(config), (tls) => this.#health.setTls({ tls }));
     this.#tls.peers?.start([], (peerTls) => this.#health.setTls({ peerTls }));
+    this.#disk.start();
     this.#controlPlane.start();
     if (peer !== undefined) {
       await releasePorts(claims.slice(-1));
@@ -389,7 +393,6 @@ export class Node {
       ...(urls.length > 1 && { gateways: urls }),
       ...(peer && { peer: formatAddress(peer) }),
     };
-    this.#disk.start();
     this.#stallDetector.start();
     this.#cleaner.start();
     this.#repair.start();
@@ -429,6 +432,10 @@ export class Node {
     this.#shardFailures.report(shard, results);
     // A replica that recovery has set aside is reported without a handle.
     for (const { topicId, partition } of results.filter(isUnusable)) this.#repair.suspect({ topicId, partition, offset: 0 });
+    const { topics } = this.#controlPlane.image;
+    const lacksSpace = (result: HostResult) => 'failure' in result && result.failure.error === 'disk-full';
+    if (results.some((result) => lacksSpace(result) && isCoordinatorTopic(topics.get(result.topicId)?.name ?? '')))
+      this.#disk.noSpace();
     this.#controlPlane.assigned(number, shard, results);
   }
 
@@ -437,9 +444,11 @@ export class Node {
     this.#reportFailedShards();
   }
 
-  /** One failed shard or a full disk makes the whole node reject writes, so other nodes must take over from all its shards. */
+  /** One failed shard makes the whole node reject writes, so other nodes must take over from all its shards. */
   #reportFailedShards(): void {
-    const shards = new Set(this.#health.rejection === undefined ? this.#stallDetector.stalledShards : this.#threads.keys());
+    const shards = new Set(
+      this.#health.rejection?.error === 'storage-failed' ? this.#threads.keys() : this.#stallDetector.stalledShards,
+    );
     for (const [shard, thread] of this.#threads.entries()) thread.pauseReplication(shards.has(shard));
     this.#controlPlane.setFailedShards(shards);
   }

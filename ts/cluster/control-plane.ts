@@ -306,6 +306,13 @@ export class ControlPlane {
     this.#publisher.onDiskSpaceAvailable();
   }
 
+  /** Reports whether the disk is full, so that other replicas take over the partitions that can spare this node's. */
+  setDiskFull(isFull: boolean): void {
+    this.#registration.failedReplicas.setDiskFull(isFull);
+    this.#publisher.setDiskFull(isFull);
+    if (this.#registration.node !== undefined) this.#review();
+  }
+
   /** Reports the shards that are offline or stalled, so that other replicas take over their partitions. */
   setFailedShards(shards: ReadonlySet<number>): void {
     this.#registration.failedReplicas.setShards(shards);

@@ -23,6 +23,11 @@ export function isInternalTopic(name: string): boolean {
   return names.has(name);
 }
 
+/** Whether the topic holds the state of groups or transactions, without which consumers cannot work. */
+export function isCoordinatorTopic(name: string): boolean {
+  return name === offsetsTopic || name === transactionsTopic;
+}
+
 /** Whether the topic holds the state of a node service. It is written by imports, and only super users have access to its records. */
 export function isServiceTopic(name: string): boolean {
   return serviceTopics.has(name);

@@ -19,6 +19,7 @@ export const metadataFeatures = {
   mirroring: 4,
   'schema ID validation': 4,
   'keeping idle replicas eligible': 5,
+  'keeping full replicas in sync': 5,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

@@ -3,6 +3,14 @@
 import type { PartitionName } from './assignment.js';
 import type { ClusterNode } from './cluster.js';
 
+/**
+ * What a follower copies while its disk is full:
+ * - `pause`: nothing, and it leaves the ISR;
+ * - `keep-up`: new batches, unless it is already far behind;
+ * - `catch-up`: everything.
+ */
+export type WhenFull = 'pause' | 'keep-up' | 'catch-up';
+
 /** The committed state of a partition that has a replica on this node. The node leads it if it is `leader`, or else follows. */
 export interface PartitionRole extends PartitionName {
   /** `noNode` if the partition is offline. */
@@ -27,6 +35,8 @@ export interface PartitionRole extends PartitionName {
    * follower truncate below its high watermark.
    */
   readonly uncleanEpoch: number;
+  /** Absent for `pause`. */
+  readonly whenFull?: WhenFull;
   /**
    * The replica has been taken from this shard, and `leader` is `noNode`. An assignment that removes it follows. Later roles
    * belong to a new replica, and must not reach this one.

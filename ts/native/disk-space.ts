@@ -13,3 +13,8 @@ export function diskSpace(path: string): Result<DiskSpace, Failure> {
   const { error, freeSize, totalSize } = loadAddon().diskSpace(path);
   return error === '' ? ok({ freeSize, totalSize }) : failed({ code: 'io', message: `${path}: ${error}` });
 }
+
+/** Creates an empty file that holds `size` bytes of disk space. Returns false if it cannot. */
+export function holdDiskSpace(path: string, size: number): boolean {
+  return loadAddon().holdDiskSpace(path, size);
+}

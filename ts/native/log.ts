@@ -352,6 +352,16 @@ export class LogStore {
     this.#native.setActiveNodes(nodes);
   }
 
+  /** Says that the node rejects producers for lack of disk space, so that the store saves what is left. */
+  setDiskFull(isFull: boolean): void {
+    this.#native.setDiskFull(isFull);
+  }
+
+  /** Whether a segment could not grow on the full disk since the last call, on a leader or a follower. */
+  takeLackOfSpace(): boolean {
+    return this.#native.takeLackOfSpace();
+  }
+
   /** Call after an `isrProposed` event. */
   takeIsrProposals(): readonly ProposedIsr[] {
     return this.#native.takeIsrProposals();

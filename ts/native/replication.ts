@@ -1,6 +1,6 @@
 import { assert } from '../model/assert.js';
 import type { PartitionName } from '../model/assignment.js';
-import type { LinkThrottle } from '../model/replication.js';
+import type { LinkThrottle, WhenFull } from '../model/replication.js';
 import type {
   BindingReplication,
   BindingStore,
@@ -36,6 +36,11 @@ export class NativeReplication {
   /** Stops or resumes taking batches from leaders. Paused replicas still follow their leaders' log starts. */
   setPaused(isPaused: boolean): void {
     this.#native.setPaused(isPaused);
+  }
+
+  /** Sets what a partition copies while the store's disk is full. */
+  setWhenFull({ topicId, partition }: PartitionName, whenFull: WhenFull): void {
+    this.#native.setWhenFull(topicId, partition, whenFull);
   }
 
   /** Replaces all throttles of this shard. */

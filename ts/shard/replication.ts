@@ -51,6 +51,8 @@ export class Replication {
   readonly #dialer: LeaderDialer;
   /** The partitions whose leader is not on their default shard. */
   readonly #movedLeaders = new Set<string>();
+  /** The partitions that are not paused on a full disk. */
+  readonly #neededWhenFull = new Set<string>();
   #native: NativeReplication | undefined;
   #update: RoleUpdate | undefined;
   #isPaused = false;
@@ -79,7 +81,10 @@ export class Replication {
     if (haveNodesChanged) this.#setNodes();
     if (update.roles.some(({ replicas }) => replicas.length > 1)) this.#open();
     if (update.throttles !== undefined) this.#open().setThrottles(update.throttles);
-    for (const role of update.roles) this.#setLeaderShard(role);
+    for (const role of update.roles) {
+      this.#setLeaderShard(role);
+      this.#setWhenFull(role);
+    }
     this.#dialer.setCluster(this.#update);
   }
 
@@ -92,9 +97,18 @@ export class Replication {
     }
   }
 
+  #setWhenFull(role: PartitionRole): void {
+    if (role.whenFull !== undefined && role.replicas.length > 1 && !role.isRemoved) {
+      this.#neededWhenFull.add(keyOf(role));
+      this.#open().setWhenFull(role, role.whenFull);
+    } else if (this.#neededWhenFull.size > 0 && this.#neededWhenFull.delete(keyOf(role))) {
+      this.#native?.setWhenFull(role, 'pause');
+    }
+  }
+
   /**
-   * Stops or resumes taking batches, for a shard whose disk is full or has stalled. Its replicas stay out of the ISR, even on
-   * an idle partition, and still follow their leaders' log starts, so that a full disk empties.
+   * Stops or resumes taking batches, for a shard whose disk has failed or stalled. Its replicas stay out of the ISR, even on
+   * an idle partition, and still follow their leaders' log starts.
    */
   setPaused(isPaused: boolean): void {
     if (this.#isClosed || isPaused === this.#isPaused) return;

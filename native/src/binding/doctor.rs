@@ -3,8 +3,8 @@
 use super::data_directory::page_cache_name;
 use super::guarded;
 use crate::io::probe::{
-    measure_disk, measure_round_trip, measure_send, percentiles, probe_directory, probe_uring, quantiles, space, DiskBenchmark,
-    DiskMeasurement, DiskWorkload, RoundTrip, SendMeasurement, SendMethod, Spinners,
+    hold_space, measure_disk, measure_round_trip, measure_send, percentiles, probe_directory, probe_uring, quantiles, space,
+    DiskBenchmark, DiskMeasurement, DiskWorkload, RoundTrip, SendMeasurement, SendMethod, Spinners,
 };
 use crate::io::socket::{open_sockets, SocketsChoice};
 use crate::io::{open_io, IoChoice, PageCache, SyncMethod, BLOCK_SIZE};
@@ -124,6 +124,12 @@ pub fn disk_space(path: String) -> BindingSpace {
         }
         Err(error) => BindingSpace { error: error.to_string(), ..BindingSpace::default() },
     })
+}
+
+/// Creates an empty file that holds `size` bytes of disk space. Returns false if it cannot.
+#[napi]
+pub fn hold_disk_space(path: String, size: i64) -> bool {
+    guarded(|| hold_space(Path::new(&path), size).is_ok())
 }
 
 #[napi(js_name = "probeUring")]

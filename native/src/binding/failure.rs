@@ -23,6 +23,7 @@ pub enum FailureCode {
     NewerFormat,
     Io,
     DiskFailed,
+    DiskFull,
     NoIo,
     WrongSetting,
     UnknownPartition,
@@ -108,6 +109,9 @@ impl From<StoreError> for BindingFailure {
 impl From<ConsensusError> for BindingFailure {
     fn from(error: ConsensusError) -> Self {
         match error {
+            ConsensusError::Io(error) if error.is_no_space() => {
+                Self::new(FailureCode::DiskFull, format!("the metadata journal: {error}; free up disk space"))
+            }
             ConsensusError::Io(error) => Self::io("the metadata journal", error),
             ConsensusError::Corrupt(what) => Self::new(FailureCode::Corrupt, what),
             ConsensusError::NewerFormat(format) => {

@@ -17,7 +17,7 @@ use crate::io::socket::tls::TlsSockets;
 use crate::io::socket::{EpollSockets, Sockets};
 use crate::io::{IoResult, Timer};
 use crate::replication::{
-    is_replication_event, LinkError, NodeInfo, Notice, Peer, ReplicationSettings, Replicator, Side, Throttle,
+    is_replication_event, LinkError, NodeInfo, Notice, Peer, ReplicationSettings, Replicator, Side, Throttle, WhenFull,
 };
 use crate::storage::{Now, Store};
 use napi::bindgen_prelude::{Either, Env, Function};
@@ -216,6 +216,14 @@ impl BindingReplication {
     }
 }
 
+#[napi(string_enum = "kebab-case")]
+#[derive(Clone, Copy)]
+pub enum BindingWhenFull {
+    Pause,
+    KeepUp,
+    CatchUp,
+}
+
 #[napi]
 impl BindingReplication {
     /// Sets the registered nodes, including this one, and closes the links of their earlier runs.
@@ -236,6 +244,20 @@ impl BindingReplication {
     #[napi]
     pub fn set_paused(&self, is_paused: bool) {
         guarded(|| self.change(|replicator, store, now| replicator.set_paused(store, now, is_paused)));
+    }
+
+    /// Sets what a partition copies while the store's disk is full.
+    #[napi]
+    pub fn set_when_full(&self, topic: String, index: u32, when_full: BindingWhenFull) {
+        guarded(|| {
+            let Ok(id) = partition_id(&topic, index) else { return };
+            let when_full = match when_full {
+                BindingWhenFull::Pause => WhenFull::Pause,
+                BindingWhenFull::KeepUp => WhenFull::KeepUp,
+                BindingWhenFull::CatchUp => WhenFull::CatchUp,
+            };
+            self.change(|replicator, store, now| replicator.set_when_full(store, now, id, when_full));
+        });
     }
 
     /// Replaces all throttles of this shard.

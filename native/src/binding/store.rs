@@ -283,6 +283,18 @@ impl BindingStore {
         })
     }
 
+    /// Says that the node rejects producers for lack of disk space, so that the store saves what is left.
+    #[napi]
+    pub fn set_disk_full(&mut self, is_full: bool) {
+        guarded(|| self.enter().into_iter().for_each(|mut store| store.set_disk_full(is_full)));
+    }
+
+    /// Whether a segment could not grow on the full disk since the last call, on a leader or a follower.
+    #[napi]
+    pub fn take_lack_of_space(&mut self) -> bool {
+        guarded(|| self.enter().is_some_and(|mut store| store.take_lack_of_space()))
+    }
+
     /// Sets the nodes that may join in-sync replica sets.
     #[napi]
     pub fn set_active_nodes(&mut self, nodes: Vec<BindingNodeEpoch>) {

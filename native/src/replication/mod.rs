@@ -22,6 +22,7 @@ mod receive_memory;
 mod report;
 mod settings;
 
+pub use follower::WhenFull;
 pub use leader::Throttle;
 pub use link::{LinkError, Peer};
 pub use report::{Notice, ReplicationCounters};
@@ -133,11 +134,17 @@ impl<S: Sockets> Replicator<S> {
         follower.set_nodes(&mut cx, nodes);
     }
 
-    /// Stops or resumes taking batches, for a shard whose disk is full or stalled. Its replicas still follow their leaders' log
+    /// Stops or resumes taking batches, for a shard whose disk has failed or stalled. Its replicas still follow their leaders' log
     /// starts, and stay out of the in-sync replicas. Call `run` afterwards.
     pub fn set_paused(&mut self, store: &mut Store, now: Now, is_paused: bool) {
         let (_, follower, mut cx) = self.parts(store, now);
         follower.set_paused(&mut cx, is_paused);
+    }
+
+    /// Sets what a partition copies while `Store::is_disk_full`. By default it is paused. Call `run` afterwards.
+    pub fn set_when_full(&mut self, store: &mut Store, now: Now, id: PartitionId, when_full: WhenFull) {
+        let (_, follower, mut cx) = self.parts(store, now);
+        follower.set_when_full(&mut cx, id, when_full);
     }
 
     /// Replaces all throttles. Call `run` afterwards.

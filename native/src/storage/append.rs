@@ -45,6 +45,9 @@ const GROUP_MAX: usize = 16;
 /// A coordinator may write batches of this size whatever the topic's limit, so that a transaction can always be ended.
 const MARKER_SIZE_MAX: u32 = 128;
 
+/// On a full disk a compacted log rolls at this size, because the cleaner cannot shrink the active segment.
+const FULL_DISK_SEGMENT_SIZE: u64 = 256 << 10;
+
 /// A checkpoint is requested whenever this many more aborted transactions of one partition wait to be spilled.
 const ABORTED_PER_CHECKPOINT: usize = 4096;
 
@@ -291,7 +294,10 @@ impl AppendPath {
         };
         let size = u64::from(plan.header.size);
         let next = plan.base + plan.header.last_offset_delta as u64 + 1;
-        let roll = state.must_roll(size, plan.base, next, now.monotonic_ms).then_some(plan.base);
+        let awaits_cleaner = cx.env.is_disk_full
+            && state.compaction.config.is_some()
+            && state.active().is_some_and(|active| active.size >= FULL_DISK_SEGMENT_SIZE);
+        let roll = (awaits_cleaner || state.must_roll(size, plan.base, next, now.monotonic_ms)).then_some(plan.base);
         let position = state.active().filter(|_| roll.is_none()).map_or(FilePosition::START, Segment::end);
         if roll.is_some() || position + size > state.reserved {
             return Decision::NeedsSpace { roll, until: position + size };
@@ -425,7 +431,10 @@ impl AppendPath {
                 self.retry.push_back(handle);
             }
             // Reject all queued batches together, so that a producer's batches cannot overtake each other.
-            Err(error) if error.is_no_space() => reject_waiting(cx.env, cx.partitions, cx.rings, handle, &AppendError::NoSpace),
+            Err(error) if error.is_no_space() => {
+                cx.env.has_lacked_space |= cx.env.is_disk_full && !state.waiting.is_empty();
+                reject_waiting(cx.env, cx.partitions, cx.rings, handle, &AppendError::NoSpace);
+            }
             Err(error) if error.is_out_of_files() => self.prepare_later(cx, handle),
             Err(error) => return Err(error),
         }

@@ -480,7 +480,7 @@ impl Checkpointer {
         let mut ab_file = self.ab_file.take().expect("only one checkpoint record may be written at a time");
         self.phase = Phase::WritingRecord;
         let files = cx.env.files();
-        let reserve = cx.env.paths.reserve();
+        let (reserve, is_disk_full) = (cx.env.paths.reserve(), cx.env.is_disk_full);
         cx.env.spawn(async move {
             let payload = checkpoint.encode();
             let size = payload.len() as u64;
@@ -490,7 +490,7 @@ impl Checkpointer {
                     Ok(()) => ab_file.write(&files, &payload).await,
                     Err(error) => Err(error),
                 };
-            } else if result.is_ok() {
+            } else if result.is_ok() && !is_disk_full {
                 // Recreate the reserve, since the next startup may find the disk full. Failure does not affect this record.
                 let _ = make_reserve(&files, &reserve).await;
             }

@@ -22,6 +22,10 @@ pub struct Environment {
     pub counters: StoreCounters,
     /// The last guard that a verification of a transaction was given.
     pub last_guard: u64,
+    /// See `Store::set_disk_full`.
+    pub is_disk_full: bool,
+    /// See `Store::take_lack_of_space`.
+    pub has_lacked_space: bool,
     /// The disk failure that took the log directory offline. Only `Store::take_offline` sets it, and nothing clears it.
     pub offline: Option<(IoError, OfflineCause)>,
 }
@@ -39,6 +43,8 @@ impl Environment {
             repair: RepairNotices::default(),
             counters: StoreCounters::default(),
             last_guard: 0,
+            is_disk_full: false,
+            has_lacked_space: false,
             offline: None,
         }
     }

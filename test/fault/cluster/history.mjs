@@ -21,8 +21,6 @@
 /** @typedef {import('../../../bench/load/cluster/events.js').Commit} Commit */
 /** @typedef {(kind: string, description: string) => void} OnViolation */
 
-/** @typedef {(value: string, first: number, second: number) => boolean} IsRepeatExcused */
-
 /** The history of all partitions. */
 export class History {
   /** @type {Map<string, PartitionHistory>} */
@@ -83,10 +81,9 @@ export class History {
   /**
    * @param {string} partition
    * @param {readonly string[]} log The partition's final values, by offset.
-   * @param {IsRepeatExcused} [isRepeatExcused] Whether the client itself is the reason that a value is at two offsets.
    */
-  checkAgainst(partition, log, isRepeatExcused = () => false) {
-    this.#of(partition).checkAgainst(log, isRepeatExcused);
+  checkAgainst(partition, log) {
+    this.#of(partition).checkAgainst(log);
   }
 
   /** @param {string} name */
@@ -165,9 +162,9 @@ class PartitionHistory {
       this.#report('inconsistent-offsets', `${client} read ${value} at ${offset}, where ${this.#read[offset]} was read before`);
   }
 
-  /** @param {readonly string[]} log @param {IsRepeatExcused} isRepeatExcused */
-  checkAgainst(log, isRepeatExcused) {
-    this.#checkAcks(log, this.#checkOrder(log, isRepeatExcused));
+  /** @param {readonly string[]} log */
+  checkAgainst(log) {
+    this.#checkAcks(log, this.#checkOrder(log));
     this.#read.forEach((value, offset) => {
       if (log[offset] !== value)
         this.#report('read-then-lost', `${value} was read at ${offset}, where the log has ${log[offset] ?? 'ended'}`);
@@ -182,8 +179,8 @@ class PartitionHistory {
     return run;
   }
 
-  /** Returns the offset of each value. @param {readonly string[]} log @param {IsRepeatExcused} isRepeatExcused */
-  #checkOrder(log, isRepeatExcused) {
+  /** Returns the offset of each value. @param {readonly string[]} log */
+  #checkOrder(log) {
     /** @type {Map<string, number>} */
     const offsets = new Map();
     /** @type {Map<string, number>} */
@@ -193,7 +190,7 @@ class PartitionHistory {
       const previous = sequences.get(producer) ?? -1;
       const earlier = offsets.get(value);
       if (earlier !== undefined) {
-        if (!isRepeatExcused(value, earlier, offset)) this.#report('duplicate', `${value} is at ${earlier} and at ${offset}`);
+        this.#report('duplicate', `${value} is at ${earlier} and at ${offset}`);
         offsets.set(value, offset);
         continue;
       }

@@ -7,13 +7,12 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { millrace } from './built.mjs';
 
-/** @typedef {{ base: number, end: number, producerEpoch: number, digest: string }} BatchSummary */
+/** @typedef {{ base: number, end: number, digest: string }} BatchSummary */
 /** @typedef {BatchSummary & { recordsCount: number, bytes: Uint8Array }} StoredBatch */
 /** @typedef {{ nodeId: number, batches: readonly StoredBatch[] }} Replica */
 
 /** A batch starts with its base offset and the size of the rest. */
 const batchPrefix = { sizeAt: 8, size: 12 };
-const producerEpochAt = 51;
 const recordsCountAt = 57;
 
 /**
@@ -33,23 +32,13 @@ export async function readBatches(data) {
     const bytes = segment.bytes.subarray(position, position + size);
     const digest = createHash('sha256').update(bytes).digest('base64');
     const batches = partitions.get(`${topic}-${partition}`) ?? [];
-    const [producerEpoch, recordsCount] = [bytes.readInt16BE(producerEpochAt), bytes.readInt32BE(recordsCountAt)];
-    batches.push({ base, end: last + 1, producerEpoch, digest, recordsCount, bytes });
+    const recordsCount = bytes.readInt32BE(recordsCountAt);
+    batches.push({ base, end: last + 1, digest, recordsCount, bytes });
     partitions.set(`${topic}-${partition}`, batches);
   }
   const [code] = await closed;
   if (code !== 0) throw new Error(`log dump of ${data} exited with ${code}`);
   return partitions;
-}
-
-/**
- * Whether librdkafka sent a record again under a new producer epoch, which no broker can recognize. It does so for all its
- * partitions when any of them reports a sequence error after a failed request, also with Apache Kafka (librdkafka #4953).
- * @param {readonly BatchSummary[]} batches @param {string} value @param {number} first @param {number} second
- */
-export function isResentByLibrdkafka(batches, value, first, second) {
-  const [before = 0, after = 0] = [first, second].map((offset) => batches.find(({ end }) => end > offset)?.producerEpoch);
-  return value.startsWith('librdkafka:') && after > before;
 }
 
 /**

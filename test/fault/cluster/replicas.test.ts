@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { findDifference, isResentByLibrdkafka } from './replicas.mjs';
+import { findDifference } from './replicas.mjs';
 
 /** Each letter is a batch of one record, and a dot is an offset that the replica lacks. */
 const replicasOf = (...logs: string[]) =>
   logs.map((log, index) => ({
     nodeId: index + 1,
-    batches: [...log].flatMap((digest, base) => (digest === '.' ? [] : [{ base, end: base + 1, producerEpoch: 0, digest }])),
+    batches: [...log].flatMap((digest, base) => (digest === '.' ? [] : [{ base, end: base + 1, digest }])),
   }));
 
 test.each<[string, string[], number | undefined, string | undefined]>([
@@ -20,11 +20,4 @@ test.each<[string, string[], number | undefined, string | undefined]>([
   ['an empty replica of a trimmed log', ['abc', ''], undefined, 'the replicas have no offset in common'],
 ])('comparing %s', (_, logs, end, difference) => {
   expect(findDifference(replicasOf(...logs), end)).toBe(difference);
-});
-
-test('a duplicate is excused only if librdkafka sent it under a new producer epoch', () => {
-  const batches = [0, 0, 1].map((producerEpoch, index) => ({ base: 2 * index, end: 2 * index + 2, producerEpoch, digest: '' }));
-  expect(isResentByLibrdkafka(batches, 'librdkafka:7', 1, 4)).toBe(true);
-  expect(isResentByLibrdkafka(batches, 'librdkafka:7', 1, 3)).toBe(false);
-  expect(isResentByLibrdkafka(batches, 'java:7', 1, 4)).toBe(false);
 });

@@ -12,7 +12,7 @@ import { findCompactedDifference } from './compacted.mjs';
 import { runFaults } from './faults.mjs';
 import { addressOf, Network } from './network.mjs';
 import { Nodes } from './nodes.mjs';
-import { findDifference, isResentByLibrdkafka, readBatches } from './replicas.mjs';
+import { findDifference, readBatches } from './replicas.mjs';
 import { Report, secondsOf } from './report.mjs';
 import { Resizing } from './resizing.mjs';
 import { hasFaultsOf, isHostFault, planEpisodes } from './schedule.mjs';
@@ -300,12 +300,7 @@ export class Run {
       (partitions.find((one) => one.name === name)?.replicas ?? []).map((nodeId) => {
         return { nodeId, batches: stored[nodeId - 1]?.get(name) ?? [] };
       });
-    let resentCount = 0;
-    for (const [name, log] of logs) {
-      const batches = replicasOf(name)[0]?.batches ?? [];
-      this.#clients.history.checkAgainst(name, log, (...repeat) => isResentByLibrdkafka(batches, ...repeat) && ++resentCount > 0);
-    }
-    if (resentCount > 0) report.print(`librdkafka stored ${resentCount} records again under a new producer epoch`);
+    for (const [name, log] of logs) this.#clients.history.checkAgainst(name, log);
     if (isInSync || this.#options.plantsFaults) this.#transactions?.checkReplicas(replicasOf);
     if (!isInSync) return;
     for (const undone of this.#churn.findUndone(stored)) report.onViolation('topic-change-undone', undone);

@@ -56,13 +56,15 @@ export class LogCleaner {
 
 /**
  * The passes together may take half of the free disk space, after setting 1 % of the disk, at most 1 GiB, aside. They go on
- * while produce is rejected for a full disk, because they free space.
+ * while produce is rejected for a full disk, because they free space. The last 4 MiB are not set aside, because the
+ * coordinators' topics must be compacted within the node's reserve.
  */
 function limitsOf(config: BrokerConfig): PassLimits {
   const threadsCount = config['log.cleaner.threads'];
   const ioRateMax = config['log.cleaner.io.max.bytes.per.second'];
   const space = diskSpace(config.data);
-  const usable = space.ok ? Math.max(0, space.value.freeSize - Math.min(space.value.totalSize / 100, 2 ** 30)) : 0;
+  const { freeSize, totalSize } = space.ok ? space.value : { freeSize: 0, totalSize: 0 };
+  const usable = Math.max(Math.min(freeSize, 4 << 20), freeSize - Math.min(totalSize / 100, 2 ** 30));
   return {
     mapSizeMax: config['log.cleaner.dedupe.buffer.size'] / threadsCount,
     outputSizeMax: usable / 2 / threadsCount,

@@ -18,7 +18,16 @@ function createFixture(fullPercent: number) {
   };
   const space = () => ({ ok: true, value: { freeSize: free * 2 ** 20, totalSize: 100 * 2 ** 20 } }) as const;
   let headroom = 0;
-  const watch = new DiskWatch(clock, space, fullPercent, {
+  const reserve = {
+    partsCount: 4,
+    held: 0,
+    fill: () => {
+      reserve.held = 4;
+    },
+    releasePart: () => reserve.held > 0 && reserve.held-- > 0,
+  };
+  const watch = new DiskWatch(clock, space, fullPercent, reserve, {
+    onReserveReleased: () => undefined,
     onSpace: ({ headroomSize }) => {
       headroom = headroomSize / 2 ** 20;
     },
@@ -30,7 +39,7 @@ function createFixture(fullPercent: number) {
     now += 1000;
     poll();
   };
-  return { watch, at, notifications: () => notifications.splice(0), headroom: () => headroom };
+  return { watch, at, reserve, notifications: () => notifications.splice(0), headroom: () => headroom };
 }
 
 test('reports the disk full at the threshold, and recovers only well below it', () => {
@@ -90,4 +99,15 @@ test('backs off exponentially and suggests causes when free space does not expla
   expect(Array.from({ length: 8 }, secondsRejected)).toEqual([1, 2, 4, 8, 16, 32, 60, 60]);
   for (let seconds = 0; seconds < 61; seconds += 1) at(40);
   expect(secondsRejected()).toBe(1);
+});
+
+test('releases one part of the reserve when nothing is free, another after each failed write, and refills it when there is room', () => {
+  const { watch, at, reserve } = createFixture(95);
+  const heldAt = (...percents: number[]) => {
+    for (const percent of percents) at(percent);
+    return reserve.held;
+  };
+  expect([heldAt(96, 96), heldAt(100), heldAt(100, 100)]).toEqual([4, 3, 3]);
+  watch.noSpace();
+  expect([heldAt(100, 100), heldAt(90), heldAt(80), heldAt(100, 100)]).toEqual([2, 2, 4, 3]);
 });

@@ -12,6 +12,16 @@ export interface DiskEvents {
   onSpace(space: DiskHeadroom): void;
   /** Called with a failure when the disk becomes full, and with `undefined` when it recovers. */
   onFull(rejection: Failure | undefined): void;
+  /** Called when a part of the reserve has been released. */
+  onReserveReleased(): void;
+}
+
+/** Disk space that the node holds for the time when something else has taken the last free byte. */
+export interface Reserve {
+  readonly partsCount: number;
+  fill(partSize: number): void;
+  /** Returns false if no part is left. */
+  releasePart(): boolean;
 }
 
 const intervalMs = 1000;
@@ -22,18 +32,25 @@ const intervalMs = 1000;
 const hysteresisPercent = 2;
 /** Maximum backoff after an out-of-space error that free space does not explain. */
 const pauseMaxMs = 60_000;
+/** One and a half parts of the reserve are less than the hysteresis, so that a release lets no producer in. */
+const reservePart = { sizeMax: 8 << 20, shareMax: 1 / 80 };
 
 const advice = 'free up disk space or reduce retention';
 
 /**
  * Monitors disk usage. Above the threshold, produce requests are rejected while deletes, retention and reads continue, so
- * there is always space for the operations that free space. Runs on the cluster thread until `stop`.
+ * there is always space for the operations that free space. If there is none, it releases the reserve a part at a time: another
+ * program may take each part, so the next one waits until a write has failed. Runs on the cluster thread until `stop`.
  */
 export class DiskWatch {
   readonly #clock: Clock;
   readonly #space: () => Result<DiskSpace, { readonly message: string }>;
   readonly #fullPercent: number;
   readonly #events: DiskEvents;
+  readonly #reserve: Reserve;
+  #isReserveFilled = false;
+  /** No part of the reserve has been released since the disk became full or a write failed. */
+  #needsSpace = true;
   #isFull = false;
   #pauseMs = 0;
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
@@ -43,11 +60,13 @@ export class DiskWatch {
     clock: Clock,
     space: () => Result<DiskSpace, { readonly message: string }>,
     fullPercent: number,
+    reserve: Reserve,
     events: DiskEvents,
   ) {
     this.#clock = clock;
     this.#space = space;
     this.#fullPercent = fullPercent;
+    this.#reserve = reserve;
     this.#events = events;
   }
 
@@ -64,6 +83,7 @@ export class DiskWatch {
    * disk counts as full until a poll finds usage well below the threshold.
    */
   noSpace(): void {
+    this.#needsSpace = true;
     if (this.#isFull) return;
     this.#isFull = true;
     this.#pause();
@@ -100,15 +120,38 @@ export class DiskWatch {
     const threshold = this.#isFull ? this.#fullPercent - hysteresisPercent : this.#fullPercent;
     const isFull = percent >= threshold || this.#clock.monotonicMs() < this.#pausedUntilMs;
     const reservedSize = totalSize * (1 - this.#fullPercent / 100);
-    this.#events.onSpace({ ...space.value, headroomSize: isFull ? 0 : Math.max(0, Math.floor(freeSize - reservedSize)) });
+    const headroomSize = isFull ? 0 : Math.max(0, Math.floor(freeSize - reservedSize));
+    this.#events.onSpace({ ...space.value, headroomSize });
+    // The release waits for the next poll, by which time producers and large preallocations have stopped.
+    if (isFull && this.#isFull) this.#releaseReserveIfNeeded(space.value);
+    else if (!isFull) this.#fillReserve({ ...space.value, headroomSize });
     if (isFull === this.#isFull) return;
     this.#isFull = isFull;
     this.#events.onFull(isFull ? { error: 'disk-full', message: this.#fullMessage(freeSize, percent) } : undefined);
   }
 
+  #releaseReserveIfNeeded(space: DiskSpace): void {
+    if (!this.#needsSpace || space.freeSize >= reservePartSize(space) / 2) return;
+    this.#needsSpace = false;
+    this.#isReserveFilled = false;
+    if (this.#reserve.releasePart()) this.#events.onReserveReleased();
+  }
+
+  #fillReserve(space: DiskHeadroom): void {
+    this.#needsSpace = true;
+    const partSize = reservePartSize(space);
+    if (this.#isReserveFilled || space.headroomSize < 2 * this.#reserve.partsCount * partSize) return;
+    this.#isReserveFilled = true;
+    this.#reserve.fill(partSize);
+  }
+
   #fullMessage(freeSize: number, percent: number): string {
     return `the disk is ${percent.toFixed(1)}% full (${mebibytes(freeSize)} MiB left) and the limit is ${this.#fullPercent}%: ${advice}`;
   }
+}
+
+function reservePartSize({ totalSize }: DiskSpace): number {
+  return Math.min(reservePart.sizeMax, Math.floor(totalSize * reservePart.shareMax));
 }
 
 function usedPercent({ freeSize, totalSize }: DiskSpace): number {

@@ -61,6 +61,7 @@ export class DataThread {
   readonly #wakes: Counter;
   readonly #busy: Gauge;
   /** Topics with committed offsets. Their end offsets are reported so that group lag can be computed. */
+  #isDiskFull = false;
   #lagTopics: ReadonlySet<TopicId> = new Set();
   #utilization: ReturnType<typeof performance.eventLoopUtilization> | undefined;
   #stopReporting: () => void = () => undefined;
@@ -253,7 +254,9 @@ export class DataThread {
     if (this.#utilization !== undefined)
       this.#busy.set(performance.eventLoopUtilization(utilization, this.#utilization).utilization);
     this.#utilization = utilization;
-    for (const { shard, groups, replication } of this.#shards.values()) {
+    for (const { shard, store, groups, replication } of this.#shards.values()) {
+      // The shard reports a leader's rejections at once, but does not see a follower's.
+      if (this.#isDiskFull && store.takeLackOfSpace()) this.#send({ kind: 'no-space' });
       shard.metricsSampler.sample(clock.monotonicMs());
       replication.sampleMetrics();
       groups.updateMetrics();
@@ -304,6 +307,11 @@ export class DataThread {
   #setHealth(condition: NodeHealth): void {
     this.#lagTopics = new Set(condition.groups.committed);
     for (const gateway of this.gateways) gateway.setHealth(condition);
+    const isDiskFull = condition.produceRejection?.error === 'disk-full';
+    if (isDiskFull === this.#isDiskFull) return;
+    this.#isDiskFull = isDiskFull;
+    for (const { store } of this.#shards.values()) store.setDiskFull(isDiskFull);
+    this.#loop.wakeSoon();
   }
 
   async #listConnections(id: number): Promise<void> {

@@ -5,6 +5,7 @@ import type { TopicId } from '../../model/ids.js';
 import { requiredIsrCount } from '../../model/reassignment.js';
 import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
 import { minInSyncReplicasOf } from '../../model/topic-config.js';
+import { whenFull } from '../metadata/full-disks.js';
 import { clusterNodesOf, type Image } from '../metadata/image.js';
 import { localShards, type NodeLayout } from './layout.js';
 import { replicaShard, shardsOfTopic } from './shard-of.js';
@@ -26,6 +27,7 @@ export function roleChanges(before: Image, after: Image, touched: Iterable<Topic
       if (isRemoved && previous?.partitions[partition]?.replicas.includes(nodeId) !== true) continue;
       if (!hasNewMin && previous?.partitions[partition]?.partitionEpoch === partitionEpoch) continue;
       if (!isRemoved && !local.isInPlace(partition, state)) continue;
+      const duty = whenFull(after, topic, state);
       shards[local.current(partition)]?.push({
         topicId,
         partition,
@@ -40,6 +42,7 @@ export function roleChanges(before: Image, after: Image, touched: Iterable<Topic
         lastKnownElr,
         minInSyncReplicas: requiredIsrCount(state, min),
         uncleanEpoch,
+        ...(duty !== 'pause' && { whenFull: duty }),
         ...(isRemoved && { leader: noNode, isRemoved }),
       });
     }

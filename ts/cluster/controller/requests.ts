@@ -35,6 +35,7 @@ import { startRebalance, stopRebalance } from '../commands/rebalance.js';
 import { registerNode } from '../commands/register-node.js';
 import { discardDamaged, handOverDamaged } from '../commands/repair-replica.js';
 import { changeReplicationFactor } from '../commands/replication-factor.js';
+import { setDiskFull } from '../commands/set-disk-full.js';
 import { alterTopicDefaults } from '../commands/topic-defaults.js';
 import { alterUsers, createTokenKey, storeInitialUsers } from '../commands/users.js';
 import type { Image } from '../metadata/image.js';
@@ -245,6 +246,7 @@ const decisions = {
   unfenceNode: repeatable(nodeRun, unfenceNode),
   stopNode: repeatable(nodeRun, stopNode),
   failReplicas: repeatable({ ...nodeRun, partitions: isPartitionNames, isDataLost: isBoolean }, failReplicas),
+  setDiskFull: repeatable({ ...nodeRun, isFull: isBoolean }, setDiskFull),
   handOverDamaged: once({ ...nodeRun, ...partitionName, source: isCount }, handOverDamaged),
   discardDamaged: once({ ...nodeRun, ...partitionName, source: isCount }, discardDamaged),
   // The leader repeats its proposals itself.

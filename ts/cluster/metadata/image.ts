@@ -70,6 +70,8 @@ export interface NodeImage extends ClusterNode {
   readonly settings: SettingValues;
   /** The throttle of the reassignments that empty a leaving node. Absent if there is none. */
   readonly drainThrottle?: number;
+  /** The node has reported that its disk is full. This outlasts a restart. See full-disks.ts. */
+  readonly isDiskFull?: true;
 }
 
 /** What a cluster that `millrace cluster recover` has built remembers of its predecessors. */

@@ -22,6 +22,7 @@ import { areSameNodes, epochMax, ledAlone, partitionContradiction, withShards } 
 import type { GroupConfigsSet } from './records/group-configs-set.js';
 import type { NodeConfigsSet } from './records/node-configs-set.js';
 import type { NodeDepartureSet } from './records/node-departure-set.js';
+import type { NodeDiskChanged } from './records/node-disk-changed.js';
 import type { NodeRemoved } from './records/node-removed.js';
 import type { NodeStarted } from './records/node-started.js';
 import type { NodeStateChanged } from './records/node-state-changed.js';
@@ -140,6 +141,8 @@ export class Draft {
         return this.#register(record.node);
       case 'node-state-changed':
         return this.#setNodeState(record);
+      case 'node-disk-changed':
+        return this.#setDisk(record);
       case 'node-departure-set':
         return this.#setDeparture(record);
       case 'node-removed':
@@ -279,9 +282,16 @@ export class Draft {
   }
 
   #register(node: NodeImage): string | undefined {
-    const { brokerEpoch: known = 0, departure, drainThrottle } = this.#image.nodes.get(node.nodeId) ?? {};
+    const { brokerEpoch: known = 0, departure, drainThrottle, isDiskFull } = this.#image.nodes.get(node.nodeId) ?? {};
     if (node.brokerEpoch <= known) return `node ${node.nodeId} registers with broker epoch ${node.brokerEpoch} after ${known}`;
-    return this.#putNode(withDeparture(node, departure, drainThrottle));
+    return this.#putNode({ ...withDeparture(node, departure, drainThrottle), ...(isDiskFull && { isDiskFull }) });
+  }
+
+  #setDisk({ nodeId, isFull }: NodeDiskChanged): string | undefined {
+    const known = this.#image.nodes.get(nodeId);
+    if (known === undefined) return `node ${nodeId} is not registered`;
+    const { isDiskFull: _, ...node } = known;
+    return this.#putNode(isFull ? { ...node, isDiskFull: true } : node);
   }
 
   #setDeparture({ nodeId, departure, throttle }: NodeDepartureSet): string | undefined {

@@ -36,6 +36,7 @@ function nodeRecords(node: NodeImage): readonly MetadataRecord[] {
   return [
     brokerEpoch === 0 ? { type: 'node-known', nodeId, startCount } : { type: 'node-registered', node },
     ...(departure === undefined ? [] : [{ type: 'node-departure-set', nodeId, departure, throttle } as const]),
+    ...(node.isDiskFull ? [{ type: 'node-disk-changed', nodeId, isFull: true } as const] : []),
   ];
 }
 

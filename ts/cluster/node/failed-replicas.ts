@@ -1,6 +1,7 @@
 import type { HostResult, PartitionName } from '../../model/assignment.js';
 import { retryOf } from '../../model/errors.js';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
+import { whenFull } from '../metadata/full-disks.js';
 import type { Image, NodeImage } from '../metadata/image.js';
 
 export interface FailureReport {
@@ -10,9 +11,13 @@ export interface FailureReport {
 
 const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}/${partition}`;
 
-/** The replicas that this node cannot serve although it is running: those on a failed shard, and those it could not open. */
+/**
+ * The replicas that this node cannot serve although it is running: those on a failed shard, those it could not open, and those
+ * on a full disk that their partitions can spare.
+ */
 export class FailedReplicas {
   #shards: ReadonlySet<number> = new Set();
+  #isDiskFull = false;
   /** For each partition that could not be opened, whether its records are lost. */
   readonly #partitions = new Map<string, boolean>();
   /** The image for which everything has been reported. A scan visits every partition, so it is not repeated. */
@@ -20,6 +25,15 @@ export class FailedReplicas {
 
   setShards(shards: ReadonlySet<number>): void {
     this.#shards = shards;
+    this.#reportedImage = undefined;
+  }
+
+  get isDiskFull(): boolean {
+    return this.#isDiskFull;
+  }
+
+  setDiskFull(isFull: boolean): void {
+    this.#isDiskFull = isFull;
     this.#reportedImage = undefined;
   }
 
@@ -35,17 +49,20 @@ export class FailedReplicas {
 
   /** What the controller does not know yet. Call `forgetReport` if it does not arrive. */
   takeReports(image: Image, { nodeId, shardsCount }: NodeImage): readonly FailureReport[] {
-    if (image === this.#reportedImage || this.#shards.size + this.#partitions.size === 0) return [];
+    if (image === this.#reportedImage || (this.#shards.size + this.#partitions.size === 0 && !this.#isDiskFull)) return [];
     this.#reportedImage = image;
     const [lost, intact]: [PartitionName[], PartitionName[]] = [[], []];
-    for (const { topicId, partitions } of image.topics.values()) {
+    for (const topic of image.topics.values()) {
+      const { topicId, partitions } = topic;
       const shardOf = shardsOfTopic(topicId);
       for (const [partition, state] of partitions.entries()) {
         const { replicas, failed, emptied } = state;
         if (replicas.length === 1 || !replicas.includes(nodeId)) continue;
         const isDataLost = this.#partitions.get(keyOf({ topicId, partition }));
         const hasFailed =
-          isDataLost !== undefined || this.#shards.has(replicaShard(shardOf, partition, state, { nodeId, shardsCount }));
+          isDataLost !== undefined ||
+          (this.#isDiskFull && whenFull(image, topic, state) === 'pause') ||
+          this.#shards.has(replicaShard(shardOf, partition, state, { nodeId, shardsCount }));
         if (isDataLost === true && !emptied.includes(nodeId)) lost.push({ topicId, partition });
         else if (hasFailed && !failed.includes(nodeId)) intact.push({ topicId, partition });
       }

@@ -1,3 +1,4 @@
+import { hasFeature } from '../../model/metadata-features.js';
 import type { Clock } from '../../model/ports.js';
 import type { IsrProposal } from '../../model/replication.js';
 import type { NodeRegistration } from '../commands/register-node.js';
@@ -58,8 +59,11 @@ export class Registration {
     if (client.controller !== 0 && !replica.raft.state.isLeader) this.#onTransferred?.();
     if (this.#isRequesting || this.#isStopping || client.controller === 0) return;
     const { node } = this;
+    const isFull = this.failedReplicas.isDiskFull && hasFeature(replica.image, 'keeping full replicas in sync');
     if (node === undefined) this.#register();
     else if (node.state === 'fenced') client.call('unfenceNode', runOf(node), this.#beginRequest());
+    // This comes first, so that of two nodes whose disks fill together, the later one knows of the earlier.
+    else if (isFull !== (node.isDiskFull ?? false)) client.call('setDiskFull', { ...runOf(node), isFull }, this.#beginRequest());
     else this.#reportFailedReplicas(node);
   }
 

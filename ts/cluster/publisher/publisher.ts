@@ -145,6 +145,10 @@ export class MetadataPublisher {
     this.#mover.failedShards = shards;
   }
 
+  setDiskFull(isFull: boolean): void {
+    this.#mover.isDiskFull = isFull;
+  }
+
   /** Called when every gateway routes by this view version, and therefore by all earlier ones. */
   viewApplied(version: number): void {
     this.#pending.viewApplied(version);

@@ -43,6 +43,7 @@ export class ShardMover {
   /** Includes the replicas' current locations. */
   readonly layout: NodeLayout;
   failedShards: ReadonlySet<number> = new Set();
+  isDiskFull = false;
   readonly #ports: ShardMoverPorts;
   readonly #locations = new Map<TopicId, Map<number, Location>>();
   /** Topics that may have a replica on the wrong shard. */
@@ -122,7 +123,8 @@ export class ShardMover {
     const { handOver, image, onShardMoveFailed } = this.#ports;
     const name = { topicId, partition };
     const hosted = hostedPartition(image(), topic, partition);
-    const released = this.failedShards.has(to) ? undefined : await handOver(from, { step: 'release', partition: name });
+    const released =
+      this.isDiskFull || this.failedShards.has(to) ? undefined : await handOver(from, { step: 'release', partition: name });
     if (!this.isMoving) return undefined;
     if (released?.ok !== true) {
       const reason = released === undefined ? `shard ${to} has failed` : (released.error.message ?? released.error.error);

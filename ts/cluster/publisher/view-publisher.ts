@@ -8,6 +8,7 @@ import { securityChanges } from '../../model/security/tables.js';
 import { minInSyncReplicasOf } from '../../model/topic-config.js';
 import { areSameSettings, type CompleteSettings, isTiered } from '../../model/topic-settings.js';
 import { localShards, type NodeLayout } from '../assignments/layout.js';
+import { fullFollowerRejection } from '../metadata/full-disks.js';
 import { clusterNodesOf, emptyImage, type Image, type TopicImage } from '../metadata/image.js';
 import type { ViewChange, ViewedCluster, ViewedTopic } from '../view.js';
 
@@ -35,7 +36,8 @@ export class ViewPublisher {
     this.#onView = onView;
   }
 
-  routeOf({ topicDefaults }: Image, topic: TopicImage): TopicRoute {
+  routeOf(image: Image, topic: TopicImage): TopicRoute {
+    const { topicDefaults } = image;
     const { topicId, name, configs } = topic;
     const { nodeId } = this.#layout;
     const results = this.#results.get(topicId);
@@ -43,7 +45,9 @@ export class ViewPublisher {
     const partitions = topic.partitions.map((state, partition): PartitionRoute => {
       const { leader, leaderEpoch, replicas, isr, elr, reassignment, shards } = state;
       const result = replicas.includes(nodeId) && local.isInPlace(partition, state) ? results?.get(partition) : undefined;
+      const produceRejection = leader === nodeId ? fullFollowerRejection(image, topic, state) : undefined;
       const status = {
+        ...(produceRejection && { produceRejection }),
         ...localStatus(result, leader === nodeId),
         ...(reassignment && { reassignment }),
         ...(shards && { shards }),

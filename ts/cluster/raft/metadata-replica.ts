@@ -37,6 +37,7 @@ export class MetadataReplica {
       send: (to, message) => events.send(to, message),
       onProgress: () => events.onProgress(),
       onAppended: () => this.#writeCommitMarkerSoon(),
+      // A full disk has a code of its own, because systemd must restart the node after it.
       fail: ({ code, message }) => events.onFatal(code === 'io' ? 'diskOffline' : 'failed', message),
     });
   }

@@ -115,7 +115,10 @@ test('redirects a late batch that the log finds out of order only because of the
   batch(50).onRejected({ error: 'not-leader' });
   clock.nowMs += 1000;
   expect(errorFor(100)).toBeUndefined();
-  expect([50, 60].map((sequence) => guard.reported('t 0', logExpects(sequence)).error)).toEqual(['not-leader', 'out-of-order-sequence']);
+  expect([50, 60].map((sequence) => guard.reported('t 0', logExpects(sequence)).error)).toEqual([
+    'not-leader',
+    'out-of-order-sequence',
+  ]);
 });
 
 test('a leader that was still opening the partition keeps the gap for as long as it leads, since no other node can fill it', () => {

@@ -62,6 +62,8 @@ export interface Addon {
   firstRecordOlderThan(batch: Uint8Array, timestamp: number): number | Failure
   /** Returns the index of the batch's first record without a key, or -1 if all have one. */
   firstRecordWithoutKey(batch: Uint8Array): number | Failure
+  /** Creates an empty file that holds `size` bytes of disk space. Returns false if it cannot. */
+  holdDiskSpace(path: string, size: number): boolean
   /**
    * Initialises a ring inside `memory`, which must be larger than the ring by the alignment slack in layout.rs. Returns the
    * ring's byte offset, or an error message. Call once, before the memory is touched or shared with another thread.
@@ -507,6 +509,8 @@ export interface BindingReplication {
   setNodes(nodeId: number, nodes: ReadonlyArray<ReplicationNode>): void
   /** Stops or resumes taking batches from leaders. Paused replicas still follow their leaders' log starts. */
   setPaused(isPaused: boolean): void
+  /** Sets what a partition copies while the store's disk is full. */
+  setWhenFull(topic: string, index: number, whenFull: BindingWhenFull): void
   /** Replaces all throttles of this shard. */
   setThrottles(throttles: ReadonlyArray<Throttle>): void
   /** Sets the shard that holds a partition on its leader. Without one, it is the partition's default shard. */
@@ -654,6 +658,10 @@ export interface BindingStore {
   configure(partition: number, config: BindingTopicConfig): Failure | null
   /** Applies a partition's committed state. `node_id` is this node. */
   setRole(partition: number, nodeId: number, role: Role): Failure | null
+  /** Says that the node rejects producers for lack of disk space, so that the store saves what is left. */
+  setDiskFull(isFull: boolean): void
+  /** Whether a segment could not grow on the full disk since the last call, on a leader or a follower. */
+  takeLackOfSpace(): boolean
   /** Sets the nodes that may join in-sync replica sets. */
   setActiveNodes(nodes: ReadonlyArray<NodeEpoch>): void
   takeIsrProposals(): ReadonlyArray<ProposedIsr>
@@ -845,6 +853,11 @@ export interface BindingWakeup {
   close(): void
 }
 
+export type BindingWhenFull =
+  | 'pause'
+  | 'keep-up'
+  | 'catch-up';
+
 export interface CleaningPlan {
   /** Valid on every thread of the process. */
   readonly planId: number
@@ -969,6 +982,7 @@ export type FailureCode =
   | 'newer-format'
   | 'io'
   | 'disk-failed'
+  | 'disk-full'
   | 'no-io'
   | 'wrong-setting'
   | 'unknown-partition'

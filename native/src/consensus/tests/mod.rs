@@ -384,6 +384,22 @@ fn engine_records_match_the_golden_bytes() {
 }
 
 #[test]
+fn full_disk_releases_the_reserve_file_once_the_preallocated_space_is_used_up() {
+    let disk = disk(21);
+    let mut io = SimIo::new(&disk);
+    let (mut consensus, _) = start_node(&disk, true);
+    let reserve = Path::new("/data/reserve");
+    crate::io::disk::task::block_on(&mut io, |files| async move { files.write_file(reserve, &vec![1; 2 << 20]).await })
+        .expect("the disk has space");
+    crate::testing::sim::tests::full_disk::fill(&disk);
+    for number in 0..200 {
+        consensus.propose(content(number)).expect("the node is the leader");
+        consensus.process_ready(&mut io).expect("the reserve makes room");
+        consensus.write_commit_marker(&mut io).expect("the reserve makes room");
+    }
+}
+
+#[test]
 fn full_disk_allows_writes_to_preallocated_space_then_fails_cleanly() {
     let disk = disk(21);
     let mut io = SimIo::new(&disk);

@@ -84,6 +84,19 @@ pub fn space(directory: &Path) -> IoResult<(u64, u64)> {
     Ok((stats.f_bavail * stats.f_frsize, stats.f_blocks * stats.f_frsize))
 }
 
+/// Creates an empty file that holds `size` bytes of disk space.
+///
+/// # Errors
+/// Fails if the disk is full or cannot preallocate.
+pub fn hold_space(path: &Path, size: i64) -> IoResult<()> {
+    let file = OpenOptions::new().append(true).create(true).open(path)?;
+    // SAFETY: the descriptor is open, and the call takes no pointers.
+    if unsafe { libc::fallocate(file.as_raw_fd(), libc::FALLOC_FL_KEEP_SIZE, 0, size) } != 0 {
+        return Err(std::io::Error::last_os_error().into());
+    }
+    Ok(())
+}
+
 fn write_direct(path: &Path) -> IoResult<()> {
     let file = OpenOptions::new().write(true).custom_flags(libc::O_DIRECT).open(path)?;
     let block = AlignedBuffer::new(BLOCK_SIZE);

@@ -7,7 +7,7 @@ mod loopback;
 mod spinners;
 mod uring;
 
-pub use directory::{probe_directory, space, DirectoryProbe};
+pub use directory::{hold_space, probe_directory, space, DirectoryProbe};
 pub use disk_benchmark::{measure_disk, DiskBenchmark, DiskMeasurement, DiskWorkload};
 pub use loopback::{measure_round_trip, measure_send, RoundTrip, SendMeasurement, SendMethod};
 pub use spinners::Spinners;

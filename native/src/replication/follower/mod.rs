@@ -8,8 +8,9 @@ use super::receive_memory::ReceiveMemory;
 use super::{request_id, Context, NodeInfo, Notice, ReplicationSettings, REQUEST_BIT};
 use crate::io::socket::{SocketId, Sockets};
 use crate::io::AlignedBuffer;
+use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::storage::replica::{NodeId, Role};
-use crate::storage::types::{Durability, Offset, PartitionId, RequestId};
+use crate::storage::types::{BatchOffsets, Durability, Offset, PartitionId, RequestId};
 use crate::storage::{shard_of, PartitionOp, Store, StoreError};
 use rustc_hash::FxHashMap;
 use session::{Followed, Session, State};
@@ -31,6 +32,15 @@ struct LeaderLink {
     credit_limit: u64,
 }
 
+/// What a follower copies while its disk is full. See `WhenFull` in ts/model/replication.ts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WhenFull {
+    Pause,
+    /// It copies unless it lacks more committed batches than fit in one frame.
+    KeepUp,
+    CatchUp,
+}
+
 pub struct Follower {
     links: BTreeMap<LinkId, LeaderLink>,
     shards_counts: BTreeMap<NodeId, u32>,
@@ -48,6 +58,10 @@ pub struct Follower {
     delayed: BTreeSet<(u64, u32)>,
     memory: ReceiveMemory,
     is_paused: bool,
+    /// The store's flag, as of the last time that the sessions were compared with it.
+    is_disk_full: bool,
+    /// The partitions that are not simply paused on a full disk.
+    when_full: FxHashMap<PartitionId, WhenFull>,
 }
 
 impl Follower {
@@ -64,6 +78,8 @@ impl Follower {
             delayed: BTreeSet::new(),
             memory: ReceiveMemory::new(settings.chunk_size, settings.receive_size_max),
             is_paused: false,
+            is_disk_full: false,
+            when_full: FxHashMap::default(),
         }
     }
 
@@ -86,7 +102,34 @@ impl Follower {
 
     pub fn set_paused<S>(&mut self, cx: &mut Context<'_, S>, is_paused: bool) {
         self.is_paused = is_paused;
-        self.open_where(cx, |state| matches!(state, State::Open(session) if session.terms.is_paused != is_paused));
+        self.review_pauses(cx);
+    }
+
+    pub fn set_when_full<S>(&mut self, cx: &mut Context<'_, S>, id: PartitionId, when_full: WhenFull) {
+        match when_full {
+            WhenFull::Pause => self.when_full.remove(&id),
+            _ => self.when_full.insert(id, when_full),
+        };
+        if let Some(partition) = cx.store.handle(&id) {
+            self.on_changed(cx, partition);
+        }
+    }
+
+    fn must_pause(&self, followed: &Followed) -> bool {
+        let is_exempt = || match self.when_full.get(&followed.id) {
+            None | Some(WhenFull::Pause) => false,
+            Some(WhenFull::KeepUp) => !followed.is_far_behind,
+            Some(WhenFull::CatchUp) => true,
+        };
+        self.is_paused || (self.is_disk_full && !is_exempt())
+    }
+
+    /// Opens new sessions for the partitions that must pause or may resume.
+    fn review_pauses<S>(&mut self, cx: &mut Context<'_, S>) {
+        let is_outdated = |followed: &Followed| matches!(&followed.state, State::Open(session) if session.terms.is_paused != self.must_pause(followed));
+        let outdated = self.partitions.iter().filter(|(_, followed)| is_outdated(followed));
+        let partitions: BTreeSet<u32> = outdated.map(|(partition, _)| *partition).collect();
+        partitions.into_iter().for_each(|partition| self.open(cx, partition));
     }
 
     pub fn set_leader_shard<S>(&mut self, cx: &mut Context<'_, S>, id: PartitionId, shard: Option<u32>) {
@@ -154,12 +197,13 @@ impl Follower {
             Some(status) if status.role == Role::Leader => drop(self.compared_epochs.insert(partition, status.leader_epoch)),
             Some(_) => {}
         }
+        let is_paused = self.partitions.get(&partition).is_some_and(|followed| self.must_pause(followed));
         let known = self.partitions.get_mut(&partition);
         if known.as_ref().map(|followed| (followed.leader, followed.leader_epoch)) != role {
             return self.change_role(cx, partition, role);
         }
         let (Some(status), Some(Followed { state: State::Open(session), is_failing, .. })) = (status, known) else { return };
-        if session.terms != terms(cx.store, partition, self.is_paused) {
+        if session.terms != terms(cx.store, partition, is_paused) {
             return self.open(cx, partition);
         }
         let leader = self.links.get_mut(&session.link).expect("a link outlives its sessions");
@@ -176,7 +220,15 @@ impl Follower {
         if let (Some((leader, leader_epoch)), Some(state)) = (role, cx.store.partition(partition)) {
             self.partitions.insert(
                 partition,
-                Followed { id: state.id, leader, leader_epoch, is_failing: false, has_refused: false, state: State::Unlinked },
+                Followed {
+                    id: state.id,
+                    leader,
+                    leader_epoch,
+                    is_failing: false,
+                    has_refused: false,
+                    is_far_behind: false,
+                    state: State::Unlinked,
+                },
             );
             self.open(cx, partition);
         }
@@ -236,7 +288,7 @@ impl Follower {
             log_end: state.end,
             epochs: state.epochs.clone(),
             predates_unclean_election: state.replica.may_predate_unclean_election(known_epoch),
-            terms: terms(cx.store, partition, self.is_paused),
+            terms: terms(cx.store, partition, self.must_pause(&self.partitions[&partition])),
         };
         self.set_state(partition, State::Open(Session::new(link, partition, &open)));
         self.leader(link).link.outbox.push(&Frame::Open(open));
@@ -328,6 +380,12 @@ impl Follower {
             } else if log.is_paused && size > 0 {
                 // Batches that wait for an operation would keep the link's credit from every other partition.
                 self.set_state(partition, State::Unsettled);
+            } else if self.is_disk_full
+                && self.when_full.get(&log.id) == Some(&WhenFull::KeepUp)
+                && end_of(buffer, &range).is_some_and(|end| end < header.offsets.high_watermark)
+            {
+                self.partitions.get_mut(&partition).expect("the partition has an open session").is_far_behind = true;
+                self.open(cx, partition);
             }
         }
         let Some(session) = self.session_on(link, header.session) else {
@@ -393,6 +451,11 @@ impl Follower {
 
     /// Opens the sessions that have waited long enough, and sends acknowledgements and credit.
     pub fn send<S: Sockets>(&mut self, cx: &mut Context<'_, S>) {
+        if self.is_disk_full != cx.store.is_disk_full() {
+            self.is_disk_full = !self.is_disk_full;
+            self.partitions.values_mut().for_each(|followed| followed.is_far_behind = false);
+            self.review_pauses(cx);
+        }
         let due = self.delayed.range(..=(cx.now_ms, u32::MAX)).map(|(_, partition)| partition);
         let settled = self.unsettled.iter().filter(|partition| is_settled(cx, **partition));
         let partitions: Vec<u32> = due.chain(settled).copied().collect();
@@ -435,6 +498,13 @@ fn truncation_to(store: &mut Store, partition: u32, to: Offset) -> PartitionOp {
 fn terms(store: &Store, partition: u32, is_paused: bool) -> FollowerTerms {
     let is_buffered = store.partition(partition).is_some_and(|log| log.durability == Durability::Buffered);
     FollowerTerms { batch_size_max: store.batch_size_max() as u32, is_buffered, is_paused }
+}
+
+/// The offset after a frame's last batch.
+fn end_of(buffer: &AlignedBuffer, batches: &Range<usize>) -> Option<Offset> {
+    let slice = buffer.io_slice(batches.start, batches.len());
+    let last = split_batches(slice.bytes()).last()?.ok()?;
+    BatchHeader::parse(last).ok().map(|batch| batch.next())
 }
 
 fn session_of(request_id: RequestId) -> SessionId {

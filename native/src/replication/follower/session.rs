@@ -28,6 +28,8 @@ pub struct Followed {
     pub is_failing: bool,
     /// The replica has reported that it refuses to drop committed records.
     pub has_refused: bool,
+    /// The disk is full, and the log lacks too much for `WhenFull::KeepUp`.
+    pub is_far_behind: bool,
     pub state: State,
 }
 

@@ -2,6 +2,7 @@
 
 use super::Context;
 use crate::io::{Op, OpenMode, LARGE_PAGE_SIZE};
+use crate::storage::environment::Environment;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::SpaceState;
 use crate::storage::log::segment::Segment;
@@ -28,7 +29,7 @@ impl Reservations {
     /// Rolls a new segment or preallocates more of the active one. The partition's appends wait until that is done.
     pub fn prepare_space(&mut self, cx: &mut Context<'_>, handle: u32, roll: Option<Offset>, until: FilePosition) {
         let now_ms = cx.env.now.monotonic_ms;
-        let step_max = cx.env.config.reserve_size_max;
+        let step_max = step_max(cx.env);
         let state = cx.partitions.live(handle);
         if state.space == SpaceState::Preparing {
             return;
@@ -53,7 +54,7 @@ impl Reservations {
 
     /// Preallocates early, so that the next batch does not have to wait.
     pub fn reserve_ahead(&mut self, cx: &mut Context<'_>, handle: u32) {
-        let step_max = cx.env.config.reserve_size_max;
+        let step_max = step_max(cx.env);
         let state = cx.partitions.live(handle);
         let active = *state.active().expect("there must be an active segment after an append");
         let left = state.reserved - active.end();
@@ -86,6 +87,14 @@ impl Reservations {
     pub fn on_finished(&mut self, cx: &mut Context<'_>) {
         self.in_flight -= 1;
         self.start_queued(cx);
+    }
+}
+
+fn step_max(env: &Environment) -> u64 {
+    if env.is_disk_full {
+        RESERVE_MIN
+    } else {
+        env.config.reserve_size_max
     }
 }
 

@@ -62,7 +62,8 @@ pub fn reject_from(
 fn record_rejection(env: &Environment, state: &mut Partition, append: &PendingAppend, error: &AppendError) {
     use AppendError::{Damaged, NoSpace, NotEnoughReplicas, NotLeader, OutOfFiles, PrematureSequence, TooManyTransactions};
     let header = BatchHeader::parse(append.slice.bytes()).ok().filter(BatchHeader::has_producer);
-    let (AppendOrigin::Leader, Some(BatchHeader { producer_id, producer_epoch, base_sequence, .. })) = (append.origin, header) else {
+    let (AppendOrigin::Leader, Some(BatchHeader { producer_id, producer_epoch, base_sequence, .. })) = (append.origin, header)
+    else {
         return;
     };
     match error {

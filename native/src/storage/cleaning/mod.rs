@@ -26,6 +26,9 @@ use super::replica::Role;
 use super::types::{FilePosition, Generation, Offset};
 use replaced::{unlink, ReplacedFiles};
 
+/// Replaces a longer `file.delete.delay.ms` on a full disk.
+const FULL_DISK_DELETE_DELAY_MS: u64 = 1000;
+
 #[derive(Default)]
 pub(super) struct Cleaning {
     /// The generation of the latest plan. One counter serves the shard, so that a pass that outlives its partition cannot
@@ -79,7 +82,8 @@ impl Cleaning {
         }
         check_result(plan, result);
         let unreferenced_after = cx.checkpointer.count_when_recorded_twice(cx.env);
-        let keep_until_ms = cx.env.now.monotonic_ms.saturating_add(plan.config.file_delete_delay_ms);
+        let delay_max_ms = if cx.env.is_disk_full { FULL_DISK_DELETE_DELAY_MS } else { u64::MAX };
+        let keep_until_ms = cx.env.now.monotonic_ms.saturating_add(plan.config.file_delete_delay_ms.min(delay_max_ms));
         let state = cx.partitions.live(handle);
         for replacement in &result.replacements {
             let replaced = replace(state, replacement, plan.generation).into_iter().map(|(segment, next)| ReplacedSegment {

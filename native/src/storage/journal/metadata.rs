@@ -21,6 +21,8 @@ pub use records::{decode_records, encode_records};
 
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode, SyncMethod, BLOCK_SIZE};
+use crate::storage::checkpointer::release_reserve;
+use crate::storage::log::segment::DataPaths;
 use frame::HeaderLookup;
 use std::path::{Path, PathBuf};
 
@@ -216,6 +218,19 @@ impl MetadataJournal {
         Ok(())
     }
 
+    /// Releases the data directory's reserve file if nothing else gives the next frame room (rule 8).
+    async fn make_room(&mut self, files: &Files, size: u64) -> IoResult<()> {
+        if self.end + size <= self.reserved_end {
+            return Ok(());
+        }
+        let file = self.file(files).await?;
+        if files.call(Op::Allocate { file, position: self.end, size }).await.is_err_and(IoError::is_no_space) {
+            let data = self.directory.parent().expect("the metadata directory must have a parent");
+            release_reserve(files, &DataPaths::new(data).reserve()).await?;
+        }
+        Ok(())
+    }
+
     async fn file(&mut self, files: &Files) -> IoResult<FileId> {
         if self.file.is_none() {
             self.file = Some(files.open(&journal_path(&self.directory), OpenMode::Write).await?);
@@ -250,6 +265,8 @@ impl MetadataJournal {
         // Preallocate before writing, so that the space is still available once the disk fills up.
         let reserved = self.preallocate(files).await;
         self.record_failure(reserved)?;
+        let has_room = self.make_room(files, bytes.len() as u64).await;
+        self.record_failure(has_room)?;
         let written = self.write_at_end(files, &bytes).await;
         self.record_failure(written)?;
         self.last_sequence += 1;

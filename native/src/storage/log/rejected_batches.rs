@@ -50,7 +50,8 @@ impl RejectedBatches {
     /// Records a batch that was rejected, or whose verification may fail. Only the earliest missing sequence of each producer
     /// is kept.
     pub fn record(&mut self, (producer_id, producer_epoch): (i64, i16), base_sequence: i32, now_ms: u64) {
-        let is_earlier = |rejected: &&RejectedBatch| !rejected.is_expired(now_ms) && rejected.is_before(producer_epoch, base_sequence);
+        let is_earlier =
+            |rejected: &&RejectedBatch| !rejected.is_expired(now_ms) && rejected.is_before(producer_epoch, base_sequence);
         let base_sequence = self.find(producer_id).filter(is_earlier).map_or(base_sequence, |rejected| rejected.base_sequence);
         self.0.retain(|rejected| rejected.producer_id != producer_id);
         while self.0.len() == COUNT_MAX || self.0.front().is_some_and(|rejected| rejected.is_expired(now_ms)) {
@@ -76,7 +77,8 @@ impl RejectedBatches {
     pub fn on_stored(&mut self, header: &BatchHeader) {
         self.0.retain(|rejected| {
             let is_same_epoch = rejected.producer_epoch == header.producer_epoch && header.base_sequence >= 0;
-            rejected.producer_id != header.producer_id || (is_same_epoch && precedes(header.base_sequence, rejected.base_sequence))
+            rejected.producer_id != header.producer_id
+                || (is_same_epoch && precedes(header.base_sequence, rejected.base_sequence))
         });
     }
 

@@ -422,6 +422,22 @@ impl Store {
         self.env.events = events;
     }
 
+    /// Says that the node rejects producers for lack of disk space. The store then saves what is left for coordinators: it
+    /// preallocates little, and keeps the uncompacted part of a compacted log short (durability.md rule 8).
+    pub fn set_disk_full(&mut self, is_full: bool) {
+        self.env.is_disk_full = is_full;
+    }
+
+    #[must_use]
+    pub fn is_disk_full(&self) -> bool {
+        self.env.is_disk_full
+    }
+
+    /// Whether a segment could not grow on the full disk since the last call, on a leader or a follower.
+    pub fn take_lack_of_space(&mut self) -> bool {
+        std::mem::take(&mut self.env.has_lacked_space)
+    }
+
     #[must_use]
     pub fn offline(&self) -> Option<(IoError, OfflineCause)> {
         self.env.offline

@@ -187,6 +187,24 @@ impl Node {
         }
     }
 
+    /// See `Store::set_disk_full` and `Replicator::set_when_full`.
+    #[cfg(test)]
+    pub fn set_disk_full(
+        &mut self,
+        is_full: bool,
+        id: crate::storage::types::PartitionId,
+        when_full: crate::replication::WhenFull,
+        now_ms: u64,
+    ) {
+        self.run_disk(now_ms);
+        let Some(process) = &mut self.process else { return };
+        process.due_ms = 0;
+        for Shard { running, replicator, .. } in &mut process.shards {
+            running.store.set_disk_full(is_full);
+            replicator.set_when_full(&mut running.store, self.harness.now(), id, when_full);
+        }
+    }
+
     /// When the process next has work, apart from its sockets.
     pub fn due_ms(&self) -> u64 {
         let Some(process) = &self.process else { return u64::MAX };

@@ -412,7 +412,9 @@ impl World {
             // A deposed leader does not know the batches that its successors have acknowledged.
             Err(OutOfOrderSequence { .. }) if is_deposed => producer.disconnect(self.now_ms),
             Err(OutOfOrderSequence { .. }) if may_be_forgotten => producer.start_over(),
-            Err(NotLeader | NotEnoughReplicas | NoSpace | UnknownPartition | PrematureSequence { .. }) => producer.disconnect(self.now_ms),
+            Err(NotLeader | NotEnoughReplicas | NoSpace | UnknownPartition | PrematureSequence { .. }) => {
+                producer.disconnect(self.now_ms)
+            }
             Err(LeaderChanged | NotEnoughReplicasAfterAppend | ReplicationTimedOut) => {
                 self.stats.add("appends with an unknown outcome", 1);
                 producer.disconnect(self.now_ms);

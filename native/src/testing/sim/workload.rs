@@ -551,7 +551,9 @@ impl Workload {
             AppendError::NoTransaction => self.options.has_transactions,
             AppendError::NoSpace => self.options.may_be_full,
             // Expected after an earlier batch was rejected, for example for lack of space.
-            AppendError::PrematureSequence { .. } | AppendError::OutOfOrderSequence { .. } => self.options.may_be_full || self.is_stale_after_rewind(id, content),
+            AppendError::PrematureSequence { .. } | AppendError::OutOfOrderSequence { .. } => {
+                self.options.may_be_full || self.is_stale_after_rewind(id, content)
+            }
             _ => false,
         };
         if !is_expected {

@@ -67,6 +67,7 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
   },
   'node-state-changed': { type: 'node-state-changed', nodeId: 2, brokerEpoch: 7, state: 'fenced' },
   'node-departure-set': { type: 'node-departure-set', nodeId: 2, departure: 'removing', throttle: 2 ** 33 },
+  'node-disk-changed': { type: 'node-disk-changed', nodeId: 2, isFull: true },
   'node-removed': { type: 'node-removed', nodeId: 2, brokerEpoch: 7 },
   'recovery-set': {
     type: 'recovery-set',

@@ -13,6 +13,7 @@ import type { Kind } from './kind.js';
 import { type MetadataVersionSet, metadataVersionSet } from './metadata-version-set.js';
 import { type NodeConfigsSet, nodeConfigsSet } from './node-configs-set.js';
 import { type NodeDepartureSet, nodeDepartureSet } from './node-departure-set.js';
+import { type NodeDiskChanged, nodeDiskChanged } from './node-disk-changed.js';
 import { type NodeKnown, nodeKnown } from './node-known.js';
 import { type NodeRegistered, nodeRegistered } from './node-registered.js';
 import { type NodeRemoved, nodeRemoved } from './node-removed.js';
@@ -49,6 +50,7 @@ export type MetadataRecord =
   | NodeRegistered
   | NodeStateChanged
   | NodeDepartureSet
+  | NodeDiskChanged
   | NodeRemoved
   | RecoverySet
   | PartitionsChanged
@@ -78,6 +80,7 @@ const kinds: { readonly [T in MetadataRecord['type']]: KindOf<T> } = {
   'node-registered': nodeRegistered,
   'node-state-changed': nodeStateChanged,
   'node-departure-set': nodeDepartureSet,
+  'node-disk-changed': nodeDiskChanged,
   'node-removed': nodeRemoved,
   'recovery-set': recoverySet,
   'partitions-changed': partitionsChanged,
@@ -96,7 +99,7 @@ const byKind: ReadonlyMap<number, Kind<MetadataRecord>> = new Map(
 );
 
 /** The highest kind that each metadata version has, from version 1. Higher kinds belong to the version after the last. */
-const lastKinds = [16, 18];
+const lastKinds = [16, 18, 27, 27];
 
 /** The lowest metadata version in which the record may be written. */
 export function metadataVersionOf({ type }: MetadataRecord): number {

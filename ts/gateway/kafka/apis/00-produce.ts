@@ -238,7 +238,9 @@ export type AppendResult = Result<AppendInfo | undefined, Failure>;
  */
 export function producedResponse(request: Request, results: readonly AppendResult[], guard?: ProducerSequenceGuard): Response {
   let next = 0;
-  return responseOf(request, (topic, index) => partitionResponse(index, guarded(guard, request.topicData[topic], index, results[next++])));
+  return responseOf(request, (topic, index) =>
+    partitionResponse(index, guarded(guard, request.topicData[topic], index, results[next++])),
+  );
 }
 
 function partitionResponse(index: number, result: AppendResult | undefined): PartitionResponse {

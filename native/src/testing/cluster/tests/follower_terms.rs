@@ -84,6 +84,35 @@ fn a_paused_follower_takes_no_batches_and_stays_out_of_the_isr_but_frees_its_dis
 }
 
 #[test]
+fn a_follower_with_a_full_disk_copies_only_as_much_as_it_is_told_to() {
+    use crate::replication::WhenFull::{CatchUp, KeepUp, Pause};
+    let mut world = three_nodes(Durability::Fsync);
+    commit(&mut world, 3);
+    let id = crate::testing::cluster::plan::partition_id(0);
+    let frame_size = world.plan.replication.frame_size;
+    // Whether the disk is full, what the follower is told, the size of each of three new batches, and whether it gets them.
+    let steps = [
+        (true, KeepUp, 100, true),
+        (true, Pause, frame_size, false),
+        (true, KeepUp, 100, false),
+        (true, CatchUp, 100, true),
+        (true, Pause, 100, false),
+        (false, Pause, 100, true),
+    ];
+    for (step, (is_full, when_full, size, is_copied)) in steps.into_iter().enumerate() {
+        let (now_ms, before) = (world.now_ms, offsets(&world, 3).log_end);
+        world.node(3).set_disk_full(is_full, id, when_full, now_ms);
+        world.run_for(100).unwrap();
+        (0..3).for_each(|_| world.producers[0].push(1, size, now_ms));
+        world.run_for(7000).unwrap();
+        let expected = if is_copied { offsets(&world, 1).log_end } else { before };
+        assert_eq!(offsets(&world, 3).log_end, expected, "step {step}");
+        assert_eq!(world.controller.metadata.partitions[0].role.isr.contains(&3), is_copied, "step {step}");
+    }
+    finish(world);
+}
+
+#[test]
 fn the_low_watermark_waits_until_every_in_sync_replica_has_deleted_the_records() {
     let mut world = three_nodes(Durability::Fsync);
     let low_watermark = |world: &World| world.nodes[0].log(0).and_then(|log| log.replica.low_watermark(log.log_start));

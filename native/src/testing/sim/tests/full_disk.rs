@@ -2,12 +2,12 @@
 //! (durability.md rule 8). The last test covers anomaly row 23, a restart on a full disk.
 
 use super::fixture::{batch_of, builder_of, id, sequenced, Fixture, Response};
-use crate::storage::log::rejected_batches::PREMATURE_MAX;
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind, SimDisk, SimIo};
 use crate::io::disk::task::block_on;
 use crate::io::{IoError, Op, OpenMode};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
+use crate::storage::log::rejected_batches::PREMATURE_MAX;
 use crate::storage::types::{Durability, Offset};
 use crate::storage::{AppendError, PartitionOp, StoreConfig, StoreError};
 use crate::testing::sim::harness::{small_config, small_log};
@@ -17,7 +17,7 @@ const FULL: Fault = Fault::Error(IoError::NO_SPACE);
 const DISK_SIZE: u64 = 64 << 20;
 
 /// Allocates every free block on the disk.
-pub(super) fn fill(disk: &SimDisk) {
+pub(crate) fn fill(disk: &SimDisk) {
     disk.set_capacity(Some(DISK_SIZE));
     let mut io = SimIo::new(disk);
     block_on(&mut io, |files| async move {

@@ -14,7 +14,7 @@ mod expiry;
 mod faults;
 pub(crate) mod fixture;
 mod followers;
-mod full_disk;
+pub(crate) mod full_disk;
 mod imports;
 mod journal;
 mod journal_locations;

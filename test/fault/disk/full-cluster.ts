@@ -1,0 +1,83 @@
+import { symlinkSync } from 'node:fs';
+import { expect, onTestFinished } from 'vitest';
+import { type Client, connect, text } from '../../../ts/sdk/node/index.js';
+import { ProcessCluster } from '../../support/cluster-process.mjs';
+import { newDirectory } from '../../support/directory.js';
+import { FaultyDisk } from '../../support/faulty-disk.mjs';
+import { killAll } from '../../support/node-process.mjs';
+
+export const patience = { timeout: 60_000, interval: 200 };
+
+/** Three nodes, each on a small disk of its own, and a client. They end with the test. */
+export class SmallCluster {
+  readonly processes: ProcessCluster;
+  readonly disks: readonly FaultyDisk[];
+  readonly client: Client;
+
+  private constructor(processes: ProcessCluster, disks: readonly FaultyDisk[], client: Client) {
+    this.processes = processes;
+    this.disks = disks;
+    this.client = client;
+  }
+
+  static async start(options: readonly string[] = []): Promise<SmallCluster> {
+    const processes = await ProcessCluster.plan(await newDirectory(), { options: ['--journal', '8MiB', ...options] });
+    const disks = processes.nodeIds.map(() => new FaultyDisk(160));
+    let client: Client | undefined;
+    onTestFinished(async () => {
+      await client?.destroy();
+      killAll();
+      for (const disk of disks) await disk.remove();
+    });
+    for (const [index, disk] of disks.entries()) symlinkSync(disk.path, processes.dataOf(index + 1));
+    await Promise.all(processes.nodeIds.map((nodeId) => processes.start(nodeId)));
+    client = await connect(processes.gateways);
+    return new SmallCluster(processes, disks, client);
+  }
+
+  get kafka(): string {
+    return this.processes.kafkaAddresses.join();
+  }
+
+  async fullCount(): Promise<number> {
+    const responses = await Promise.all(this.processes.gateways.map((gateway) => fetch(`http://${gateway}/readyz`)));
+    const reasons = await Promise.all(responses.map((response) => response.text()));
+    return reasons.filter((reason) => reason.includes('free up disk space')).length;
+  }
+
+  /** Fills every disk to the last byte, as another program would. */
+  async fill(): Promise<void> {
+    for (const disk of this.disks) disk.fill();
+    await expect.poll(() => this.fullCount(), patience).toBe(3);
+  }
+
+  async empty(): Promise<void> {
+    for (const disk of this.disks) disk.empty();
+    await expect.poll(() => this.fullCount(), patience).toBe(0);
+  }
+
+  /** Writes the values to the partitions of a topic in turn. */
+  async write(topic: string, partitionsCount: number, values: readonly string[]): Promise<void> {
+    const producer = this.client.producer();
+    await Promise.all(values.map((value, index) => producer.send({ topic, partition: index % partitionsCount, value })));
+    await producer.close();
+  }
+
+  /** Reads `count` committed records as a member of a new group, and waits until the group has committed them. */
+  async drain(group: string, topic: string, count: number): Promise<readonly unknown[]> {
+    const values: unknown[] = [];
+    const consumer = this.client.consumer({ topics: [topic], group, from: 'beginning', valueDeserializer: text.deserialize });
+    const running = consumer.run({ eachMessage: ({ value }) => values.push(value) });
+    await expect.poll(() => values.length, patience).toBeGreaterThanOrEqual(count);
+    await Promise.all([consumer.close(), running]);
+    expect(await this.committedCount(group)).toBeGreaterThanOrEqual(count);
+    return values.sort();
+  }
+
+  async committedCount(group: string): Promise<number> {
+    const topics = [...(await this.client.admin.fetchOffsets(group)).values()];
+    return topics.flatMap((partitions) => [...partitions.values()]).reduce((sum, { offset }) => sum + offset, 0);
+  }
+}
+
+export const numbered = (count: number) => Array.from({ length: count }, (_, index) => String(index).padStart(6, '0'));

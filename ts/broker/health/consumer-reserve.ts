@@ -1,0 +1,27 @@
+import { unlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { holdDiskSpace } from '../../native/disk-space.js';
+import type { Reserve } from './disk-watch.js';
+
+/**
+ * The files `reserve.1` and up, which hold disk space for offset commits and transaction markers. They are separate from the
+ * store's `reserve`, so that consumers cannot use up what a restart or a deletion needs.
+ */
+export function consumerReserve(data: string): Reserve {
+  const paths = [1, 2, 3, 4].map((number) => join(data, `reserve.${number}`));
+  return {
+    partsCount: paths.length,
+    fill: (partSize) => void paths.every((path) => holdDiskSpace(path, partSize)),
+    releasePart: () => paths.some(remove),
+  };
+}
+
+/** Returns false if the file is gone already, or the disk has failed, which the store reports. */
+function remove(path: string): boolean {
+  try {
+    unlinkSync(path);
+    return true;
+  } catch {
+    return false;
+  }
+}

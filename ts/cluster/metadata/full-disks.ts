@@ -1,0 +1,29 @@
+// The rules for replicas on full disks (decision 0132).
+//
+// A node with a full disk gives up a replica only if the partition can spare it: if min.insync.replicas other members of the
+// ISR have room. Otherwise the replica stays in sync and the partition rejects producers, so that its high watermark still
+// moves and its transactions still end. The replicas of the coordinators' topics always stay.
+
+import type { Failure } from '../../model/errors.js';
+import { isCoordinatorTopic } from '../../model/internal-topics.js';
+import { requiredIsrCount } from '../../model/reassignment.js';
+import type { WhenFull } from '../../model/replication.js';
+import { minInSyncReplicasOf } from '../../model/topic-config.js';
+import type { Image, PartitionImage, TopicImage } from './image.js';
+
+/** What the partition's replicas do while their disks are full. */
+export function whenFull({ nodes, topicDefaults }: Image, topic: TopicImage, partition: PartitionImage): WhenFull {
+  if (isCoordinatorTopic(topic.name)) return 'catch-up';
+  const isFull = (nodeId: number) => nodes.get(nodeId)?.isDiskFull === true;
+  if (!partition.replicas.some(isFull)) return 'pause';
+  const required = requiredIsrCount(partition, minInSyncReplicasOf(topic.configs, topicDefaults));
+  return partition.isr.filter((nodeId) => !isFull(nodeId)).length < required ? 'keep-up' : 'pause';
+}
+
+/** Why the leader rejects producers, if it relies on a follower whose disk is full. Its own disk is checked elsewhere. */
+export function fullFollowerRejection(image: Image, topic: TopicImage, partition: PartitionImage): Failure | undefined {
+  const full = partition.isr.find((nodeId) => nodeId !== partition.leader && image.nodes.get(nodeId)?.isDiskFull);
+  if (full === undefined || whenFull(image, topic, partition) !== 'keep-up') return undefined;
+  const message = `the disk of node ${full} is full, and too few other replicas are in sync: free up disk space or reduce retention`;
+  return { error: 'disk-full', message };
+}
