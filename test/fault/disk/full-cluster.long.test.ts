@@ -1,11 +1,15 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { text } from '../../../ts/sdk/node/index.js';
+import { connect, text } from '../../../ts/sdk/node/index.js';
 import { kcat } from '../../conformance/kafka-clients.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { FaultyDisk } from '../../support/faulty-disk.mjs';
+import { killAll, startNode } from '../../support/node-process.mjs';
 import { holdOpen } from '../../support/transactions.js';
 import { numbered, patience, SmallCluster } from './full-cluster.js';
 
@@ -124,4 +128,29 @@ test('on full disks, commits that are larger than the reserve together and hundr
     if (offset % 8 === 0) await admin.alterTopicConfigs('t', { 'retention.bytes': String(2 ** 30 + offset) });
   }
   expect(await cluster.fullCount()).toBe(3);
+});
+
+test('a node whose metadata finds no space at all exits with a code after which systemd restarts it', async () => {
+  const disk = new FaultyDisk(96);
+  onTestFinished(async () => {
+    killAll();
+    await disk.remove();
+  });
+  const start = () => startNode(join(disk.path, 'data'), ['--journal', '8MiB', '--shards', '1']);
+  const node = await start();
+  const client = await connect(node.gateway);
+  await client.admin.createTopic('t');
+  // As if another program had taken every reserve that the node released.
+  for (const name of readdirSync(join(disk.path, 'data'))) if (name.startsWith('reserve')) rmSync(join(disk.path, 'data', name));
+  disk.fill();
+  const changeUntilExit = async () => {
+    for (let size = 1; size < 1000; size++) await client.admin.alterTopicConfigs('t', { 'retention.bytes': String(size << 20) });
+  };
+  expect(await Promise.race([node.exited, changeUntilExit()])).toBe(1);
+  expect(node.log.join('\n')).toContain('free up disk space');
+  await client.destroy();
+  disk.empty();
+  const again = await connect((await start()).gateway);
+  expect((await again.admin.describeTopic('t')).partitions).toHaveLength(1);
+  await again.close();
 });

@@ -9,6 +9,7 @@ import type { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import type { Failure } from '../../../ts/model/ports.js';
 import { failed, ok } from '../../../ts/model/result.js';
+import { failureOfRejection } from '../../../ts/shard/failures.js';
 import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
 import { BatchPlan } from '../../../ts/wire/records/build.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
@@ -73,6 +74,11 @@ test.each<readonly [Failure['error'], keyof typeof kafkaErrors]>([
   ['duplicate-sequence', 'DUPLICATE_SEQUENCE_NUMBER'],
 ])('maps the shard error %s to %s', (error, name) => {
   expect(produceResponses(failingWith({ error, message: 'why' }))).toMatchObject(errorResponse(name, 'why'));
+});
+
+test('a batch behind a temporarily rejected one gets a retriable error instead of a sequence error', () => {
+  const premature = failureOfRejection({ code: 'premature-sequence', details: [1, 2, 0] }, undefined);
+  expect(produceResponses(failingWith(premature))).toMatchObject(errorResponse('NOT_ENOUGH_REPLICAS'));
 });
 
 const mustNotBeCalled = () => {

@@ -25,10 +25,10 @@ export const optionalTools = {
     probe: [chromiumPath(), '--version'],
     install: 'apt-get install chromium, or MILLRACE_CHROMIUM=/path/to/chromium',
   },
-  // Partitioned loop devices in a private mount namespace, as test/support/faulty-disk.mjs requires, and libfaketime.
+  // Partitioned loop devices in a private mount namespace, as test/support/faulty-disk.mjs requires, libfaketime and kcat.
   disks: {
-    probe: ['sh', '-c', diskProbe],
-    install: 'root with loop devices; apt-get install e2fsprogs mount util-linux perl-base libfaketime',
+    probe: ['sh', '-c', `kcat -V || exit; ${diskProbe}`],
+    install: 'root with loop devices; apt-get install e2fsprogs mount util-linux perl-base libfaketime kcat',
   },
   // A token bucket filter on loopback in a private network namespace, as test/fault/network/link.ts requires.
   tc: {

@@ -395,7 +395,7 @@ fn full_disk_releases_the_reserve_file_once_the_preallocated_space_is_used_up() 
     for number in 0..200 {
         consensus.propose(content(number)).expect("the node is the leader");
         consensus.process_ready(&mut io).expect("the reserve makes room");
-        consensus.write_commit_marker(&mut io).expect("the reserve makes room");
+        consensus.write_now(&mut io, None).expect("the reserve makes room");
     }
 }
 
