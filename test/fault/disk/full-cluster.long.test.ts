@@ -146,7 +146,8 @@ test('a node whose metadata finds no space at all exits with a code after which 
   const changeUntilExit = async () => {
     for (let size = 1; size < 1000; size++) await client.admin.alterTopicConfigs('t', { 'retention.bytes': String(size << 20) });
   };
-  expect(await Promise.race([node.exited, changeUntilExit()])).toBe(1);
+  await expect(changeUntilExit()).rejects.toMatchObject({ code: 'connection-lost' });
+  expect(await node.exited).toBe(1);
   expect(node.log.join('\n')).toContain('free up disk space');
   await client.destroy();
   disk.empty();

@@ -130,8 +130,11 @@ test('partitions created on a full disk report disk-full and are served once spa
   const client = await connect(node.gateway);
   const kept = await new Writer(client, 'kept').create();
   await kept.writeAll(16);
-  // Leave enough space for the topic's metadata, but not for its partition directories.
+  // Leave enough space for the topic's metadata, but not for its partition directories. The node must not look meanwhile,
+  // because the disk is completely full for a moment.
+  process.kill(node.pid, 'SIGSTOP');
   disk.fill(64);
+  process.kill(node.pid, 'SIGCONT');
   const why =
     /partition \d+ of the topic has no disk space for its files \(ENOSPC: .*\): it will be served once space is available/;
   const diskFull = { code: 'disk-full', retriable: true, reason: expect.stringMatching(why) };
