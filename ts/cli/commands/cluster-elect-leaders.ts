@@ -17,7 +17,7 @@ export const command = defineCommand({
     partition: { kind: 'count', short: 'p', value: 'N', min: 0, max: 100_000, help: 'only this partition of --topic' },
     unclean: {
       kind: 'flag',
-      help: 'give each offline partition any live replica as leader; acknowledged records that this replica lacks are lost for good',
+      help: 'give each offline partition its best live replica as leader; acknowledged records that this replica lacks are lost for good',
     },
     ...jsonOption,
     ...clientOptions,
