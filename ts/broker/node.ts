@@ -537,7 +537,8 @@ export class Node {
     await repairStopped;
     const problems = await Promise.all(this.#threads.map((thread) => thread.close()));
     await this.#records.close();
-    if (problems.flat().length === 0) recordCleanStop(this.#data, this.#directory);
+    // A run that never became ready has not made up for a crash before it.
+    if (problems.flat().length === 0 && this.#addresses !== undefined) recordCleanStop(this.#data, this.#directory);
     // Remove the file before releasing the lock, after which it could belong to another node.
     removeNodeFile(this.#data, this.#log);
     this.#directory.close();

@@ -35,6 +35,7 @@ export const startSections: readonly HelpSection[] = [
     'peer-advertised',
     'default.replication.factor',
     'unclean.recovery.timeout.ms',
+    'controller.quorum.recovery.timeout.ms',
   ]),
   advanced('Balancing', Object.keys(balanceSettings) as Name[]),
   advanced('TLS', Object.keys(tlsSettings) as Name[]),

@@ -120,6 +120,7 @@ class TestLog implements MetadataLog {
   }
 
   join = notAlone;
+  guardVotes = notAlone;
   forgetLeader = notAlone;
   transferLeadership = notAlone;
   proposeChange = notAlone;

@@ -85,6 +85,9 @@ type Phase = 'replaying' | 'joining' | 'opening' | 'opened' | 'ready' | 'stopped
 const capacityDefault = 1024;
 /** Committed changes cannot be refused, so a node that has not applied this many gives up. */
 const pendingChangesMax = 65_536;
+const forkAdvice =
+  "A voter's disk forgot it while this node was away. Keep the data directory, which may hold topics that the cluster lacks " +
+  '(see millrace log dump), and start the node with an empty one';
 const stalledMessage = `a data thread has not applied the last ${pendingChangesMax} metadata changes; check the disk and restart the node`;
 
 /**
@@ -254,13 +257,15 @@ export class ControlPlane {
   /** Replays the metadata log and sets out to register this node. `onReady` or `onFatal` follows, perhaps much later. */
   start(): void {
     const { raft } = this.#replica;
-    const { peers, identity } = this.#options;
+    const { log, peers, identity, description, settings } = this.#options;
     const others = raft.members.map(({ member }) => nodeOf(member)).filter((nodeId) => nodeId !== identity.nodeId);
     if (peers === undefined && (others.length > 0 || raft.state.member !== identity.nodeId)) {
       this.#fatal('wrongUsage', 'the data directory belongs to a cluster of several nodes: start this node with --peer');
       return;
     }
     if (raft.isBlank && peers?.quorum.length === 0 && peers.join === undefined) this.#log.onFoundingAlone();
+    if (peers !== undefined && !description.hasStoppedCleanly)
+      log.guardVotes(Math.ceil(settings.quorumRecoveryTimeoutMs / tickMs));
     raft.start();
     if (this.#bootstrap.isMember && raft.members.filter(({ isVoter }) => isVoter).length === 1) raft.campaign();
     if (this.#phase === 'stopped') return;
@@ -376,6 +381,7 @@ export class ControlPlane {
   #step(link: Link, message: Uint8Array): void {
     const failure = this.#links.isToMember(link) ? this.#replica.raft.step(link.peer.memberId, message) : undefined;
     if (failure?.code === 'log-went-back') this.#bootstrap.onReplaced(failure.message);
+    else if (failure?.code === 'log-forked') this.#fatal('corruption', `${failure.message}. ${forkAdvice}`);
     else if (failure !== undefined) link.close(failure.message);
     else this.#campaigner.onRaftMessage(link.peer.memberId);
   }

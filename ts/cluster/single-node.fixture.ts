@@ -40,6 +40,7 @@ export function singleNodeOptions(node: SingleNode): ControlPlaneOptions {
       transactionsTopic: { configs: {} },
       auditTopic: { configs: {} },
       recoveryTimeoutMs: 0,
+      quorumRecoveryTimeoutMs: 0,
       groupSettings: defaultGroupConfigSettings,
     },
   };

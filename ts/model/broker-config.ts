@@ -132,6 +132,14 @@ export const brokerSettings = {
     max: 2 ** 31 - 1,
     help: 'How long a partition stays offline to wait for absent replicas, if those that are running have crashed and may have lost records. Afterwards the longest available log is elected.',
   },
+  'controller.quorum.recovery.timeout.ms': {
+    kind: 'count',
+    value: 'MS',
+    default: 10_000,
+    min: 0,
+    max: 2 ** 31 - 1,
+    help: 'How long a voter that has crashed waits for absent voters before it helps to elect a controller without them. They may hold metadata that its disk has lost.',
+  },
   'follower-reads': {
     kind: 'flag',
     default: true,

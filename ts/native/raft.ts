@@ -63,6 +63,11 @@ export class Consensus {
     return this.#native.foundWith(content) ?? undefined;
   }
 
+  /** After a crash: withholds this node's vote until it has heard from the other voters, for at most this long. */
+  guardVotes(waitTicks: number): void {
+    this.#native.guardVotes(waitTicks);
+  }
+
   /** Starts an election now. A quorum of one becomes leader immediately. */
   campaign(): Failure | undefined {
     return this.#native.campaign() ?? undefined;

@@ -247,6 +247,11 @@ impl BindingConsensus {
     }
 
     #[napi]
+    pub fn guard_votes(&mut self, wait_ticks: u32) {
+        guarded(|| self.open.iter_mut().for_each(|(consensus, _)| consensus.guard_votes(wait_ticks)));
+    }
+
+    #[napi]
     pub fn forget_leader(&mut self) {
         guarded(|| self.open.iter_mut().for_each(|(consensus, _)| consensus.forget_leader()));
     }

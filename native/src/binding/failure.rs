@@ -31,6 +31,7 @@ pub enum FailureCode {
     Busy,
     NotLeader,
     LogWentBack,
+    LogForked,
     OutOfRange,
     LeaderEpochUsed,
     Closed,
@@ -121,6 +122,10 @@ impl From<ConsensusError> for BindingFailure {
             ConsensusError::NotLeader => Self::new(FailureCode::NotLeader, "this node is not the leader of the metadata quorum"),
             ConsensusError::Busy => Self::new(FailureCode::Busy, "too many metadata proposals are waiting to be committed"),
             ConsensusError::Malformed => Self::new(FailureCode::WrongSetting, "the message is not a valid Raft message"),
+            ConsensusError::LogForked { index } => Self::new(
+                FailureCode::LogForked,
+                format!("the cluster has lost metadata that this node holds, from entry {index} on"),
+            ),
             ConsensusError::LogWentBack => Self::new(FailureCode::LogWentBack, "the metadata log lacks entries that it once had"),
         }
     }

@@ -10,6 +10,7 @@
 //! in the same order.
 
 mod election;
+mod lost_entries;
 mod members;
 mod message_check;
 mod persistence;
@@ -28,6 +29,7 @@ use crate::io::disk::task::block_on;
 use crate::io::{Io, IoError};
 use crate::storage::journal::metadata::{self, decode_records, MetadataError, MetadataJournal};
 use election::{ELECTION_TICKS, HEARTBEAT_TICKS};
+use lost_entries::{contradicted_entry, VoteGuard, TERMS_SKIPPED};
 use members::node_of;
 use persistence::Persistence;
 use protobuf::Message as _;
@@ -51,6 +53,10 @@ pub enum ConsensusError {
     Malformed,
     /// The leader knows that this member stored entries which its log does not have: the directory is an older copy.
     LogWentBack,
+    /// The leader has another entry at an index that is committed here: the other voters have lost it.
+    LogForked {
+        index: u64,
+    },
 }
 
 impl From<MetadataError> for ConsensusError {
@@ -121,6 +127,7 @@ pub struct Consensus {
     persistence: Persistence,
     /// Messages that a finished write has released, for the next `take_ready`.
     released: Vec<Message>,
+    vote_guard: Option<VoteGuard>,
     failed: Option<IoError>,
 }
 
@@ -166,7 +173,7 @@ impl Consensus {
         let member = stored.own_member.or(owner).unwrap_or_else(|| stored.snapshot.voters[0]);
         let (persistence, members) = (Persistence::new(journal, &stored), stored.members_at(stored.snapshot.index));
         let node = start_raft(member, stored, 0)?;
-        Ok(Self { node, members, persistence, released: Vec::new(), failed: None })
+        Ok(Self { node, members, persistence, released: Vec::new(), vote_guard: None, failed: None })
     }
 
     /// Takes on the member id that the controller has issued to this node. A log without any record is emptied, so that
@@ -302,6 +309,11 @@ impl Consensus {
         Ok((self.node.raft.raft_log.last_index(), self.node.raft.term))
     }
 
+    /// Call this at the start if the node has crashed, so that its log may have lost entries. See `lost_entries.rs`.
+    pub fn guard_votes(&mut self, wait_ticks: u32) {
+        self.vote_guard = Some(VoteGuard::new(wait_ticks));
+    }
+
     /// Forgets a leader whose process is known to be dead. Until a voter does, it ignores vote requests for a whole
     /// election timeout.
     pub fn forget_leader(&mut self) {
@@ -333,6 +345,19 @@ impl Consensus {
             let is_from_leader = message.term >= raft.term && self.members.contains(from);
             return Err(if is_from_leader { ConsensusError::LogWentBack } else { ConsensusError::Malformed });
         }
+        let log = &raft.raft_log;
+        if let Some(index) = contradicted_entry(&message, &log.store.stored, log.committed).filter(|_| message.term >= raft.term)
+        {
+            return Err(ConsensusError::LogForked { index });
+        }
+        let own = (log.last_term(), log.last_index());
+        if self.vote_guard.as_mut().is_some_and(|guard| !guard.admits(&message, own, &self.members.voters)) {
+            return Ok(());
+        }
+        // The log has all that earlier terms committed, and this heartbeat has shown that it lacks nothing of the present one.
+        if message.get_msg_type() == MessageType::MsgHeartbeat && log.term(log.committed).is_ok_and(|term| term == message.term) {
+            self.vote_guard = None;
+        }
         if message.get_msg_type() == MessageType::MsgAppend && self.persistence.is_full() {
             return Ok(());
         }
@@ -344,6 +369,12 @@ impl Consensus {
 
     /// A candidate does not time out, because its votes take as long as the voters' syncs. The caller campaigns again.
     pub fn tick(&mut self) {
+        let raft = &mut self.node.raft;
+        if raft.state == StateRole::Leader {
+            self.vote_guard = None;
+        } else if self.vote_guard.take_if(|guard| guard.tick(&self.members.voters)).is_some() {
+            raft.become_follower(raft.term + TERMS_SKIPPED, INVALID_ID);
+        }
         if self.node.raft.state == StateRole::Candidate {
             return;
         }

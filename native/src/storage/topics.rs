@@ -253,7 +253,11 @@ fn open_error(error: ConsensusError) -> OpenError {
         ConsensusError::Corrupt(what) => OpenError::Corrupt(what),
         ConsensusError::NewerFormat(format) => OpenError::NewerFormat(format!("the metadata journal has format {format}")),
         ConsensusError::Rejected(why) => OpenError::Rejected(why),
-        ConsensusError::NotLeader | ConsensusError::Busy | ConsensusError::Malformed | ConsensusError::LogWentBack => {
+        ConsensusError::NotLeader
+        | ConsensusError::Busy
+        | ConsensusError::Malformed
+        | ConsensusError::LogWentBack
+        | ConsensusError::LogForked { .. } => {
             unreachable!("a single-node quorum is always leader and commits its own proposals: {error:?}")
         }
     }

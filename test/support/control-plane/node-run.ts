@@ -107,6 +107,7 @@ export class NodeRun {
           auditTopic: { configs: {} },
           balance: world.balance,
           recoveryTimeoutMs: 300_000,
+          quorumRecoveryTimeoutMs: 10_000,
           groupSettings: defaultGroupConfigSettings,
         },
         peers: {

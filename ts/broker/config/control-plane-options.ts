@@ -50,6 +50,7 @@ export function controlPlaneOptions(
       auditTopic: auditTopicSettings(config),
       groupSettings: groupConfigSettingsOf(config),
       recoveryTimeoutMs: config['unclean.recovery.timeout.ms'],
+      quorumRecoveryTimeoutMs: config['controller.quorum.recovery.timeout.ms'],
       balance: {
         leaderCheckMs: config['auto.leader.rebalance.enable']
           ? 1000 * config['leader.imbalance.check.interval.seconds']

@@ -57,6 +57,8 @@ export interface ControllerSettings {
   readonly balance?: BalanceSettings;
   /** `unclean.recovery.timeout.ms`. */
   readonly recoveryTimeoutMs: number;
+  /** `controller.quorum.recovery.timeout.ms`. */
+  readonly quorumRecoveryTimeoutMs: number;
 }
 
 /**

@@ -107,7 +107,7 @@ export class Bootstrap {
     }
     const voters = replica.raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => nodeOf(member));
     if (!this.#ports.isRegistered())
-      return `a majority of the voters (nodes ${voters.sort((a, b) => a - b).join(', ')}) must be running and reachable`;
+      return `a majority of the voters (nodes ${voters.sort((a, b) => a - b).join(', ')}) must be running and reachable; after a crash they wait up to controller.quorum.recovery.timeout.ms for the rest`;
     const missing = this.#missingVoters();
     return missing.length > 0
       ? `these nodes in --quorum have not joined yet: ${missing.join(', ')}`
@@ -153,7 +153,7 @@ export class Bootstrap {
 
   /**
    * This node's copy of the metadata log is not the one that the cluster knows under its member ID. It must not vote or
-   * acknowledge in that name, so it joins again, and the controller treats its partitions as those of a wiped disk.
+   * acknowledge in that name, so it joins again, and the controller no longer trusts its replicas to be complete.
    */
   onReplaced(reason: string): void {
     if (this.#needsAdmission) return;

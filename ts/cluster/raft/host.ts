@@ -17,6 +17,7 @@ export interface MetadataLog {
   snapshot(): LogEntry;
   join(member: number): Failure | undefined;
   campaign(): Failure | undefined;
+  guardVotes(waitTicks: number): void;
   forgetLeader(): void;
   transferLeadership(member: number): void;
   propose(content: Uint8Array): Result<LogPosition, Failure>;

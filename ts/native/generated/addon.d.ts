@@ -155,6 +155,7 @@ export interface BindingConsensus {
   /** The voters and then the learners, each in order of their member ids. */
   members(): ReadonlyArray<ConsensusMember>
   join(member: number): Failure | null
+  guardVotes(waitTicks: number): void
   forgetLeader(): void
   transferLeadership(member: number): void
   step(from: number, message: Uint8Array): Failure | null
@@ -990,6 +991,7 @@ export type FailureCode =
   | 'busy'
   | 'not-leader'
   | 'log-went-back'
+  | 'log-forked'
   | 'out-of-range'
   | 'leader-epoch-used'
   | 'closed'

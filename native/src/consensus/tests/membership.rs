@@ -4,7 +4,7 @@ use super::*;
 use MemberChangeKind::{AddLearner, Demote, Promote, Remove};
 
 pub struct Node {
-    disk: SimDisk,
+    pub disk: SimDisk,
     io: SimIo,
     pub consensus: Consensus,
     pub delivered: Vec<u8>,

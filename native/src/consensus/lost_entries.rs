@@ -1,0 +1,76 @@
+//! Protects the metadata log from a disk that loses entries which it has reported as synced (decision 0128).
+//!
+//! Raft assumes that a voter keeps what it has acknowledged. Suppose that an entry is committed on voters A and B, and that A's
+//! disk forgets it in a power cut. A and C are then a majority without the entry, and their leader would overwrite it on B.
+//! A voter that has crashed therefore first hears how long the other logs are, and votes only for the longest. Every voter
+//! without a leader announces its log in a pre-vote request on each tick, so this needs no message of its own.
+
+use super::stored::StoredLog;
+use raft::eraftpb::{Message, MessageType};
+use std::collections::BTreeMap;
+
+/// The terms that a voter skips when it stops waiting. An absent voter may hold entries of terms that the others have forgotten,
+/// and Raft takes two entries with the same index and term for the same entry.
+pub const TERMS_SKIPPED: u64 = 100;
+/// The wait stands still when no voter has asked for a vote for this many ticks.
+const SILENT_TICKS_MAX: u32 = 10;
+
+/// The term and index of a log's last entry. Raft prefers the greater one.
+pub type LogEnd = (u64, u64);
+
+/// Withholds the vote of a node that has crashed, until it has caught up with a leader or has waited long enough.
+pub struct VoteGuard {
+    /// The log ends that the other voters have announced.
+    announced: BTreeMap<u64, LogEnd>,
+    silent_ticks: u32,
+    ticks_left: u32,
+}
+
+impl VoteGuard {
+    pub fn new(wait_ticks: u32) -> Self {
+        Self { announced: BTreeMap::new(), silent_ticks: 0, ticks_left: wait_ticks }
+    }
+
+    /// Whether Raft may see the message. A granted pre-vote is withheld too, because this node would then vote for itself.
+    pub fn admits(&mut self, message: &Message, own: LogEnd, voters: &[u64]) -> bool {
+        let candidate = match message.get_msg_type() {
+            MessageType::MsgRequestPreVote | MessageType::MsgRequestVote if voters.contains(&message.from) => {
+                self.announced.insert(message.from, (message.log_term, message.index));
+                self.silent_ticks = 0;
+                (message.log_term, message.index)
+            }
+            MessageType::MsgRequestPreVoteResponse if !message.reject => own,
+            _ => return true,
+        };
+        // That many other voters include one of every majority that this node was ever part of.
+        let needed = (voters.len() + 1 - majority(voters)).min(voters.len().saturating_sub(1));
+        self.announced.len() >= needed && self.announced.values().all(|other| candidate >= *other)
+    }
+
+    /// Returns true when the wait is over. It runs only while a majority is present, which could otherwise elect a leader.
+    pub fn tick(&mut self, voters: &[u64]) -> bool {
+        self.silent_ticks = self.silent_ticks.saturating_add(1);
+        if self.announced.len() + 1 < majority(voters).max(2) || self.silent_ticks > SILENT_TICKS_MAX {
+            return false;
+        }
+        self.ticks_left = self.ticks_left.saturating_sub(1);
+        self.ticks_left == 0
+    }
+}
+
+fn majority(voters: &[u64]) -> usize {
+    voters.len() / 2 + 1
+}
+
+/// The index of an entry that is committed here, and that a leader's message contradicts. The raft crate would accept such a
+/// message without comparing them, and the two nodes would go on with different metadata.
+pub fn contradicted_entry(message: &Message, stored: &StoredLog, committed: u64) -> Option<u64> {
+    let named = match message.get_msg_type() {
+        MessageType::MsgAppend => (message.index, message.log_term),
+        MessageType::MsgSnapshot => (message.get_snapshot().get_metadata().index, message.get_snapshot().get_metadata().term),
+        _ => return None,
+    };
+    let differs = |(index, term): &(u64, u64)| stored.term_of(*index).map_or(*term > stored.snapshot.term, |own| own != *term);
+    let entries = message.get_entries().iter().map(|entry| (entry.index, entry.term));
+    std::iter::once(named).chain(entries).take_while(|(index, _)| *index <= committed).find(differs).map(|(index, _)| index)
+}
