@@ -62,6 +62,8 @@ impl Recovery<'_> {
             reject_newer_format(&copies, "a checkpoint")?;
             // Without either file, a disk that is not mounted is more likely than damage.
             let may_heal = self.options.has_other_nodes && copies.valid.len() + copies.damaged > 0;
+            let incarnations = copies.valid.iter().filter_map(|copy| Some(Checkpoint::decode(&copy.payload)?.incarnation.number));
+            let newest = incarnations.max().unwrap_or(0);
             let own = copies.valid.into_iter().find_map(|copy| {
                 let checkpoint = Checkpoint::decode(&copy.payload)?;
                 (checkpoint.incarnation == superblock.incarnation).then_some((copy.generation, checkpoint))
@@ -72,6 +74,7 @@ impl Recovery<'_> {
                 None => {
                     let what = format!("shard {shard} has no valid checkpoint for this incarnation");
                     self.handle_lost_journal(shard, what, may_heal)?;
+                    self.incarnation_used = self.incarnation_used.max(newest);
                 }
             }
             found.push((ab_file, own.map(|(_, checkpoint)| checkpoint).unwrap_or_default()));
@@ -95,7 +98,7 @@ impl Recovery<'_> {
             let bare = entry.name.strip_suffix(TOMBSTONE_SUFFIX).unwrap_or(&entry.name);
             match PartitionId::from_directory(bare) {
                 Some(id) if bare != entry.name => drop(self.deleted.insert(id)),
-                Some(id) if self.catalog.live.contains_key(&id) => {
+                Some(id) if self.catalog.live.contains_key(&id) || (checkpointed.contains(&id) && self.is_awaited(&id)) => {
                     let names = self.io.list(&topics.join(&entry.name)).map_err(OpenError::io("list a partition directory"))?;
                     self.names.insert(id, names);
                 }
@@ -111,6 +114,12 @@ impl Recovery<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Whether the metadata may lack the partition only because this node's copy has lost its last entries. Other nodes restore
+    /// them, and the replica does nothing until it has its settings and its role.
+    pub(super) fn is_awaited(&self, id: &PartitionId) -> bool {
+        self.options.has_other_nodes && !self.catalog.deleted.contains(&id.topic)
     }
 
     /// Completes a deletion that the metadata recorded but whose rename was interrupted by the crash.
@@ -151,7 +160,7 @@ impl Recovery<'_> {
         let identities = self.read_identities(&ids)?;
         let mut uncheckpointed = Vec::new();
         for (id, identity) in ids.into_iter().zip(identities) {
-            let config = self.catalog.live[&id];
+            let config = self.catalog.live.get(&id).copied().unwrap_or_default();
             let names = &self.names[&id];
             match (identity, records.get(&id)) {
                 (_, Some(record)) if record.is_damaged => {

@@ -147,6 +147,8 @@ struct Recovery<'a> {
     records: HashMap<PartitionId, PartitionRecord>,
     /// Shards of the previous incarnation whose journals cannot be replayed completely.
     lost_journals: BTreeSet<u32>,
+    /// The highest incarnation in their checkpoints. It is above the superblock's if that is an old copy.
+    incarnation_used: u64,
 }
 
 /// Recovers the data directory and prepares it for `options.shards` shards.
@@ -192,6 +194,7 @@ fn attempt(io: &mut dyn Io, options: &OpenOptions, catalog: &Catalog, paths: &Da
         unrestorable: HashSet::new(),
         records: HashMap::new(),
         lost_journals: BTreeSet::new(),
+        incarnation_used: 0,
     };
     recovery.run()
 }

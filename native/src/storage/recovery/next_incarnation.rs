@@ -10,6 +10,7 @@ use crate::storage::journal::checkpoint::{Checkpoint, CHECKPOINT_MAGIC};
 use crate::storage::journal::header::Incarnation;
 use crate::storage::journal::space::{batch_size_max, journal_size_min, JOURNAL_START};
 use crate::storage::journal::superblock::{JournalLocation, Superblock};
+use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::absent_is_empty;
 use crate::storage::recovery::journal_replay::{journal_identity, owner_of, write_first_step, write_zeros, Owner};
@@ -21,7 +22,8 @@ use std::path::{Path, PathBuf};
 
 impl Recovery<'_> {
     pub(super) fn next_superblock(&self, old: &Superblock) -> Superblock {
-        let incarnation = Incarnation { number: old.incarnation.number + 1, nonce: self.options.nonce };
+        let incarnation =
+            Incarnation { number: old.incarnation.number.max(self.incarnation_used) + 1, nonce: self.options.nonce };
         let folder = self.journals_directory();
         // Store paths inside the data directory as relative paths, so that a copy of the directory uses its own journals.
         let folder = folder.strip_prefix(&self.options.data).unwrap_or(&folder);
@@ -203,8 +205,10 @@ impl Recovery<'_> {
         let epoch = superblock.incarnation.number as i32;
         let count = self.options.shards;
         for id in &self.damaged {
-            let Some(config) = self.catalog.live.get(id) else { continue };
-            let mut partition = Partition::new(*id, *config, epoch);
+            let Some(config) = self.catalog.live.get(id).copied().or(self.is_awaited(id).then(LogConfig::default)) else {
+                continue;
+            };
+            let mut partition = Partition::new(*id, config, epoch);
             partition.quarantined = Some(Box::new(self.damaged_record(id)));
             shards[shard_of(id, count) as usize].partitions.push(partition);
         }

@@ -220,3 +220,36 @@ fn damaged_checkpoints_or_a_damaged_first_block_quarantine_the_replicas_and_miss
         assert!((0..12).all(|offset| has_kept(&fixture, offset)));
     }
 }
+
+#[test]
+fn a_replica_keeps_its_log_if_the_metadata_has_lost_its_topic() {
+    let mut fixture = with_journaled_batches(9, |_| {});
+    fixture.harness.catalog.live.clear();
+    fixture.open();
+    assert_eq!(fixture.offsets().log_end, Offset(16));
+}
+
+#[test]
+fn any_mix_of_old_and_new_files_starts_with_a_prefix_of_the_log_or_quarantines_it() {
+    let mut fixture = with_journaled_batches(10, |_| {});
+    let old = fixture.disk.files();
+    for offset in 16..19 {
+        fixture.open();
+        fixture.assign(&role(2, 1));
+        fixture.copy(offset..offset + 1, SIZE);
+        fixture.kill();
+    }
+    let (new, parts) = (fixture.disk.snapshot(), ["superblock", "checkpoint", "journal", "topics"]);
+    for mix in 0..16 {
+        fixture.disk.restore(&new);
+        let is_old = |path: &str| parts.iter().enumerate().any(|(bit, part)| mix >> bit & 1 == 1 && path.contains(part));
+        let files = old.iter().filter(|(path, _)| is_old(path.to_str().unwrap()));
+        files.for_each(|(path, bytes)| fixture.disk.put_file(path, bytes));
+        fixture.open();
+        // The controller rejects a start count that it has seen.
+        assert!(fixture.store().incarnation() == 5 || mix & 3 == 3, "mix {mix}");
+        let log = fixture.partition(id(1));
+        assert!(log.is_quarantined() || log.end >= Offset(12), "mix {mix}");
+        fixture.kill();
+    }
+}
