@@ -1,6 +1,8 @@
 //! Ends a run: heals every fault, waits for progress, and compares the replicas' files with each other and with the model.
 
 use super::cleaners;
+use super::controller::PartitionState;
+use super::faulty_disks;
 use super::model::KnownBatch;
 use super::node::Node;
 use super::plan::partition_id;
@@ -39,6 +41,7 @@ pub fn heal_and_audit(world: &mut World) -> Result<(), String> {
     assert!(has_flushed, "the stores did not write their batches");
     (0..world.models.len()).try_for_each(|partition| {
         if world.plan.is_compacted { cleaners::audit(world, partition) } else { audit(world, partition) }
+            .and_then(|()| faulty_disks::audit(world, partition))
             .map_err(|error| format!("partition {partition}: {error}"))
     })
 }
@@ -59,9 +62,11 @@ pub fn heal(world: &mut World) -> Result<(), String> {
     (1..=world.plan.nodes_count).for_each(|id| world.controller.unfence(id));
     for partition in 0..world.models.len() {
         // Every replica that had all the records was wiped.
-        let state = &world.controller.metadata.partitions[partition];
-        if state.role.leader == NO_NODE && state.role.last_known_elr.is_empty() {
+        let has_no_candidate = |state: &PartitionState| state.role.leader == NO_NODE && state.role.last_known_elr.is_empty();
+        // A damaged replica that is elected gives up again.
+        while has_no_candidate(&world.controller.metadata.partitions[partition]) {
             world.controller.elect_unclean(partition);
+            world.run_for(0)?;
         }
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 use super::audit::heal_and_audit;
 use super::cleaners;
+use super::faulty_disks;
 use super::plan::{pick, Plan, BATCH_SIZE_MAX};
 use super::producer::Producer;
 use super::stats::Stats;
@@ -23,6 +24,10 @@ enum Action {
     CutPower,
     CutAllPower,
     Wipe,
+    /// Remembers the state of every disk, for `RollBack`.
+    RememberDisks,
+    RollBack,
+    FlipBit,
     Pause,
     Isolate,
     CutOneWay,
@@ -59,15 +64,24 @@ const FAULTS: [(Action, u64); 14] = [
     (Action::ElectUnclean, 1),
 ];
 
+const DISK_FAULTS: [(Action, u64); 3] = [(Action::RememberDisks, 6), (Action::RollBack, 5), (Action::FlipBit, 5)];
+
 /// Runs one seed. With `is_verbose` it prints every action and the replicas' offsets after it.
 ///
 /// # Errors
 /// A description of the violated guarantee.
 pub fn run_seed(seed: u64, is_verbose: bool) -> Result<Stats, String> {
+    run_changed_plan(seed, is_verbose, |_| {})
+}
+
+pub(super) fn run_changed_plan(seed: u64, is_verbose: bool, change: impl FnOnce(&mut Plan)) -> Result<Stats, String> {
     let mut random = Random::new(seed);
-    let mut world = World::new(Plan::random(seed, &mut random))?;
+    let mut plan = Plan::random(seed, &mut random);
+    change(&mut plan);
+    let mut world = World::new(plan)?;
     world.response_loss = pick(&mut random, &[0.0, 0.05]);
-    let faults = FAULTS.into_iter().filter(|_| random.coin());
+    let faults =
+        FAULTS.into_iter().filter(|_| random.coin()).chain(DISK_FAULTS.into_iter().filter(|_| world.plan.has_faulty_disks));
     let weighted =
         CLIENT_ACTIONS.into_iter().chain(REPAIRS).chain(faults).chain(world.plan.is_compacted.then_some((Action::Clean, 25)));
     let actions: Vec<Action> = weighted.flat_map(|(action, weight)| (0..weight).map(move |_| action)).collect();
@@ -125,6 +139,9 @@ fn act(world: &mut World, action: Action, node: NodeId, partition: usize) -> Res
         Action::Kill => crash(world, node, "kills", World::kill)?,
         Action::CutPower => crash(world, node, "power cuts", World::cut_power)?,
         Action::Wipe => crash(world, node, "wiped disks", World::wipe)?,
+        Action::RememberDisks => world.nodes.iter_mut().for_each(|node| node.remember_disk()),
+        Action::RollBack => fail_disk(world, node, faulty_disks::roll_back)?,
+        Action::FlipBit => fail_disk(world, node, faulty_disks::flip_bit)?,
         Action::CutAllPower => {
             world.stats.add("power cuts of all nodes", 1);
             (1..=nodes_count).for_each(|id| world.cut_power(id));
@@ -199,6 +216,34 @@ fn crash(world: &mut World, node: NodeId, name: &'static str, stop: fn(&mut Worl
         return world.start(node);
     }
     maybe_fence(world, node);
+    Ok(())
+}
+
+/// The fault happens in a power cut under load, usually of all nodes. Some of them stay down.
+fn fail_disk(world: &mut World, node: NodeId, fault: fn(&mut World, NodeId)) -> Result<(), String> {
+    if !faulty_disks::may_fail(world, node) {
+        return Ok(());
+    }
+    for _ in 0..world.random.below(4) {
+        (0..world.models.len()).for_each(|partition| produce(world, partition));
+        let pause_max_ms = pick(&mut world.random, &[3, 10, 50]);
+        let pause_ms = world.random.below(pause_max_ms);
+        world.run_for(pause_ms)?;
+    }
+    let is_everywhere = world.random.below(3) != 0;
+    let stopped: Vec<NodeId> = (1..=world.plan.nodes_count).filter(|id| is_everywhere || *id == node).collect();
+    for &id in &stopped {
+        world.cut_power(id);
+        world.node(id).disk.set_faults(FaultPlan::new());
+    }
+    fault(world, node);
+    for id in stopped {
+        if world.random.below(5) == 0 {
+            world.tell_controller(Message::Fence(id));
+        } else {
+            world.start(id)?;
+        }
+    }
     Ok(())
 }
 

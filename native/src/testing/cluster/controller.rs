@@ -1,6 +1,7 @@
 //! A scripted controller. It follows the rules of ts/cluster/commands/partition-rules.ts, but chooses among equally safe
 //! leaders at random, and fences whichever node it is told to.
 
+use super::comparison::{LogEnd, Wait};
 use super::plan::{pick, Plan};
 use super::stats::Stats;
 use crate::io::disk::sim::Random;
@@ -11,11 +12,15 @@ use crate::storage::types::Durability;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionState {
     pub role: RoleAssignment,
-    /// Replicas that really lost power since they were last in sync. The real controller cannot know this.
+    /// Replicas that have lost their whole log since they were last in sync.
+    pub emptied: Vec<NodeId>,
+    /// Replicas that may really have lost records since then, and those of them whose disk was at fault. The real controller
+    /// cannot know either.
     lost_tails: Vec<NodeId>,
+    pub faulty: Vec<NodeId>,
     /// The leader epoch of the last election that was allowed to lose committed records, or -1.
     pub lossy_epoch: i32,
-    is_buffered: bool,
+    pub is_buffered: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +39,7 @@ impl Metadata {
         self.nodes.iter().filter(|(_, is_active)| *is_active).map(|(info, _)| (info.node, info.broker_epoch)).collect()
     }
 
-    fn active_among(&self, nodes: &[NodeId]) -> Vec<NodeId> {
+    pub fn active_among(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         self.active_nodes().into_iter().map(|(node, _)| node).filter(|node| nodes.contains(node)).collect()
     }
 }
@@ -44,6 +49,8 @@ impl Metadata {
 pub enum DiskLoss {
     Nothing,
     UnsyncedData,
+    /// A damaged journal, or a disk that was rolled back.
+    SyncedData,
     Everything,
 }
 
@@ -54,6 +61,7 @@ pub struct Controller {
     pub stats: Stats,
     random: Random,
     last_broker_epoch: u64,
+    trusts_synced_replicas: bool,
 }
 
 fn remove(nodes: &mut Vec<NodeId>, node: NodeId) -> bool {
@@ -76,7 +84,8 @@ impl PartitionState {
     }
 
     fn join_isr(&mut self, node: NodeId) {
-        for nodes in [&mut self.role.elr, &mut self.role.last_known_elr, &mut self.lost_tails, &mut self.role.isr] {
+        let Self { role, emptied, lost_tails, faulty, .. } = self;
+        for nodes in [&mut role.elr, &mut role.last_known_elr, &mut role.isr, emptied, lost_tails, faulty] {
             remove(nodes, node);
         }
         self.role.isr.push(node);
@@ -87,16 +96,28 @@ impl PartitionState {
         self.set_leader(node);
     }
 
-    fn restart(&mut self, node: NodeId, loss: DiskLoss) {
+    pub fn is_candidate(&self, node: NodeId) -> bool {
+        self.role.elr.contains(&node) || self.role.last_known_elr.contains(&node)
+    }
+
+    /// No simulated node stops cleanly.
+    fn restart(&mut self, node: NodeId, loss: DiskLoss, trusts_synced_replicas: bool) {
         self.leave_isr(node);
         if loss == DiskLoss::Everything {
             remove(&mut self.role.elr, node);
             remove(&mut self.role.last_known_elr, node);
-        } else if self.is_buffered && remove(&mut self.role.elr, node) {
+        } else if (self.is_buffered || !trusts_synced_replicas) && remove(&mut self.role.elr, node) {
             self.role.last_known_elr.push(node);
         }
-        if loss == DiskLoss::UnsyncedData && !self.lost_tails.contains(&node) {
-            self.lost_tails.push(node);
+        let has_lost_tail = loss >= if self.is_buffered { DiskLoss::UnsyncedData } else { DiskLoss::SyncedData };
+        for (nodes, is_member) in [
+            (&mut self.lost_tails, has_lost_tail),
+            (&mut self.faulty, loss >= DiskLoss::SyncedData),
+            (&mut self.emptied, loss == DiskLoss::Everything),
+        ] {
+            if is_member && self.role.replicas.contains(&node) && !nodes.contains(&node) {
+                nodes.push(node);
+            }
         }
     }
 }
@@ -109,6 +130,7 @@ impl Controller {
             stats: Stats::default(),
             random: Random::new(plan.seed ^ 0xc0),
             last_broker_epoch: 0,
+            trusts_synced_replicas: plan.trusts_synced_replicas,
         }
     }
 
@@ -126,7 +148,9 @@ impl Controller {
                 last_known_elr: Vec::new(),
                 unclean_epoch: -1,
             },
+            emptied: Vec::new(),
             lost_tails: Vec::new(),
+            faulty: Vec::new(),
             lossy_epoch: -1,
             is_buffered: partition.config.durability == Durability::Buffered,
         }));
@@ -162,7 +186,8 @@ impl Controller {
         self.last_broker_epoch += 1;
         self.metadata.nodes.retain(|(info, _)| info.node != node);
         self.metadata.nodes.push((NodeInfo { node, broker_epoch: self.last_broker_epoch, shards_count }, false));
-        self.change_all(|state| state.restart(node, loss));
+        let trusts_synced_replicas = self.trusts_synced_replicas;
+        self.change_all(|state| state.restart(node, loss, trusts_synced_replicas));
         self.last_broker_epoch
     }
 
@@ -221,27 +246,38 @@ impl Controller {
         });
     }
 
-    /// The replicas whose logs must be compared to elect a leader. Empty unless every candidate has restarted and is back.
-    pub fn log_end_candidates(&self, partition: usize) -> &[NodeId] {
-        let role = &self.metadata.partitions[partition].role;
-        let last_known_elr = &role.last_known_elr;
-        let is_awaiting = role.leader == NO_NODE && role.elr.is_empty();
-        if is_awaiting && self.metadata.active_among(last_known_elr).len() == last_known_elr.len() {
-            last_known_elr
-        } else {
-            &[]
-        }
+    /// Takes the seats of a replica that its node has found damaged.
+    pub fn lose_replica(&mut self, partition: usize, node: NodeId) {
+        self.change(partition, |state| state.restart(node, DiskLoss::Everything, false));
     }
 
-    /// Elects the candidate with the longest log. That may lose records only if every candidate has lost power.
-    pub fn elect_longest(&mut self, partition: usize, node: NodeId) {
+    /// Elects the longest log. That may lose records only if every candidate that has reported has really lost some.
+    ///
+    /// # Errors
+    /// Fails if one faulty disk was enough for that, although the topic's settings should have ruled it out.
+    pub fn elect_longest(&mut self, partition: usize, winner: &LogEnd, reports: &[LogEnd], wait: Wait) -> Result<(), String> {
+        let state = &self.metadata.partitions[partition];
+        let is_intact = |node: NodeId| state.is_candidate(node) && !state.lost_tails.contains(&node);
+        let intact: Vec<&LogEnd> = reports.iter().filter(|report| is_intact(report.node)).collect();
+        // A disk that was rolled back can bring back an uncommitted batch that its node had truncated. Its epoch wins if the
+        // later leaders have written nothing, although they may have committed batches of an earlier epoch in its place.
+        let is_outranked = |other: &&LogEnd| winner.last_epoch() > other.last_epoch() && !winner.contains(other);
+        let is_resurrected = state.faulty.contains(&winner.node) && !intact.is_empty() && intact.iter().all(is_outranked);
+        let is_protected = !state.is_buffered && state.role.min_in_sync_replicas > 1 && state.emptied.is_empty();
+        if intact.is_empty() && is_protected && wait != Wait::Long && state.lossy_epoch < 0 && state.faulty.len() < 2 {
+            return Err(format!("partition {partition} elects without an intact candidate: {state:?}"));
+        }
+        let is_lossy = intact.is_empty() || is_resurrected;
         self.stats.add("elections of the longest log", 1);
+        self.stats.add("elections after the long wait", u64::from(wait == Wait::Long));
+        self.stats.add("elections that a faulty disk won by its epoch", u64::from(is_resurrected));
         self.change(partition, |state| {
-            let is_lossy = state.role.last_known_elr.iter().all(|candidate| state.lost_tails.contains(candidate));
-            state.elect(node);
+            state.role.last_known_elr.append(&mut state.role.elr);
+            state.elect(winner.node);
             state.role.unclean_epoch = state.role.leader_epoch;
             state.lossy_epoch = if is_lossy { state.role.leader_epoch } else { state.lossy_epoch };
         });
+        Ok(())
     }
 
     /// Elects any unfenced replica of an offline partition, as an operator may.

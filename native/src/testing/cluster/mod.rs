@@ -11,7 +11,9 @@
 mod audit;
 pub mod campaign;
 mod cleaners;
+mod comparison;
 mod controller;
+mod faulty_disks;
 mod model;
 mod network;
 mod node;

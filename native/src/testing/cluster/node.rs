@@ -4,21 +4,22 @@ use super::controller::{DiskLoss, Metadata};
 use super::network::{Network, ShardSockets};
 use super::plan::{partition_id, Plan, BATCH_SIZE_MAX, RING_CAPACITY};
 use super::stats::Stats;
-use crate::io::disk::sim::{SimDisk, SimOptions};
+use crate::io::disk::sim::{DiskSnapshot, SimDisk, SimOptions};
 use crate::io::socket::SocketId;
 use crate::io::AlignedBuffer;
 use crate::replication::{LinkError, Notice, Peer, ReplicationSettings, Replicator, Side};
 use crate::ring::layout::payload_size_max;
 use crate::storage::log::partition::{AppendOrigin, Partition};
-use crate::storage::replica::{IsrProposal, NodeId};
+use crate::storage::replica::{IsrProposal, NodeId, RoleAssignment, NO_NODE};
 use crate::storage::types::{Acks, RequestId};
-use crate::storage::{shard_of, Event, Now, Store, FLAG_ACKS_LEADER};
+use crate::storage::{shard_of, Event, Now, OpenError, PartitionOp, Store, FLAG_ACKS_LEADER};
 use crate::testing::compacted::EAGER;
 use crate::testing::sim::harness::{Harness, RunningShard};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 const CREATE_REQUEST: RequestId = RequestId(0);
+const REPLACE_REQUEST: RequestId = RequestId(1 << 40);
 /// The delay before a failed dial or creation is repeated.
 const RETRY_MS: u64 = 200;
 
@@ -64,6 +65,13 @@ pub struct Node {
     pub is_cut_from_controller: bool,
     /// A test has damaged the node's files, so reads for followers may fail.
     pub is_damaged: bool,
+    /// A journal or checkpoint has been damaged.
+    pub has_flipped_bits: bool,
+    /// The replicas that recovery then quarantined, or left with holes. They get no role, and are replaced as soon as another
+    /// replica leads. That stands in for ts/broker/repair.
+    pub damaged: BTreeSet<usize>,
+    /// An earlier state of the disk, and of `damaged`.
+    pub remembered: Option<(DiskSnapshot, BTreeSet<usize>)>,
     /// The cluster's time up to which the disk has run. The node's own clock is the disk's, and runs ahead in recovery.
     synced_ms: u64,
 }
@@ -85,6 +93,9 @@ impl Node {
             paused_until_ms: 0,
             is_cut_from_controller: false,
             is_damaged: false,
+            has_flipped_bits: false,
+            damaged: BTreeSet::new(),
+            remembered: None,
             synced_ms: now_ms,
         }
     }
@@ -93,10 +104,40 @@ impl Node {
         self.disk.advance((now_ms - std::mem::replace(&mut self.synced_ms, now_ms)) * 1_000_000);
     }
 
-    pub fn start(&mut self, plan: &Plan, network: &Network, shards_count: u32, now_ms: u64) -> Result<(), String> {
+    pub fn remember_disk(&mut self) {
+        self.remembered = Some((self.disk.snapshot(), self.damaged.clone()));
+    }
+
+    pub fn start(
+        &mut self,
+        plan: &Plan,
+        network: &Network,
+        shards_count: u32,
+        now_ms: u64,
+        stats: &mut Stats,
+    ) -> Result<(), String> {
         self.run_disk(now_ms);
         self.harness.shards = shards_count;
-        let opened = self.harness.open_node().map_err(|error| format!("recovery failed: {error:?}"))?;
+        let mut opened = self.harness.open_node();
+        // A checkpoint can be older than a partition's first role, and then says that it has one replica.
+        if self.has_flipped_bits && matches!(opened, Err(OpenError::Corrupt(_))) {
+            stats.add("starts that needed an operator", 1);
+            self.harness.set_aside_corrupt = true;
+            opened = self.harness.open_node();
+            self.harness.set_aside_corrupt = false;
+        }
+        let mut opened = opened.map_err(|error| format!("recovery failed: {error:?}"))?;
+        stats.add("starts with damage", u64::from(!opened.shards[0].report.damaged.is_empty()));
+        self.damaged.retain(|partition| opened.find(&partition_id(*partition)).is_some());
+        for store in opened.shards.iter_mut().map(|shard| &mut shard.store).filter(|_| self.has_flipped_bits) {
+            let suspects = store.take_repair_notices().suspects;
+            for (handle, log) in store.handles().filter_map(|handle| Some((handle, store.partition(handle)?))) {
+                if log.is_quarantined() || suspects.iter().any(|(suspect, _)| *suspect == handle) {
+                    stats.add(if log.is_quarantined() { "quarantined replicas" } else { "replicas with holes" }, 1);
+                    self.damaged.insert(log.id.index as usize);
+                }
+            }
+        }
         let shards = opened.shards.into_iter().zip(0..).map(|(running, shard)| {
             let replicator = Replicator::new(
                 network.sockets((self.id, shard)),
@@ -226,14 +267,14 @@ impl Node {
         let is_retry_due = process.retry_ms <= now_ms;
         if is_retry_due {
             process.retry_ms = u64::MAX;
-            process.apply_metadata(self.id, plan, &mut self.harness, now)?;
+            process.apply_metadata(self.id, plan, &mut self.harness, &mut self.damaged, now)?;
         }
         while !self.is_cut_from_controller && process.inbox.front().is_some_and(|(due_ms, _)| *due_ms <= now_ms) {
             process.metadata = process.inbox.pop_front().map(|(_, metadata)| metadata);
-            process.apply_metadata(self.id, plan, &mut self.harness, now)?;
+            process.apply_metadata(self.id, plan, &mut self.harness, &mut self.damaged, now)?;
             process.observe(&mut observe);
         }
-        let (mut delay_ms, mut must_retry) = (u64::MAX, false);
+        let (mut delay_ms, mut must_retry) = (u64::MAX, !self.damaged.is_empty());
         for (shard, number) in process.shards.iter_mut().zip(0..) {
             delay_ms = delay_ms.min(shard.tick(now, plan)?);
             must_retry |= !shard.take_output(&mut output, stats, self.is_damaged)?;
@@ -257,7 +298,14 @@ impl Process {
         }
     }
 
-    fn apply_metadata(&mut self, node: NodeId, plan: &Plan, harness: &mut Harness, now: Now) -> Result<(), String> {
+    fn apply_metadata(
+        &mut self,
+        node: NodeId,
+        plan: &Plan,
+        harness: &mut Harness,
+        damaged: &mut BTreeSet<usize>,
+        now: Now,
+    ) -> Result<(), String> {
         let Some(metadata) = &self.metadata else { return Ok(()) };
         let (nodes, active): (Vec<_>, _) = (metadata.nodes.iter().map(|(info, _)| *info).collect(), metadata.active_nodes());
         for Shard { running, replicator, .. } in &mut self.shards {
@@ -268,9 +316,20 @@ impl Process {
             let (id, config, shards_count) = (partition_id(index), plan.partitions[index].config, self.shards.len() as u32);
             let store = &mut self.shards[shard_of(&id, shards_count) as usize].running.store;
             let handle = store.handle(&id).unwrap_or_else(|| {
+                damaged.remove(&index);
                 harness.add_to_catalog(id, config);
                 store.create(CREATE_REQUEST, &[(id, config, 0)])[0]
             });
+            if damaged.contains(&index) {
+                store
+                    .set_role(handle, node, &RoleAssignment { leader: NO_NODE, ..state.role.clone() })
+                    .expect("the partition exists");
+                if ![NO_NODE, node].contains(&state.role.leader) {
+                    store.set_being_replaced(handle, true);
+                    store.partition_op(handle, REPLACE_REQUEST, PartitionOp::Delete);
+                }
+                continue;
+            }
             store.configure(handle, config).expect("the partition exists");
             store.configure_compaction(handle, plan.is_compacted.then_some(EAGER)).expect("the partition exists");
             store

@@ -1,6 +1,7 @@
 //! The fixed parameters of one simulated cluster. Sizes are small, so that a short run fills buffers and rolls segments.
 
 use super::cleaners::COMPACTION_FROM;
+use super::faulty_disks::FAULTY_DISKS_FROM;
 use super::transactor::TRANSACTIONS_FROM;
 use crate::io::disk::sim::Random;
 use crate::replication::ReplicationSettings;
@@ -44,6 +45,11 @@ pub struct Plan {
     pub controller_delay_max_ms: u64,
     pub has_transactions: bool,
     pub is_compacted: bool,
+    pub has_faulty_disks: bool,
+    /// The long wait of an election by comparison, after which it may lose records.
+    pub recovery_timeout_ms: u64,
+    /// The controller wrongly assumes that an `fsync` replica loses nothing in a crash. It shows that the checks can fail.
+    pub trusts_synced_replicas: bool,
 }
 
 pub fn partition_id(index: usize) -> PartitionId {
@@ -85,6 +91,9 @@ impl Plan {
             controller_delay_max_ms: 0,
             has_transactions: false,
             is_compacted: false,
+            has_faulty_disks: false,
+            recovery_timeout_ms: 60_000,
+            trusts_synced_replicas: false,
         }
     }
 
@@ -106,6 +115,10 @@ impl Plan {
         plan.controller_delay_max_ms = pick(random, &[20, 300, 2000]);
         plan.has_transactions = seed >= TRANSACTIONS_FROM && seed.is_multiple_of(2);
         plan.is_compacted = seed >= COMPACTION_FROM && seed.is_multiple_of(3);
+        plan.has_faulty_disks = seed >= FAULTY_DISKS_FROM && seed % 5 < 2;
+        if plan.has_faulty_disks {
+            plan.recovery_timeout_ms = pick(random, &[200, 60_000]);
+        }
         plan.store.aborted_spill = SpillLimits { count_min: 2, pages_max: 3 };
         plan
     }

@@ -2,6 +2,7 @@
 
 mod compaction;
 mod damage;
+mod faulty_disks;
 mod follower_terms;
 mod hostile_peers;
 mod imports;

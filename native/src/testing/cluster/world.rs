@@ -2,7 +2,9 @@
 //! only when a real one would be woken, so a missing wake-up shows as a lack of progress.
 
 use super::cleaners::Cleaners;
+use super::comparison::{compare, LogEnd};
 use super::controller::{Controller, DiskLoss};
+use super::faulty_disks::Copies;
 use super::model::{KnownBatch, Model};
 use super::network::Network;
 use super::node::{Node, Output};
@@ -13,11 +15,13 @@ use super::transactor::Transactor;
 use crate::io::disk::sim::Random;
 use crate::protocol::records::batch::{split_batches, validate, BatchRules};
 use crate::replication::{Peer, Side};
-use crate::storage::replica::{IsrProposal, NodeId, Role};
-use crate::storage::types::{Acks, BatchOffsets, Offset, RequestId};
+use crate::storage::replica::{IsrProposal, NodeId, Role, NO_NODE};
+use crate::storage::types::{Acks, BatchOffsets, Durability, Offset, RequestId};
 use crate::storage::{AppendError, Event, PartitionOp, ReadOutcome};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+
+const SHORT_WAIT_MS: u64 = 30;
 
 /// Something that reaches the controller.
 pub enum Message {
@@ -43,6 +47,9 @@ pub struct World {
     pub transactors: Vec<Transactor>,
     pub cleaners: Cleaners,
     pub models: Vec<Model>,
+    pub copies: Copies,
+    /// When each wait of an election began, by partition, leader epoch and kind of wait.
+    waits: BTreeMap<(usize, i32, u8), u64>,
     /// The probability that a response does not reach its producer.
     pub response_loss: f64,
     /// Numbers messages and requests.
@@ -68,6 +75,8 @@ impl World {
             transactors: (0..2 * plan.partitions.len()).filter(|_| plan.has_transactions).map(Transactor::new).collect(),
             models: plan.partitions.iter().map(|partition| Model::new(partition.config.retention_size.is_some())).collect(),
             cleaners: Cleaners::default(),
+            copies: Copies::default(),
+            waits: BTreeMap::new(),
             response_loss: 0.0,
             last_number: 0,
             read_epochs: BTreeMap::new(),
@@ -109,7 +118,8 @@ impl World {
         let node = &mut self.nodes[id as usize - 1];
         if node.process.is_none() {
             let shards_count = self.random.between(1, self.plan.shards_max.into()) as u32;
-            node.start(&self.plan, &self.network, shards_count, self.now_ms).map_err(|error| format!("node {id}: {error}"))?;
+            node.start(&self.plan, &self.network, shards_count, self.now_ms, &mut self.stats)
+                .map_err(|error| format!("node {id}: {error}"))?;
             let run = node.harness.run_count;
             self.tell_controller(Message::Register(id, run));
         }
@@ -123,6 +133,7 @@ impl World {
     pub fn cut_power(&mut self, id: NodeId) {
         let seed = self.random.number();
         self.crash(id, Some(seed));
+        self.copies.forget(id, |partition| self.plan.partitions[partition].config.durability == Durability::Buffered);
     }
 
     fn crash(&mut self, id: NodeId, power_cut_seed: Option<u64>) {
@@ -136,6 +147,7 @@ impl World {
         let mut node = Node::new(id, &self.plan, self.random.number(), self.now_ms);
         node.harness.run_count = self.node(id).harness.run_count;
         *self.node(id) = node;
+        self.copies.forget(id, |_| true);
     }
 
     fn register(&mut self, id: NodeId) {
@@ -169,6 +181,9 @@ impl World {
             let message = entry.remove();
             self.deliver(message);
         }
+        for node in self.nodes.iter().filter(|node| node.process.as_ref().is_some_and(|process| process.broker_epoch.is_some())) {
+            node.damaged.iter().for_each(|partition| self.controller.lose_replica(*partition, node.id));
+        }
         self.publish();
         (0..self.producers.len()).for_each(|index| self.run_producer(index));
         self.with_transactors(|transactor, world| {
@@ -179,12 +194,12 @@ impl World {
         for index in (first..self.nodes.len()).chain(0..first).filter(|index| due_ms[*index] <= self.now_ms).collect::<Vec<_>>() {
             self.tick(index).map_err(|violation| format!("node {}: {violation}", index + 1))?;
         }
-        self.elect_longest_logs();
+        let election_ms = self.elect_longest_logs()?;
         self.publish();
         self.check_candidates()?;
         let others = self.producers.iter().map(|producer| producer.due_ms).chain(self.messages.keys().next().map(|key| key.0));
         let transactors = self.transactors.iter().map(Transactor::due_ms);
-        Ok(others.chain(transactors).chain(self.nodes_due_ms()).min().unwrap_or(u64::MAX))
+        Ok(others.chain(transactors).chain(self.nodes_due_ms()).fold(election_ms, u64::min))
     }
 
     fn with_transactors(&mut self, mut call: impl FnMut(&mut Transactor, &mut Self) -> Result<(), String>) -> Result<(), String> {
@@ -231,21 +246,29 @@ impl World {
         }
     }
 
-    /// A candidate reports its log end once it has learned that the partition has no leader.
-    fn elect_longest_logs(&mut self) {
+    /// A replica reports its log end once it has learned that the partition has no leader. Returns when the next wait ends.
+    fn elect_longest_logs(&mut self) -> Result<u64, String> {
+        let mut due_ms = u64::MAX;
         for partition in 0..self.models.len() {
-            let epoch = self.controller.metadata.partitions[partition].role.partition_epoch;
-            let report = |id: &NodeId| {
-                let node = &self.nodes[*id as usize - 1];
-                let known = node.process.as_ref()?.metadata.as_ref()?.partitions[partition].role.partition_epoch;
-                let log = node.log(partition).filter(|log| known == epoch && !log.is_paused)?;
-                Some((log.epochs.latest().map_or(-1, |latest| latest.leader_epoch), log.end, *id))
+            let (metadata, state) = (&self.controller.metadata, &self.controller.metadata.partitions[partition]);
+            let report = |id: NodeId| {
+                let node = &self.nodes[id as usize - 1];
+                let known = node.process.as_ref()?.metadata.as_ref()?.partitions[partition].role.leader_epoch;
+                let log = node.log(partition).filter(|log| known == state.role.leader_epoch && !log.is_paused)?;
+                (!state.emptied.contains(&id)).then(|| LogEnd { node: id, epochs: log.epochs.clone(), end: log.end })
             };
-            let reports: Option<Vec<_>> = self.controller.log_end_candidates(partition).iter().map(report).collect();
-            if let Some((_, _, longest)) = reports.into_iter().flatten().max() {
-                self.controller.elect_longest(partition, longest);
+            let asked = if state.role.leader == NO_NODE { metadata.active_among(&state.role.replicas) } else { Vec::new() };
+            let reports: Vec<LogEnd> = asked.into_iter().filter_map(report).collect();
+            let Some((winner, wait)) = compare(state, &reports) else { continue };
+            let since_ms = *self.waits.entry((partition, state.role.leader_epoch, wait as u8)).or_insert(self.now_ms);
+            let end_ms = since_ms + [0, SHORT_WAIT_MS, self.plan.recovery_timeout_ms][wait as usize];
+            if end_ms <= self.now_ms {
+                self.controller.elect_longest(partition, winner, &reports, wait)?;
+            } else {
+                due_ms = due_ms.min(end_ms);
             }
         }
+        Ok(due_ms)
     }
 
     fn check_candidates(&self) -> Result<(), String> {
@@ -266,6 +289,7 @@ impl World {
         let broker_epoch = node.process.as_ref().and_then(|process| process.broker_epoch).unwrap_or(0);
         let Output { events, proposals, dials } = node.tick(&self.plan, self.now_ms, &mut self.stats, |partition, log| {
             trace.trace(&[log.log_start.0, log.high_watermark().0, log.durable.offset.0, log.end.0]);
+            self.copies.observe(partition, log);
             if let (true, Err(violation)) = (result.is_ok(), self.models[partition].observe(broker_epoch, log)) {
                 result = Err(format!("partition {partition} {violation}"));
             }
@@ -381,6 +405,9 @@ impl World {
                 let is_comparable = !(ack.is_duplicate && log.config.is_log_append_time);
                 if ack.acks == Acks::All && is_comparable {
                     self.models[partition].commit(ack.leader_epoch, ack.base, KnownBatch { next: ack.next, crc: ack.crc })?;
+                }
+                if ack.acks == Acks::All && !ack.is_duplicate {
+                    self.copies.on_acknowledged(&self.nodes, partition, &ack);
                 }
                 self.on_response(node, ack.request_id, Ok(ack.base))
             }

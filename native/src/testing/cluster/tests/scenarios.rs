@@ -226,7 +226,8 @@ fn an_empty_in_sync_replica_keeps_its_log_start_long_after_an_unclean_election()
 
 #[test]
 fn an_empty_eligible_replica_keeps_its_log_start_after_a_restart() {
-    let mut world = three_nodes(Durability::Fsync);
+    // The restart then counts as one after a clean stop, which leaves the replica eligible.
+    let mut world = started(Plan { trusts_synced_replicas: true, ..Plan::simple(1, Durability::Fsync) });
     world.plan.partitions[0].allows_delete_records = true;
     // An election of the longest log, which lost nothing.
     world.controller.metadata.partitions[0].role.unclean_epoch = 1;
