@@ -1,26 +1,29 @@
-// `millrace cluster recover`: turns the data directory of one stopped node into that of a new cluster.
+// `millrace cluster recover`: reports what a recovery from a lost quorum would keep, and requests one in the data directory of
+// a stopped node. cluster/quorum/recovery.ts carries it out when the nodes start.
 
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { recoverCluster, type SurvivingCopy, survivingCopy } from '../cluster/commands/recover-cluster.js';
-import { emptyImage, type Image, type NodeImage } from '../cluster/metadata/image.js';
-import { decodeRecords, encodeRecords } from '../cluster/metadata/records/record.js';
-import { reduce } from '../cluster/metadata/reducer.js';
+import { isMajority, lostVoters, type SurvivingCopy, survivingCopy } from '../cluster/commands/recover-cluster.js';
+import type { Image, NodeImage } from '../cluster/metadata/image.js';
 import { nodeOf, noMember } from '../cluster/quorum/members.js';
 import { introduce, runOf } from '../cluster/quorum/run-identity.js';
+import { reduceStored } from '../cluster/raft/metadata-replica.js';
 import { assert } from '../model/assert.js';
 import { metadataVersions, noNode } from '../model/cluster.js';
 import { parseAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { DataDirectory } from '../native/log.js';
-import type { Consensus } from '../native/raft.js';
+import type { Consensus, ConsensusMember } from '../native/raft.js';
 import { dialPeer } from '../peer/dial.js';
-import { systemClock, systemRandom } from './clock.js';
+import { systemClock } from './clock.js';
 import { exitForOpenError, type NodeExit } from './log-directory.js';
+import { readRecoveryRequest, writeRecoveryRequest } from './recovery-file.js';
 
 export interface RecoveryOptions {
   readonly data: string;
-  /** Reports what recovery would do, and leaves the node in its cluster. */
+  /** The nodes that have lost their data. */
+  readonly gone: readonly number[];
+  /** Reports what recovery would do, and requests none. */
   readonly isDryRun: boolean;
   readonly quarantineCorrupt: boolean;
 }
@@ -28,23 +31,23 @@ export interface RecoveryOptions {
 export interface RecoveredPartition {
   readonly topic: string;
   readonly partition: number;
+  /** The best copy on the nodes that are not gone, and the nodes that have it. */
   readonly copy: SurvivingCopy | 'damaged';
-  /** The node holds the offsets from `start` to just below `end`. */
+  readonly heldBy: readonly number[];
+  /** This node holds the offsets from `start` to just below `end`. */
   readonly start: number;
   readonly end: number;
-  /** The other nodes that had a replica. */
-  readonly otherReplicas: readonly number[];
 }
 
 export interface ClusterRecoveryReport {
   readonly nodeId: number;
   readonly peer: string | undefined;
   readonly formerClusterId: string;
-  /** Absent in a dry run. */
-  readonly clusterId?: string;
-  /** The index of the last metadata entry that the node has. Of several survivors, the one with the highest knows the most. */
+  /** The index of the last metadata entry that the node has. */
   readonly metadataIndex: number;
-  readonly formerNodes: readonly number[];
+  readonly goneNodes: readonly number[];
+  /** The other nodes that recovery waits for. */
+  readonly awaitedNodes: readonly number[];
   readonly partitions: readonly RecoveredPartition[];
 }
 
@@ -77,12 +80,12 @@ export async function recoverDirectory(options: RecoveryOptions): Promise<Result
 async function recover(
   directory: DataDirectory,
   log: Consensus,
-  { isDryRun }: RecoveryOptions,
+  options: RecoveryOptions,
 ): Promise<Result<ClusterRecoveryReport, NodeExit>> {
-  const latest = latestImage(log);
-  if (!latest.ok) return latest;
-  const image = latest.value;
-  const { member, lastIndex } = log.state();
+  const stored = reduceStored([log.snapshot(), ...log.entries()]);
+  if (!stored.ok) return stored;
+  const { image, position } = stored.value;
+  const { member } = log.state();
   const nodeId = nodeOf(member);
   const survivor = image.nodes.get(nodeId);
   if (survivor?.directoryId !== directory.report.directoryId)
@@ -92,51 +95,54 @@ async function recover(
         : 'this directory never served as a node of a cluster, so it holds no records; use the directory of another node',
     );
   const others = [...image.nodes.values()].filter((node) => node !== survivor).sort((a, b) => a.nodeId - b.nodeId);
-  const voters = log.members().flatMap(({ member, isVoter }) => (isVoter ? [member] : []));
-  const running = (await Promise.all(others.map(async (node) => ((await isRunning(node, image, nodeId)) ? [node] : [])))).flat();
-  const obstacle = recoveryObstacle(survivor, running, voters);
+  if (options.gone.includes(nodeId)) return refused(`--gone names node ${nodeId}, but this is its data directory`);
+  const clusterId = image.clusterId ?? '';
+  // After an earlier request, the other nodes are running because they wait for this one.
+  const isRepeated = readRecoveryRequest(options.data)?.clusterId === clusterId;
+  const probed = isRepeated ? [] : others;
+  const running = (await Promise.all(probed.map(async (node) => ((await isRunning(node, image, nodeId)) ? [node] : [])))).flat();
+  const obstacle = recoveryObstacle({ ...survivor, memberId: member }, running, log.members());
   if (obstacle !== undefined) return refused(obstacle);
-  const report = {
+  const gone = [...new Set([...options.gone, ...lostVoters(image, log.members(), [member])])].sort((a, b) => a - b);
+  const awaitedNodes = others.map((node) => node.nodeId).filter((other) => !gone.includes(other));
+  try {
+    if (!options.isDryRun) writeRecoveryRequest(options.data, { clusterId, gone: options.gone });
+  } catch (error) {
+    return failed({ reason: 'diskOffline', message: (error as Error).message });
+  }
+  return ok({
     nodeId,
     peer: survivor.peer,
-    formerClusterId: image.clusterId ?? '',
-    metadataIndex: lastIndex,
-    formerNodes: others.map((node) => node.nodeId),
-    partitions: describePartitions(image, nodeId, directory),
-  };
-  if (isDryRun) return ok(report);
-  const clusterId = Buffer.from(systemRandom.bytes(16)).toString('base64url');
-  const records = recoverCluster(image, survivor, clusterId);
-  const check = reduce(emptyImage, records);
-  if (!check.ok) return refused(`the new cluster's metadata would be inconsistent: ${check.error}`);
-  const failure = log.foundWith(encodeRecords(records));
-  return failure === undefined ? ok({ ...report, clusterId }) : failed({ reason: 'diskOffline', message: failure.message });
+    formerClusterId: clusterId,
+    metadataIndex: position.index,
+    goneNodes: gone,
+    awaitedNodes,
+    partitions: describePartitions(image, nodeId, awaitedNodes, directory),
+  });
 }
 
 const refused = (message: string) => failed<NodeExit>({ reason: 'failed', message });
 
-/** Includes entries that are not known to be committed. The stored commit index lags, so the node may have acted on them. */
-function latestImage(log: Consensus): Result<Image, NodeExit> {
-  const records = decodeRecords(Buffer.concat([log.snapshot(), ...log.entries()].map(({ content }) => content)));
-  if (!records.ok)
-    return failed({ reason: records.error.reason === 'newer' ? 'failed' : 'corruption', message: records.error.message });
-  const reduced = reduce(emptyImage, records.value);
-  if (reduced.ok) return ok(reduced.value.after);
-  return failed({ reason: 'corruption', message: `the metadata log is inconsistent: ${reduced.error}` });
-}
-
-function recoveryObstacle(survivor: NodeImage, running: readonly NodeImage[], voters: readonly number[]): string | undefined {
-  const isMajority = (nodes: readonly NodeImage[]) =>
-    2 * nodes.filter(({ memberId }) => voters.includes(memberId)).length > voters.length;
+function recoveryObstacle(
+  survivor: NodeImage,
+  running: readonly NodeImage[],
+  members: readonly ConsensusMember[],
+): string | undefined {
+  const hasMajority = (nodes: readonly NodeImage[]) =>
+    isMajority(
+      members,
+      nodes.map(({ memberId }) => memberId),
+    );
   const names = running.map(({ nodeId, peer }) => `node ${nodeId} at ${peer}`).join(', ');
-  if (isMajority(running))
-    return `the quorum is alive (${names}), and recovery would split the cluster in two; start node ${survivor.nodeId} as usual`;
-  if (isMajority([survivor]))
+  const ifBlank = '. With TLS between nodes, a running node whose data is lost looks the same: stop such nodes first';
+  if (hasMajority(running))
+    return `the quorum is alive (${names}), and recovery would split the cluster in two; start node ${survivor.nodeId} as usual${ifBlank}`;
+  if (hasMajority([survivor]))
     return `node ${survivor.nodeId} is the only voter, so the quorum is not lost; start it as usual, and replace or remove the nodes that are gone`;
-  if (isMajority([survivor, ...running]))
-    return `the quorum is not lost: it is alive again once node ${survivor.nodeId} is started beside ${names}`;
+  if (hasMajority([survivor, ...running]))
+    return `the quorum is not lost: it is alive again once node ${survivor.nodeId} is started beside ${names}${ifBlank}`;
   if (running.length === 0) return undefined;
-  return `a part of the old cluster is still running (${names}) and could accept writes that would be lost; stop it first`;
+  return `a part of the old cluster is still running (${names}); stop all nodes first`;
 }
 
 /**
@@ -162,15 +168,20 @@ async function isRunning({ peer }: NodeImage, { clusterId }: Image, nodeId: numb
   return (runOf(dialed.value.welcome)?.clusterId ?? clusterId) === clusterId;
 }
 
-function describePartitions({ topics }: Image, nodeId: number, directory: DataDirectory): readonly RecoveredPartition[] {
+function describePartitions(
+  image: Image,
+  nodeId: number,
+  awaitedNodes: readonly number[],
+  directory: DataDirectory,
+): readonly RecoveredPartition[] {
   const logs = new Map(directory.recoveredLogs().map((log) => [`${log.topicId}/${log.partition}`, log]));
-  const sorted = [...topics.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  const sorted = [...image.topics.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   return sorted.flatMap((topic) =>
     topic.partitions.map((state, partition) => {
       const log = logs.get(`${topic.topicId}/${partition}`);
-      const copy = log?.isDamaged === true ? 'damaged' : survivingCopy(topic, state, nodeId, log !== undefined);
-      const otherReplicas = state.replicas.filter((replica) => replica !== nodeId);
-      return { topic: topic.name, partition, copy, start: log?.start ?? 0, end: log?.end ?? 0, otherReplicas };
+      const best = survivingCopy(image, topic, state, log?.isDamaged === false ? [nodeId, ...awaitedNodes] : awaitedNodes);
+      const copy = best.copy === 'missing' && log?.isDamaged === true ? 'damaged' : best.copy;
+      return { topic: topic.name, partition, copy, heldBy: best.heldBy, start: log?.start ?? 0, end: log?.end ?? 0 };
     }),
   );
 }

@@ -51,6 +51,7 @@ import { removeNodeFile } from './node-file.js';
 import { createPeerListener } from './peer-network.js';
 import { claimPorts, type PortClaim, releasePorts } from './port-claim.js';
 import { RecordPool } from './record-pool.js';
+import { removeRecoveryRequest } from './recovery-file.js';
 import { NodeRepair } from './repair/node-repair.js';
 import { RepairReporter } from './repair/reporter.js';
 import { securityWarnings } from './security-warnings.js';
@@ -419,6 +420,7 @@ export class Node {
   }
 
   #ready(): void {
+    removeRecoveryRequest(this.#data, this.#log);
     this.#onReady?.();
   }
 

@@ -121,6 +121,8 @@ class TestLog implements MetadataLog {
 
   join = notAlone;
   guardVotes = notAlone;
+  entries = notAlone;
+  foundWith = notAlone;
   forgetLeader = notAlone;
   transferLeadership = notAlone;
   proposeChange = notAlone;

@@ -29,6 +29,7 @@ import type { Link } from './quorum/link.js';
 import { ControlLinks } from './quorum/links.js';
 import { nodeOf } from './quorum/members.js';
 import { type ControlNetwork, type OpenChannel, tickMs } from './quorum/network.js';
+import { QuorumRecovery, type RecoveryRequest } from './quorum/recovery.js';
 import { type RunIdentity, removedNode } from './quorum/run-identity.js';
 import type { MetadataLog } from './raft/host.js';
 import { MetadataReplica } from './raft/metadata-replica.js';
@@ -43,6 +44,8 @@ export interface ControlPlaneOptions {
   readonly settings: ControllerSettings;
   /** Absent on a node without a peer address, which is a cluster of one and needs no ticks. */
   readonly peers?: (BootstrapSettings & { readonly network: ControlNetwork }) | undefined;
+  /** What `millrace cluster recover` has left in the data directory. */
+  readonly recoveryRequest?: RecoveryRequest | undefined;
   /** Limit on commands in progress. Beyond it, commands fail with `overloaded`. */
   readonly capacity?: number;
 }
@@ -109,6 +112,7 @@ export class ControlPlane {
   readonly #replica: MetadataReplica;
   readonly #links: ControlLinks;
   readonly #bootstrap: Bootstrap;
+  readonly #recovery: QuorumRecovery;
   readonly #campaigner: Campaigner;
   readonly #controller: Controller;
   readonly #elections: LongestLogElections;
@@ -149,10 +153,13 @@ export class ControlPlane {
     const { raft } = replica;
     const { onRepairRequest } = events;
     const links: ControlLinks = new ControlLinks(peers?.network, clock, {
-      knowledge: () => ({ own: own(), image: replica.image, members: raft.members }),
+      knowledge: () => this.#bootstrap.knowledge,
       onRaftMessage: (link, message) => this.#step(link, message),
       onRequest: (...request) =>
-        serveRequest({ links, clock, controller, client, publications, balancing, logEnds, onRepairRequest }, ...request),
+        serveRequest(
+          { links, clock, controller, client, publications, balancing, recovery, logEnds, onRepairRequest },
+          ...request,
+        ),
       onChange: () => this.#review(),
     });
     const reportsOf = (name: PartitionName) => this.#elections.reportsOf(name);
@@ -169,15 +176,22 @@ export class ControlPlane {
     );
     this.#growth = new TopicGrowth(replica, controller, settings);
     const publications = new Publications(raft, publisher);
+    const isRegistered = () => this.#phase !== 'joining';
     this.#bootstrap = new Bootstrap({
       replica,
       links,
       settings: peers ?? { quorum: [], join: undefined },
       identity: { ...options.identity, runId: base64url(random.bytes(16)) },
-      isRegistered: () => this.#phase !== 'joining',
+      isRegistered,
+      isRecovering: () => recovery.isPending,
       onFatal,
     });
     const freshClusterId = base64url(random.bytes(16));
+    const onFounding = () => this.#bootstrap.leaveFormerCluster();
+    const recovery: QuorumRecovery = new QuorumRecovery(
+      { replica, links, freshClusterId, own, isRegistered, onFounding, onLog: events.onLog },
+      options.recoveryRequest,
+    );
     const onRejected = (message: string) =>
       peers === undefined ? onFatal('corruption', message) : onFatal('wrongUsage', message);
     this.#registration = new Registration({ replica, client, links, clock, description, freshClusterId, own, onRejected });
@@ -228,6 +242,7 @@ export class ControlPlane {
     this.#log = new ClusterLog(events);
     this.#replica = replica;
     this.#links = links;
+    this.#recovery = recovery;
     this.#controller = controller;
     this.#client = client;
     this.#balancing = balancing;
@@ -251,7 +266,9 @@ export class ControlPlane {
   /** What this node is waiting for, if it is not ready because of other nodes. */
   get obstacle(): string | undefined {
     const isWaiting = this.#phase === 'joining' || this.#phase === 'opened';
-    return isWaiting && this.#options.peers !== undefined ? `waiting for the cluster: ${this.#bootstrap.obstacle}` : undefined;
+    return isWaiting && this.#options.peers !== undefined
+      ? `waiting for the cluster: ${this.#recovery.obstacle ?? this.#bootstrap.obstacle}`
+      : undefined;
   }
 
   /** Replays the metadata log and sets out to register this node. `onReady` or `onFatal` follows, perhaps much later. */
@@ -369,6 +386,7 @@ export class ControlPlane {
       this.#campaigner.tick();
     }
     this.#bootstrap.tick(this.#phase === 'ready');
+    this.#recovery.tick();
     this.#client.tick();
     this.#balancing.tick();
     this.#publications.tick();
@@ -432,7 +450,7 @@ export class ControlPlane {
     this.#bootstrap.review();
     const deadNodes = [...image.nodes.values()].filter((node) => node.state !== 'fenced' && this.#links.isProcessDead(node));
     const isLeaderDead = raft.state.leader !== 0 && deadNodes.some(({ memberId }) => memberId === raft.state.leader);
-    if (isLeaderDead && this.#client.controller === 0) this.#campaigner.onLeaderDead();
+    if (isLeaderDead && this.#client.controller === 0 && this.#bootstrap.isMember) this.#campaigner.onLeaderDead();
     this.#controller.review();
     this.#elections.review();
     this.#client.review();

@@ -48,8 +48,6 @@ function clusterConflict(config: BrokerConfig): string | undefined {
     return `quorum must list 1, 3 or 5 nodes, not ${quorum.length}; start further nodes with join`;
   if (quorum !== undefined && new Set(quorum.map(({ address }) => formatAddress(address))).size < quorum.length)
     return 'quorum lists the same address for two nodes';
-  if (join !== undefined && quorum !== undefined)
-    return 'join and quorum exclude each other: the nodes that found a cluster use quorum, and later ones use join';
   if (join !== undefined && peer === undefined)
     return 'join requires the peer setting: add --peer HOST:PORT, the address on which this node listens for other nodes';
   if (peer !== undefined && isWildcard(peer) && advertised === undefined && quorum === undefined)

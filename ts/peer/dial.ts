@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 import { parseAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
-import { type HandshakeFailure, readHandshake } from './handshake.js';
+import { failureOfRejection, type HandshakeFailure, readHandshake } from './handshake.js';
 import { encodeHandshake, type Hello, isRejection, isWelcome, peerVersions, type Welcome } from './hello.js';
 import { type PeerSocket, type PeerTls, secure } from './transport.js';
 
@@ -31,7 +31,7 @@ export function dialPeer(
       if (isWelcome(response)) return resolve(ok({ socket, welcome: response }));
       socket.destroy();
       const malformed = { code: 'malformed', message: 'its handshake response is malformed' };
-      resolve(failed(isRejection(response) ? { code: response.rejected, message: response.message } : malformed));
+      resolve(failed(isRejection(response) ? failureOfRejection(response) : malformed));
     });
   });
 }

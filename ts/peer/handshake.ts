@@ -1,16 +1,19 @@
 import type { Duplex } from 'node:stream';
 import { failed, ok, type Result } from '../model/result.js';
-import { afterHandshake, decodeHandshake } from './hello.js';
+import { afterHandshake, decodeHandshake, type Rejection } from './hello.js';
 import { PeerTlsError } from './tls-stream.js';
 
-export interface HandshakeFailure {
+export interface HandshakeFailure extends Omit<Rejection, 'rejected'> {
   /**
    * `refused`: no process listens at the address. `unreachable`: the connection timed out, was reset or could not be made.
    * `malformed`: the other end is not a node. `tls`: one end did not accept the other's certificate or TLS records.
    * Any other code is that of the other node's `Rejection`.
    */
   readonly code: string;
-  readonly message: string;
+}
+
+export function failureOfRejection({ rejected, message, clusterId }: Rejection): HandshakeFailure {
+  return { code: rejected, message, ...(clusterId !== undefined && { clusterId }) };
 }
 
 /** Reads the other end's handshake message. The socket is paused on success, and destroyed on failure. */

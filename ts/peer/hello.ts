@@ -60,6 +60,8 @@ export interface Rejection {
   /** A stable name, such as `wrong-cluster`. */
   readonly rejected: string;
   readonly message: string;
+  /** With `recovered`, the cluster that the dialer should join. */
+  readonly clusterId?: string;
 }
 
 /** A connection between two owners. The receiver must attach it, discard it or give it to native code (transport.ts). */
@@ -129,7 +131,7 @@ export function isWelcome(value: unknown): value is Welcome {
 }
 
 export function isRejection(value: unknown): value is Rejection {
-  return isRecord(value) && isText(value['rejected']) && isText(value['message']);
+  return isRecord(value) && isText(value['rejected']) && isText(value['message']) && isText(value['clusterId'] ?? '');
 }
 
 function isIdentity(value: unknown): value is PeerIdentity {

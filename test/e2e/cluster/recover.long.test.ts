@@ -62,7 +62,7 @@ test('after two of three directories are destroyed under load, the third node ha
   void client.close().catch(() => undefined);
 
   const dryRun = await recover(cluster, survivor, '--dry-run');
-  expect(dryRun.stdout).toMatch(/\nsingle +\d +missing +none +\d +all records\n/);
+  expect(dryRun.stdout).toMatch(/\nsingle +\d +missing +- +none +all records\n/);
   expect(dryRun.stdout).toContain('Dry run');
   const report = JSON.parse((await recover(cluster, survivor, '--json')).stdout) as ClusterRecoveryReport;
   const copiesOf = (name: string) => report.partitions.filter(({ topic }) => topic === name).map(({ copy }) => copy);
@@ -81,7 +81,8 @@ test('after two of three directories are destroyed under load, the third node ha
   };
   await cluster.start(survivor);
   client = await connect(cluster.gateways);
-  expect(await client.admin.describeCluster()).toMatchObject({ clusterId: report.clusterId, nodes: [{ nodeId: survivor }] });
+  expect(await client.admin.describeCluster()).toMatchObject({ nodes: [{ nodeId: survivor }] });
+  expect(client.clusterId).not.toBe(report.formerClusterId);
   await verify();
   const transact = () =>
     client.producer({ transactionalId: 'ledger' }).transaction((tx) => tx.send({ topic: 'ledger', partition: 0, value: 'new' }));
@@ -108,6 +109,11 @@ test('after two of three directories are destroyed under load, the third node ha
 
 test('recovery is refused while the quorum is alive, or could be', async () => {
   const cluster = await ProcessCluster.start(await newDirectory());
+  // Once node 3 has stored a record, its disk also says that it is a voter.
+  const client = await connect(cluster.gateways);
+  await client.admin.createTopic('t', { partitions: 1, configs: { 'min.insync.replicas': '3' } });
+  await client.producer().send({ topic: 't', partition: 0, value: 'stored' });
+  await client.close();
   await cluster.node(3).kill('SIGKILL');
   expect(await recover(cluster, 3)).toMatchObject({
     status: 1,
@@ -128,7 +134,7 @@ test('a survivor that had fallen behind says from which offset records may be lo
   await client.producer().send({ topic: 't', partition: 0, value: 'lost' });
   await client.close();
   await Promise.all([1, 2].map((nodeId) => cluster.node(nodeId).kill('SIGKILL')));
-  expect((await recover(cluster, 3)).stdout).toMatch(/\nt +0 +behind +0-0 +\d,\d +offsets from 1\n/);
+  expect((await recover(cluster, 3)).stdout).toMatch(/\nt +0 +behind +3 +0-0 +offsets from 1\n/);
   await cluster.start(3);
   client = await connect(cluster.gateways);
   expect((await valuesOf(client, 't', 0)).map((value) => value === large)).toEqual([true]);

@@ -37,6 +37,13 @@ export class SafetyChecker {
     this.latestImage = image;
   }
 
+  /** A recovered cluster reuses the indexes and quorum epochs that only the lost nodes knew. */
+  forgetQuorum(): void {
+    this.#membersIndex = 0;
+    this.#images.clear();
+    this.#controllers.clear();
+  }
+
   onRole(run: NodeRun, role: PartitionRole): void {
     if (role.leader === run.nodeId) claim(this.#leaders, `${role.leaderEpoch} of ${keyOf(role)}`, run, 'leader epoch');
   }

@@ -5,6 +5,7 @@ import type { ControlPlane } from '../../../ts/cluster/control-plane.js';
 import type { ControlNetwork, OpenChannel } from '../../../ts/cluster/quorum/network.js';
 import { failed, ok } from '../../../ts/model/result.js';
 import type { FrameStreamEvents } from '../../../ts/peer/frame-stream.js';
+import { failureOfRejection } from '../../../ts/peer/handshake.js';
 import { type Hello, isRejection, peerVersions } from '../../../ts/peer/hello.js';
 import type { Process, Scheduler, SeededRandom } from './scheduler.js';
 
@@ -125,7 +126,7 @@ export class Network {
         const greeting: Hello = throughJson({ ...hello, versions: peerVersions });
         const response = throughJson(host.controlPlane.greet(greeting));
         if (isRejection(response)) {
-          respond(() => fail(response.rejected, response.message));
+          respond(() => finish(failed(failureOfRejection(response))));
           this.#close(far, 'rejected');
           return;
         }

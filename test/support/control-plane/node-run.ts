@@ -3,6 +3,7 @@
 import { shardOf } from '../../../ts/cluster/assignments/shard-of.js';
 import type { BalanceSettings } from '../../../ts/cluster/balance/settings.js';
 import { ControlPlane, type ControlPlaneEvents, type ControlPlaneOptions } from '../../../ts/cluster/control-plane.js';
+import type { RecoveryRequest } from '../../../ts/cluster/quorum/recovery.js';
 import { View } from '../../../ts/cluster/view.js';
 import type { PartitionName, ShardAssignment } from '../../../ts/model/assignment.js';
 import { metadataVersions } from '../../../ts/model/cluster.js';
@@ -24,6 +25,9 @@ export interface Disk {
   readonly directoryId: string;
   /** The partitions that the shards hold, by key. */
   readonly hosted: Map<string, PartitionName & { readonly shard: number }>;
+  /** Where all its replicas claim to end. 0 by default. */
+  logEnd?: number;
+  recoveryRequest?: RecoveryRequest;
 }
 
 export interface World {
@@ -110,6 +114,7 @@ export class NodeRun {
           quorumRecoveryTimeoutMs: 10_000,
           groupSettings: defaultGroupConfigSettings,
         },
+        recoveryRequest: disk.recoveryRequest,
         peers: {
           network: network.endpointOf(nodeId, this.process),
           quorum: contact === undefined ? voters.map((voter) => ({ nodeId: voter, address: addressOf(voter) })) : [],
@@ -159,7 +164,8 @@ export class NodeRun {
         later(() => this.controlPlane.viewApplied(change.version));
       },
       handOver: (shard, call) => this.#handOver(shard, call),
-      logEnds: (names, done) => later(() => done(names.map((name) => ({ ...name, leaderEpoch: -1, end: 0 })))),
+      logEnds: (names, done) =>
+        later(() => done(names.map((name) => ({ ...name, leaderEpoch: -1, end: this.disk.logEnd ?? 0 })))),
       measureUsage: (done) => {
         const replicas = [...this.disk.hosted.values()].map(({ topicId, partition }) => ({ topicId, partition, size: 0 }));
         later(() => done({ diskSize: 0, diskFree: 0, diskHeadroom: 0, replicas }));

@@ -66,6 +66,7 @@ export class Simulation implements World {
   readonly #doomed = new Set<string>();
   readonly #isResizing: boolean;
   #lastNodeId: number;
+  #isRecovered = false;
   #disksCount = 0;
   #violation: unknown;
 
@@ -188,6 +189,13 @@ export class Simulation implements World {
     this.#members.delete(nodeId);
   }
 
+  /** As `millrace cluster recover` does. All nodes must be stopped, and the cluster chooses its voters from here on. */
+  requestRecovery(disk: Disk, gone: readonly number[]): void {
+    disk.recoveryRequest = { clusterId: this.#checker.latestImage.clusterId ?? '', gone };
+    this.#checker.forgetQuorum();
+    this.#isRecovered = true;
+  }
+
   /** Sends a command through a node. Unless that run ends first, it must get a response. */
   command<A>(
     run: NodeRun,
@@ -280,7 +288,7 @@ export class Simulation implements World {
     if (this.#runs.size !== this.nodes.length) return 'a node is down, or runs after its removal';
     const call = [...this.#unanswered].find(({ run }) => run.process.isAlive);
     return (
-      healthProblem(this.runs, this.#isResizing ? undefined : this.voters) ??
+      healthProblem(this.runs, this.#isResizing || this.#isRecovered ? undefined : this.voters) ??
       (call && `node ${call.run.nodeId} has not responded to "${call.what}"`)
     );
   }

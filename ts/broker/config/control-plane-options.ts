@@ -8,6 +8,7 @@ import { topicDefaultsOf } from '../../model/topic-defaults.js';
 import type { DataDirectory } from '../../native/log.js';
 import type { PeerTls } from '../../peer/transport.js';
 import { tcpControlNetwork } from '../peer-network.js';
+import { readRecoveryRequest } from '../recovery-file.js';
 import { version } from '../version.js';
 import { auditTopicSettings } from './audit-settings.js';
 import { offsetsTopicSettings } from './group-settings.js';
@@ -67,6 +68,7 @@ export function controlPlaneOptions(
         hasRemoteStorage: config['remote-storage'] !== undefined,
       },
     },
+    recoveryRequest: readRecoveryRequest(config.data),
     peers: peer && {
       network: tcpControlNetwork(peerTls),
       quorum: (config.quorum ?? []).map(({ nodeId, address }) => ({ nodeId, address: formatAddress(address) })),

@@ -6,39 +6,43 @@ import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 export const command = defineCommand({
-  summary: 'Rebuild a cluster from one stopped node after a majority of the voters has lost its data; says what may be lost',
-  example: 'millrace cluster recover --data ./data --dry-run',
+  summary: 'Rebuild a cluster from its surviving nodes after a majority of the voters has lost its data; says what may be lost',
+  example: 'millrace cluster recover --data ./data --gone 1,2 --dry-run',
   options: {
-    data: { kind: 'text', short: 'd', value: 'DIR', help: 'the data directory of the surviving node, which must be stopped' },
-    'dry-run': { kind: 'flag', help: 'only report what would be kept and lost; the node stays in its cluster' },
+    data: { kind: 'text', short: 'd', value: 'DIR', help: 'the data directory of any surviving node, which must be stopped' },
+    gone: { kind: 'text', value: 'N,…', help: 'the nodes that have lost their data; recovery does not wait for them' },
+    'dry-run': { kind: 'flag', help: 'only report what would be kept and lost' },
     'quarantine-corrupt': { kind: 'flag', help: 'recover the other partitions if some are corrupt' },
     json: { kind: 'flag', help: 'print JSON' },
   },
   async run({ options }, terminal) {
-    if (options.data === undefined) throw new UsageError('--data is required: the data directory of the surviving node');
+    if (options.data === undefined) throw new UsageError('--data is required: the data directory of a surviving node');
+    if (options.gone !== undefined && !/^\d{1,9}(,\d{1,9})*$/.test(options.gone))
+      throw new UsageError(`--gone must be a list of node IDs such as 1,2, not ${options.gone}`);
     const data = resolve(options.data);
-    const result = await recoverDirectory({
-      data,
-      isDryRun: options['dry-run'],
-      quarantineCorrupt: options['quarantine-corrupt'],
-    });
+    const isDryRun = options['dry-run'];
+    const gone = options.gone?.split(',').map(Number) ?? [];
+    const result = await recoverDirectory({ data, gone, isDryRun, quarantineCorrupt: options['quarantine-corrupt'] });
     if (!result.ok) {
       terminal.error(`millrace: cannot recover from ${data}: ${result.error.message}\n`);
       return result.error.reason;
     }
-    terminal.out(options.json ? `${JSON.stringify(result.value)}\n` : describe(result.value));
+    terminal.out(options.json ? `${JSON.stringify(result.value)}\n` : describe(result.value, isDryRun));
     return 'done';
   },
 });
 
-function lossOf({ copy, end }: RecoveredPartition): string {
+const named = (nodes: readonly number[]) => `node${nodes.length === 1 ? '' : 's'} ${nodes.join(', ')}`;
+
+function lossOf({ copy, end, heldBy }: RecoveredPartition, nodeId: number): string {
+  const latest = heldBy.includes(nodeId) ? `offsets from ${end}` : 'the latest records';
   switch (copy) {
     case 'in-sync':
       return 'nothing';
     case 'unsynced':
-      return `offsets from ${end}, if this node lost power`;
+      return `${latest}, after a power cut`;
     case 'behind':
-      return `offsets from ${end}`;
+      return latest;
     case 'missing':
     case 'damaged':
       return 'all records';
@@ -49,39 +53,45 @@ function tieringWarning(partitions: readonly RecoveredPartition[]): readonly str
   const catalog = partitions.find(({ topic }) => topic === remoteSegmentsTopic);
   if (catalog === undefined) return [];
   return [
-    `Tiered topics also depend on ${remoteSegmentsTopic}, whose copy is ${catalog.copy}. Records in the bucket are no longer served`,
+    `Tiered topics also depend on ${remoteSegmentsTopic}, whose best copy is ${catalog.copy}. Records in the bucket are no longer served`,
     'if that copy does not list them, or if they lie after the offsets kept. They are not deleted.',
   ];
 }
 
-function describe(report: ClusterRecoveryReport): string {
-  const { nodeId, peer = 'PEER_ADDRESS', clusterId, formerClusterId, metadataIndex, formerNodes, partitions } = report;
+function nextSteps({ nodeId, peer = 'PEER_ADDRESS', awaitedNodes }: ClusterRecoveryReport): readonly string[] {
+  return [
+    'Recovery is requested, and happens when the nodes start. Next:',
+    awaitedNodes.length === 0
+      ? `  1. Start node ${nodeId} with its usual command.`
+      : `  1. Start ${named([nodeId, ...awaitedNodes])} with their usual commands and their data. None is ready before all have started.`,
+    `  2. Start the nodes that lost their data with empty directories, and add --join ${peer} to their commands.`,
+    '     Topics regain their replication factors as nodes join.',
+    '  3. Restart the clients. Session tokens of the old cluster are no longer valid.',
+  ];
+}
+
+function describe(report: ClusterRecoveryReport, isDryRun: boolean): string {
+  const { nodeId, metadataIndex, goneNodes, awaitedNodes, partitions } = report;
   const rows = partitions.map((each) => {
-    const { topic, partition, copy, start, end, otherReplicas } = each;
-    return [topic, partition, copy, end > start ? `${start}-${end - 1}` : 'none', otherReplicas.join(',') || '-', lossOf(each)];
+    const { topic, partition, copy, start, end, heldBy } = each;
+    return [topic, partition, copy, heldBy.join(',') || '-', end > start ? `${start}-${end - 1}` : 'none', lossOf(each, nodeId)];
   });
   const atRisk = partitions.filter(({ copy }) => copy !== 'in-sync').length;
-  const others = `node${formerNodes.length === 1 ? '' : 's'} ${formerNodes.join(', ')}`;
   const lines = [
     rows.length > 0
-      ? columns(['topic', 'partition', 'copy', 'offsets kept', 'other replicas', 'may be lost'], rows)
+      ? columns(['topic', 'partition', 'best copy', 'on nodes', 'offsets here', 'may be lost'], rows)
       : 'no topics\n',
     `${atRisk} of ${counted(partitions.length, 'partition')} may have lost acknowledged records, by this node's metadata (entry ${metadataIndex}).`,
-    `If the cluster kept running after node ${nodeId} had stopped or was cut off, then what it did meanwhile is lost too:`,
-    'records after the offsets above, committed offsets, and changes to topics, configs, users, ACLs and quotas.',
-    'Records that were acknowledged with acks=1 may be lost in any partition that another node led.',
+    ...(goneNodes.length > 0 ? [`This counts the data of ${named(goneNodes)} as lost.`] : []),
+    ...(awaitedNodes.length > 0
+      ? [`It relies on the data of ${named(awaitedNodes)}. If any of that is lost, repeat the command with --gone.`]
+      : []),
+    'If the cluster kept running after all survivors had stopped or were cut off, then what it did meanwhile is lost too:',
+    'records, committed offsets, and changes to topics, configs, users, ACLs and quotas.',
+    'Records that were acknowledged with acks=1 may be lost in any partition that a lost node led.',
     ...tieringWarning(partitions),
     '',
-    ...(clusterId === undefined
-      ? [`Dry run: node ${nodeId} still belongs to cluster ${formerClusterId}. Repeat without --dry-run to recover.`]
-      : [
-          `Node ${nodeId} is now the only node of the new cluster ${clusterId}, which replaces ${formerClusterId}. Next:`,
-          `  1. Start node ${nodeId} with its usual command.`,
-          `  2. Start ${others}, or new ones, with empty data directories and --join ${peer}`,
-          '     in place of --quorum. Their old directories are rejected.',
-          '     Topics regain their replication factors as nodes join.',
-          '  3. Restart the clients. Session tokens of the old cluster are no longer valid.',
-        ]),
+    ...(isDryRun ? ['Dry run: no recovery was requested. Repeat without --dry-run to recover.'] : nextSteps(report)),
   ];
   return `${lines.join('\n')}\n`;
 }

@@ -12,6 +12,7 @@ import type { Controller, ControllerResponse } from '../controller/controller.js
 import { controllerRequestOf, isPartitionNames } from '../controller/requests.js';
 import type { Link } from '../quorum/link.js';
 import type { ControlLinks } from '../quorum/links.js';
+import { isRecoveryRequest, type QuorumRecovery, type RecoveryRequest } from '../quorum/recovery.js';
 import type { Publications } from './publications.js';
 import { withDeadline } from './with-deadline.js';
 
@@ -22,6 +23,7 @@ export interface RequestServerPorts {
   readonly client: ControllerClient;
   readonly publications: Publications;
   readonly balancing: Balancing;
+  readonly recovery: QuorumRecovery;
   logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
   readonly onRepairRequest: ((body: unknown, respond: (body: unknown) => void) => void) | undefined;
 }
@@ -53,6 +55,8 @@ export function serveRequest(
   if (name === 'join' && isJoinRequest(body)) {
     // The joiner may know only this node's address, so this node asks the controller on its behalf.
     ports.client.call('admit', { nodeId, runId, memberId: (body as { memberId: number }).memberId }, respond);
+  } else if (name === 'recover' && isRecoveryRequest(body)) {
+    respond(ports.recovery.respond(body as RecoveryRequest));
   } else if (!ports.links.isToMember(link)) {
     link.close('it sent a request before it was a member');
   } else if (name === 'published' && isPublishedRequest(body)) {

@@ -2,11 +2,12 @@ import { noNode } from '../../model/cluster.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { responseOf } from '../controller/client.js';
 import { type Admission, isAdmission, isOffer, type Offer } from '../controller/requests.js';
+import { emptyImage } from '../metadata/image.js';
 import type { RaftHost } from '../raft/host.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import type { ControlLinks } from './links.js';
 import { nodeOf, noMember } from './members.js';
-import type { RunIdentity } from './run-identity.js';
+import type { ClusterKnowledge, RunIdentity } from './run-identity.js';
 
 /** How a node finds its cluster. With neither setting, a blank node founds a cluster of its own. */
 export interface BootstrapSettings {
@@ -22,11 +23,15 @@ export interface BootstrapPorts {
   readonly settings: BootstrapSettings;
   readonly identity: Omit<RunIdentity, 'clusterId' | 'memberId' | 'quorum'>;
   isRegistered(): boolean;
+  /** See `QuorumRecovery.isPending`. */
+  isRecovering(): boolean;
   onFatal(reason: ExitReason, message: string): void;
 }
 
 /** The previous run of a node looks alive for up to 3 s after its host lost power, so a duplicate ID must persist for 5 s. */
 const duplicateTicksMax = 50;
+/** A cluster whose voters were all wiped dials their addresses every 250 ms. They wait for that before they found another. */
+const foundingTicksMin = 4;
 
 /**
  * Makes this node a member of a cluster, and knows who it is.
@@ -44,6 +49,10 @@ export class Bootstrap {
   #isAsking = false;
   #offeredMemberId = noMember;
   #admission: Admission | undefined;
+  /** The recovered cluster that this node joins as a survivor. */
+  #successorId: string | undefined;
+  /** The targets before a recovery. This run keeps dialling them, because the settings of a wiped node may name no survivor. */
+  #formerTargets: readonly { readonly nodeId: number; readonly address: string }[] = [];
   /** The cluster ID under which the current links were opened. */
   #linkedClusterId = '';
   #isRejectedAsDuplicate = false;
@@ -58,15 +67,28 @@ export class Bootstrap {
   }
 
   get own(): RunIdentity {
-    const clusterId = this.#ports.replica.image.clusterId ?? this.#admission?.clusterId ?? '';
+    const clusterId = this.#successorId ?? this.#ports.replica.image.clusterId ?? this.#admission?.clusterId ?? '';
     const memberId = this.#needsAdmission ? noMember : this.#raft.state.member;
     if (this.#own?.clusterId !== clusterId || this.#own.memberId !== memberId)
       this.#own = { ...this.#ports.identity, clusterId, memberId, quorum: this.#quorum };
     return this.#own;
   }
 
+  /** Whether this node may campaign and register. */
   get isMember(): boolean {
-    return !this.#needsAdmission;
+    return !this.#needsAdmission && !this.#hasFormerLog;
+  }
+
+  get knowledge(): ClusterKnowledge {
+    const { own } = this;
+    return this.#hasFormerLog
+      ? { own, image: emptyImage, members: [] }
+      : { own, image: this.#ports.replica.image, members: this.#raft.members };
+  }
+
+  /** A survivor has the old cluster's log until the new one's snapshot arrives. Its member IDs mean nothing in the new cluster. */
+  get #hasFormerLog(): boolean {
+    return this.#successorId !== undefined && this.#successorId !== this.#ports.replica.image.clusterId;
   }
 
   /**
@@ -86,7 +108,14 @@ export class Bootstrap {
     const registered = [...nodes.values()].flatMap(({ nodeId, peer }) => (peer === undefined ? [] : [{ nodeId, address: peer }]));
     const isJoining = settings.join !== undefined && !(this.isComplete && this.#ports.isRegistered());
     const hints = this.#ports.isRegistered() ? [] : (this.#admission?.peers ?? []);
-    const all = [...(isJoining ? [{ nodeId: noNode, address: settings.join }] : []), ...hints, ...settings.quorum, ...registered];
+    const former = this.#formerTargets.filter(({ nodeId }) => !nodes.has(nodeId));
+    const all = [
+      ...former,
+      ...(isJoining ? [{ nodeId: noNode, address: settings.join }] : []),
+      ...hints,
+      ...settings.quorum,
+      ...registered,
+    ];
     const others = all.filter(({ nodeId }) => nodeId !== identity.nodeId && !removedNodes.has(nodeId));
     return new Map(others.map(({ nodeId, address }) => [address, nodeId]));
   }
@@ -122,7 +151,14 @@ export class Bootstrap {
 
   /** Takes the next step. Called on every tick, and when the links or the metadata have changed. */
   review(): void {
-    if (this.#needsAdmission) this.#joinOrFound();
+    const recovered = this.#ports.links.failures.find(({ code }) => code === 'recovered');
+    if (recovered?.clusterId !== undefined && !this.#ports.isRegistered()) {
+      this.leaveFormerCluster();
+      this.#successorId = recovered.clusterId;
+      this.#needsAdmission = true;
+    } else if (this.#needsAdmission) {
+      this.#joinOrFound();
+    }
     const { clusterId } = this.own;
     if (clusterId === this.#linkedClusterId) return;
     this.#linkedClusterId = clusterId;
@@ -144,7 +180,8 @@ export class Bootstrap {
     if (message !== undefined && this.#duplicateTicks >= duplicateTicksMax) onFatal('wrongUsage', message);
     // One node that disagrees may be the one that is wrong.
     // The nodes that a recovered cluster has left behind are wrong, however many they are.
-    const codes = replica.image.recovery === undefined ? ['wrong-cluster', 'unsupported-version'] : ['unsupported-version'];
+    const isRecovery = replica.image.recovery !== undefined || this.#successorId !== undefined || this.#ports.isRecovering();
+    const codes = isRecovery ? ['unsupported-version'] : ['wrong-cluster', 'unsupported-version'];
     const refusals = failures.filter(({ code }) => codes.includes(code));
     const voterCount = refusals.filter(({ nodeId }) => this.#quorum.includes(nodeId)).length;
     const decisive = refusals.find(({ address }) => address === settings.join || voterCount > this.#quorum.length / 2);
@@ -167,6 +204,12 @@ export class Bootstrap {
     }
     this.#needsAdmission = true;
     this.#ports.links.reintroduce();
+  }
+
+  /** This node is about to found or join the cluster that replaces its own. */
+  leaveFormerCluster(): void {
+    this.#formerTargets = [...this.targets].flatMap(([address, nodeId]) => (nodeId === noNode ? [] : [{ nodeId, address }]));
+    this.#needsAdmission = false;
   }
 
   #missingVoters(): readonly number[] {
@@ -198,7 +241,10 @@ export class Bootstrap {
     const isBlank = (run: RunIdentity) => run.memberId === noMember && run.clusterId === '';
     const hasAgreed = (nodeId: number) => links.all.some(({ peer }) => peer.nodeId === nodeId && this.#hasSameQuorum(peer));
     const isEligible = settings.join === undefined && lowest === identity.nodeId && this.#raft.state.member === identity.nodeId;
-    return isEligible && this.#raft.isBlank && others.every(hasAgreed) && links.all.every(({ peer }) => isBlank(peer));
+    const hasWaited = others.length === 0 || links.ticks >= foundingTicksMin;
+    return (
+      isEligible && hasWaited && this.#raft.isBlank && others.every(hasAgreed) && links.all.every(({ peer }) => isBlank(peer))
+    );
   }
 
   #askForAdmission(): void {

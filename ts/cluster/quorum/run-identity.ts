@@ -62,7 +62,8 @@ export interface ClusterKnowledge {
 /** Returns why a run may not have a control link to this node, or `undefined` if it may. */
 export function rejectionOf(run: RunIdentity, { own, image, members }: ClusterKnowledge): Rejection | undefined {
   const { nodeId, clusterId, memberId, metadataVersions } = run;
-  if (image.recovery?.formerClusterIds.includes(clusterId)) return formerCluster(run, own);
+  if (image.recovery?.formerClusterIds.includes(clusterId))
+    return (image.nodes.get(nodeId)?.directoryId === run.directoryId ? recovered : formerCluster)(run, own);
   if (clusterId !== '' && own.clusterId !== '' && clusterId !== own.clusterId) return wrongCluster(run, own);
   if (nodeId === own.nodeId) return duplicateNodeId(nodeId);
   if (image.removedNodes.has(nodeId)) return removedNode(nodeId);
@@ -89,12 +90,17 @@ function wrongCluster(other: Pick<RunIdentity, 'nodeId' | 'clusterId'>, own: Run
   };
 }
 
+function recovered({ nodeId }: RunIdentity, { clusterId }: RunIdentity): Rejection {
+  const message = `the survivors of a lost quorum have formed cluster ${clusterId}, which node ${nodeId} joins with its data`;
+  return { rejected: 'recovered', message, clusterId };
+}
+
 function formerCluster(other: RunIdentity, own: RunIdentity): Rejection {
   return {
     rejected: 'former-cluster',
     message:
       `node ${other.nodeId} belongs to cluster ${other.clusterId}, which millrace cluster recover has replaced with cluster ${own.clusterId}: ` +
-      'move its data directory away, since it may hold records that the new cluster lacks, and start the node with an empty one',
+      'this node took no part in that, so move its data directory away, since it may hold records that the new cluster lacks, and start the node with an empty one',
   };
 }
 

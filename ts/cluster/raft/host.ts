@@ -10,11 +10,13 @@ import type {
   MemberChangeKind,
 } from '../../native/raft.js';
 
-/** The metadata log, as implemented by ts/native/raft.ts. Only `close` waits for the disk. */
+/** The metadata log, as implemented by ts/native/raft.ts. Only `foundWith` and `close` wait for the disk. */
 export interface MetadataLog {
   state(): ConsensusState;
   members(): readonly ConsensusMember[];
   snapshot(): LogEntry;
+  entries(): readonly LogEntry[];
+  foundWith(content: Uint8Array): Failure | undefined;
   join(member: number): Failure | undefined;
   campaign(): Failure | undefined;
   guardVotes(waitTicks: number): void;
@@ -131,6 +133,20 @@ export class RaftHost {
     if (this.isBlank) this.#applied = { index: 0, quorumEpoch: 0 };
     this.#run(() => this.#log.join(member));
     this.#members = this.#log.members();
+  }
+
+  /** The snapshot and all entries after it, including those that may not be committed. */
+  stored(): readonly LogEntry[] {
+    return [this.#log.snapshot(), ...this.#log.entries()];
+  }
+
+  /** Replaces the log with that of a new cluster, which has this snapshot and this node as its only member. No write may be running. */
+  foundWith(content: Uint8Array): void {
+    this.#check(this.#log.foundWith(content));
+    if (this.#isStopped) return;
+    this.#state = this.#log.state();
+    this.#members = this.#log.members();
+    this.start();
   }
 
   campaign(): void {

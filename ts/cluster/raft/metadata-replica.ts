@@ -1,8 +1,10 @@
 import type { ExitReason } from '../../model/exit-codes.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Clock } from '../../model/ports.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import type { LogEntry, LogPosition } from '../../native/raft.js';
 import { emptyImage, type Image } from '../metadata/image.js';
-import { decodeRecords, encodeRecords } from '../metadata/records/record.js';
+import { decodeRecords, encodeRecords, type MetadataRecord } from '../metadata/records/record.js';
 import { type Delta, reduce } from '../metadata/reducer.js';
 import { snapshotRecords } from '../metadata/snapshot.js';
 import { type MetadataLog, RaftHost } from './host.js';
@@ -18,6 +20,31 @@ export interface MetadataReplicaEvents {
 
 /** Delay between an append and writing the journal's commit marker. */
 const commitMarkerDelayMs = 100;
+
+interface Unreadable {
+  readonly reason: ExitReason;
+  readonly message: string;
+}
+
+function reduceContent(base: Image, content: Uint8Array): Result<Delta, Unreadable> {
+  const records = decodeRecords(content);
+  if (!records.ok)
+    return failed({ reason: records.error.reason === 'newer' ? 'failed' : 'corruption', message: records.error.message });
+  const reduced = reduce(base, records.value);
+  return reduced.ok ? reduced : failed({ reason: 'corruption', message: `the metadata log is inconsistent: ${reduced.error}` });
+}
+
+export interface StoredMetadata {
+  readonly image: Image;
+  readonly position: LogPosition;
+}
+
+/** Reduces a whole log, also the entries that are not known to be committed. The stored commit index lags, so they may be. */
+export function reduceStored(log: readonly LogEntry[]): Result<StoredMetadata, Unreadable> {
+  const reduced = reduceContent(emptyImage, Buffer.concat(log.map(({ content }) => content)));
+  const { index = 0, quorumEpoch = 0 } = log.at(-1) ?? {};
+  return reduced.ok ? ok({ image: reduced.value.after, position: { index, quorumEpoch } }) : reduced;
+}
 
 /** This node's copy of the metadata log, and the image that its committed entries reduce to. */
 export class MetadataReplica {
@@ -46,6 +73,22 @@ export class MetadataReplica {
     return this.#image;
   }
 
+  /** See `reduceStored`. A log that cannot be read stops the node. */
+  readStored(): StoredMetadata | undefined {
+    const stored = reduceStored(this.raft.stored());
+    if (!stored.ok) this.#fatal(stored.error);
+    return stored.ok ? stored.value : undefined;
+  }
+
+  /** Replaces the log with the snapshot of a new cluster. Returns false if that has failed, which stops the node. */
+  foundWith(records: readonly MetadataRecord[]): boolean {
+    const content = encodeRecords(records);
+    const check = reduceContent(emptyImage, content);
+    if (check.ok) this.raft.foundWith(content);
+    else this.#fatal(check.error);
+    return !this.raft.isStopped;
+  }
+
   close(): void {
     this.#cancelCommitMarker?.();
     this.raft.close();
@@ -53,14 +96,9 @@ export class MetadataReplica {
 
   /** `replaced` are the topics that a snapshot may have dropped without a record of its own. */
   #apply(base: Image, content: Uint8Array, replaced: Iterable<TopicId>): void {
-    const records = decodeRecords(content);
-    if (!records.ok) {
-      this.#fatal(records.error.reason === 'newer' ? 'failed' : 'corruption', records.error.message);
-      return;
-    }
-    const reduced = reduce(base, records.value);
+    const reduced = reduceContent(base, content);
     if (!reduced.ok) {
-      this.#fatal('corruption', `the metadata log is inconsistent: ${reduced.error}`);
+      this.#fatal(reduced.error);
       return;
     }
     const before = this.#image;
@@ -75,7 +113,7 @@ export class MetadataReplica {
     });
   }
 
-  #fatal(reason: ExitReason, message: string): void {
+  #fatal({ reason, message }: Unreadable): void {
     this.raft.stop();
     this.#events.onFatal(reason, message);
   }
