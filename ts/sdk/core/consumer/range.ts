@@ -42,7 +42,9 @@ export async function* readRange<Key, Value>(
   const { signal } = rest;
   let limit = endOffset;
   try {
-    let at = await unlessAborted(startOf(from, ports), signal);
+    // A new leader's high watermark may lag behind the committed records. A fetch shows it all the same, but a lookup waits.
+    const caughtUp = endOffset === undefined ? ports.offsetOf('end') : undefined;
+    let [at] = await unlessAborted(Promise.all([startOf(from, ports), caughtUp]), signal);
     while (limit === undefined || offsetOf(at) < limit) {
       const { records, next, highWatermark, event } = await ports.fetch({ ...rest, offset: at });
       limit ??= highWatermark;
