@@ -52,6 +52,13 @@ groups:
         annotations:
           summary: "The node cannot reach a majority of the voters. Leaders cannot fail over until it can."
           runbook: docs/OPERATING.md#millracenocontroller
+      - alert: MillraceClockWrong
+        expr: millrace_clock_problem == 1
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The node's clock is {{ $labels.reason }}. While it is unconfirmed, the node expires nothing by age."
+          runbook: docs/OPERATING.md#millraceclockwrong
       - alert: MillraceLeaderlessPartitions
         expr: max by (job) (millrace_cluster_offline_partitions) > 0
         for: 1m

@@ -60,6 +60,7 @@ export async function startLink(memory = 64 << 20) {
   };
   const subsystem = startShard(thread.shards[0], options);
   const port = openGatewayLinks(thread.gateways[0], {
+    clock,
     loop: duty,
     doorbell: doorbell.id,
     copy,

@@ -24,6 +24,8 @@ export interface Job {
   readonly store: ObjectStore;
   readonly signal: AbortSignal;
   readonly progress: JobProgress;
+  /** The default is the system clock. */
+  readonly wallMs?: () => number;
   /** Tells the operator of something that does not stop the job. */
   notify(message: string): void;
 }

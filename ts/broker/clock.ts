@@ -1,14 +1,44 @@
 import { randomBytes } from 'node:crypto';
+import type { NodeTime } from '../cluster/node/cluster-time.js';
 import type { Random, SystemClock } from '../model/ports.js';
-import { SteadyTime } from './steady-time.js';
 
-/** Creates the system clock. Each thread has its own. */
-export function systemClock(): SystemClock {
-  const steady = new SteadyTime(performance.now(), () => Date.now());
+/** A `NodeTime` that the cluster thread writes and all threads read. `performance.now()` has the same origin on all of them. */
+export type SharedTime = Float64Array;
+
+/** Expiry has its own copy of the offset, so that no thread can pair a new confirmation with an old offset. */
+const slots = { offset: 0, expiryOffset: 1, confirmedUntil: 2, latestOffset: 3, skewMax: 4 } as const;
+
+/** Starts at the system clock's time. */
+export function createSharedTime(confirmedUntilMs: number): SharedTime {
+  const time = new Float64Array(new SharedArrayBuffer(Object.keys(slots).length * Float64Array.BYTES_PER_ELEMENT));
+  const offsetMs = Date.now() - performance.now();
+  writeTime(time, { offsetMs, confirmedUntilMs, latestOffsetMs: Number.NaN, skewMaxMs: 0 });
+  return time;
+}
+
+export function writeTime(time: SharedTime, { offsetMs, confirmedUntilMs, latestOffsetMs, skewMaxMs }: NodeTime): void {
+  time[slots.offset] = offsetMs;
+  time[slots.expiryOffset] = confirmedUntilMs > 0 ? offsetMs : Number.NEGATIVE_INFINITY;
+  time[slots.confirmedUntil] = confirmedUntilMs;
+  time[slots.skewMax] = skewMaxMs;
+  time[slots.latestOffset] = latestOffsetMs;
+}
+
+/** Creates a thread's clock. Without `time`, as in offline tools, it runs on from the system clock's present time. */
+export function systemClock(time = createSharedTime(Number.POSITIVE_INFINITY)): Required<SystemClock> {
+  const read = (slot: number) => time[slot] ?? Number.NaN;
   return {
     monotonicMs: () => performance.now(),
-    wallMs: () => steady.at(performance.now()),
-    rawWallMs: () => Date.now(),
+    wallMs: () => Math.floor(performance.now() + read(slots.offset)),
+    expiryMs: () => {
+      const nowMs = performance.now();
+      return nowMs < read(slots.confirmedUntil) ? Math.floor(nowMs + read(slots.expiryOffset)) : Number.NEGATIVE_INFINITY;
+    },
+    rawWallMs: () => {
+      const systemMs = Date.now();
+      const latestMs = performance.now() + read(slots.latestOffset);
+      return Math.abs(systemMs - latestMs) > read(slots.skewMax) ? Math.floor(latestMs) : systemMs;
+    },
     after: (delayMs, callback) => {
       // Round up, because a timer that fires early would find nothing to do and have to be set again.
       const timer = setTimeout(callback, Math.min(Math.ceil(delayMs), 2 ** 31 - 1));

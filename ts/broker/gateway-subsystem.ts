@@ -6,7 +6,7 @@ import type { Operations } from '../gateway/operations/operations.js';
 import type { GatewaySettings } from '../gateway/settings.js';
 import { type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
 import { MetricsRegistry } from '../metrics/registry.js';
-import { withFailover } from '../model/errors.js';
+import { type Failure, withFailover } from '../model/errors.js';
 import type { NodeSetting } from '../model/node-settings.js';
 import type { ClusterWatch, ConnectionUsage, CopyInto, NodeView, SystemClock } from '../model/ports.js';
 import { formatAddress } from '../model/quantities.js';
@@ -33,7 +33,7 @@ import { DecodeQueue } from './record-pool.js';
 import { ServiceLinks } from './services/service-links.js';
 import type { ShardSubsystem } from './shard-subsystem.js';
 import { openGatewayLinks } from './threads/gateway-links.js';
-import type { CommandCall, GatewayAddresses, NodeHealth } from './threads/messages.js';
+import type { CommandCall, GatewayAddresses, ListenPurpose, NodeHealth } from './threads/messages.js';
 import { RemoteCommands } from './threads/remote-commands.js';
 import { RemoteGroups } from './threads/remote-groups.js';
 import { remoteShares } from './threads/remote-shares.js';
@@ -88,6 +88,8 @@ export class GatewaySubsystem {
   readonly #kafka: KafkaListener | undefined;
   readonly #webSockets: WebSocketListener | undefined;
   readonly #clock: SystemClock;
+  #httpPorts: Result<readonly number[], string> | undefined;
+  #isStarting = true;
   #leaseEndMs = Number.POSITIVE_INFINITY;
   #health: NodeHealth = {
     isReady: false,
@@ -119,6 +121,7 @@ export class GatewaySubsystem {
     });
     const largeSizeMax = settings.waitingSizeMax / largeShare;
     this.#links = openGatewayLinks(wiring, {
+      clock,
       loop,
       doorbell,
       largeSizeMax,
@@ -156,7 +159,8 @@ export class GatewaySubsystem {
         this.watch,
         () => this.#health,
         () => clock.monotonicMs() - startedMs,
-        () => (clock.monotonicMs() < this.#leaseEndMs ? undefined : leaseExpired),
+        () => this.#clientRejection(),
+        () => this.#isStarting,
         options.metricsBuffers,
       ),
       clock,
@@ -201,7 +205,7 @@ export class GatewaySubsystem {
       if (metricsBuffer.memory !== wiring.metricsBuffer.memory) registry.add(metricsBuffer);
     registry.collect(() => topicMetrics(this.watch.view, this.#health.usage));
     registry.collect(() => clusterMetrics(this.watch.view));
-    registry.collect(() => healthMetrics(this.#health));
+    registry.collect(() => healthMetrics({ ...this.#health, isReady: this.#health.isReady && !this.#clientRejection() }));
     registry.collect(() => balanceMetrics(this.#health.balance));
     registry.collect(processMetrics);
     registry.collect(() => this.services.collectMetrics());
@@ -210,15 +214,24 @@ export class GatewaySubsystem {
   }
 
   /** Starts listening. Returns the bound addresses, or an error message. */
-  async listen(): Promise<Result<GatewayAddresses, string>> {
-    const kafka = this.#kafka?.listen();
+  async listen(purpose: ListenPurpose): Promise<Result<GatewayAddresses, string>> {
+    this.#isStarting = purpose === 'status';
+    const kafka = this.#isStarting ? undefined : this.#kafka?.listen();
     if (kafka?.ok === false) return kafka;
-    const ports = await this.#gateway.listen();
+    this.#httpPorts ??= await this.#gateway.listen();
+    const ports = this.#httpPorts;
     if (!ports.ok) return ports;
     const gateways = this.#settings.listeners.map(
       ({ protocol, host }, index) => `${protocol}://${formatAddress({ host, port: ports.value[index] ?? 0 })}`,
     );
     return ok({ gateways, kafka: kafka?.value ?? [] });
+  }
+
+  #clientRejection(): Failure | undefined {
+    if (!this.#isStarting) return this.#clock.monotonicMs() < this.#leaseEndMs ? undefined : leaseExpired;
+    // This goes to clients that have not logged in, and the reasons name other nodes.
+    const reasons = this.#settings.authorization === undefined ? this.#health.reasons.join('; ') : '';
+    return { error: 'no-controller', message: reasons || 'the node is starting; its log has the details' };
   }
 
   /** Serves a gateway of another node, on a connection that the cluster thread has accepted. */
@@ -254,13 +267,15 @@ function nodeView(
   watch: ClusterWatch,
   health: () => NodeHealth,
   uptimeMs: () => number,
-  clientRejection: () => typeof leaseExpired | undefined,
+  clientRejection: () => Failure | undefined,
+  isStarting: () => boolean,
   metricsBuffers: readonly MetricsBuffer[],
 ): NodeView {
   return {
     version,
     uptimeMs,
-    notReadyReasons: () => (clientRejection() === undefined ? health().reasons : [...health().reasons, leaseExpired.message]),
+    notReadyReasons: () => (clientRejection() === leaseExpired ? [...health().reasons, leaseExpired.message] : health().reasons),
+    isStarting,
     clientRejection,
     produceRejection: () => {
       const rejection = health().produceRejection;
@@ -270,6 +285,7 @@ function nodeView(
       partitions: offlinePartitionCount(watch.view),
       coordinators: valuesIn(metricsBuffers, coordinatorMetrics, 'offline').reduce((sum, count) => sum + count, 0),
     }),
+    clocks: () => health().clocks,
     dataSize: () => health().usage.reduce((sum, { size }) => sum + size, 0),
     diskFree: () => health().diskFree,
     disk: () => ({ path: dataDirectory, totalSize: health().diskSize, freeSize: health().diskFree }),

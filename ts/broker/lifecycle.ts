@@ -3,9 +3,9 @@ import { type Logger, pino } from 'pino';
 import type { BrokerConfig } from '../model/broker-config.js';
 import { type ExitReason, exitCodes } from '../model/exit-codes.js';
 import { fatal, notifySupervisor } from '../native/process.js';
-import { systemClock } from './clock.js';
+import { createSharedTime, systemClock } from './clock.js';
 import type { NodeExit } from './log-directory.js';
-import { Node, type NodeAddresses } from './node.js';
+import { Node } from './node.js';
 import { writeNodeFile } from './node-file.js';
 
 export interface NodeTerminal {
@@ -40,14 +40,14 @@ export async function runUntilSignal(
     stop();
   };
   const onFatal = ({ reason, message }: NodeExit) => fatal(reason, message);
-  const started = await Node.start(config, workers, { clock: systemClock(), log, stopping, onRemoved, onFatal });
+  const time = createSharedTime(Number.NEGATIVE_INFINITY);
+  const started = await Node.start(config, workers, { clock: systemClock(time), time, log, stopping, onRemoved, onFatal });
   if (!started.ok) {
     log.fatal({ exitCode: exitCodes[started.error.reason].code }, started.error.message);
     return started.error.reason;
   }
   const node = started.value;
-  const { addresses, clusterId } = node;
-  if (addresses !== undefined) announce({ addresses, clusterId }, config, terminal, log);
+  if (node.addresses !== undefined) await announce(node, config, terminal, log, stopping);
   await stopping;
   log.info('stopping');
   notifySupervisor('STOPPING=1');
@@ -59,17 +59,15 @@ export async function runUntilSignal(
   return problems.length === 0 ? 'done' : 'failed';
 }
 
-function announce(
-  node: { readonly addresses: NodeAddresses; readonly clusterId: string },
-  config: BrokerConfig,
-  terminal: NodeTerminal,
-  log: Logger,
-): void {
+/** A refill can take hours, which a supervisor's start timeout does not allow. Only the printed line waits for it, as /readyz does. */
+async function announce(node: Node, config: BrokerConfig, terminal: NodeTerminal, log: Logger, stopping: Promise<void>) {
   const ready = { ready: true, pid: process.pid, ...node.addresses };
   writeNodeFile(config.data, ready, log);
+  notifySupervisor('READY=1');
+  const isSettled = node.whenSettled().then(() => true);
+  if (!(await Promise.race([isSettled, stopping.then(() => false)]))) return;
   terminal.out(`${JSON.stringify(ready)}\n`);
   log.info({ ...ready, clusterId: node.clusterId }, 'ready');
-  notifySupervisor('READY=1');
 }
 
 function openLog(config: BrokerConfig): Logger {

@@ -3,6 +3,7 @@ import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
 import type { LocalUsage } from '../cluster/balance/usage-collector.js';
 import { ControlPlane } from '../cluster/control-plane.js';
+import type { ClusterTimeOptions } from '../cluster/node/cluster-time.js';
 import { defaultSettings } from '../gateway/settings.js';
 import { selectBusiest } from '../gateway/traffic.js';
 import { assert } from '../model/assert.js';
@@ -21,7 +22,6 @@ import { failed, ok, type Result } from '../model/result.js';
 import { unsecuredStartError } from '../model/security/node-policies.js';
 import type { InitialUser } from '../model/security/users.js';
 import type { ServiceName } from '../model/services.js';
-import { startingResponse } from '../model/starting-response.js';
 import { createConnectionLimiter } from '../native/connection-limiter.js';
 import { diskSpace } from '../native/disk-space.js';
 import type { DataDirectory } from '../native/log.js';
@@ -29,7 +29,7 @@ import type { PeerListener } from '../peer/listener.js';
 import { recordCleanStop, takeCleanStop } from './clean-stop.js';
 import { LogCleaner } from './cleaner/log-cleaner.js';
 import { CleanerReporter } from './cleaner/reporter.js';
-import { systemRandom } from './clock.js';
+import { type SharedTime, systemRandom, writeTime } from './clock.js';
 import { boundConfig, listenAddresses } from './config/bound-config.js';
 import { controlPlaneOptions } from './config/control-plane-options.js';
 import { gatewaySettings } from './config/gateway-settings.js';
@@ -58,7 +58,7 @@ import { securityWarnings } from './security-warnings.js';
 import { ServiceSupervisor } from './services/supervisor.js';
 import type { DataThreadStart } from './threads/data-thread.js';
 import { FanIn } from './threads/fan-in.js';
-import type { CommandCall, CommandName, NodeHealth } from './threads/messages.js';
+import type { CommandCall, CommandName, GatewayAddresses, ListenPurpose, NodeHealth } from './threads/messages.js';
 import { memoryOf, planThreads } from './threads/thread-plan.js';
 import { DataThreadHost, type ThreadEvents } from './threads/threads.js';
 import { wire } from './threads/wiring.js';
@@ -75,6 +75,8 @@ export interface NodeAddresses {
 
 export interface NodeEnvironment {
   readonly clock: Clock;
+  /** The memory that `clock` reads. */
+  readonly time: SharedTime;
   readonly log: Logger;
   /** Resolves when a signal asks the node to stop. */
   readonly stopping: Promise<void>;
@@ -143,7 +145,7 @@ export class Node {
     directory: DataDirectory,
     tls: NodeTls,
     workers: readonly Worker[],
-    { clock, log, onRemoved, onFatal }: NodeEnvironment,
+    { clock, time, log, onRemoved, onFatal }: NodeEnvironment,
   ) {
     this.#log = log;
     this.#data = config.data;
@@ -166,6 +168,7 @@ export class Node {
       config,
       facts,
       clock,
+      time,
       log,
       dataThreads: () => this.#threads,
       deletedTopics: () => this.#controlPlane.image.deleted,
@@ -203,9 +206,17 @@ export class Node {
       return topics.get(topicId)?.name ?? deleted.get(topicId);
     };
     this.#shardFailures = new ShardFailures(clock, log, nameOf);
+    const clusterTime: ClusterTimeOptions = {
+      skewMaxMs: config['clock.max.skew.ms'],
+      systemMs: () => Date.now(),
+      onTime: (found, status) => {
+        writeTime(time, found);
+        this.#health.setClocks(status, clock.monotonicMs());
+      },
+    };
     const options = controlPlaneOptions(config, directory, takeCleanStop(config.data, directory), shardsCount, peerTls);
     this.#controlPlane = new ControlPlane(
-      { ...options, log: consensus.value, clock, random: systemRandom },
+      { ...options, log: consensus.value, clock, time: clusterTime, random: systemRandom },
       {
         onAssignment: (number, assignment) => this.#hostOf(assignment.shard).assign(number, assignment),
         onRoles: (update) => this.#hostOf(update.shard).roles(update),
@@ -216,6 +227,7 @@ export class Node {
           this.#services.onView(change);
         },
         onReady: () => this.#ready(),
+        onWaiting: (reason) => this.#health.setWaiting(reason),
         logEnds: (names, done) => void this.#logEnds(names).then(done),
         measureUsage: (done) => void this.#measureUsage().then(done),
         onRepairRequest: (body, respond) => void this.#repair.respond(body).then(respond),
@@ -248,7 +260,7 @@ export class Node {
       assert(wiring !== undefined, 'the number of prepared threads must match the thread plan');
       const core = cores[index % cores.length];
       const shared = { connectionLimiterId: connectionLimiter.id, directory: directory.id, facts, gateway, node, coordinators };
-      const start: DataThreadStart = { wiring, ...shared, transactions, peerTls, ...(core === undefined ? {} : { core }) };
+      const start: DataThreadStart = { wiring, ...shared, time, transactions, peerTls, ...(core === undefined ? {} : { core }) };
       return new DataThreadHost(worker, start, events);
     });
     const cleanedShards = this.#threads.map((thread, shard) => thread.cleaning(shard));
@@ -310,8 +322,8 @@ export class Node {
   }
 
   /**
-   * Recovers the data directory and starts all subsystems. Resolves when the node is ready for clients. A node that waits
-   * for other nodes may never be, so it also resolves, without addresses, when `stopping` does.
+   * Recovers the data directory and starts all subsystems. Resolves when the node serves clients. A node that waits
+   * for other nodes may never do so, so it also resolves, without addresses, when `stopping` does.
    */
   static async start(
     config: BrokerConfig,
@@ -356,22 +368,22 @@ export class Node {
     const ready = new Promise<true>((resolve) => {
       this.#onReady = () => resolve(true);
     });
-    // The response is plain HTTP, so an https listener resets its connections until the node is ready.
-    const gatewayClaim = claims[listeners.findIndex(({ protocol }) => protocol === 'http')];
-    // Its clients cannot log in yet, and the obstacle names other nodes.
-    const reason = () =>
-      config['security.enable'] ? 'the node is starting; its log has the details' : this.#controlPlane.obstacle;
-    gatewayClaim?.respondWith(() => startingResponse(reason() ?? 'the node is opening its partitions'));
+    this.#health.setStarting(true);
     await Promise.all(this.#threads.map((thread) => thread.opened()));
     this.#tls.clients?.start(advertisedTlsHosts(config), (tls) => this.#health.setTls({ tls }));
     this.#tls.peers?.start([], (peerTls) => this.#health.setTls({ peerTls }));
     this.#disk.start();
     this.#controlPlane.start();
+    this.#controlPlane.publishLastKnown();
     if (peer !== undefined) {
       await releasePorts(claims.slice(-1));
       const listening = await this.#peerListener.listen(peer);
       if (!listening.ok) return failed({ reason: 'failed', message: listening.error });
     }
+    // The gateways serve only the node's status until it is ready, which may be never.
+    await releasePorts(claims.slice(0, listeners.length));
+    const statusListening = await this.#listen('status');
+    if (!statusListening.ok) return statusListening;
     const isReady = await (peer === undefined ? ready : Promise.race([ready, stopping]));
     // A ready node has the registrations of all founders, whatever their order was.
     const isSecurityOmitted = isReady === true && !config['security.enable'] && !config['security.turn.off'];
@@ -380,13 +392,10 @@ export class Node {
     if (isReady === true && config['security.enable'] && peer !== undefined) this.#lease.start();
     const stored = await storeInitialUsers(isReady === true ? initialUsers : [], this.#controlPlane.commands, stopping);
     if (!stored.ok) return stored;
-    await releasePorts(peer === undefined ? claims : claims.slice(0, -1));
+    await releasePorts(claims.slice(listeners.length, peer === undefined ? undefined : -1));
     if (isReady !== true) return ok(undefined);
-    const gateways = (await Promise.all(this.#threads.map((thread) => thread.listen()))).flat();
-    const problem = gateways.find((gateway) => !gateway.ok);
-    if (problem?.ok === false) return failed({ reason: 'failed', message: problem.error });
-    const [gateway] = gateways;
-    assert(gateway?.ok === true, 'a node must have at least one gateway');
+    const gateway = await this.#listen('clients');
+    if (!gateway.ok) return gateway;
     const { kafka, gateways: urls } = gateway.value;
     this.#addresses = {
       kafka,
@@ -398,8 +407,20 @@ export class Node {
     this.#cleaner.start();
     this.#repair.start();
     this.#services.start();
-    this.#health.broadcast();
+    this.#health.setStarting(false);
     return ok(undefined);
+  }
+
+  async #listen(purpose: ListenPurpose): Promise<Result<GatewayAddresses, NodeExit>> {
+    const gateways = (await Promise.all(this.#threads.map((thread) => thread.listen(purpose)))).flat();
+    const gateway = gateways.find(({ ok }) => !ok) ?? gateways[0];
+    assert(gateway !== undefined, 'a node must have at least one gateway');
+    return gateway.ok ? gateway : failed({ reason: 'failed', message: gateway.error });
+  }
+
+  /** Resolves once a node that serves clients has caught up, or cannot. */
+  whenSettled(): Promise<void> {
+    return this.#health.whenSettled();
   }
 
   #checkReplicationFactor(replicationFactor: number): void {

@@ -1,5 +1,5 @@
 import { lookup } from 'node:dns/promises';
-import { createServer, type Server, type Socket } from 'node:net';
+import { createServer, type Server } from 'node:net';
 import { type Address, formatAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { lockPort } from './port-lock.js';
@@ -10,12 +10,7 @@ export interface PortClaim {
   readonly port: number;
   /** Releases the port just before the real listeners bind it. This process keeps the port's lock. */
   release(): Promise<void>;
-  /** Responds to each connection's first bytes with the text from `respond`. Until this is called, connections are reset. */
-  respondWith(respond: () => string): void;
 }
-
-const connectionsMax = 64;
-const connectionAgeMsMax = 5000;
 
 /**
  * Reserves a port for this node. Several gateways share one port, and the kernel would let any other process join in the
@@ -40,7 +35,7 @@ export async function claimPort(address: Address): Promise<Result<PortClaim, str
     return bindResult.error.code === 'EADDRINUSE' ? inUse : problem(bindResult.error.message);
   }
   const { server, port } = bindResult.value;
-  const claim = { host, port, ...holdUntilReleased(server) };
+  const claim = { host, port, release: () => new Promise<void>((released) => server.close(() => released())) };
   if (lock !== undefined) return ok(claim);
   const chosenLock = await lockPort(host, port);
   if (chosenLock.ok && chosenLock.value !== undefined) return ok(claim);
@@ -48,36 +43,9 @@ export async function claimPort(address: Address): Promise<Result<PortClaim, str
   return chosenLock.ok ? inUse : problem(chosenLock.error);
 }
 
-function holdUntilReleased(server: Server): Pick<PortClaim, 'release' | 'respondWith'> {
-  const sockets = new Set<Socket>();
-  let response: (() => string) | undefined;
-  server.maxConnections = connectionsMax;
-  server.on('connection', (socket) => {
-    const respond = response;
-    if (respond === undefined) return void socket.destroy();
-    const timer = setTimeout(() => socket.destroy(), connectionAgeMsMax);
-    sockets.add(socket);
-    socket.on('error', () => undefined).once('data', () => socket.end(respond()));
-    socket.once('close', () => {
-      clearTimeout(timer);
-      sockets.delete(socket);
-    });
-  });
-  return {
-    respondWith: (respond) => {
-      response = respond;
-    },
-    release: () =>
-      new Promise((released) => {
-        server.close(() => released());
-        for (const socket of sockets) socket.destroy();
-      }),
-  };
-}
-
 function bindExclusive(host: string, port: number): Promise<Result<{ server: Server; port: number }, NodeJS.ErrnoException>> {
   return new Promise((resolve) => {
-    const server = createServer();
+    const server = createServer((socket) => socket.destroy());
     server.once('error', (error: NodeJS.ErrnoException) => resolve(failed(error)));
     server.listen({ host, port, exclusive: true }, () => {
       const bound = server.address();

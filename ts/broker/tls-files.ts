@@ -111,7 +111,10 @@ export class TlsFiles {
     const { subjectAltName: names, serialNumber, validFrom, validTo } = certificate;
     log.info({ names, serialNumber, validTo }, 'TLS certificate loaded');
     if (Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo))
-      log.warn({ validFrom, validTo }, 'the TLS certificate is not valid at this time, so it will be rejected');
+      log.warn(
+        { validFrom, validTo },
+        "the TLS certificate is not valid at this time, so it will be rejected; check its dates and this machine's clock",
+      );
     const missing = advertisedHosts.filter((host) => !(isIP(host) > 0 ? certificate.checkIP(host) : certificate.checkHost(host)));
     if (missing.length > 0)
       log.warn({ missing, names }, 'the TLS certificate does not list every advertised address, so clients may reject it');

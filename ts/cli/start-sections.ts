@@ -36,6 +36,7 @@ export const startSections: readonly HelpSection[] = [
     'default.replication.factor',
     'unclean.recovery.timeout.ms',
     'controller.quorum.recovery.timeout.ms',
+    'clock.max.skew.ms',
   ]),
   advanced('Balancing', Object.keys(balanceSettings) as Name[]),
   advanced('TLS', Object.keys(tlsSettings) as Name[]),

@@ -17,7 +17,9 @@ import { TopicGrowth } from './controller/topic-growth.js';
 import type { Image } from './metadata/image.js';
 import type { Delta } from './metadata/reducer.js';
 import { AdminCommands } from './node/admin-commands.js';
+import { CatchUp } from './node/catch-up.js';
 import { ClusterLog, type ClusterLogLine } from './node/cluster-log.js';
+import { ClusterTime, type ClusterTimeOptions } from './node/cluster-time.js';
 import { DamagedReplicas } from './node/damaged-replicas.js';
 import { requestLogEnds, serveRequest } from './node/node-requests.js';
 import { Publications } from './node/publications.js';
@@ -46,6 +48,8 @@ export interface ControlPlaneOptions {
   readonly peers?: (BootstrapSettings & { readonly network: ControlNetwork }) | undefined;
   /** What `millrace cluster recover` has left in the data directory. */
   readonly recoveryRequest?: RecoveryRequest | undefined;
+  /** Without it, the node neither compares clocks nor tells its time, like one of an earlier release. */
+  readonly time?: ClusterTimeOptions;
   /** Limit on commands in progress. Beyond it, commands fail with `overloaded`. */
   readonly capacity?: number;
 }
@@ -66,6 +70,8 @@ export interface ControlPlaneEvents {
   readonly onRepairRequest?: (body: unknown, respond: (body: unknown) => void) => void;
   /** Called once, when this node is registered, hosts its partitions and has given every gateway the initial view. */
   onReady(): void;
+  /** What this node waits for before it is ready and its replicas are in sync. Undefined once they are, which is final. */
+  readonly onWaiting?: (reason: string | undefined) => void;
   /** This node has lost the controller for longer than an election takes, or has found it again. */
   onIsolated(isIsolated: boolean): void;
   onLog(line: ClusterLogLine): void;
@@ -123,7 +129,10 @@ export class ControlPlane {
   readonly #publisher: MetadataPublisher;
   readonly #publications: Publications;
   readonly #log: ClusterLog;
+  readonly #catchUp: CatchUp;
+  readonly #time: ClusterTime | undefined;
   #phase: Phase = 'replaying';
+  #waitingFor: string | undefined;
   #isReviewing = false;
   #needsReview = false;
   #isRemoved = false;
@@ -157,11 +166,24 @@ export class ControlPlane {
       onRaftMessage: (link, message) => this.#step(link, message),
       onRequest: (...request) =>
         serveRequest(
-          { links, clock, controller, client, publications, balancing, recovery, logEnds, onRepairRequest },
+          { links, clock, controller, client, publications, balancing, recovery, time, logEnds, onRepairRequest },
           ...request,
         ),
-      onChange: () => this.#review(),
+      onChange: () => {
+        time?.onLinksChanged();
+        this.#review();
+      },
     });
+    const time: ClusterTime | undefined =
+      options.time &&
+      new ClusterTime(options.time, {
+        nodeId,
+        clock,
+        links: () => links.toMembers,
+        nodesCount: () => replica.image.nodes.size,
+        isAlone: () => peers === undefined || (this.#phase === 'ready' && replica.image.nodes.size === 1),
+      });
+    this.#time = time;
     const reportsOf = (name: PartitionName) => this.#elections.reportsOf(name);
     const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own, reportsOf });
     const client = new ControllerClient(raft, links, controller, 2 * capacity);
@@ -240,6 +262,7 @@ export class ControlPlane {
     });
     this.#campaigner = new Campaigner(raft, clock);
     this.#log = new ClusterLog(events);
+    this.#catchUp = new CatchUp(nodeId, (name) => this.#registration.failedReplicas.has(name));
     this.#replica = replica;
     this.#links = links;
     this.#recovery = recovery;
@@ -287,8 +310,14 @@ export class ControlPlane {
     if (this.#bootstrap.isMember && raft.members.filter(({ isVoter }) => isVoter).length === 1) raft.campaign();
     if (this.#phase === 'stopped') return;
     this.#phase = 'joining';
+    this.#time?.start();
     this.#onProgress();
     if (peers !== undefined) this.#tickLater();
+  }
+
+  /** Gives the gateways of a node that waits for a controller the last known nodes, users and ACLs, for its status. */
+  publishLastKnown(): void {
+    if (this.#phase === 'joining' && this.#client.controller === 0) this.#publisher.publishWithoutTopics(this.image);
   }
 
   /** Decides whether to accept a connection from another node, for any plane. */
@@ -462,8 +491,20 @@ export class ControlPlane {
     if (this.#options.peers !== undefined) this.#log.onController(controllerId, raft.state.quorumEpoch);
     if (this.#phase === 'opened' && this.#bootstrap.isComplete) {
       this.#phase = 'ready';
+      this.#time?.review();
       this.#events.onReady();
     }
+    const reason = this.#findWaitingReason();
+    if (reason !== this.#waitingFor) this.#events.onWaiting?.(reason);
+    this.#waitingFor = reason;
+  }
+
+  #findWaitingReason(): string | undefined {
+    if (this.#phase !== 'ready') return this.obstacle ?? 'the node is opening its partitions';
+    const count = this.#catchUp.count(this.image);
+    return count === 0
+      ? undefined
+      : `the node is catching up: ${count} of its replicas are not in sync yet; stop no other node meanwhile`;
   }
 
   #onRemoved(): void {
@@ -476,6 +517,7 @@ export class ControlPlane {
   #stop(): void {
     this.#phase = 'stopped';
     this.#cancelTick?.();
+    this.#time?.stop();
     this.#balancing.stop();
     this.#client.stop();
     this.#controller.stop();

@@ -1,3 +1,4 @@
+import { expiryTimeOf } from '../model/clocks.js';
 import type { Failure } from '../model/errors.js';
 import type { GroupCluster } from '../model/group-cluster.js';
 import type { CoordinatorLog, LogMarker } from '../model/group-ports.js';
@@ -331,9 +332,10 @@ export class Serving {
     const { sweepIntervalMs } = settings;
     this.#cancelSweep = clock.after(sweepIntervalMs, () => {
       const jump = this.#jumps.detect(this.#now(), sweepIntervalMs);
+      const mayExpire = Number.isFinite(expiryTimeOf(clock));
       for (const entry of this.#groups.values()) {
         if (jump !== undefined) this.#step(entry, { kind: 'clock-jumped', ...jump });
-        this.#step(entry, { kind: 'sweep' });
+        if (mayExpire) this.#step(entry, { kind: 'sweep' });
       }
       this.#reassignment.runSoonest();
       this.#sweepLater();

@@ -3,7 +3,6 @@
 // environment, options. docs/generated/broker-configs.md is generated from this table.
 
 import { balanceSettings } from './balance-config.js';
-import { metadataVersions } from './cluster.js';
 import { groupConfigSettings } from './group-config.js';
 import {
   gatewayProtocols,
@@ -13,6 +12,7 @@ import {
   type PrefixedAddress,
 } from './listeners.js';
 import { logLevels } from './log-level.js';
+import { memberSettings } from './member-config.js';
 import { peerTlsSettings } from './peer-tls-config.js';
 import type { Address } from './quantities.js';
 import { authorizationSettings } from './security/authorization-config.js';
@@ -110,20 +110,7 @@ export const brokerSettings = {
     kind: 'address',
     help: 'Peer address of any node of the cluster to join. A node with this setting never founds a cluster, even if it also has quorum.',
   },
-  rack: {
-    kind: 'text',
-    value: 'NAME',
-    help: "Rack or availability zone of this node. A partition's replicas are placed in different racks where possible, and Kafka consumers with the same client.rack read from this node. Kafka calls it broker.rack.",
-  },
-  'metadata-version-max': {
-    kind: 'count',
-    value: 'N',
-    default: metadataVersions.max,
-    // Access control needs version 2, and no release that forms clusters stops below it.
-    min: 2,
-    max: metadataVersions.max,
-    help: "Highest metadata version that this node accepts. During an upgrade, set it to the cluster's current one to keep a rollback possible after the last node is upgraded.",
-  },
+  ...memberSettings,
   'unclean.recovery.timeout.ms': {
     kind: 'count',
     value: 'MS',

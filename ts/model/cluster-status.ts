@@ -1,5 +1,6 @@
 // The cluster's health as operators see it. REST, the WebSocket protocol, the CLI, the console and /metrics all use these rules.
 
+import type { ClockStatus } from './clocks.js';
 import { type Departure, type NodeState, noNode, type QuorumDescription } from './cluster.js';
 import type { ClusterView, PartitionRoute, TopicRoute } from './ports.js';
 import { replicationFactorOf, requiredIsrCount } from './reassignment.js';
@@ -81,6 +82,8 @@ export interface ClusterStatus {
   readonly counts: PartitionCounts & { readonly topics: number };
   /** At most 100 of the partitions that are not healthy, worst first. */
   readonly unhealthy: readonly (PartitionStatus & { readonly topic: string })[];
+  /** Only REST reports the clocks. */
+  readonly clocks?: ClockStatus | undefined;
 }
 
 const unhealthyMax = 100;

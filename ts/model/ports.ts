@@ -1,3 +1,4 @@
+import type { ClockStatus } from './clocks.js';
 import type { ClusterNode, DepartureRequest, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from './cluster.js';
 import type { Failure } from './errors.js';
 import type { GroupConfig } from './group-config.js';
@@ -31,18 +32,20 @@ export interface Clock {
   /** Monotonic time, for ages, delays and deadlines. */
   monotonicMs(): number;
   /**
-   * Wall-clock time in whole milliseconds. A clock jump takes effect only after it has persisted for a while, because
-   * deletion by age cannot be undone.
+   * Wall-clock time in whole milliseconds. On a node it is the cluster's time, and a jump takes effect only after it has
+   * persisted for a while.
    */
   wallMs(): number;
+  /** Only a node's clock has this. Read it with `expiryTimeOf` in clocks.ts. */
+  expiryMs?(): number;
   /** Calls `callback` once after the delay. Returns a function that cancels the timer. */
   after(delayMs: number, callback: () => void): () => void;
 }
 
 export interface SystemClock extends Clock {
   /**
-   * The unfiltered wall clock, including jumps. Used to validate timestamps from clients, whose clocks were presumably
-   * corrected along with this one.
+   * The system clock, including jumps, or the cluster's time if that clock is wrong. Used to validate timestamps and tokens from
+   * clients, whose clocks were presumably corrected along with the nodes'.
    */
   rawWallMs(): number;
 }
@@ -641,13 +644,17 @@ export interface NodeView {
   notReadyReasons(): readonly string[];
   /** Why appends are currently rejected (the disk is full or has failed), or `undefined` if they are accepted. */
   produceRejection(): Failure | undefined;
-  /** Why the node currently serves no client at all: its users and ACLs may be too old. `undefined` if it serves them. */
+  /** Why the node currently serves nothing but its status: it is starting, or its users and ACLs may be too old. */
   clientRejection(): Failure | undefined;
+  /** Whether the node has not served clients yet. Its view may then lack all topics. */
+  isStarting(): boolean;
   /**
    * Counts the partitions that are offline although the node is ready, separately for user topics and for group
    * coordinators.
    */
   offlineCounts(): { readonly partitions: number; readonly coordinators: number };
+  /** Absent until the node has looked at its clock. */
+  clocks(): ClockStatus | undefined;
   dataSize(): number;
   diskFree(): number;
   /** The data directory's path and disk sizes. The sizes may be a few seconds old. */

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { assert } from '../model/assert.js';
+import { expiryTimeOf } from '../model/clocks.js';
 import type { Acks } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
 import type { CompactionSettings, TopicSettings } from '../model/topic-settings.js';
@@ -61,6 +62,8 @@ export interface LogClock {
   monotonicMs(): number;
   /** The wall clock at start plus the monotonic time since, so that a clock jump cannot delete data early. */
   wallMs(): number;
+  /** See `Clock`. */
+  expiryMs?(): number;
 }
 
 export interface DataDirectoryOptions {
@@ -221,6 +224,7 @@ export class LogStore {
   readonly tiering: StoreTiering;
   readonly #native: BindingStore;
   readonly #clock: LogClock;
+  #mayExpire = true;
   readonly #words = new Float64Array(headerWords + eventsPerCall * eventWords);
   readonly #readWords = new Float64Array(readHeadWords + slicesMax * logSliceWords);
   readonly #tails: TailReader;
@@ -239,6 +243,7 @@ export class LogStore {
     this.#tails = new TailReader(native);
     this.transactions = new StoreTransactions(native);
     this.#clock = clock;
+    this.#syncExpiry();
     open.add(this);
   }
 
@@ -414,15 +419,25 @@ export class LogStore {
   /** Runs one tick. Returns true if more work is ready immediately. */
   tick(events: LogEvents): boolean {
     this.#assertNotDelivering();
-    this.#native.tick(this.#clock.monotonicMs(), this.#clock.wallMs(), this.#words);
+    this.#native.tick(this.#clock.monotonicMs(), this.#syncExpiry(), this.#words);
     return this.#deliver(events);
   }
 
   /** Like `tick`, but if any I/O is in flight, blocks the thread until some completes. */
   wait(events: LogEvents): void {
     this.#assertNotDelivering();
-    this.#native.wait(this.#clock.monotonicMs(), this.#clock.wallMs(), this.#words);
+    this.#native.wait(this.#clock.monotonicMs(), this.#syncExpiry(), this.#words);
     this.#deliver(events);
+  }
+
+  /** Tells the store when it may start or must stop expiring. Returns the wall-clock time that this applies to. */
+  #syncExpiry(): number {
+    const expiryMs = expiryTimeOf(this.#clock);
+    const mayExpire = Number.isFinite(expiryMs);
+    const wallMs = mayExpire ? expiryMs : this.#clock.wallMs();
+    if (mayExpire !== this.#mayExpire) this.#native.setMayExpire(mayExpire, this.#clock.monotonicMs(), wallMs);
+    this.#mayExpire = mayExpire;
+    return wallMs;
   }
 
   /** Delivers the events in the buffer, then those that did not fit in it. */

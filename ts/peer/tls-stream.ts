@@ -83,7 +83,11 @@ export class TlsStream extends Duplex {
   }
 
   #fail(problem: string): void {
-    this.destroy(new PeerTlsError(`TLS failed: ${problem}`));
+    // Either end may have rejected the dates, and a node that cannot connect cannot compare clocks.
+    const hint = /expired|not ?valid ?yet/i.test(problem)
+      ? `; check the certificates' dates and the clocks of both nodes (this one reads ${new Date().toISOString()})`
+      : '';
+    this.destroy(new PeerTlsError(`TLS failed: ${problem}${hint}`));
   }
 
   #sendRecords(onSent?: () => void): void {

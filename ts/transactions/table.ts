@@ -1,4 +1,5 @@
 import { Appender, type AppendNumber } from '../coordinator/log/appender.js';
+import { expiryTimeOf } from '../model/clocks.js';
 import type { Failure } from '../model/errors.js';
 import type { CoordinatorLog } from '../model/group-ports.js';
 import type { Clock, DebugLog } from '../model/ports.js';
@@ -60,7 +61,8 @@ export class TransactionTable {
     const { log, settings, clock, onFailure } = options;
     this.#options = options;
     this.#appender = new Appender(log, encodeRecord, settings.recordSizeMax, onFailure);
-    for (const [id, transaction] of loaded) this.#set(id, transaction, 0, Math.max(0, clock.wallMs() - transaction.updatedMs));
+    for (const [id, transaction] of loaded)
+      this.#set(id, transaction, 0, Math.max(0, expiryTimeOf(clock) - transaction.updatedMs));
     this.#sweepLater();
   }
 
@@ -141,7 +143,7 @@ export class TransactionTable {
     const { clock, counters, logger } = this.#options;
     const { startedMs, timeoutMs } = entry.transaction;
     // The start may come from the clock of an earlier coordinator, which can be ahead of this one.
-    const leftMs = Math.min(timeoutMs, Math.max(0, startedMs + timeoutMs - clock.wallMs()));
+    const leftMs = Math.min(timeoutMs, Math.max(0, startedMs + timeoutMs - expiryTimeOf(clock)));
     return clock.after(leftMs, () => {
       counters.timeouts.add();
       logger.info({ transactionalId: id, timeoutMs }, 'aborting a transaction that has exceeded its timeout');

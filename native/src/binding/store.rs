@@ -356,6 +356,17 @@ impl BindingStore {
         })
     }
 
+    /// Pauses or resumes everything that the wall clock ends: retention by age, compaction and the expiry of producers.
+    #[napi]
+    pub fn set_may_expire(&mut self, may_expire: bool, monotonic_ms: f64, wall_ms: f64) {
+        guarded(|| {
+            let now = self.sync_clocks(monotonic_ms, wall_ms);
+            if let Some(mut store) = self.enter() {
+                store.set_may_expire(may_expire, now);
+            }
+        });
+    }
+
     /// Advances log start offsets past expired segments and returns the number of partitions affected. Scans every
     /// partition, so call it only periodically.
     #[napi]

@@ -350,7 +350,9 @@ impl Checkpointer {
             sealed.map(|segment| (cx.env.paths.log(&state.id, segment.name()), segment.size)).collect();
         let directory = std::mem::take(&mut state.is_directory_dirty).then(|| cx.env.paths.partition(&state.id));
         state.is_file_dirty = false;
-        state.producers.expire(now.wall_ms, state.config.producer_expiration_ms);
+        if let Some(expiry_ms) = cx.env.expiry_ms() {
+            state.producers.expire(expiry_ms, state.config.producer_expiration_ms);
+        }
         state.rejected_batches.expire(now.monotonic_ms);
         state.inherited_batches.expire(now.monotonic_ms);
         state.verifications.expire(now.monotonic_ms);

@@ -13,6 +13,8 @@ pub struct Environment {
     pub paths: DataPaths,
     /// The time of the current tick.
     pub now: Now,
+    /// Set while the wall clock is not confirmed, to the clocks when the store last relied on it. See `Store::set_may_expire`.
+    pub unconfirmed_since: Option<Now>,
     pub io: Box<dyn Io>,
     pub tasks: Tasks<TaskResult>,
     /// Events that the store's owner has not taken yet.
@@ -36,6 +38,7 @@ impl Environment {
             config,
             paths,
             now,
+            unconfirmed_since: None,
             io,
             tasks: Tasks::new(TASK),
             events: Vec::new(),
@@ -47,6 +50,11 @@ impl Environment {
             has_lacked_space: false,
             offline: None,
         }
+    }
+
+    /// The wall-clock time against which timestamps expire, or `None` while nothing may.
+    pub fn expiry_ms(&self) -> Option<i64> {
+        self.unconfirmed_since.is_none().then_some(self.now.wall_ms)
     }
 
     /// The handle through which a background task accesses files.

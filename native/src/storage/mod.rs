@@ -84,8 +84,7 @@ const IGNORED: Token = 4 << KIND_SHIFT;
 pub struct Now {
     /// Used for ages and delays.
     pub monotonic_ms: u64,
-    /// Used for LogAppendTime and retention. It follows the wall clock but ignores transient jumps, so that they cannot
-    /// delete data early.
+    /// The cluster's time, used for LogAppendTime. Anything that expires reads it through `Environment::expiry_ms`.
     pub wall_ms: i64,
 }
 

@@ -99,6 +99,8 @@ class Harness implements Socket {
       uptimeMs: () => 1.5,
       produceRejection: () => undefined,
       clientRejection: () => undefined,
+      isStarting: () => false,
+      clocks: () => undefined,
       notReadyReasons: () => [],
       offlineCounts: () => ({ partitions: 0, coordinators: 0 }),
       dataSize: () => 0,

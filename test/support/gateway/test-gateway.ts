@@ -195,6 +195,8 @@ export class TestGateway {
           uptimeMs: () => performance.now(),
           produceRejection: () => this.rejection,
           clientRejection: () => undefined,
+          isStarting: () => false,
+          clocks: () => undefined,
           offlineCounts: () => ({ partitions: 2, coordinators: 1 }),
           notReadyReasons: () => this.reasons,
           dataSize: () => 7,

@@ -118,6 +118,7 @@ export class KafkaHarness implements Peer {
     const common = { ...here, ...groupOptions, onOffline: fatal, onNoSpace: none };
     const shardSubsystems = thread.shards.map((shard) => startShard(shard, common));
     const links = openGatewayLinks(gateway, {
+      clock,
       loop: duty,
       doorbell: doorbell.id,
       copy,
@@ -163,6 +164,8 @@ export class KafkaHarness implements Peer {
       notReadyReasons: () => [],
       produceRejection: () => this.rejection,
       clientRejection: () => undefined,
+      isStarting: () => false,
+      clocks: () => undefined,
       offlineCounts: () => ({ partitions: 0, coordinators: 0 }),
       dataSize: () => 0,
       diskFree: () => 5,

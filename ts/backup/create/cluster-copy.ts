@@ -59,8 +59,8 @@ export class ClusterCopy {
   }
 
   async #copyToCut(): Promise<Contents | { readonly obstacle: string }> {
-    const { cluster } = this.#ports;
-    const timeMs = Date.now();
+    const { job, cluster } = this.#ports;
+    const timeMs = (job.wallMs ?? Date.now)();
     const epochsBefore = await readLeaderEpochs(cluster);
     const cut = await takeCut(cluster);
     // Settings and schemas are read after the cut, so they are at least as new as the records that need them.

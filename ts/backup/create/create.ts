@@ -30,7 +30,7 @@ const noChunks: ChunkIndex = { topics: [] };
 export async function createBackup(job: Job, cluster: ClusterClient, options: CreateOptions = {}): Promise<Manifest> {
   // This fails before anything is uploaded if the user is no super user, or if a node is too old.
   await cluster.request('GET', '/pending-commits');
-  const id = newRunId(Date.now(), (await listFolders(job, 'checkpoints', 'manifests')).at(-1)?.id);
+  const id = newRunId((job.wallMs ?? Date.now)(), (await listFolders(job, 'checkpoints', 'manifests')).at(-1)?.id);
   const lease = await Lease.acquire(job, id);
   try {
     const uploader = new Uploader(job, id, options.maxBytesPerSecond);

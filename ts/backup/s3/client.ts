@@ -13,6 +13,8 @@ export interface S3Options {
   readonly backoff?: Backoff;
   /** An attempt fails when no byte has moved for this long. The default is 30 seconds. */
   readonly idleTimeoutMs?: number;
+  /** The time for signatures, which a server rejects if it is 15 minutes off. The default is the system clock. */
+  readonly wallMs?: () => number;
   /** Called after every attempt, for metrics and progress. */
   readonly onAttempt?: (method: string, error: S3Error | undefined) => void;
 }
@@ -156,7 +158,8 @@ export class S3Client {
 
   async #attempt({ method, action, target, headers = {}, body = [], signal, into }: S3Request): Promise<HttpResponse | S3Error> {
     const { bucketUrl, region, credentials } = this.#settings;
-    const signing = { ...credentials, service: 's3', region, cache: this.#signingKeys };
+    const datetime = new Date((this.#options.wallMs ?? Date.now)()).toISOString().replace(/[-:]|\.\d+/g, '');
+    const signing = { ...credentials, service: 's3', region, datetime, cache: this.#signingKeys };
     const signed = await new AwsV4Signer({ ...signing, method, url: bucketUrl + target, headers }).sign();
     if (this.#isClosed) throw new S3Error('unreachable', `${action} was cancelled because the S3 client is closed`);
     try {

@@ -17,11 +17,15 @@ export async function runScheduledBackup(
   { schedule, needsFullBackup }: ScheduleState,
   { signal, progress }: Pick<Job, 'signal' | 'progress'>,
 ): Promise<Manifest> {
-  const { client, log, metrics } = context;
+  const { client, clock, log, metrics } = context;
   setMaxListeners(0, signal);
   const countError = ({ kind }: S3Error) => metrics.counter('requestErrors', s3ErrorKinds.indexOf(kind)).add();
-  const store = new S3Client(s3SettingsOf(schedule, process.env), { onAttempt: (_, error) => error && countError(error) });
-  const job: Job = { store, signal, progress, notify: (message) => log.warn({ url: schedule.url }, message) };
+  const wallMs = () => clock.wallMs();
+  const store = new S3Client(s3SettingsOf(schedule, process.env), {
+    wallMs,
+    onAttempt: (_, error) => error && countError(error),
+  });
+  const job: Job = { store, signal, progress, wallMs, notify: (message) => log.warn({ url: schedule.url }, message) };
   try {
     const cluster = new ClusterClient(client.admin, senderOf(context), signal);
     const manifest = await createBackup(job, cluster, { isFull: needsFullBackup, maxBytesPerSecond: schedule.maxBytesPerSecond });

@@ -53,7 +53,7 @@ class Backups implements BackupService {
 
   async setSchedule(schedule: BackupSchedule | null): Promise<void> {
     if (schedule !== null) checkBucketSettings(schedule);
-    const nowMs = Date.now();
+    const nowMs = this.#context.clock.wallMs();
     await this.#state.update(() => {
       const { succeededMs = nowMs, needsFullBackup = false } = this.#scheduled ?? {};
       const value = schedule && { scheduled: { schedule, dueMs: nowMs, succeededMs, needsFullBackup } };
@@ -62,7 +62,7 @@ class Backups implements BackupService {
   }
 
   async requestRun(): Promise<void> {
-    if (await this.#changeSchedule((current) => ({ ...current, dueMs: Date.now() }))) return;
+    if (await this.#changeSchedule((current) => ({ ...current, dueMs: this.#context.clock.wallMs() }))) return;
     throw errorForName(
       'invalid-request',
       'there is no backup schedule; set one with `millrace backup schedule --to s3://BUCKET/PREFIX`',
@@ -118,7 +118,9 @@ class Backups implements BackupService {
 
   #findDue(): ScheduleState | undefined {
     const scheduled = this.#scheduled;
-    return this.#state.isLeader && scheduled !== undefined && scheduled.dueMs <= Date.now() ? scheduled : undefined;
+    return this.#state.isLeader && scheduled !== undefined && scheduled.dueMs <= this.#context.clock.wallMs()
+      ? scheduled
+      : undefined;
   }
 
   async #runIfDue(): Promise<void> {
@@ -135,7 +137,7 @@ class Backups implements BackupService {
   /** Returns undefined if the run was cancelled, because the schedule or the leader has changed. */
   async #run(started: ScheduleState): Promise<BackupRun | undefined> {
     const { nodeId } = this.#context.cluster.view;
-    const startedMs = Date.now();
+    const startedMs = this.#context.clock.wallMs();
     const progress = new JobProgress();
     const cancellation = new AbortController();
     const report = async () => {
@@ -150,14 +152,17 @@ class Backups implements BackupService {
     const { signal } = cancellation;
     const outcome = await runScheduledBackup(this.#context, started, { signal, progress }).catch((error: Error) => error);
     await stopReports();
-    return signal.aborted ? undefined : { ...runRecordOf(started.schedule.url, startedMs, outcome), nodeId };
+    const run = runRecordOf(started.schedule.url, startedMs, outcome, this.#context.clock.wallMs());
+    return signal.aborted ? undefined : { ...run, nodeId };
   }
 
   #updateGauges(): void {
     const { metrics } = this.#context;
     const scheduled = this.#scheduled;
     metrics.gauge('interval').set((scheduled?.schedule.intervalMs ?? 0) / 1000);
-    metrics.gauge('age').set(scheduled === undefined ? 0 : Math.max(0, Date.now() - scheduled.succeededMs) / 1000);
+    metrics
+      .gauge('age')
+      .set(scheduled === undefined ? 0 : Math.max(0, this.#context.clock.wallMs() - scheduled.succeededMs) / 1000);
   }
 }
 

@@ -1,3 +1,4 @@
+import { expiryTimeOf } from '../../model/clocks.js';
 import type { DiscardedSegment } from './catalog.js';
 import { type TierPorts, writeAll } from './ports.js';
 import { folderOf } from './segment-index.js';
@@ -42,7 +43,7 @@ export class Collector {
   #isDue(segment: DiscardedSegment): boolean {
     const sweptMs = this.#sweptMs.get(segment);
     const nextMs = sweptMs === undefined ? segment.dueMs : sweptMs + Math.max(sweepIntervalMsMin, sweptMs - segment.dueMs);
-    return this.#ports.clock.wallMs() >= nextMs;
+    return expiryTimeOf(this.#ports.clock) >= nextMs;
   }
 
   /** Stops at the first failure, so that an outage costs few requests. */

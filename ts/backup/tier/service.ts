@@ -100,13 +100,14 @@ export class TierService implements RemoteLogs {
   }
 
   #openBucket(): ObjectStore {
-    const { config, metrics } = this.#context;
+    const { config, clock, metrics } = this.#context;
     const url = config['remote-storage'];
     if (url === undefined)
       throw new S3Error('settings', 'this node has no bucket; start it with --remote-storage s3://BUCKET/PREFIX');
     // Every caller repeats what has failed, so few attempts are enough, and a reader learns of an outage early.
     this.#bucket ??= new S3Client(s3SettingsOf({ url, endpoint: config['remote-storage-endpoint'] }, process.env), {
       attemptsMax: 3,
+      wallMs: () => clock.wallMs(),
       onAttempt: (method) => metrics.counter('requests', (bucketMethods as readonly string[]).indexOf(method)).add(),
     });
     return this.#bucket;

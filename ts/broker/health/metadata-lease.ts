@@ -13,7 +13,7 @@ export interface MetadataLeasePorts {
 export const leaseExpired = {
   error: 'no-controller',
   message:
-    'this node serves no clients, because it has not reached the controller within security.max.isolation.ms and may have missed revocations',
+    'this node serves no clients, because it has not reached the controller within security.max.isolation.ms and may have missed revocations; start a majority of the voters, or repair the network to them',
 } as const;
 
 const intervalMsMax = 5_000;

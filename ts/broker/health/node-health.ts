@@ -1,4 +1,5 @@
 import type { Logger } from 'pino';
+import { type ClockStatus, clockProblems } from '../../model/clocks.js';
 import { isLevelEnabled, type LogLevel } from '../../model/log-level.js';
 import type { DiskUsage } from '../../model/node-usage.js';
 import type { Failure } from '../../model/ports.js';
@@ -15,6 +16,8 @@ export interface HealthMonitorPorts {
 }
 
 const isolatedReason = "this node cannot reach a majority of the cluster's voters";
+/** Clocks are unconfirmed for a moment at every start, and seem to differ for a moment when all of them are corrected. */
+const clockGraceMs = 3_000;
 
 /** Tracks the node's health: why writes are rejected, thread and disk usage, and the log level. Runs on the cluster thread. */
 export class HealthMonitor {
@@ -24,12 +27,18 @@ export class HealthMonitor {
   #fullDisk: Failure | undefined;
   #isDraining = false;
   #isIsolated = false;
+  #isStarting = false;
+  #waitingFor: string | undefined;
+  #onSettled: (() => void) | undefined;
   #space: DiskHeadroom = { freeSize: 0, totalSize: 0, headroomSize: 0 };
   /** The latest usage report of each thread. */
   readonly #usage = new Map<object, ThreadUsage>();
   #tls: Pick<NodeHealth, 'tls' | 'peerTls'> = {};
   #rejectedPeersCount = 0;
   #reportCount = 0;
+  #clocks: ClockStatus | undefined;
+  /** Which clock problems there are and since when, and those that were last logged. */
+  #clockState = { key: 'true', sinceMs: 0, loggedKey: 'true' };
   #groups: GroupLagReport = { lags: [], committed: [] };
 
   constructor(ports: HealthMonitorPorts, logLevel: LogLevel) {
@@ -68,6 +77,44 @@ export class HealthMonitor {
     if (isIsolated) this.#ports.log.warn(`${isolatedReason}; leaders and topics cannot change until it can`);
     else this.#ports.log.info('this node can reach the controller again');
     this.broadcast();
+  }
+
+  setStarting(isStarting: boolean): void {
+    this.#isStarting = isStarting;
+    this.broadcast();
+  }
+
+  /** See `ControlPlaneEvents.onWaiting`. */
+  setWaiting(reason: string | undefined): void {
+    this.#waitingFor = reason;
+    this.broadcast();
+  }
+
+  /** Resolves once the node's replicas are in sync, or cannot get there because the node is cut off or rejects writes. */
+  whenSettled(): Promise<void> {
+    if (this.#waitingFor !== undefined) this.#ports.log.info(`serving clients; ${this.#waitingFor}`);
+    return new Promise((resolve) => {
+      this.#onSettled = resolve;
+      this.broadcast();
+    });
+  }
+
+  /** A change of the skew alone is broadcast with the next thread usage. */
+  setClocks(clocks: ClockStatus, nowMs: number): void {
+    const { log } = this.#ports;
+    const state = this.#clockState;
+    const key = [clocks.isConfirmed, ...clocks.skewed.map(({ nodeId }) => nodeId)].join();
+    this.#clocks = clocks;
+    if (key !== state.key) {
+      Object.assign(state, { key, sinceMs: nowMs });
+      this.broadcast();
+    }
+    const isOwnWrong = clocks.skewed.some(({ nodeId }) => nodeId === clocks.nodeId);
+    if (key === state.loggedKey || (!isOwnWrong && nowMs - state.sinceMs < clockGraceMs)) return;
+    state.loggedKey = key;
+    const problems = clockProblems(clocks);
+    for (const problem of problems) log[isOwnWrong ? 'error' : 'warn'](problem);
+    if (problems.length === 0) log.info("this node's clock agrees with those of the nodes that it can reach");
   }
 
   setTls(statuses: Pick<NodeHealth, 'tls' | 'peerTls'>): void {
@@ -117,18 +164,21 @@ export class HealthMonitor {
   broadcast(): void {
     const { rejection } = this;
     const reasons = [
+      this.#waitingFor ?? (this.#isStarting ? 'the node is starting' : undefined),
       this.#storageFailure?.message,
       this.#fullDisk?.message,
       this.#isIsolated ? isolatedReason : undefined,
       this.#isDraining ? 'shutting down' : undefined,
-    ];
+    ].filter((reason) => reason !== undefined);
+    if (this.#waitingFor === undefined || reasons.length > 1) this.#onSettled?.();
     this.#ports.broadcast({
-      isReady: rejection === undefined && !this.#isIsolated && !this.#isDraining,
-      reasons: reasons.filter((reason) => reason !== undefined),
+      isReady: reasons.length === 0 && rejection === undefined,
+      reasons,
       usage: [...this.#usage.values()].flatMap(({ topics }) => topics),
       groups: this.#groups,
       ...this.diskUsage,
       logLevel: this.#logLevel,
+      ...(this.#clocks && { clocks: this.#clocks }),
       ...this.#tls,
       ...(this.#rejectedPeersCount > 0 && { rejectedPeersCount: this.#rejectedPeersCount }),
       ...(rejection === undefined ? {} : { produceRejection: rejection }),

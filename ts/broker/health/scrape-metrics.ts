@@ -1,5 +1,6 @@
 import { counter, gauge, valuesOf } from '../../metrics/definitions.js';
 import type { Collected } from '../../metrics/registry.js';
+import type { ClockStatus } from '../../model/clocks.js';
 import type { TopicId } from '../../model/ids.js';
 import type { ClusterView } from '../../model/ports.js';
 import type { TopicUsage } from '../../native/log.js';
@@ -41,6 +42,22 @@ export const collectedMetrics = {
     'none',
     '1 while produce requests are rejected for this reason. See /readyz for details.',
     valuesOf('reason', ['disk-full', 'storage-failed']),
+  ),
+  ready: gauge(
+    'ready',
+    'none',
+    '1 if the node is ready, and 0 while it starts, catches up, is cut off or rejects writes. See /readyz.',
+  ),
+  clockSkew: gauge(
+    'clock_skew',
+    'seconds',
+    "How far this node's system clock is ahead of the cluster's time. 0 while it is within clock.max.skew.ms of the majority.",
+  ),
+  clockProblem: gauge(
+    'clock_problem',
+    'none',
+    "1 while this node's clock differs from the majority's by more than clock.max.skew.ms (skewed), or no majority has confirmed its time, so that it expires nothing (unconfirmed).",
+    valuesOf('reason', ['skewed', 'unconfirmed']),
   ),
   certificateExpiry: gauge(
     'tls_certificate_expiry_timestamp',
@@ -119,7 +136,18 @@ export function healthMetrics(health: NodeHealth): readonly Collected[] {
     { metric: collectedMetrics.diskHeadroom, samples: [{ labels: {}, value: diskHeadroom }] },
     { metric: collectedMetrics.produceRejected, samples: rejectionSamples },
     { metric: collectedMetrics.peersRejected, samples: [{ labels: {}, value: rejectedPeersCount }] },
+    { metric: collectedMetrics.ready, samples: [{ labels: {}, value: Number(health.isReady) }] },
+    ...(health.clocks === undefined ? [] : clockMetrics(health.clocks)),
     ...tlsMetrics(health),
+  ];
+}
+
+function clockMetrics({ nodeId, isConfirmed, skewMs, skewed }: ClockStatus): readonly Collected[] {
+  const problems = { skewed: skewed.some((node) => node.nodeId === nodeId), unconfirmed: !isConfirmed };
+  const samples = Object.entries(problems).map(([reason, value]) => ({ labels: { reason }, value: Number(value) }));
+  return [
+    { metric: collectedMetrics.clockSkew, samples: [{ labels: {}, value: skewMs / 1000 }] },
+    { metric: collectedMetrics.clockProblem, samples },
   ];
 }
 

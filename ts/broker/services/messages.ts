@@ -11,11 +11,13 @@ import type { TopicId } from '../../model/ids.js';
 import type { Result } from '../../model/result.js';
 import type { ServiceName } from '../../model/services.js';
 import type { ServiceLogLevel } from '../../services/service.js';
+import type { SharedTime } from '../clock.js';
 
 /** The thread's `workerData`. Afterwards the cluster thread sends only `ServiceViewChange`s. */
 export interface ServiceStart {
   readonly name: ServiceName;
   readonly config: BrokerConfig;
+  readonly time: SharedTime;
   readonly facts: StaticViewInfo;
   readonly view: ViewChange;
   readonly metricsBuffer: MetricsBuffer;

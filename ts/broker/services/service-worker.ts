@@ -9,6 +9,7 @@ import { Client } from '../../sdk/core/client.js';
 import { MillraceError } from '../../sdk/core/errors.js';
 import { nodeRuntime } from '../../sdk/node/runtime.js';
 import type { ServiceLog, ServiceLogLevel, StartService } from '../../services/service.js';
+import { systemClock } from '../clock.js';
 import { ViewWatch } from '../cluster-watch.js';
 import { GatewayLinks } from './gateway-links.js';
 import type { ServiceLogLine, ServiceStart, ServiceViewChange } from './messages.js';
@@ -23,11 +24,14 @@ const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
   tier: async () => (await import('./tier-start.js')).tierStarter(shards, deletedTopics),
 };
 
-const { name, config, facts, view, metricsBuffer, gateways, shards, deletedTopics } = workerData as ServiceStart;
+const { name, config, time, facts, view, metricsBuffer, gateways, shards, deletedTopics } = workerData as ServiceStart;
 
 const logAt = (level: ServiceLogLevel) => (fields: object, text: string) =>
   parentPort?.postMessage({ level, fields, text } satisfies ServiceLogLine);
 const log: ServiceLog = { debug: logAt('debug'), info: logAt('info'), warn: logAt('warn'), error: logAt('error') };
+
+/** The SDK's timers keep the thread alive, and the node's do not. */
+const clock = { ...systemClock(time), after: nodeRuntime.clock.after };
 
 const cluster = new ViewWatch(facts);
 cluster.apply(view);
@@ -41,13 +45,13 @@ const service = startService();
 
 async function startService(): Promise<object> {
   const options = { clientId: `millrace-${name}`, directConnections: false };
-  const client = new Client('localhost', options, { ...nodeRuntime, dial: (_, events) => links.dial(events) });
+  const client = new Client('localhost', options, { ...nodeRuntime, clock, dial: (_, events) => links.dial(events) });
   const [start] = await Promise.all([loaders[name](), client.waitUntilConnected(60_000)]);
   return start({
     client,
     cluster,
     config,
-    clock: nodeRuntime.clock,
+    clock,
     log,
     metrics: new MetricsWriter(metricsBuffer),
     fetch: (path, init) => links.fetch(path, init),

@@ -6,6 +6,7 @@ import type { TopicId } from '../../model/ids.js';
 import type { Clock } from '../../model/ports.js';
 import type { ServiceName } from '../../model/services.js';
 import type { ServiceLog } from '../../services/service.js';
+import type { SharedTime } from '../clock.js';
 import { startServiceThread } from '../threads/threads.js';
 import type { ServiceLogLine, ServiceViewChange } from './messages.js';
 import { serviceMetrics } from './metrics.js';
@@ -15,6 +16,7 @@ export interface SupervisorPorts {
   readonly config: BrokerConfig;
   readonly facts: StaticViewInfo;
   readonly clock: Clock;
+  readonly time: SharedTime;
   readonly log: ServiceLog;
   dataThreads(): readonly {
     attachService(name: ServiceName, port: MessagePort): void;
@@ -98,7 +100,7 @@ export class ServiceSupervisor {
 
   #spawn(service: Supervised): void {
     if (!this.#isRunning) return;
-    const { config, facts, clock, log } = this.#ports;
+    const { config, facts, clock, time, log } = this.#ports;
     const { name, metricsBuffer } = service;
     const gateways = this.#ports.dataThreads().map((thread) => {
       const { port1, port2 } = new MessageChannel();
@@ -109,7 +111,7 @@ export class ServiceSupervisor {
     const deletedTopics = new Set(this.#ports.deletedTopics().keys());
     const view = { version: 0, cluster: this.#cluster, changed: [...this.#topics.values()], removed: [] };
     const worker = startServiceThread(
-      { name, config, facts, view, metricsBuffer, gateways, shards, deletedTopics },
+      { name, config, time, facts, view, metricsBuffer, gateways, shards, deletedTopics },
       serviceDefinitions[name].heapMiBMax,
     );
     const status = new MetricsWriter(service.statusBuffer);

@@ -16,9 +16,10 @@ import type { AcceptedConnection } from '../../peer/hello.js';
 import { discard, type PeerTls } from '../../peer/transport.js';
 import type { TransactionSettings } from '../../transactions/settings.js';
 import { ShardTransactions } from '../../transactions/shard-transactions.js';
+import type { SharedTime } from '../clock.js';
 import { GatewaySubsystem, type StaticNodeInfo } from '../gateway-subsystem.js';
 import { type ShardSubsystem, startShard } from '../shard-subsystem.js';
-import type { CommandCall, FromDataThread, NodeHealth, ToDataThread } from './messages.js';
+import type { CommandCall, FromDataThread, ListenPurpose, NodeHealth, ToDataThread } from './messages.js';
 import { serveCleaning } from './remote-cleaning.js';
 import { serveShares } from './remote-shares.js';
 import { serveTransactions } from './remote-transactions.js';
@@ -33,6 +34,7 @@ export interface DataThreadStart {
   readonly connectionLimiterId: number;
   /** The id of the open data directory. */
   readonly directory: number;
+  readonly time: SharedTime;
   readonly facts: StaticViewInfo;
   readonly gateway: GatewaySettings;
   readonly node: StaticNodeInfo;
@@ -202,7 +204,7 @@ export class DataThread {
         this.#shards.get(message.shard)?.attachTier(message.port);
         return;
       case 'listen':
-        return void this.#listen();
+        return void this.#listen(message.purpose);
       case 'command-result':
         this.gateways[0]?.commands.onResponse(message.id, message.result);
         return;
@@ -299,8 +301,8 @@ export class DataThread {
     else discard(connection);
   }
 
-  async #listen(): Promise<void> {
-    const addresses = await Promise.all(this.gateways.map((gateway) => gateway.listen()));
+  async #listen(purpose: ListenPurpose): Promise<void> {
+    const addresses = await Promise.all(this.gateways.map((gateway) => gateway.listen(purpose)));
     this.#send({ kind: 'listening', addresses });
   }
 

@@ -1,4 +1,4 @@
-import type { CopyInto, TransactionMarker } from '../../model/ports.js';
+import type { Clock, CopyInto, TransactionMarker } from '../../model/ports.js';
 import { crc32c } from '../../native/codec.js';
 import { openDoorbell } from '../../native/wakeup.js';
 import { Lease } from '../../ring/lease.js';
@@ -18,6 +18,7 @@ import type { GatewayWiring, LinkEndWiring } from './wiring.js';
 
 export interface GatewayLinkOptions {
   readonly loop: TickLoop;
+  readonly clock: Pick<Clock, 'wallMs'>;
   /** This thread's doorbell. */
   readonly doorbell: number;
   /** Maximum bytes in flight to one shard in batches too large for a ring. */
@@ -57,7 +58,7 @@ function gatewayEnd(
     replyWords: ringWords(memory.replies),
     replyCapacity: memory.replies.capacity,
     copy: options.copy,
-    encodeMarker: (marker: TransactionMarker) => encodeMarker(marker, marker.decidedMs ?? Date.now(), crc32c),
+    encodeMarker: (marker: TransactionMarker) => encodeMarker(marker, marker.decidedMs ?? options.clock.wallMs(), crc32c),
   };
   const { onRecall } = options;
   const hot = (wiring.hotRings[memory.shard] ?? []).map((ring) => {

@@ -1,6 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { ViewChange } from '../../cluster/view.js';
 import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
+import type { ClockStatus } from '../../model/clocks.js';
 import type { LogLevel } from '../../model/log-level.js';
 import type { ReplicaUsage } from '../../model/node-usage.js';
 import type { ClusterCommands, ConnectionUsage, Failure, NodeCommands } from '../../model/ports.js';
@@ -34,6 +35,7 @@ export interface NodeHealth {
   readonly logLevel: LogLevel;
   readonly groups: GroupLagReport;
   readonly balance?: BalanceCounts;
+  readonly clocks?: ClockStatus | undefined;
   /** Absent if the node has no certificate. */
   readonly tls?: TlsStatus;
   /** Absent if nodes do not use TLS. */
@@ -63,6 +65,9 @@ export interface CommandCall {
   readonly args: readonly unknown[];
 }
 
+/** A starting node first opens its HTTP ports for its `status`, and later all ports for `clients`. */
+export type ListenPurpose = 'status' | 'clients';
+
 /** The addresses that a gateway listens on. */
 export interface GatewayAddresses {
   /** The URL of each gateway listener. */
@@ -88,7 +93,7 @@ export type ToDataThread =
   | { readonly kind: 'pause-replication'; readonly isPaused: boolean }
   | { readonly kind: 'service'; readonly name: ServiceName; readonly port: MessagePort }
   | { readonly kind: 'tier'; readonly shard: number; readonly port: MessagePort }
-  | { readonly kind: 'listen' }
+  | { readonly kind: 'listen'; readonly purpose: ListenPurpose }
   | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
   | { readonly kind: 'health'; readonly health: NodeHealth }
   | { readonly kind: 'replica-usage'; readonly id: number }

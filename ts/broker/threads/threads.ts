@@ -16,7 +16,15 @@ import { exitOnFailure } from '../fault.js';
 import type { DataThreadData } from '../http-library.js';
 import type { ServiceStart } from '../services/messages.js';
 import type { DataThreadStart } from './data-thread.js';
-import type { CommandCall, FromDataThread, GatewayAddresses, NodeHealth, ThreadUsage, ToDataThread } from './messages.js';
+import type {
+  CommandCall,
+  FromDataThread,
+  GatewayAddresses,
+  ListenPurpose,
+  NodeHealth,
+  ThreadUsage,
+  ToDataThread,
+} from './messages.js';
 import { remoteCleaning } from './remote-cleaning.js';
 import { PendingRequests } from './requests.js';
 import type { LogLine } from './thread-log.js';
@@ -241,8 +249,8 @@ export class DataThreadHost {
   }
 
   /** Starts listening. Returns the addresses of each of the thread's gateways, or an error message. */
-  async listen(): Promise<readonly Result<GatewayAddresses, string>[]> {
-    this.#send({ kind: 'listen' });
+  async listen(purpose: ListenPurpose): Promise<readonly Result<GatewayAddresses, string>[]> {
+    this.#send({ kind: 'listen', purpose });
     return (await this.#step('listening')).addresses;
   }
 

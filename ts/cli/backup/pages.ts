@@ -1,6 +1,7 @@
 import type { PruneResult } from '../../backup/bucket/prune.js';
 import type { BackupRun, BackupStatus } from '../../model/backup.js';
-import { columns, counted, durationText, printable, sizeText } from '../client/columns.js';
+import { durationText } from '../../model/quantities.js';
+import { columns, counted, printable, sizeText } from '../client/columns.js';
 
 const runsShownMax = 10;
 

@@ -25,22 +25,24 @@ const usageCodes: ReadonlySet<string> = new Set([
 
 /**
  * Runs `use` with a bootstrap address that is a gateway, and the remaining addresses. Failures are printed with a suggested next
- * step.
+ * step. With `isForStatus`, a node that serves only its status is used if there is no other.
  */
 export async function withGateway(
   options: ClientOptions,
   terminal: Terminal,
   use: (address: GatewayAddress, others: readonly GatewayAddress[]) => Promise<ExitReason>,
+  { isForStatus = false } = {},
 ): Promise<ExitReason> {
   const bootstrap = bootstrapAddresses(options);
   const auth = await credentialsOf(options, terminal);
   if (auth !== undefined) warnOfClearText(options, terminal, 'token' in auth ? 'the token' : 'the password');
   const addresses = bootstrap.map((address): GatewayAddress => ({ ...address, auth }));
-  const found = await findGateway(addresses, (address) => terminal.error(isolationWarning(address)));
-  if (!('host' in found)) {
-    for (const [address, result] of found) terminal.error(`millrace: ${await explainMissingGateway(address, result)}\n`);
-    return 'failed';
-  }
+  const search = await findGateway(addresses, (address) => terminal.error(isolationWarning(address)));
+  const failures = 'host' in search ? [] : search;
+  for (const [address, result] of failures) terminal.error(`millrace: ${await explainMissingGateway(address, result)}\n`);
+  const fallback = failures.find(([, result]) => isForStatus && result.kind === 'unavailable' && result.hasStatus);
+  const found = 'host' in search ? search : fallback?.[0];
+  if (found === undefined) return 'failed';
   // The addresses before the chosen one have just failed, so they come last.
   const index = addresses.indexOf(found);
   try {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { columns, durationText, plainRows, sizeText } from './columns.js';
+import { durationText } from '../../model/quantities.js';
+import { columns, plainRows, sizeText } from './columns.js';
 
 test('fits columns to their content and right-aligns numbers', () => {
   const rows = [

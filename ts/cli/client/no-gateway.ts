@@ -13,7 +13,7 @@ export async function explainMissingGateway(
 ): Promise<string> {
   const at = formatAddress(address);
   if (found.kind === 'rejected') return `${at} rejected the request: ${found.text}`;
-  if (found.kind === 'starting') return `the node at ${at} is not ready; ${found.text}`;
+  if (found.kind === 'unavailable') return `the node at ${at} is not ready; ${found.text}`;
   if (found.kind === 'tls') return `${at} uses TLS; use --bootstrap https://${at}`;
   if (found.kind === 'tls-failed') return `TLS with ${at} failed (${found.code}); ${tlsHint(found.code, address)}`;
   const alternative = await findOtherGateway(address, found.kind === 'kafka' ? await findGatewayViaKafka(address) : undefined);
@@ -24,7 +24,7 @@ export async function explainMissingGateway(
 
 function tlsHint(code: string, { ssl }: GatewayAddress): string {
   if (code.includes('ALERT')) return 'the node may need a valid client certificate: pass --ssl-cert and --ssl-key';
-  if (code === 'ECONNRESET') return 'a node resets https connections until it is ready, so check its log';
+  if (code === 'ECONNRESET') return 'a node resets connections while it recovers its data directory, so check its log';
   if (code.includes('ALTNAME')) return "use a host name or address that the node's certificate lists";
   if (code === 'CERT_HAS_EXPIRED') return "renew the node's certificate";
   if (/CERT|SIGNATURE/.test(code) && ssl?.ca !== undefined)

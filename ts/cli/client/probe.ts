@@ -1,11 +1,10 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { connect } from 'node:tls';
 import { rejectedHeader } from '../../model/rejected-header.js';
-import { startingHeader } from '../../model/starting-response.js';
 import type { GatewayAddress } from './bootstrap.js';
 import { requestGateway } from './http-request.js';
 import { speaksKafka } from './kafka-port.js';
-import { accessErrorIn } from './rest.js';
+import { accessErrorIn, parseJsonObject } from './rest.js';
 
 /** The kind of service found at an address. */
 export type ProbeResult =
@@ -13,8 +12,8 @@ export type ProbeResult =
   | { readonly kind: 'gateway'; readonly isIsolated: boolean }
   /** A gateway that rejected the request. `text` is its explanation. */
   | { readonly kind: 'rejected'; readonly text: string }
-  /** A node that does not serve clients yet. `text` says why. */
-  | { readonly kind: 'starting'; readonly text: string }
+  /** A node that serves no clients at present, or any HTTP 503. `text` says why. With `hasStatus`, it still reports its status. */
+  | { readonly kind: 'unavailable'; readonly text: string; readonly hasStatus: boolean }
   /** No connection could be made. `code` is the system error code. */
   | { readonly kind: 'unreachable'; readonly code: string }
   | { readonly kind: 'kafka' }
@@ -59,6 +58,7 @@ export async function probe(address: GatewayAddress, signal?: AbortSignal): Prom
     return { kind: response !== 'silent' && (await speaksTls(address)) ? 'tls' : 'unknown' };
   }
   const info = parseGatewayInfo(response);
+  if (info !== undefined && 'outage' in info) return { kind: 'unavailable', text: String(info.outage), hasStatus: true };
   if (info !== undefined && 'isIsolated' in info) return gatewayWith(info);
   if (info !== undefined || accessErrorIn(response.body) !== undefined) {
     // The node says whether it is isolated only after a login. If that fails, the command's own request reports the error.
@@ -66,8 +66,19 @@ export async function probe(address: GatewayAddress, signal?: AbortSignal): Prom
     return gatewayWith((typeof second === 'string' ? undefined : parseGatewayInfo(second)) ?? {});
   }
   if (rejectedHeader in response.headers) return { kind: 'rejected', text: response.body.trim() };
-  if (startingHeader in response.headers) return { kind: 'starting', text: response.body.trim() };
-  return { kind: 'http' };
+  return response.status === 503 ? { kind: 'unavailable', text: outageText(response), hasStatus: false } : { kind: 'http' };
+}
+
+/** A node explains a 503 in JSON or in plain text. A load balancer without a healthy node usually sends a page. */
+function outageText({ body, headers }: HttpResponse): string {
+  const { message } = Object(parseJsonObject(body)?.['error']);
+  const text = typeof message === 'string' ? message : headers['content-type']?.startsWith('text/plain') ? body : '';
+  return (
+    text
+      .replace(/\p{Cc}+/gu, ' ')
+      .trim()
+      .slice(0, 500) || 'it, or a proxy in front of it, responded with HTTP 503'
+  );
 }
 
 /** Whether the server completes a TLS handshake or sends an alert. Nothing is sent to it, so its certificate is not verified. */

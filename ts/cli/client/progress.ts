@@ -1,5 +1,5 @@
+import { durationText } from '../../model/quantities.js';
 import type { Terminal } from '../command.js';
-import { durationText } from './columns.js';
 
 const refreshIntervalMs = 250;
 /** Commands that finish sooner than this show no progress. */

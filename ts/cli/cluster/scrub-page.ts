@@ -1,7 +1,8 @@
 import { offsetsText } from '../../model/dropped-records.js';
+import { durationText } from '../../model/quantities.js';
 import type { NodeScrubStatus, ScrubStatus } from '../../model/scrub.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
-import { columns, counted, durationText, sizeText } from '../client/columns.js';
+import { columns, counted, sizeText } from '../client/columns.js';
 import { requestNode } from '../client/rest.js';
 
 /** Gets the status of every node. `POST` first starts a scrub on each. */

@@ -1,14 +1,16 @@
+import { clockProblems } from '../../model/clocks.js';
 import type { ClusterStatus, NodeStatus } from '../../model/cluster-status.js';
+import { durationText } from '../../model/quantities.js';
 import type { NodeScrubStatus } from '../../model/scrub.js';
 import type { NodeDescription } from '../../sdk/node/index.js';
-import { columns, counted, durationText, nodeIdText, sizeText } from '../client/columns.js';
+import { columns, counted, nodeIdText, sizeText } from '../client/columns.js';
 import { damageTable, droppedTable } from './scrub-page.js';
 
 /** What `millrace cluster status` has found. */
 export interface StatusReport {
   readonly cluster: ClusterStatus;
   /** The node that responded. */
-  readonly node: NodeDescription;
+  readonly node: NodeDescription & { readonly isStarting?: boolean };
   /** Nodes whose gateway did not respond to this command. They are only checked while there is no controller. */
   readonly unreachable: readonly number[];
   readonly scrub: readonly NodeScrubStatus[];
@@ -47,6 +49,12 @@ export function quorumCells({ controllerId, quorum }: ClusterStatus, nodeId: num
 
 function summary({ cluster, node }: StatusReport): string {
   const { topics, partitions, underReplicated, underMinIsr, offline, notOnPreferredLeader } = cluster.counts;
+  const clockLines = cluster.clocks === undefined ? [] : clockProblems(cluster.clocks);
+  if (node.isStarting && topics === 0) {
+    const heading = `cluster ${cluster.clusterId || '(unknown)'}: ${counted(cluster.nodes.length, 'node')}`;
+    const unknown = `partitions: unknown until node ${node.nodeId} has started`;
+    return `${[heading, controllerLine(cluster, node.nodeId), unknown, ...clockLines].join('\n')}\n`;
+  }
   const lines = [
     `cluster ${cluster.clusterId}: ${counted(cluster.nodes.length, 'node')}, ${counted(topics, 'topic')}, ${counted(partitions, 'partition')}`,
     controllerLine(cluster, node.nodeId),
@@ -60,13 +68,14 @@ function summary({ cluster, node }: StatusReport): string {
     lines.push(
       `${counted(notOnPreferredLeader, 'partition')} can return to the preferred leader: millrace cluster elect-leaders`,
     );
-  return `${lines.join('\n')}\n`;
+  return `${[...lines, ...clockLines].join('\n')}\n`;
 }
 
 function controllerLine({ controllerId, quorum }: ClusterStatus, nodeId: number): string {
   if (controllerId === 0)
     return (
       `controller: none; node ${nodeId} cannot reach a majority of the voters, or an election is in progress\n` +
+      'start the voters that are down; if a majority has lost its data for good: millrace cluster recover\n' +
       `leaders and in-sync replicas cannot change until there is one; what follows is the last state that node ${nodeId} learned`
     );
   if (quorum === undefined) return `controller: node ${controllerId}, which did not respond in time`;

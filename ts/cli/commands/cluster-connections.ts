@@ -1,7 +1,8 @@
 import type { ConnectionUsage } from '../../model/ports.js';
+import { durationText } from '../../model/quantities.js';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withNode } from '../client/client-session.js';
-import { columns, durationText, plainRows, sizeText } from '../client/columns.js';
+import { columns, plainRows, sizeText } from '../client/columns.js';
 import { requestNode } from '../client/rest.js';
 import { defineCommand } from '../command.js';
 

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ExitReason } from '../../model/exit-codes.js';
+import { durationText } from '../../model/quantities.js';
 import {
   movesPerNodeLimit,
   partDone,
@@ -10,7 +11,7 @@ import {
 import { requestAnyNode } from '../client/any-node.js';
 import { clientOptions, type GatewayAddress, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
-import { counted, durationText } from '../client/columns.js';
+import { counted } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
 import { requestNode } from '../client/rest.js';
 import { planPage } from '../cluster/plan-page.js';

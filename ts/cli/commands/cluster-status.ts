@@ -1,10 +1,11 @@
 import { noNode } from '../../model/cluster.js';
-import type { NodeStatus } from '../../model/cluster-status.js';
+import type { ClusterStatus, NodeStatus } from '../../model/cluster-status.js';
 import { parseAddress } from '../../model/quantities.js';
 import { checkTableOptions, clientOptions, type GatewayAddress, tableOptions } from '../client/bootstrap.js';
-import { withClientOf, withGateway } from '../client/client-session.js';
+import { withGateway } from '../client/client-session.js';
 import { plainRows } from '../client/columns.js';
 import { probe } from '../client/probe.js';
+import { requestNode } from '../client/rest.js';
 import { awaitHealth } from '../cluster/await-health.js';
 import { requestScrub } from '../cluster/scrub-page.js';
 import { quorumCells, type StatusReport, stateOf, statusPage } from '../cluster/status-page.js';
@@ -25,27 +26,27 @@ export const command = defineCommand({
   },
   run({ options }, terminal) {
     checkTableOptions(options);
-    // The client gets only the address that responded. Without a controller, it would first look for a better node.
-    return withGateway(options, terminal, async (address, otherAddresses) => {
+    const show = async (address: GatewayAddress, otherAddresses: readonly GatewayAddress[]) => {
       if (options.wait) await awaitHealth([address, ...otherAddresses], terminal);
-      return withClientOf([address], terminal, async ({ admin }) => {
-        // A node of the previous release has no scrub.
-        const scrubs = requestScrub(address, 'GET').catch(() => []);
-        const [cluster, node, scrub] = await Promise.all([admin.describeCluster(), admin.describeNode(), scrubs]);
-        const others = cluster.nodes.filter(({ nodeId }) => nodeId !== node.nodeId);
-        const report = {
-          cluster,
-          node,
-          scrub,
-          unreachable: cluster.controllerId === noNode ? await unreachableOf(others, address) : [],
-        };
-        if (options.json) terminal.out(`${JSON.stringify(jsonOf(report))}\n`);
-        else terminal.out(options.tsv ? plainRows(rowsOf(report)) : statusPage(report));
-        return 'done';
-      });
-    });
+      const report = await requestReport(address);
+      if (options.json) terminal.out(`${JSON.stringify(jsonOf(report))}\n`);
+      else terminal.out(options.tsv ? plainRows(rowsOf(report)) : statusPage(report));
+      return 'done' as const;
+    };
+    return withGateway(options, terminal, show, { isForStatus: true });
   },
 });
+
+/** Uses REST, because a node that is starting or has been cut off for long accepts no WebSocket client. */
+async function requestReport(address: GatewayAddress): Promise<StatusReport> {
+  const get = (path: string): Promise<unknown> => requestNode(address, { method: 'GET', path, responseSizeMax: 16 << 20 });
+  const cluster = (await get('/api/v1/cluster')) as ClusterStatus;
+  // A node of the previous release has no scrub.
+  const [described, scrub] = await Promise.all([get('/api/v1/node'), requestScrub(address, 'GET').catch(() => [])]);
+  const node = described as StatusReport['node'];
+  const others = cluster.nodes.filter(({ nodeId }) => nodeId !== node.nodeId);
+  return { cluster, node, scrub, unreachable: cluster.controllerId === noNode ? await unreachableOf(others, address) : [] };
+}
 
 /** Only a controller can fence a node, so without one the metadata still shows dead nodes as active. */
 async function unreachableOf(nodes: readonly NodeStatus[], { ssl }: GatewayAddress): Promise<readonly number[]> {
@@ -53,16 +54,16 @@ async function unreachableOf(nodes: readonly NodeStatus[], { ssl }: GatewayAddre
   const found = nodes.map(async ({ nodeId, gateway }) => {
     const address = parseAddress(gateway);
     const kind = address && (await probe({ ...address, ssl }, signal)).kind;
-    return kind === 'gateway' || kind === 'rejected' || kind === 'tls-failed' || gateway === '' ? [] : [nodeId];
+    return ['gateway', 'unavailable', 'rejected', 'tls-failed'].includes(kind ?? '') || gateway === '' ? [] : [nodeId];
   });
   return (await Promise.all(found)).flat();
 }
 
 function jsonOf({ cluster, node, unreachable, scrub }: StatusReport) {
-  const { clusterId, controllerId, nodes, quorum = null, counts, unhealthy } = cluster;
+  const { clusterId, controllerId, nodes, quorum = null, counts, unhealthy, clocks } = cluster;
   const damaged = scrub.flatMap(({ nodeId, status }) => (status?.damaged ?? []).map((replica) => ({ nodeId, ...replica })));
   const dropped = scrub.flatMap(({ nodeId, status }) => (status?.dropped ?? []).map((file) => ({ nodeId, ...file })));
-  return { clusterId, controllerId, nodes, quorum, ...counts, unhealthy, damaged, dropped, unreachable, node };
+  return { clusterId, controllerId, nodes, quorum, ...counts, unhealthy, damaged, dropped, unreachable, clocks, node };
 }
 
 /** One row per node. Readiness and disk usage are known only for the node that responded. */

@@ -1,7 +1,8 @@
+import { durationText } from '../../model/quantities.js';
 import type { TransactionStatus } from '../../sdk/node/index.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
-import { columns, durationText } from '../client/columns.js';
+import { columns } from '../client/columns.js';
 import { defineCommand } from '../command.js';
 
 export const command = defineCommand({

@@ -1,7 +1,8 @@
+import { durationText } from '../../model/quantities.js';
 import { hangingPartsOf, heldBackBy, type TransactionStatus } from '../../model/transaction-status.js';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
-import { columns, durationText, plainRows } from '../client/columns.js';
+import { columns, plainRows } from '../client/columns.js';
 import { defineCommand } from '../command.js';
 
 const heading = ['transactional id', 'state', 'producer id', 'epoch', 'age', 'partitions', 'held back'];

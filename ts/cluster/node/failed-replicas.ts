@@ -37,6 +37,11 @@ export class FailedReplicas {
     this.#reportedImage = undefined;
   }
 
+  /** Whether the replica could not be opened. */
+  has(name: PartitionName): boolean {
+    return this.#partitions.has(keyOf(name));
+  }
+
   /** Takes note of a shard's results. Returns true if one of them is a failure. */
   record(results: readonly HostResult[]): boolean {
     const failures = results.flatMap((result) => ('handle' in result || result.isRemoval === true ? [] : [result]));

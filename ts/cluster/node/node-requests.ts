@@ -13,6 +13,7 @@ import { controllerRequestOf, isPartitionNames } from '../controller/requests.js
 import type { Link } from '../quorum/link.js';
 import type { ControlLinks } from '../quorum/links.js';
 import { isRecoveryRequest, type QuorumRecovery, type RecoveryRequest } from '../quorum/recovery.js';
+import type { ClusterTime } from './cluster-time.js';
 import type { Publications } from './publications.js';
 import { withDeadline } from './with-deadline.js';
 
@@ -24,6 +25,7 @@ export interface RequestServerPorts {
   readonly publications: Publications;
   readonly balancing: Balancing;
   readonly recovery: QuorumRecovery;
+  readonly time: ClusterTime | undefined;
   logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
   readonly onRepairRequest: ((body: unknown, respond: (body: unknown) => void) => void) | undefined;
 }
@@ -62,6 +64,8 @@ export function serveRequest(
   } else if (name === 'published' && isPublishedRequest(body)) {
     const done = withDeadline(ports.clock, publishWaitMs, () => respond({}));
     ports.publications.wait((body as { index: number }).index, undefined, done);
+  } else if (name === 'time' && ports.time !== undefined) {
+    respond(ports.time.tell());
   } else if (name === 'logEnds' && isPartitionNames(body)) {
     ports.logEnds(body as readonly PartitionName[], respond);
   } else if (name === 'repair' && ports.onRepairRequest !== undefined) {

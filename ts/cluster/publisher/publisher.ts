@@ -89,6 +89,11 @@ export class MetadataPublisher {
     });
   }
 
+  /** For use before `start`. Topics are left out, because the leaders in an old image must not route anything. */
+  publishWithoutTopics(image: Image): void {
+    this.#view.publish(image, []);
+  }
+
   /**
    * Publishes a committed change, and returns its number for `wait`. After a snapshot, `touched` must hold the topics of
    * both images. Does nothing before `start` and after `stop`.

@@ -1,3 +1,4 @@
+import { clockProblems } from '../../model/clocks.js';
 import type { ClusterStatus } from '../../model/cluster-status.js';
 import { counted } from './numbers.js';
 
@@ -9,7 +10,7 @@ export interface ClusterProblem {
 
 /** The cluster's most serious problem in a few words, or undefined if it is healthy. */
 export function clusterProblem(
-  { controllerId, nodes, counts }: ClusterStatus,
+  { controllerId, nodes, counts, clocks }: ClusterStatus,
   damagedCount = 0,
   droppedCount = 0,
 ): ClusterProblem | undefined {
@@ -20,6 +21,7 @@ export function clusterProblem(
   if (droppedCount > 0) return { text: `${counted(droppedCount, 'file')} of dropped records`, severity: 'warning' };
   if (down > 0) return { text: `${counted(down, 'node')} down`, severity: 'warning' };
   if (damagedCount > 0) return { text: `${counted(damagedCount, 'replica')} damaged`, severity: 'warning' };
+  if (clocks !== undefined && clockProblems(clocks).length > 0) return { text: 'Clocks not in agreement', severity: 'warning' };
   if (counts.underReplicated === 0) return undefined;
   return { text: `${counted(counts.underReplicated, 'partition')} under-replicated`, severity: 'warning' };
 }

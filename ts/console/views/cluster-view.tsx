@@ -1,5 +1,6 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
+import { clockProblems } from '../../model/clocks.js';
 import type { ClusterStatus, NodeStatus } from '../../model/cluster-status.js';
 import type { NodeScrubStatus } from '../../model/scrub.js';
 import { clusterProblem } from '../format/cluster-problem.js';
@@ -58,6 +59,7 @@ export function ClusterView() {
       {status.is === 'ready' && (
         <>
           {status.value.controllerId === 0 && <NoController />}
+          <Clocks status={status.value} />
           <Facts status={status.value} />
           <Nodes status={status.value} monitor={monitor} onDrain={onDrain} />
           {rebalance.is === 'ready' && rebalance.value.isRunning && <RunningRebalance status={rebalance.value} />}
@@ -90,6 +92,16 @@ function NoController() {
     <div class="banner" role="alert">
       <strong>This node cannot reach a majority of the voters, or an election is in progress.</strong> Topics, leaders and in-sync
       replicas cannot change without a controller. This page shows the last state that the node learned.
+    </div>
+  );
+}
+
+function Clocks({ status: { clocks } }: StatusProps) {
+  const problems = clocks === undefined ? [] : clockProblems(clocks);
+  if (problems.length === 0) return null;
+  return (
+    <div class="banner" role="alert">
+      <strong>Clocks not in agreement:</strong> {problems.join('; ')}.
     </div>
   );
 }

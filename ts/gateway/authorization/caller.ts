@@ -4,12 +4,10 @@
 //   2. The client's TLS certificate.
 //   3. `User:ANONYMOUS`, if the ACLs allow it anything at all. Otherwise the client is told to log in.
 //
-// A node that has been cut off from the controller for too long accepts none of them, because its users and ACLs may be out of
-// date. `node.clientRejection()` then returns the error for the client.
+// The users and ACLs may be out of date, so callers first ask `node.clientRejection()` whether the node serves the request at all.
 
 import type { Failure } from '../../model/errors.js';
 import type { ClientTransport } from '../../model/listeners.js';
-import type { NodeView } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { aclOperations, resourceTypes } from '../../model/security/acl.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
@@ -29,7 +27,6 @@ export type CallerResult = Result<Caller, Failure>;
 export interface CallerPorts {
   readonly authorizer: Authorizer;
   readonly authenticator: Authenticator;
-  readonly node: Pick<NodeView, 'clientRejection'>;
 }
 
 const loginRequired: Failure = {
@@ -39,12 +36,10 @@ const loginRequired: Failure = {
 
 /** Case 1 above. Call it only with security on. */
 export async function callerWithCredentials(
-  { authenticator, node }: CallerPorts,
+  { authenticator }: CallerPorts,
   client: LoginClient,
   given: Credentials,
 ): Promise<CallerResult> {
-  const cutOffError = node.clientRejection();
-  if (cutOffError !== undefined) return failed(cutOffError);
   return callerFromLogin(
     await ('token' in given
       ? authenticator.token(client, given.token)
@@ -54,15 +49,13 @@ export async function callerWithCredentials(
 
 /** Cases 2 and 3 above, and the node's own services. With security off, every caller is anonymous. */
 export function callerWithoutCredentials(
-  { authorizer, authenticator, node }: CallerPorts,
+  { authorizer, authenticator }: CallerPorts,
   client: LoginClient,
   { certificate, isInProcess }: ClientTransport,
 ): CallerResult {
   const principal = anonymous(client.host);
   if (!authorizer.isEnforced) return ok({ principal });
   if (isInProcess) return ok({ principal: { ...principal, name: nodePrincipalName } });
-  const cutOffError = node.clientRejection();
-  if (cutOffError !== undefined) return failed(cutOffError);
   if (certificate !== undefined) return callerFromLogin(authenticator.certificate(client, certificate));
   return hasAnyPermission(authorizer, principal) ? ok({ principal }) : failed(loginRequired);
 }

@@ -32,6 +32,7 @@ export const getCluster: Route = {
   method: 'GET',
   path: '/api/v1/cluster',
   summary: 'Describe the cluster: its nodes, controller, metadata quorum and unhealthy partitions',
+  isStatus: true,
   access: () => [actions.describeCluster],
   replies: {
     200: {
@@ -43,12 +44,20 @@ export const getCluster: Route = {
         quorum: { ...quorumSchema, description: 'Absent if there is no controller, or if it did not respond within a second' },
         counts: objectOf(integers('topics', 'partitions', 'underReplicated', 'underMinIsr', 'offline', 'notOnPreferredLeader')),
         unhealthy: { ...arrayOf(objectOf({ topic: string, ...partitionStatusFields })), description: 'At most 100, worst first' },
+        clocks: objectOf({
+          ...integers('nodeId', 'skewMs'),
+          isConfirmed: {
+            type: 'boolean',
+            description: 'False while this node expires nothing, because no majority confirms its time',
+          },
+          skewed: { ...arrayOf(objectOf(integers('nodeId', 'skewMs'))), description: 'The nodes whose clock is wrong' },
+        }),
       }),
     },
   },
   handle: async ({ operations, access }, { transport }) => {
     const cluster = visibleCluster(access, await describeCluster(operations));
-    return json(200, { ...cluster, nodes: withGatewaysFor(transport, cluster.nodes) });
+    return json(200, { ...cluster, nodes: withGatewaysFor(transport, cluster.nodes), clocks: operations.node.clocks() });
   },
 };
 

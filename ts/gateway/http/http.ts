@@ -1,6 +1,9 @@
 import { exposition } from '../../metrics/exposition.js';
 import type { MetricsRegistry } from '../../metrics/registry.js';
+import type { Failure } from '../../model/errors.js';
 import type { NodeView } from '../../model/ports.js';
+import { failed } from '../../model/result.js';
+import { unsecuredStartError } from '../../model/security/node-policies.js';
 import { anonymous } from '../../model/security/principal.js';
 import { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
@@ -120,8 +123,20 @@ export class HttpHandler {
 
   /** Returns the response for a client that is not identified. `serve` checks again, because a body can take long to arrive. */
   async screen(head: Omit<HttpRequest, 'body'>): Promise<HttpResponse | undefined> {
-    const caller = await authenticate(this.#ports.operations, head);
+    const outage = this.#outageFor(head);
+    const caller = outage === undefined ? await authenticate(this.#ports.operations, head) : failed(outage);
     return caller.ok ? undefined : this.#withHeaders(head, failureAt(head.path, caller.error));
+  }
+
+  /**
+   * Why the node does not serve this request at present. Its status stays available, under the last users and ACLs that it knows.
+   * The exception is a node that lacks its cluster's security and is about to exit.
+   */
+  #outageFor({ transport }: Pick<HttpRequest, 'transport'>, route?: Route): Failure | undefined {
+    const { node, authorizer, routing } = this.#ports.operations;
+    const outage = transport.isInProcess ? undefined : node.clientRejection();
+    if (outage === undefined || (route?.isStatus !== true && route?.access !== 'public')) return outage;
+    return authorizer.isEnforced || unsecuredStartError(routing.view.security.tables) === undefined ? undefined : outage;
   }
 
   #withHeaders(head: Omit<HttpRequest, 'body'>, reply: HttpResponse): HttpResponse {
@@ -159,6 +174,8 @@ export class HttpHandler {
 
   async #call(route: Route, request: HttpRequest, path: Readonly<Record<string, string>>): Promise<HttpResponse> {
     const { operations } = this.#ports;
+    const outage = this.#outageFor(request, route);
+    if (outage !== undefined) return failureAt(route.path, outage);
     const identified = await authenticate(operations, request);
     const rejection = identified.ok ? undefined : identified.error;
     if (rejection !== undefined && route.access !== 'public') return failureAt(route.path, rejection);

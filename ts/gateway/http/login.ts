@@ -34,6 +34,7 @@ const getIdentity: Route = {
         expiresAtMs: integer,
         scope: scopeSchema,
         isIsolated: { type: 'boolean', description: 'True if this node is cut off from its cluster. Absent if mustLogIn' },
+        outage: { ...string, description: 'Why the node serves only its status at present. Absent if it serves clients' },
       }),
     },
   },
@@ -42,7 +43,8 @@ const getIdentity: Route = {
     const { name: principal, expiresAtMs, scope } = access.requester.principal;
     const mustLogIn = rejection !== undefined;
     const node = mustLogIn ? {} : { isIsolated: isIsolated(operations.routing.view) };
-    return json(200, { isSecurityEnabled: access.isEnforced, principal, mustLogIn, expiresAtMs, scope, ...node });
+    const outage = operations.node.clientRejection()?.message;
+    return json(200, { isSecurityEnabled: access.isEnforced, principal, mustLogIn, expiresAtMs, scope, ...node, outage });
   },
 };
 

@@ -28,7 +28,7 @@ export const readyz: Route = {
     if (reasons.length === 0) return text(200, 'ready\n');
     const shown = access.allows(actions.describeCluster)
       ? reasons
-      : ['not ready; the reasons need the describe permission on the cluster'];
+      : [operations.node.clientRejection()?.message ?? 'not ready; the reasons need the describe permission on the cluster'];
     return text(503, shown.map((reason) => `${reason}\n`).join(''));
   },
 };
@@ -37,6 +37,7 @@ export const metrics: Route = {
   method: 'GET',
   path: '/metrics',
   summary: 'Get all metrics in Prometheus format',
+  isStatus: true,
   access: () => [actions.describeCluster],
   replies: { 200: { description: 'Prometheus text format', type: 'text/plain' } },
   handle: (context) => text(200, context.metrics(), expositionType),
@@ -46,6 +47,7 @@ export const node: Route = {
   method: 'GET',
   path: '/api/v1/node',
   summary: 'Get the version, health and load of this node',
+  isStatus: true,
   access: () => [actions.describeCluster],
   replies: { 200: { description: 'The node status', schema: { type: 'object' } } },
   handle: ({ operations }, { transport }) => {
@@ -59,6 +61,7 @@ export const node: Route = {
       uptimeMs: Math.floor(operations.node.uptimeMs()),
       isReady: reasons.length === 0,
       reasons,
+      isStarting: operations.node.isStarting(),
       isIsolated: isIsolated(operations.routing.view),
       offline: operations.node.offlineCounts(),
       shards: operations.routing.shards.length,

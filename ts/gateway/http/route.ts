@@ -53,6 +53,8 @@ export interface Route {
   readonly path: string;
   readonly summary: string;
   readonly access: AccessRule;
+  /** Served, like a public route, also while the node serves no clients. It must change nothing and show no records. */
+  readonly isStatus?: true;
   /** The quota that the request's body, or else the response's, counts against. */
   readonly quota?: ByteQuota;
   readonly parameters?: readonly Parameter[];

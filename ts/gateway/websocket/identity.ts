@@ -57,8 +57,9 @@ export class ConnectionIdentity {
 
   /** Handles Hello. `done` is called before this returns, unless there are credentials to check. */
   logIn(wire: WireCredentials | null, done: (failure: Failure | undefined) => void): void {
-    if (!this.#ports.authorizer.isEnforced) {
-      done(undefined);
+    const rejection = this.#transport.isInProcess ? undefined : this.#ports.node.clientRejection();
+    if (rejection !== undefined || !this.#ports.authorizer.isEnforced) {
+      done(rejection);
       return;
     }
     const { host } = this.#transport;
@@ -71,6 +72,8 @@ export class ConnectionIdentity {
   /** Replaces the login with that of a newer token. */
   async refresh(token: string): Promise<Failure | undefined> {
     if (!this.#ports.authorizer.isEnforced) return { error: 'security-disabled' };
+    const rejection = this.#ports.node.clientRejection();
+    if (rejection !== undefined) return rejection;
     const { name, host, scope } = this.caller.principal;
     const result = await callerWithCredentials(this.#ports, { protocol: 'websocket', host, expectedNames: [name] }, { token });
     if (!result.ok) return result.error;

@@ -678,6 +678,8 @@ export interface BindingStore {
    * timestamp, coordinator epoch and first offset of the open transaction (or -1) of each. Returns their count.
    */
   producers(partition: number, words: BorrowedArray): number
+  /** Pauses or resumes everything that the wall clock ends: retention by age, compaction and the expiry of producers. */
+  setMayExpire(mayExpire: boolean, monotonicMs: number, wallMs: number): void
   /**
    * Advances log start offsets past expired segments and returns the number of partitions affected. Scans every
    * partition, so call it only periodically.

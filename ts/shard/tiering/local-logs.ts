@@ -1,4 +1,5 @@
 import { assert } from '../../model/assert.js';
+import { expiryTimeOf } from '../../model/clocks.js';
 import type { Clock, Failure } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Leadership, LocalLogs, RemoteStatus, StableBatches } from '../../model/tiering.js';
@@ -35,7 +36,9 @@ export class ShardLocalLogs implements LocalLogs {
     const tiered = [...this.#ports.partitions.values()].filter(({ tier }) => tier !== undefined);
     const led = tiered.filter(({ isLeader }) => isLeader);
     return ok({
-      led: led.flatMap(({ tier, name, leaderEpoch }) => tier?.survey({ ...name, leaderEpoch }, this.#ports.clock.wallMs()) ?? []),
+      led: led.flatMap(
+        ({ tier, name, leaderEpoch }) => tier?.survey({ ...name, leaderEpoch }, expiryTimeOf(this.#ports.clock)) ?? [],
+      ),
       followed: tiered.filter(({ isLeader }) => !isLeader).map(({ name }) => name),
     });
   }

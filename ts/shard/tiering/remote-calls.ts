@@ -1,3 +1,4 @@
+import { expiryTimeOf } from '../../model/clocks.js';
 import type { Clock, Failure, FoundOffset } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type RemoteLogs, type RemoteRange, type RemoteRead, remoteReadPending } from '../../model/tiering.js';
@@ -62,7 +63,7 @@ export class RemoteCalls {
   /** Fails unless the partition still has the same leader epoch afterwards. */
   deleteBefore(partition: Partition, offset: number, done: Done<undefined>): void {
     const { leaderEpoch, tier } = partition;
-    const log = tier?.survey({ ...partition.name, leaderEpoch }, this.#clock.wallMs());
+    const log = tier?.survey({ ...partition.name, leaderEpoch }, expiryTimeOf(this.#clock));
     if (tier === undefined || log === undefined) {
       done(failed({ error: 'not-leader' }));
       return;

@@ -16,9 +16,11 @@ export const workers: Rule = (tree) =>
 export const sharedMemory: Rule = (tree) =>
   matchingLines(tree, {
     in: typescript,
-    notIn: new RegExp(`^ts/(ring/|metrics/|security/failure-limiter\\.ts$)|${testFile.source}|${ownPatterns.source}`),
+    notIn: new RegExp(
+      `^ts/(ring/|metrics/|security/failure-limiter\\.ts$|broker/clock\\.ts$)|${testFile.source}|${ownPatterns.source}`,
+    ),
     pattern: /\b(SharedArrayBuffer|Atomics)\b/,
-    text: 'only ts/ring, ts/metrics and the limiter of failed logins may use shared memory',
+    text: "only ts/ring, ts/metrics, the node's clock and the limiter of failed logins may use shared memory",
   });
 
 export const clockAndRandom: Rule = (tree) =>

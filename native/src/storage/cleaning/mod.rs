@@ -42,7 +42,7 @@ impl Cleaning {
     pub fn plan(&mut self, cx: &mut Context<'_>, handle: u32) -> Option<CleaningPlan> {
         let state = cx.partitions.get_mut(handle).filter(|state| cx.env.offline.is_none() && !state.is_paused)?;
         let config = config_of(state).filter(|_| state.compaction.planned.is_none())?;
-        let cleanable = survey::cleanable(state, &config, cx.env.now.wall_ms);
+        let cleanable = survey::cleanable(state, &config, cx.env.expiry_ms());
         let end = cleanable.last()?.1;
         // An empty segment may have no file. The one before it takes over its range.
         let filled: Vec<&Segment> = cleanable.iter().map(|(segment, _)| segment).filter(|segment| segment.size > 0).collect();
@@ -141,7 +141,7 @@ pub(super) fn dirty_logs(cx: &mut Context<'_>) -> Vec<DirtyLog> {
         if state.checkpointed.segment < state.durable.segment {
             cx.checkpointer.request();
         }
-        survey::dirty_log(handle, state, &config, now.wall_ms, now.monotonic_ms)
+        survey::dirty_log(handle, state, &config, cx.env.expiry_ms(), now.monotonic_ms)
     };
     compacted.into_iter().map(survey).collect()
 }

@@ -17,7 +17,9 @@ pub fn first_dirty(state: &Partition) -> Offset {
 
 /// The segments that a pass may replace, each with the base offset of the following one (durability.md rule 37). There are
 /// none unless they cover everything that was cleaned before, which a new replica's high watermark may not.
-pub fn cleanable(state: &Partition, config: &CompactionConfig, wall_ms: i64) -> Vec<(Segment, Offset)> {
+pub fn cleanable(state: &Partition, config: &CompactionConfig, expiry_ms: Option<i64>) -> Vec<(Segment, Offset)> {
+    // A pass both applies and sets the times at which tombstones are removed.
+    let Some(wall_ms) = expiry_ms else { return Vec::new() };
     let bound = state.last_stable().min(state.checkpointed.segment);
     let young_from = wall_ms.saturating_sub_unsigned(config.lag_min_ms);
     let is_too_young = |segment: &Segment, next: Offset| {
@@ -32,14 +34,21 @@ pub fn cleanable(state: &Partition, config: &CompactionConfig, wall_ms: i64) -> 
     }
 }
 
-pub fn dirty_log(handle: u32, state: &Partition, config: &CompactionConfig, wall_ms: i64, monotonic_ms: u64) -> DirtyLog {
-    let (cleanable, first_dirty) = (cleanable(state, config, wall_ms), first_dirty(state));
+pub fn dirty_log(
+    handle: u32,
+    state: &Partition,
+    config: &CompactionConfig,
+    expiry_ms: Option<i64>,
+    monotonic_ms: u64,
+) -> DirtyLog {
+    let (cleanable, first_dirty) = (cleanable(state, config, expiry_ms), first_dirty(state));
     let (clean, dirty) = cleanable.split_at(cleanable.partition_point(|(_, next)| *next <= first_dirty));
     let [clean_size, dirty_size] = [clean, dirty].map(|part| part.iter().map(|(segment, _)| segment.size).sum::<u64>());
     let overdue_ms = dirty.first().and_then(|(oldest, _)| oldest.age_ms(monotonic_ms).checked_sub(config.lag_max_ms?));
     let is_dirty_enough = dirty_size as f64 >= config.dirty_ratio_min * (clean_size + dirty_size) as f64;
     let pending = state.compaction.progress.next_removal.filter(|_| clean_size > 0);
-    let may_remove = pending.is_some_and(|removal| removal.at_ms <= wall_ms && removal.offset < state.replica.held_by_all());
+    let may_remove =
+        pending.is_some_and(|removal| Some(removal.at_ms) <= expiry_ms && removal.offset < state.replica.held_by_all());
     DirtyLog {
         handle,
         clean_size,

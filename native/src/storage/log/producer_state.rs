@@ -465,6 +465,10 @@ impl ProducerState {
         });
     }
 
+    pub fn restart_idle_times(&mut self, now: i64) {
+        self.producers.values_mut().for_each(|producer| producer.last_write_ms = now);
+    }
+
     /// Removes the batches at or after `offset`, the new log end.
     pub fn truncate_to(&mut self, offset: i64) -> Truncated {
         let is_exact = self.transactions.truncate_to(Offset(offset as u64));

@@ -13,22 +13,22 @@ const READABLE_MIN_MS: u64 = 5 * 60 * 1000;
 /// The new log start offset if any segments have expired: the base offset of the first retained segment, or the log end.
 /// Size-based retention never expires the active segment.
 ///
-/// `wall_ms` follows the wall clock but ignores its jumps (see `Now`), so a briefly wrong clock does not delete data early.
-/// Segments without timestamps age from the arrival of their last batch in this run.
+/// Without `expiry_ms` (see `Environment::expiry_ms`), only the size limit applies. Segments without timestamps age from the
+/// arrival of their last batch.
 #[must_use]
-pub fn expired_start(state: &Partition, wall_ms: i64, monotonic_ms: u64) -> Option<Offset> {
-    expired_start_under(&state.config, state, wall_ms, monotonic_ms)
+pub fn expired_start(state: &Partition, expiry_ms: Option<i64>, monotonic_ms: u64) -> Option<Offset> {
+    expired_start_under(&state.config, state, expiry_ms, monotonic_ms)
 }
 
 /// Like `expired_start`, with the limits of `config`. A tiered partition has two sets of limits, and the store applies neither.
 #[must_use]
-pub fn expired_start_under(config: &LogConfig, state: &Partition, wall_ms: i64, monotonic_ms: u64) -> Option<Offset> {
+pub fn expired_start_under(config: &LogConfig, state: &Partition, expiry_ms: Option<i64>, monotonic_ms: u64) -> Option<Offset> {
     let mut remaining_size = state.size();
     let mut start = None;
     for (index, segment) in state.segments.iter().enumerate() {
         let next = state.segments.get(index + 1);
         let idle_ms = next.map_or(monotonic_ms.saturating_sub(state.appended_ms), |next| next.age_ms(monotonic_ms));
-        let is_old = config.retention_ms.is_some_and(|age_ms| {
+        let is_old = config.retention_ms.zip(expiry_ms).is_some_and(|(age_ms, wall_ms)| {
             let is_older = is_older(segment, age_ms, wall_ms, idle_ms);
             // A follower of a compacted log can close a segment that is still empty.
             if next.is_some() {
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn time_retention_expires_leading_segments_until_one_is_too_recent() {
-        let start_at = |wall_ms| expired_start(&log(Some(500), None), wall_ms, 600);
+        let start_at = |wall_ms| expired_start(&log(Some(500), None), Some(wall_ms), 600);
         assert_eq!(start_at(1500), None, "not older than the retention time");
         assert_eq!(start_at(1501), Some(Offset(10)));
         assert_eq!(start_at(3000), Some(Offset(10)), "the next segment is too recent");
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn records_that_arrive_already_expired_stay_readable_for_a_grace_period() {
-        let start_at = |age_ms, monotonic_ms| expired_start(&log(Some(age_ms), None), i64::MAX, monotonic_ms);
+        let start_at = |age_ms, monotonic_ms| expired_start(&log(Some(age_ms), None), Some(i64::MAX), monotonic_ms);
         assert_eq!((start_at(500, 599), start_at(500, 600)), (Some(Offset(30)), Some(Offset(END))));
         let day_ms = 24 * 60 * 60 * 1000;
         assert_eq!((start_at(day_ms, 300_099), start_at(day_ms, 300_100)), (Some(Offset(30)), Some(Offset(END))));
@@ -108,12 +108,12 @@ mod tests {
     fn an_empty_closed_segment_does_not_stop_time_retention() {
         let mut state = log(Some(500), None);
         (state.segments[1].size, state.segments[1].max_timestamp) = (0, -1);
-        assert_eq!(expired_start(&state, 3000, 600), Some(Offset(30)));
+        assert_eq!(expired_start(&state, Some(3000), 600), Some(Offset(30)));
     }
 
     #[test]
-    fn size_retention_keeps_at_least_the_configured_size() {
-        let start_with = |size| expired_start(&log(None, Some(size)), 0, 0);
+    fn size_retention_keeps_at_least_the_configured_size_and_needs_no_confirmed_clock() {
+        let start_with = |size| expired_start(&log(Some(1), Some(size)), None, 1000);
         assert_eq!(start_with(400), None);
         assert_eq!(start_with(301), None);
         assert_eq!(start_with(300), Some(Offset(10)));
@@ -124,9 +124,9 @@ mod tests {
     fn segments_without_timestamps_expire_by_the_monotonic_clock() {
         let mut state = log(Some(500), None);
         state.segments.iter_mut().for_each(|segment| segment.max_timestamp = -1);
-        assert_eq!(expired_start(&state, i64::MAX, 550), None);
-        assert_eq!(expired_start(&state, 0, 551), Some(Offset(30)), "the active segment's last batch is more recent");
-        assert_eq!(expired_start(&state, 0, 601), Some(Offset(END)));
+        assert_eq!(expired_start(&state, Some(i64::MAX), 550), None);
+        assert_eq!(expired_start(&state, Some(0), 551), Some(Offset(30)), "the active segment's last batch is more recent");
+        assert_eq!(expired_start(&state, Some(0), 601), Some(Offset(END)));
     }
 
     #[test]

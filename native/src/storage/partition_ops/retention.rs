@@ -17,7 +17,7 @@ pub fn apply_retention(cx: &mut Context<'_>, ops: &mut PartitionOps) -> usize {
         .filter_map(|handle| {
             // Without a role the settings may be uncommitted ones, and a follower takes its log start from its leader.
             let state = cx.partitions.get(handle).filter(|state| state.replica.is_leader())?;
-            let start = expired_start(state, now.wall_ms, now.monotonic_ms)?;
+            let start = expired_start(state, cx.env.expiry_ms(), now.monotonic_ms)?;
             Some((handle, start.min(state.high_watermark()))).filter(|(_, start)| *start > state.log_start)
         })
         .collect();

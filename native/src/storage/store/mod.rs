@@ -372,6 +372,26 @@ impl Store {
         self.with_ops(|ops, cx| apply_retention(cx, ops))
     }
 
+    /// Pauses or resumes retention by age, compaction and the expiry of producers.
+    ///
+    /// Recovery dates segments and producers by the system clock, before other nodes can confirm it. If that clock turns out to
+    /// have been wrong, their ages start again.
+    pub fn set_may_expire(&mut self, may_expire: bool, now: Now) {
+        const CORRECTION_MIN_MS: u64 = 10_000;
+        let offset_of = |now: Now| now.wall_ms - now.monotonic_ms as i64;
+        let since = self.env.unconfirmed_since.take().unwrap_or(self.env.now);
+        self.env.now = now;
+        if !may_expire {
+            self.env.unconfirmed_since = Some(since);
+        } else if offset_of(now).abs_diff(offset_of(since)) >= CORRECTION_MIN_MS {
+            for handle in self.partitions.handles().collect::<Vec<u32>>() {
+                let Some(state) = self.partitions.get_mut(handle) else { continue };
+                state.segments.iter_mut().for_each(|segment| segment.created_ms = now.monotonic_ms as i64);
+                state.producers.restart_idle_times(now.wall_ms);
+            }
+        }
+    }
+
     pub fn take_handover_steps(&mut self) -> Vec<HandoverStep> {
         self.handovers.take_steps()
     }

@@ -18,7 +18,7 @@ impl Store {
     pub fn retained_start(&self, partition: u32, retention_ms: Option<u64>, retention_size: Option<u64>) -> Option<Offset> {
         let state = self.partition(partition)?;
         let config = LogConfig { retention_ms, retention_size, ..state.config };
-        let expired = expired_start_under(&config, state, self.env.now.wall_ms, self.env.now.monotonic_ms);
+        let expired = expired_start_under(&config, state, self.env.expiry_ms(), self.env.now.monotonic_ms);
         Some(expired.unwrap_or_default().min(state.high_watermark()).max(state.log_start))
     }
 }

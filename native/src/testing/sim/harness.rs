@@ -71,7 +71,7 @@ pub struct Harness {
     pub has_other_nodes: bool,
     pub shards: u32,
     pub batch_size_max: u64,
-    clock: Box<dyn Fn() -> Now>,
+    pub clock: Box<dyn Fn() -> Now>,
 }
 
 const BATCH_SIZE_MAX: u64 = 256 << 10;

@@ -294,6 +294,11 @@ fn only_checkpointed_committed_and_old_enough_segments_are_planned() {
     fixture.leader_reports(9, 0);
     fixture.store().on_held_by_all(0, 1, Offset(3));
     assert_eq!(plan(&mut fixture), Some((8, 3)));
+    for may_expire in [false, true] {
+        let now = fixture.harness.now();
+        fixture.store().set_may_expire(may_expire, now);
+        assert_eq!(plan(&mut fixture).is_some(), may_expire, "a pass needs a confirmed clock");
+    }
     fixture.store().configure_compaction(0, Some(CompactionConfig { lag_min_ms: 1 << 50, ..EAGER })).unwrap();
     assert_eq!(plan(&mut fixture), None);
 }

@@ -1,11 +1,11 @@
 //! Time-based retention and the deletion of expired segments, including on idle partitions and on a full disk.
 
-use super::fixture::{batch_of, buffered, builder_of, id, Fixture, Response};
+use super::fixture::{batch_of, buffered, builder_of, id, sequenced, Fixture, Response};
 use super::full_disk::fill;
 use super::reads::log_files;
 use crate::storage::log::config::LogConfig;
 use crate::storage::types::{Durability, Offset};
-use crate::storage::{AppendError, PartitionOp};
+use crate::storage::{AppendError, Now, PartitionOp};
 use crate::testing::sim::harness::small_log;
 
 /// Creates a partition with four expired records, covered by both checkpoint copies, and no appends since.
@@ -36,6 +36,37 @@ fn idle_partition_expires_its_records_and_deletes_the_segment() {
             assert_eq!((fixture.partition(id(1)).log_start, fixture.contents(id(1))), (Offset(4), vec![4]), "seed {seed}");
         }
     }
+}
+
+#[test]
+fn neither_records_nor_producers_expire_while_the_clock_is_unconfirmed() {
+    let mut fixture = with_old_records(1, LogConfig { producer_expiration_ms: 100, ..small_log() });
+    fixture.append(id(1), &sequenced(4, 0));
+    let now = fixture.harness.now();
+    fixture.store().set_may_expire(false, now);
+    fixture.advance_ms(150);
+    fixture.checkpoint();
+    assert_eq!(fixture.store().apply_retention(), 0);
+    assert!(fixture.append(id(1), &sequenced(4, 0)).is_duplicate);
+    let now = fixture.harness.now();
+    fixture.store().set_may_expire(true, now);
+    assert_eq!(fixture.store().apply_retention(), 1);
+}
+
+#[test]
+fn producers_that_were_replayed_under_a_clock_that_was_behind_survive_its_correction() {
+    let mut fixture = Fixture::with_partition(1, LogConfig { retention_ms: None, ..small_log() });
+    fixture.append(id(1), &sequenced(1, 0));
+    fixture.reopen_after_kill();
+    let now = fixture.harness.now();
+    fixture.store().set_may_expire(false, now);
+    let wrong_clock = std::mem::replace(&mut fixture.harness.clock, Box::new(Now::default));
+    fixture.harness.clock = Box::new(move || Now { wall_ms: wrong_clock().wall_ms + 30 * 86_400_000, ..wrong_clock() });
+    let now = fixture.harness.now();
+    fixture.store().set_may_expire(true, now);
+    fixture.append(id(1), &batch_of(2, 100));
+    fixture.checkpoint();
+    assert!(fixture.append(id(1), &sequenced(1, 0)).is_duplicate);
 }
 
 /// A follower's log has offset gaps wherever its leader's log does.

@@ -3,7 +3,6 @@
  * may be preempted in between.
  */
 const toleranceMs = 500;
-const checkIntervalMs = 1_000;
 /** How long a jump must last to be accepted. A real correction persists, while a glitch or an experiment does not. */
 const settledMs = 60_000;
 
@@ -15,22 +14,23 @@ export class SteadyTime {
   readonly #rawWallMs: () => number;
   /** Wall-clock time minus monotonic time. */
   #offset: number;
-  #checkedAt: number;
   #jump: { readonly offset: number; readonly sinceMs: number } | undefined;
 
   constructor(monotonicMs: number, rawWallMs: () => number) {
     this.#rawWallMs = rawWallMs;
     this.#offset = rawWallMs() - monotonicMs;
-    this.#checkedAt = monotonicMs;
   }
 
   at(monotonicMs: number): number {
-    if (monotonicMs - this.#checkedAt >= checkIntervalMs) this.#check(monotonicMs);
-    return Math.floor(this.#offset + monotonicMs);
+    return Math.floor(this.offsetAt(monotonicMs) + monotonicMs);
+  }
+
+  offsetAt(monotonicMs: number): number {
+    this.#check(monotonicMs);
+    return this.#offset;
   }
 
   #check(monotonicMs: number): void {
-    this.#checkedAt = monotonicMs;
     const offset = this.#rawWallMs() - monotonicMs;
     if (isNear(offset, this.#offset)) this.#jump = undefined;
     else if (this.#jump === undefined || !isNear(offset, this.#jump.offset)) this.#jump = { offset, sinceMs: monotonicMs };

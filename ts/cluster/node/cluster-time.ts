@@ -1,0 +1,169 @@
+// Finds the cluster's time, so that one wrong clock neither deletes data nor stamps it wrongly (decision 0131).
+//
+// Every second a node asks all others for their system clock. The cluster's time is the first of these that exists:
+//
+//   1. The median, if more than half of all nodes, and at least two, are within the tolerated skew of it. A node that is itself
+//      that close uses its own clock.
+//   2. The time that this node found earlier, advanced by the monotonic clock.
+//   3. The time that another node found earlier.
+//
+// Otherwise the time is not confirmed: the node stamps with its own clock and expires nothing. A cluster of one node has no clock to
+// compare with, and trusts its own. All times here are offsets from the monotonic clock, so a jump of a system clock changes none of them.
+
+import type { ClockStatus } from '../../model/clocks.js';
+import type { Clock } from '../../model/ports.js';
+import { isRecord } from '../../peer/json.js';
+import type { Link } from '../quorum/link.js';
+import { SteadyTime } from './steady-time.js';
+
+/** The node's time, for all its threads. Add the monotonic time to an offset to get a wall-clock time. */
+export interface NodeTime {
+  /** Follows a jump only once that has lasted a minute. */
+  readonly offsetMs: number;
+  /** The monotonic time until which `offsetMs` may be used for expiry. Negative infinity if it is not confirmed. */
+  readonly confirmedUntilMs: number;
+  /** The cluster's time, jumps included. NaN if the node has only its system clock. */
+  readonly latestOffsetMs: number;
+  readonly skewMaxMs: number;
+}
+
+export interface ClusterTimeOptions {
+  /** 0 turns the comparison off. */
+  readonly skewMaxMs: number;
+  systemMs(): number;
+  onTime(time: NodeTime, status: ClockStatus): void;
+}
+
+export type TimeLink = Pick<Link, 'request'> & { readonly peer: { readonly nodeId: number } };
+
+export interface ClusterTimePorts {
+  readonly nodeId: number;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'after'>;
+  links(): readonly TimeLink[];
+  /** The registered nodes, including those that are down. */
+  nodesCount(): number;
+  /** Whether the cluster is known to have no other node. */
+  isAlone(): boolean;
+}
+
+interface Reading {
+  readonly offsetMs: number;
+  /** The cluster's time, if that node knows it. */
+  readonly agreedOffsetMs: number | undefined;
+}
+
+const intervalMs = 1_000;
+/** A longer gap between two reviews may be a jump of the monotonic clock, as after some migrations of a virtual machine. */
+const confirmedForMs = 10_000;
+
+export class ClusterTime {
+  readonly #options: ClusterTimeOptions;
+  readonly #ports: ClusterTimePorts;
+  /** Null for a node of an earlier release, which does not tell its time. */
+  readonly #readings = new Map<TimeLink, Reading | null>();
+  readonly #asking = new WeakSet<TimeLink>();
+  #steady: SteadyTime;
+  /** The cluster's time when it was last found. */
+  #agreedOffsetMs: number | undefined;
+  #agreedUntilMs = Number.NEGATIVE_INFINITY;
+  #cancelTick: (() => void) | undefined;
+
+  constructor(options: ClusterTimeOptions, ports: ClusterTimePorts) {
+    this.#options = options;
+    this.#ports = ports;
+    this.#steady = this.#newSteadyTime();
+  }
+
+  start(): void {
+    this.#cancelTick = this.#ports.clock.after(intervalMs, () => this.start());
+    this.review();
+    for (const link of this.#ports.links()) this.#ask(link);
+  }
+
+  stop(): void {
+    this.#cancelTick?.();
+  }
+
+  /** Asks over new links at once, so that a starting node usually knows the time before it has registered. */
+  onLinksChanged(): void {
+    for (const link of this.#ports.links()) if (!this.#readings.has(link)) this.#ask(link);
+  }
+
+  /** The response to another node's request. */
+  tell(): { readonly systemMs: number; readonly agreedMs?: number } {
+    const nowMs = this.#ports.clock.monotonicMs();
+    return { systemMs: this.#options.systemMs(), ...(nowMs < this.#agreedUntilMs && { agreedMs: this.#steady.at(nowMs) }) };
+  }
+
+  review(): void {
+    const { skewMaxMs, systemMs, onTime } = this.#options;
+    const { nodeId, clock, links, isAlone } = this.#ports;
+    const nowMs = clock.monotonicMs();
+    const ownMs = systemMs() - nowMs;
+    const open = new Set(links());
+    const hasGap = Number.isFinite(this.#agreedUntilMs) && nowMs >= this.#agreedUntilMs;
+    for (const link of this.#readings.keys()) if (hasGap || !open.has(link)) this.#readings.delete(link);
+    const others = new Map([...this.#readings].map(([link, reading]) => [link.peer.nodeId, reading]));
+    const trustsOwn = skewMaxMs === 0 || isAlone();
+    this.#agree(trustsOwn ? undefined : this.#find(ownMs, [...others.values()], nowMs), nowMs);
+    if (trustsOwn) this.#agreedOffsetMs = undefined;
+
+    const isConfirmed = trustsOwn || nowMs < this.#agreedUntilMs;
+    const offsetMs = this.#steady.offsetAt(nowMs);
+    const skewOf = (someMs: number) => Math.round(someMs - (this.#agreedOffsetMs ?? ownMs));
+    const skews = [...others].flatMap(([nodeId, reading]) => (reading ? { nodeId, skewMs: skewOf(reading.offsetMs) } : []));
+    const skewed = [{ nodeId, skewMs: skewOf(ownMs) }, ...skews]
+      .filter(({ skewMs }) => !trustsOwn && Math.abs(skewMs) > skewMaxMs)
+      .sort((a, b) => a.nodeId - b.nodeId);
+    const confirmedUntilMs = isConfirmed ? nowMs + confirmedForMs : Number.NEGATIVE_INFINITY;
+    onTime(
+      { offsetMs, confirmedUntilMs, latestOffsetMs: this.#agreedOffsetMs ?? Number.NaN, skewMaxMs },
+      { nodeId, isConfirmed, skewMs: skewOf(ownMs), skewed },
+    );
+  }
+
+  /** The three rules in this file's header. */
+  #find(ownMs: number, others: readonly (Reading | null)[], nowMs: number): number | undefined {
+    const readings = others.filter((reading) => reading !== null);
+    const offsets = [ownMs, ...readings.map(({ offsetMs }) => offsetMs)].sort((a, b) => a - b);
+    const medianMs = offsets[offsets.length >> 1] ?? ownMs;
+    const agrees = (offsetMs: number) => Math.abs(offsetMs - medianMs) <= this.#options.skewMaxMs;
+    const clocksCount = Math.max(2, offsets.length, this.#ports.nodesCount() - (others.length - readings.length));
+    if (offsets.filter(agrees).length > clocksCount / 2) return agrees(ownMs) ? ownMs : medianMs;
+    if (nowMs < this.#agreedUntilMs) return this.#agreedOffsetMs;
+    return readings.find(({ agreedOffsetMs }) => agreedOffsetMs !== undefined)?.agreedOffsetMs;
+  }
+
+  /** The first agreement takes effect at once. Later changes must last, because all clocks may follow one faulty time server. */
+  #agree(offsetMs: number | undefined, nowMs: number): void {
+    const isFirst = offsetMs !== undefined && nowMs >= this.#agreedUntilMs;
+    this.#agreedUntilMs = offsetMs === undefined ? Number.NEGATIVE_INFINITY : nowMs + confirmedForMs;
+    this.#agreedOffsetMs = offsetMs ?? this.#agreedOffsetMs;
+    if (isFirst) this.#steady = this.#newSteadyTime();
+  }
+
+  #newSteadyTime(): SteadyTime {
+    const { clock } = this.#ports;
+    return new SteadyTime(clock.monotonicMs(), () =>
+      this.#agreedOffsetMs === undefined ? this.#options.systemMs() : clock.monotonicMs() + this.#agreedOffsetMs,
+    );
+  }
+
+  #ask(link: TimeLink): void {
+    if (this.#asking.has(link)) return;
+    const { clock } = this.#ports;
+    const askedMs = clock.monotonicMs();
+    const isSent = link.request('time', {}, (body) => {
+      this.#asking.delete(link);
+      const roundTripMs = clock.monotonicMs() - askedMs;
+      // The other node read its clock at some moment of the round trip, so a slow response says too little.
+      if (!isRecord(body) || roundTripMs > Math.min(this.#options.skewMaxMs, confirmedForMs / 2)) return;
+      const offsetOf = (ms: unknown) => (Number.isSafeInteger(ms) ? Number(ms) - askedMs - roundTripMs / 2 : undefined);
+      const offsetMs = offsetOf(body['systemMs']);
+      const isFirst = !this.#readings.has(link);
+      this.#readings.set(link, offsetMs === undefined ? null : { offsetMs, agreedOffsetMs: offsetOf(body['agreedMs']) });
+      if (isFirst) this.review();
+    });
+    if (isSent) this.#asking.add(link);
+  }
+}
