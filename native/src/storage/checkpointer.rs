@@ -15,6 +15,7 @@ use super::handover::Handovers;
 use super::partition_files::{close_all, open_all, release_preallocated, sync_opened};
 use super::partition_ops::PartitionOps;
 use super::partitions::Partitions;
+use super::reserve::{make_reserve, release_reserve};
 use super::segments::SegmentCache;
 use super::writeback::Writeback;
 use super::{roles, JournalTag, Now, OfflineCause, TaskResult};
@@ -29,7 +30,7 @@ use crate::storage::log::transactions::aborted_file::AbortedFile;
 use crate::storage::types::partition_record::{PartitionRecord, SegmentRecord};
 use crate::storage::types::{Offset, PartitionId};
 use std::collections::VecDeque;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// A checkpoint is due after this many segment rolls, because replay would have to recreate each of those segments.
 const ROLLS_MAX: u32 = 1024;
@@ -42,9 +43,6 @@ pub(super) const UNCHECKPOINTED_WRITES_MAX: usize = 8;
 /// partition, while recovery has to read, write and sync everything it replays.
 const REPLAY_SIZE: u64 = 56 << 20;
 const REPLAY_SIZE_PER_PARTITION: u64 = 1 << 20;
-
-/// Size of the reserve file, which is deleted to make space when the disk is full.
-const RESERVE_SIZE: u64 = 8 << 20;
 
 /// How long to wait before retrying a checkpoint whose file could not be opened, or that did not fit on the disk even after
 /// the reserve file was deleted.
@@ -547,27 +545,6 @@ pub(super) async fn remove_directory(
     files.all_ok(unlinks).await?;
     files.call(Op::RemoveDir { path }).await?;
     files.sync_directory(&parent).await
-}
-
-/// Creates and preallocates the reserve file, if it does not exist and there is space for it.
-pub(super) async fn make_reserve(files: &Files, reserve: &Path) -> IoResult<()> {
-    let file = match files.open(reserve, OpenMode::CreateNew).await {
-        Err(error) if error == IoError::EXISTS || error.is_no_space() => return Ok(()),
-        opened => opened?,
-    };
-    let reserved = files.call(Op::Allocate { file, position: 0, size: RESERVE_SIZE }).await;
-    files.close(file).await?;
-    match reserved {
-        Err(error) if error.is_no_space() => files.remove_file(reserve).await,
-        other => other.map(drop),
-    }
-}
-
-/// Deletes the reserve file, so that a full disk cannot block the operations that free space. It is recreated once there is
-/// space again (rule 8).
-pub(super) async fn release_reserve(files: &Files, reserve: &Path) -> IoResult<()> {
-    files.remove_file(reserve).await?;
-    files.sync_directory(reserve.parent().expect("the reserve file must have a parent directory")).await
 }
 
 /// Syncs the files and then the directories that contain them. Returns the number of syncs.

@@ -45,6 +45,7 @@ mod read;
 mod recovery;
 pub mod repair;
 pub mod replica;
+mod reserve;
 mod rings;
 mod roles;
 mod segments;

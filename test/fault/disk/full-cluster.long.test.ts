@@ -114,6 +114,42 @@ test.each(Object.keys(fillings))(
   },
 );
 
+test.each(['1', '2'])(
+  'with min.insync.replicas=%s, a group reads every acknowledged record of a topic that has filled the disks',
+  async (min) => {
+    const cluster = await SmallCluster.start();
+    const { client } = cluster;
+    await client.admin.createTopic('t', { partitions: 6, configs: { 'min.insync.replicas': min } });
+    const producer = client.producer({ deliveryTimeoutMs: 10_000 });
+    const acknowledged: string[] = [];
+    const values = numbered(2000);
+    const writeUntilRejected = async (partition: number) => {
+      for (let key = values.pop(); key !== undefined; key = values.pop()) {
+        await producer.send({ topic: 't', partition, key, value: new Uint8Array(200_000) });
+        acknowledged.push(key);
+      }
+    };
+    await Promise.allSettled([0, 1, 2, 3, 4, 5].map(writeUntilRejected));
+    expect(await cluster.fullCount()).toBeGreaterThanOrEqual(4 - Number(min));
+    const output = await kcat(cluster.kafka, [
+      '-G',
+      'g',
+      '-e',
+      '-q',
+      '-f',
+      '%k\\n',
+      ...settings('auto.offset.reset=earliest'),
+      't',
+    ]);
+    const read = new Set(linesOf(output));
+    expect(acknowledged.filter((key) => !read.has(key))).toEqual([]);
+    expect(await cluster.committedCount('g')).toBe(read.size);
+    await client.admin.alterTopicConfigs('t', { 'retention.ms': '1000' });
+    await expect.poll(() => cluster.fullCount(), patience).toBe(0);
+    await cluster.write('t', 6, numbered(6));
+  },
+);
+
 test('on full disks, commits that are larger than the reserve together and hundreds of metadata changes succeed', async () => {
   const cluster = await SmallCluster.start(['--log-cleaner-backoff-ms', '500']);
   const { admin } = cluster.client;

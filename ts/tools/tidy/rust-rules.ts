@@ -29,7 +29,8 @@ export const napi: Rule = (tree) =>
 
 /**
  * The modules that each Rust module may use, besides itself. The most specific row applies to a file, and a listed module
- * includes its submodules. The journal and the log share only `storage::types`. No row lists `testing`, so only tests use it.
+ * includes its submodules. The journal and the log share only `storage::types` and the reserve file.
+ * No row lists `testing`, so only tests use it.
  */
 const mayUse: Readonly<Record<string, readonly string[]>> = {
   fatal: [],
@@ -40,9 +41,10 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
   net: ['io', 'protocol'],
   protocol: ['net::frame', 'storage::types'],
   'storage::types': ['protocol::records'],
-  'storage::journal': ['io', 'latency_histogram', 'protocol::records', 'storage::types'],
+  'storage::journal': ['io', 'latency_histogram', 'protocol::records', 'storage::reserve', 'storage::types'],
+  'storage::reserve': ['io'],
   'storage::replica': ['storage::types'],
-  'storage::log': ['io', 'protocol::records', 'storage::replica', 'storage::types'],
+  'storage::log': ['io', 'protocol::records', 'storage::replica', 'storage::reserve', 'storage::types'],
   storage: ['fatal', 'io', 'latency_histogram', 'protocol::records', 'ring'],
   consensus: ['io', 'storage::journal', 'storage::types'],
   'storage::topics': ['consensus', 'io', 'storage'],

@@ -21,8 +21,7 @@ pub use records::{decode_records, encode_records};
 
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, OpenMode, SyncMethod, BLOCK_SIZE};
-use crate::storage::checkpointer::release_reserve;
-use crate::storage::log::segment::DataPaths;
+use crate::storage::reserve::{release_reserve, reserve_path};
 use frame::HeaderLookup;
 use std::path::{Path, PathBuf};
 
@@ -226,7 +225,7 @@ impl MetadataJournal {
         let file = self.file(files).await?;
         if files.call(Op::Allocate { file, position: self.end, size }).await.is_err_and(IoError::is_no_space) {
             let data = self.directory.parent().expect("the metadata directory must have a parent");
-            release_reserve(files, &DataPaths::new(data).reserve()).await?;
+            release_reserve(files, &reserve_path(data)).await?;
         }
         Ok(())
     }

@@ -196,7 +196,7 @@ impl DataPaths {
 
     #[must_use]
     pub fn reserve(&self) -> PathBuf {
-        self.root.join("reserve")
+        crate::storage::reserve::reserve_path(&self.root)
     }
 }
 

@@ -14,13 +14,14 @@ mod truncation;
 
 use super::append::responses::{reject, reject_waiting};
 use super::append::AppendPath;
-use super::checkpointer::{partition_record, release_reserve, Checkpointer};
+use super::checkpointer::{partition_record, Checkpointer};
 use super::cleaning::remove_replaced_now;
 use super::environment::Environment;
 use super::handover::Handovers;
 use super::partition_files::{move_to_tombstone, unlink_and_truncate};
 use super::partitions::Partitions;
 use super::read::ReadPath;
+use super::reserve::release_reserve;
 use super::rings::Rings;
 use super::segments::SegmentCache;
 use super::writeback::Writeback;

@@ -16,7 +16,8 @@ mod next_incarnation;
 pub mod replay;
 mod tail_scan;
 
-use super::checkpointer::{release_reserve, sync_all};
+use super::checkpointer::sync_all;
+use super::reserve::release_reserve;
 use crate::io::disk::task::{block_on, Files};
 use crate::io::{DirEntry, Io, IoError, IoResult, OpenMode, BLOCK_SIZE};
 use crate::protocol::records::crc32c::crc32c;

@@ -190,10 +190,7 @@ impl Recovery<'_> {
         if has_reserve(self.io, &self.paths)? {
             return Ok(());
         }
-        self.run_task(
-            "create the reserve file",
-            |files| async move { super::super::checkpointer::make_reserve(&files, &path).await },
-        )
+        self.run_task("create the reserve file", |files| async move { super::super::reserve::make_reserve(&files, &path).await })
     }
 
     /// Cleans up after the new superblock is durable and assembles the result.
