@@ -21,9 +21,10 @@ groups:
           (changes(millrace_thread_wakeups_total[2m]) == 0 and count_over_time(millrace_thread_wakeups_total[2m]) > 1)
           or (millrace_shard_journal_writes_total == millrace_shard_journal_writes_total offset 2m
           and min_over_time(millrace_shard_journal_busy_ratio[2m]) > 0.9)
+          or min_over_time(millrace_disk_stalled[2m]) > 0
         labels: { severity: page }
         annotations:
-          summary: "A data thread or a journal write has been stalled for two minutes, blocking clients. Check the disk."
+          summary: "A data thread, a journal write or the disk has been stalled for two minutes. Check the disk."
           runbook: docs/OPERATING.md#millracestalled
       - alert: MillraceProduceBlocked
         expr: max by (instance, reason) (millrace_produce_blocked) > 0

@@ -165,10 +165,11 @@ test('the stall alert fires for a stalled thread or journal write, but not for a
       series('shard_journal_busy_ratio{shard="1"}', '0x20 1x20'),
       series('shard_journal_writes_total{shard="2"}', '0+100x40'),
       series('shard_journal_busy_ratio{shard="2"}', '1x40'),
+      series('disk_stalled{node="1"}', '0x20 1x20'),
     ],
     promql_expr_test: [
       { expr: 'ALERTS', eval_time: '5m', exp_samples: [] },
-      { expr: 'ALERTS', eval_time: '9m', exp_samples: [alert('thread="1"'), alert('shard="1"')] },
+      { expr: 'ALERTS', eval_time: '9m', exp_samples: [alert('thread="1"'), alert('shard="1"'), alert('node="1"')] },
     ],
   });
 });

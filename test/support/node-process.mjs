@@ -27,6 +27,7 @@ const running = new Set();
  * @property {boolean} [choosesShards] Whether the node picks its own number of shards, from its profile or the cores.
  * @property {string} [main] The `millrace` script of another release.
  * @property {Readonly<Record<string, string>>} [env] Further environment variables, such as those of a `FaultyClock`.
+ * @property {string} [logFile] Receives the log, in place of `RunningNode.log`.
  */
 
 const anyPorts = { '--gateway': '127.0.0.1:0', '--kafka': '127.0.0.1:0' };
@@ -41,13 +42,14 @@ const severalShards = { '--shards': '3' };
  * @param {readonly string[]} options
  * @param {ProcessOptions} [processOptions]
  */
-function spawnNode(data, options, { filesMax, choosesShards = false, main = currentMain, env } = {}) {
+function spawnNode(data, options, { filesMax, choosesShards = false, main = currentMain, env, logFile } = {}) {
   // A config file has its own addresses.
   const defaults = { ...(!options.includes('--config') && anyPorts), ...(!choosesShards && severalShards) };
   const added = Object.entries(defaults).flatMap(([name, value]) => (options.includes(name) ? [] : [name, value]));
   const args = [main, 'start', '--data', data, ...added, ...options];
   const limit = filesMax === undefined ? '' : `ulimit -n ${filesMax}; `;
-  const child = spawn('sh', ['-c', `${limit}exec "$0" "$@"`, process.execPath, ...args], {
+  const redirection = logFile === undefined ? '' : ` 2>> '${logFile}'`;
+  const child = spawn('sh', ['-c', `${limit}exec "$0" "$@"${redirection}`, process.execPath, ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, ...env },
   });

@@ -1,3 +1,4 @@
+import { fstatSync } from 'node:fs';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, pino } from 'pino';
 import type { BrokerConfig } from '../model/broker-config.js';
@@ -17,7 +18,7 @@ export interface NodeTerminal {
 const stopWaitMs = 30_000;
 
 /**
- * Maximum log output to buffer while the log's disk is full. The buffer is written once there is space, and further output
+ * Maximum log output to buffer while the log's disk is full or hangs. The buffer is written once there is space, and further output
  * is dropped.
  */
 const logBacklogMax = 1 << 20;
@@ -28,7 +29,7 @@ export async function runUntilSignal(
   workers: readonly Worker[],
   terminal: NodeTerminal,
 ): Promise<ExitReason> {
-  const log = openLog(config);
+  const { log, flushLog } = openLog(config);
   // Install the signal handlers first, so that a node signalled during startup stops as soon as it is ready.
   let stop: () => void = () => undefined;
   const stopping = new Promise<void>((resolve) => {
@@ -39,7 +40,10 @@ export async function runUntilSignal(
     log.warn('this node was removed from the cluster, and stops; its data directory is no longer needed');
     stop();
   };
-  const onFatal = ({ reason, message }: NodeExit) => fatal(reason, message);
+  const onFatal = ({ reason, message }: NodeExit) => {
+    flushLog();
+    fatal(reason, message);
+  };
   const time = createSharedTime(Number.NEGATIVE_INFINITY);
   const started = await Node.start(config, workers, { clock: systemClock(time), time, log, stopping, onRemoved, onFatal });
   if (!started.ok) {
@@ -56,6 +60,7 @@ export async function runUntilSignal(
   for (const problem of problems)
     log.error({ problem }, 'a shard did not close cleanly; its journal will be replayed on the next start');
   log.info('stopped');
+  flushLog();
   return problems.length === 0 ? 'done' : 'failed';
 }
 
@@ -70,11 +75,20 @@ async function announce(node: Node, config: BrokerConfig, terminal: NodeTerminal
   log.info({ ...ready, clusterId: node.clusterId }, 'ready');
 }
 
-function openLog(config: BrokerConfig): Logger {
-  const output = pino.destination({ fd: 2, sync: true, maxLength: logBacklogMax });
+/** A node with peers writes a log file on another thread, because its cluster thread must keep running while that disk hangs. */
+function openLog(config: BrokerConfig): { readonly log: Logger; flushLog(): void } {
+  const sync = config.peer === undefined || !fstatSync(2).isFile();
+  const output = pino.destination({ fd: 2, sync, maxLength: logBacklogMax });
   // Without an error listener, a failed write throws in the code that logs, so an unwritable log would crash the node.
   output.on('error', () => undefined);
-  return pino({ name: 'millrace', level: config['log-level'] }, output);
+  const flushLog = () => {
+    try {
+      if (!sync) output.flushSync();
+    } catch {
+      // The exit code still says why the node stops.
+    }
+  };
+  return { log: pino({ name: 'millrace', level: config['log-level'] }, output), flushLog };
 }
 
 function waitForSignal(terminal: NodeTerminal): Promise<void> {

@@ -37,6 +37,8 @@ export function openLogDirectory(
       segmentWritesMax: config['segment-writes-max'],
       segmentPreallocateMax: config['segment-preallocate-max'],
       checkpointIntervalMs: config['checkpoint-interval-ms'],
+      replicaLagMaxMs: config['replica.lag.time.max.ms'],
+      writesInline: config.peer === undefined,
     },
     mustExist: config['data-must-exist'],
     quarantineCorrupt: config['quarantine-corrupt'],

@@ -10,6 +10,7 @@ import { assert } from '../model/assert.js';
 import type { HostResult, PartitionName } from '../model/assignment.js';
 import type { BrokerConfig } from '../model/broker-config.js';
 import { retryOf } from '../model/errors.js';
+import { failureTimeoutsOf } from '../model/failure-timeouts.js';
 import { groupConfigSettingsOf } from '../model/group-config.js';
 import type { TopicId } from '../model/ids.js';
 import { isCoordinatorTopic, offsetsTopic, transactionsTopic } from '../model/internal-topics.js';
@@ -25,6 +26,7 @@ import type { ServiceName } from '../model/services.js';
 import { createConnectionLimiter } from '../native/connection-limiter.js';
 import { diskSpace } from '../native/disk-space.js';
 import type { DataDirectory } from '../native/log.js';
+import { disconnectClients } from '../native/process.js';
 import type { PeerListener } from '../peer/listener.js';
 import { recordCleanStop, takeCleanStop } from './clean-stop.js';
 import { LogCleaner } from './cleaner/log-cleaner.js';
@@ -37,6 +39,7 @@ import { coordinatorSettings } from './config/group-settings.js';
 import { planMemory } from './config/memory.js';
 import { transactionSettings } from './config/transaction-settings.js';
 import { consumerReserve } from './health/consumer-reserve.js';
+import { DiskStall, probeDisk } from './health/disk-stall.js';
 import { DiskWatch } from './health/disk-watch.js';
 import { GroupLags } from './health/group-lags.js';
 import { LogDeduplicator } from './health/log-dedup.js';
@@ -126,6 +129,8 @@ export class Node {
   readonly #disk: DiskWatch;
   readonly #machine: MachineWatch;
   readonly #stallDetector: StallDetector;
+  /** Runs only on a node that can have peers. */
+  readonly #diskStall: DiskStall;
   readonly #records = new RecordPool(defaultSettings.bodiesSizeMax);
   readonly #cleaner: LogCleaner;
   readonly #repair: NodeRepair;
@@ -231,6 +236,7 @@ export class Node {
         logEnds: (names, done) => void this.#logEnds(names).then(done),
         measureUsage: (done) => void this.#measureUsage().then(done),
         onRepairRequest: (body, respond) => void this.#repair.respond(body).then(respond),
+        isDiskSlow: () => this.#diskStall.isSlow,
         onIsolated: (isIsolated) => this.#health.setIsolated(isIsolated),
         onLog: ({ level, fields, text }) => log[level](fields, text),
         onRemoved,
@@ -249,6 +255,7 @@ export class Node {
         },
       },
       peerTls,
+      failureTimeoutsOf(config).peerMs,
     );
     const { batchSizeMax } = directory.report;
     const gateway = gatewaySettings(config, memory, plan.length, batchSizeMax, tls.clients?.credentialsId);
@@ -268,7 +275,8 @@ export class Node {
     const cleanerReporter = new CleanerReporter(cleanerMetricsBuffer, log, nameOf);
     this.#cleaner = new LogCleaner(config, clock, cleanedShards, cleanerReporter, (name) => void this.#repair.examine(name));
     this.#machine = new MachineWatch(clock, machineMetricsBuffer);
-    this.#stallDetector = new StallDetector(clock, threads[0]?.metricsBuffers ?? [], log, () => this.#reportFailedShards());
+    this.#stallDetector = new StallDetector(clock, threads[0]?.metricsBuffers ?? [], log, config['disk.stall.timeout.ms']);
+    this.#diskStall = this.#createDiskStall(config, clock);
     const space = () => diskSpace(config.data);
     this.#disk = new DiskWatch(clock, space, config['disk-full-percent'], consumerReserve(config.data), {
       onSpace: (space) => this.#health.setSpace(space),
@@ -301,6 +309,23 @@ export class Node {
       run: ({ topicId, partition }, call) => {
         const shard = this.#controlPlane.shardOf({ topicId, partition });
         return this.#hostOf(shard).repair(shard, { topicId, partition }, call);
+      },
+    });
+  }
+
+  #createDiskStall(config: BrokerConfig, clock: Clock): DiskStall {
+    const clientPorts = [...config.kafka, ...config.gateway].map(({ port }) => port);
+    return new DiskStall(config['disk.stall.timeout.ms'], {
+      clock,
+      probe: () => probeDisk(config.data),
+      hasStalledShard: () => this.#stallDetector.hasStalledShard,
+      threadPings: this.#threads.map((thread, shard) => () => thread.logEnds(shard, [])),
+      pollVoters: () => this.#controlPlane.voterDisks.poll(),
+      resign: () => this.#controlPlane.resign(),
+      disconnectClients: (includesAccepted) => disconnectClients(clientPorts, includesAccepted),
+      onChange: (state) => {
+        this.#health.setDiskState(state);
+        this.#reportFailedShards();
       },
     });
   }
@@ -404,6 +429,7 @@ export class Node {
       ...(peer && { peer: formatAddress(peer) }),
     };
     this.#stallDetector.start();
+    if (peer !== undefined) this.#diskStall.start();
     this.#cleaner.start();
     this.#repair.start();
     this.#services.start();
@@ -467,11 +493,10 @@ export class Node {
     this.#reportFailedShards();
   }
 
-  /** One failed shard makes the whole node reject writes, so other nodes must take over from all its shards. */
+  /** One failed or stalled shard makes the whole node reject writes, so other nodes must take over from all its shards. */
   #reportFailedShards(): void {
-    const shards = new Set(
-      this.#health.rejection?.error === 'storage-failed' ? this.#threads.keys() : this.#stallDetector.stalledShards,
-    );
+    const hasFailed = this.#health.rejection?.error === 'storage-failed' || this.#diskStall.state === 'recovering';
+    const shards = new Set(hasFailed ? this.#threads.keys() : []);
     for (const [shard, thread] of this.#threads.entries()) thread.pauseReplication(shards.has(shard));
     this.#controlPlane.setFailedShards(shards);
   }
@@ -548,6 +573,7 @@ export class Node {
     this.#machine.stop();
     this.#lease.stop();
     this.#stallDetector.stop();
+    this.#diskStall.stop();
     const cleanerStopped = this.#cleaner.stop();
     const repairStopped = this.#repair.stop();
     this.#health.drain();

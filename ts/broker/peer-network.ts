@@ -15,10 +15,10 @@ function channelOf(socket: PeerSocket): OpenChannel {
 }
 
 /** The control plane's network, over TCP. */
-export function tcpControlNetwork(tls: PeerTls | undefined): ControlNetwork {
+export function tcpControlNetwork(tls: PeerTls | undefined, dialTimeoutMs: number): ControlNetwork {
   return {
     dial(address, hello, done) {
-      void dialPeer(address, hello, tls).then((dialed) =>
+      void dialPeer(address, hello, tls, dialTimeoutMs).then((dialed) =>
         done(dialed.ok ? ok({ open: channelOf(dialed.value.socket), welcome: dialed.value.welcome }) : dialed),
       );
     },
@@ -33,7 +33,11 @@ export interface PeerRouting {
 }
 
 /** Creates the listener for the peer port. Control connections stay on this thread, and all others go to a data thread. */
-export function createPeerListener({ controlPlane, adopt, onRejected }: PeerRouting, tls: PeerTls | undefined): PeerListener {
+export function createPeerListener(
+  { controlPlane, adopt, onRejected }: PeerRouting,
+  tls: PeerTls | undefined,
+  handshakeTimeoutMs: number,
+): PeerListener {
   return new PeerListener(
     {
       greet: (hello) => controlPlane.greet(hello),
@@ -46,5 +50,6 @@ export function createPeerListener({ controlPlane, adopt, onRejected }: PeerRout
       onRejected,
     },
     tls,
+    handshakeTimeoutMs,
   );
 }

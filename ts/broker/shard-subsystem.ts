@@ -3,6 +3,7 @@ import type { CoordinatorSettings } from '../coordinator/settings.js';
 import { ShardGroups } from '../coordinator/shard-groups.js';
 import { assert } from '../model/assert.js';
 import type { PartitionName } from '../model/assignment.js';
+import { defaultFailureTimeouts, type FailureTimeouts } from '../model/failure-timeouts.js';
 import type { GroupCluster } from '../model/group-cluster.js';
 import type { Clock } from '../model/ports.js';
 import type { IsrProposal, RoleUpdate } from '../model/replication.js';
@@ -57,6 +58,7 @@ export interface ShardSubsystemOptions {
   readonly log: ShardLog;
   /** Absent if nodes do not use TLS. */
   readonly peerTls?: PeerTls | undefined;
+  readonly timeouts?: FailureTimeouts;
 }
 
 export function startShard(
@@ -100,6 +102,7 @@ export function startShard(
     metricsBuffer,
     log: options.log,
     peerTls: options.peerTls,
+    timeouts: options.timeouts ?? defaultFailureTimeouts,
     wake: () => loop.wake(),
   });
   const completions = store.watch(() => loop.wake());

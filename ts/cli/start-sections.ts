@@ -1,5 +1,6 @@
 import { balanceSettings } from '../model/balance-config.js';
 import { type BrokerSettingName, toKebabCase } from '../model/broker-config.js';
+import { failureTimeoutSettings } from '../model/failure-timeouts.js';
 import { peerTlsSettings } from '../model/peer-tls-config.js';
 import { loginSettings } from '../model/security/login-config.js';
 import { tlsSettings } from '../model/tls-config.js';
@@ -38,6 +39,7 @@ export const startSections: readonly HelpSection[] = [
     'controller.quorum.recovery.timeout.ms',
     'clock.max.skew.ms',
   ]),
+  advanced('Failure detection', Object.keys(failureTimeoutSettings) as Name[]),
   advanced('Balancing', Object.keys(balanceSettings) as Name[]),
   advanced('TLS', Object.keys(tlsSettings) as Name[]),
   advanced('TLS between nodes', Object.keys(peerTlsSettings) as Name[]),

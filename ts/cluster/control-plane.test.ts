@@ -127,6 +127,10 @@ class TestLog implements MetadataLog {
   transferLeadership = notAlone;
   proposeChange = notAlone;
 
+  setElectionTicks() {
+    return undefined;
+  }
+
   step() {
     return undefined;
   }

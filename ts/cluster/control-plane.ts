@@ -1,6 +1,7 @@
 import type { HostResult, PartitionName, ShardAssignment } from '../model/assignment.js';
 import { noNode } from '../model/cluster.js';
 import type { ExitReason } from '../model/exit-codes.js';
+import { defaultFailureTimeouts, type FailureTimeouts } from '../model/failure-timeouts.js';
 import type { Clock, ClusterCommands, Random } from '../model/ports.js';
 import type { BalanceCounts } from '../model/rebalance.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
@@ -30,9 +31,10 @@ import { Campaigner } from './quorum/campaigner.js';
 import type { Link } from './quorum/link.js';
 import { ControlLinks } from './quorum/links.js';
 import { nodeOf } from './quorum/members.js';
-import { type ControlNetwork, type OpenChannel, tickMs } from './quorum/network.js';
+import { type ControlNetwork, type OpenChannel, tickMs, ticksIn } from './quorum/network.js';
 import { QuorumRecovery, type RecoveryRequest } from './quorum/recovery.js';
 import { type RunIdentity, removedNode } from './quorum/run-identity.js';
+import { VoterDisks } from './quorum/voter-disks.js';
 import type { MetadataLog } from './raft/host.js';
 import { MetadataReplica } from './raft/metadata-replica.js';
 import type { ViewChange } from './view.js';
@@ -50,6 +52,7 @@ export interface ControlPlaneOptions {
   readonly recoveryRequest?: RecoveryRequest | undefined;
   /** Without it, the node neither compares clocks nor tells its time, like one of an earlier release. */
   readonly time?: ClusterTimeOptions;
+  readonly timeouts?: FailureTimeouts;
   /** Limit on commands in progress. Beyond it, commands fail with `overloaded`. */
   readonly capacity?: number;
 }
@@ -68,6 +71,8 @@ export interface ControlPlaneEvents {
   measureUsage(done: (usage: LocalUsage) => void): void;
   /** Receives what another node sends with `damagedReplicas.ask`. */
   readonly onRepairRequest?: (body: unknown, respond: (body: unknown) => void) => void;
+  /** Whether this node's disk is close to a stall. Other nodes ask before they give up their own partitions. */
+  readonly isDiskSlow?: () => boolean;
   /** Called once, when this node is registered, hosts its partitions and has given every gateway the initial view. */
   onReady(): void;
   /** What this node waits for before it is ready and its replicas are in sync. Undefined once they are, which is final. */
@@ -113,6 +118,7 @@ const stalledMessage = `a data thread has not applied the last ${pendingChangesM
 export class ControlPlane {
   readonly commands: ClusterCommands;
   readonly damagedReplicas: DamagedReplicas;
+  readonly voterDisks: VoterDisks;
   readonly #options: ControlPlaneOptions;
   readonly #events: ControlPlaneEvents;
   readonly #replica: MetadataReplica;
@@ -139,7 +145,15 @@ export class ControlPlane {
   #cancelTick: (() => void) | undefined;
 
   constructor(options: ControlPlaneOptions, events: ControlPlaneEvents) {
-    const { clock, random, settings, description, peers, capacity = capacityDefault } = options;
+    const {
+      clock,
+      random,
+      settings,
+      description,
+      peers,
+      capacity = capacityDefault,
+      timeouts = defaultFailureTimeouts,
+    } = options;
     const { nodeId } = options.identity;
     this.#options = options;
     this.#events = events;
@@ -160,13 +174,13 @@ export class ControlPlane {
       onFatal,
     });
     const { raft } = replica;
-    const { onRepairRequest } = events;
-    const links: ControlLinks = new ControlLinks(peers?.network, clock, {
+    const { onRepairRequest, isDiskSlow } = events;
+    const links: ControlLinks = new ControlLinks(peers?.network, clock, ticksIn(timeouts.sessionMs), {
       knowledge: () => this.#bootstrap.knowledge,
       onRaftMessage: (link, message) => this.#step(link, message),
       onRequest: (...request) =>
         serveRequest(
-          { links, clock, controller, client, publications, balancing, recovery, time, logEnds, onRepairRequest },
+          { links, clock, controller, client, publications, balancing, recovery, time, logEnds, onRepairRequest, isDiskSlow },
           ...request,
         ),
       onChange: () => {
@@ -186,7 +200,7 @@ export class ControlPlane {
     this.#time = time;
     const reportsOf = (name: PartitionName) => this.#elections.reportsOf(name);
     const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own, reportsOf });
-    const client = new ControllerClient(raft, links, controller, 2 * capacity);
+    const client = new ControllerClient(raft, links, controller, 2 * capacity, ticksIn(timeouts.controllerWaitMs));
     const publisher = new MetadataPublisher(
       { nodeId, shardsCount: description.shardsCount, clock },
       {
@@ -260,8 +274,9 @@ export class ControlPlane {
       publisher,
       publications,
     });
-    this.#campaigner = new Campaigner(raft, clock);
-    this.#log = new ClusterLog(events);
+    this.#campaigner = new Campaigner(raft, clock, timeouts);
+    this.voterDisks = new VoterDisks(raft, links);
+    this.#log = new ClusterLog(events, ticksIn(2 * timeouts.electionMs));
     this.#catchUp = new CatchUp(nodeId, (name) => this.#registration.failedReplicas.has(name));
     this.#replica = replica;
     this.#links = links;
@@ -297,15 +312,15 @@ export class ControlPlane {
   /** Replays the metadata log and sets out to register this node. `onReady` or `onFatal` follows, perhaps much later. */
   start(): void {
     const { raft } = this.#replica;
-    const { log, peers, identity, description, settings } = this.#options;
+    const { log, peers, identity, description, settings, timeouts = defaultFailureTimeouts } = this.#options;
     const others = raft.members.map(({ member }) => nodeOf(member)).filter((nodeId) => nodeId !== identity.nodeId);
     if (peers === undefined && (others.length > 0 || raft.state.member !== identity.nodeId)) {
       this.#fatal('wrongUsage', 'the data directory belongs to a cluster of several nodes: start this node with --peer');
       return;
     }
     if (raft.isBlank && peers?.quorum.length === 0 && peers.join === undefined) this.#log.onFoundingAlone();
-    if (peers !== undefined && !description.hasStoppedCleanly)
-      log.guardVotes(Math.ceil(settings.quorumRecoveryTimeoutMs / tickMs));
+    if (peers !== undefined && !description.hasStoppedCleanly) log.guardVotes(ticksIn(settings.quorumRecoveryTimeoutMs));
+    log.setElectionTicks(ticksIn(timeouts.electionMs));
     raft.start();
     if (this.#bootstrap.isMember && raft.members.filter(({ isVoter }) => isVoter).length === 1) raft.campaign();
     if (this.#phase === 'stopped') return;
@@ -369,6 +384,11 @@ export class ControlPlane {
     this.#registration.failedReplicas.setShards(shards);
     this.#publisher.setFailedShards(shards);
     this.#review();
+  }
+
+  /** See `Registration.resign`. For a node whose disk hangs. */
+  resign(): boolean {
+    return this.#registration.resign();
   }
 
   /** The shard that holds this node's replica of the partition now. */

@@ -185,7 +185,7 @@ export class Gateway implements Deadline {
     this.#shards = ports.shards.map((shard) => new ShardCalls(shard, calls));
     const routing = new Routing(ports.cluster, this.#shards);
     const { gateway, shardOf, cluster, clock, copy, log } = ports;
-    const proxy = { clock, copy, log, deadlines: this.#deadlines, count: this.#metrics.proxy };
+    const proxy = { clock, copy, log, deadlines: this.#deadlines, count: this.#metrics.proxy, timeouts: settings.timeouts };
     this.#proxyClient = new ProxyClient(settings, {
       ...proxy,
       gateway,

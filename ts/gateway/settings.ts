@@ -1,3 +1,4 @@
+import { defaultFailureTimeouts, type FailureTimeouts } from '../model/failure-timeouts.js';
 import type { GatewayProtocol, KafkaProtocol, ListenerAddress } from '../model/listeners.js';
 import type { NodePolicy } from '../model/security/node-policies.js';
 import type { ClientAuth } from '../model/tls-config.js';
@@ -75,6 +76,7 @@ export interface WebSocketSettings {
 export type AuthorizationSettings = NodePolicy;
 
 export interface GatewaySettings {
+  readonly timeouts: FailureTimeouts;
   readonly login: LoginSettings;
   readonly quotas: QuotaSettings;
   /** Whether security events are written to the audit topic. */
@@ -141,6 +143,7 @@ export const defaultLimits: SessionLimits = {
 };
 
 export const defaultSettings: GatewaySettings = {
+  timeouts: defaultFailureTimeouts,
   login: defaultLoginSettings,
   quotas: { windowMs: 1000, windowsCount: 11 },
   hasAuditTopic: false,

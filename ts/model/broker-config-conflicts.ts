@@ -2,6 +2,7 @@
 
 import type { BrokerConfig, BrokerSettingName } from './broker-config.js';
 import { exposures } from './exposure.js';
+import { failureTimeoutsConflict } from './failure-timeouts.js';
 import { groupConfigSettingsConflict } from './group-config.js';
 import { formatListener } from './listeners.js';
 import { peerTlsConflict } from './peer-tls-config.js';
@@ -30,6 +31,7 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
     protocolsConflict(config) ??
     tlsConflict(config, [...config.kafka, ...config.gateway]) ??
     peerTlsConflict(config) ??
+    failureTimeoutsConflict(config) ??
     loginConflict(config) ??
     advertisedConflict(config) ??
     groupConfigSettingsConflict(config) ??

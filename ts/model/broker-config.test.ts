@@ -115,6 +115,7 @@ test.each([
   [{ ...secured, peer: '10.0.0.1:1' }, /any host can act as a node/],
   [{ 'peer.ssl.certificate.location': 'peer.pem' }, /requires peer.ssl.ca.location/],
   [{ 'peer.ssl.ca.location': 'ca.pem' }, /requires peer.ssl.certificate.location/],
+  [{ 'controller.quorum.election.timeout.ms': '4000' }, /must not exceed broker.session.timeout.ms \(3000\)/],
   [{ ...peerTls, 'peer.ssl.name': '.example' }, /must be a DNS name/],
   [{ quorum: '2@a:1' }, /must include this node \(1\)/],
   [{ quorum: '1@a:1,2@b:1' }, /requires the peer setting/],

@@ -3,6 +3,7 @@
 // environment, options. docs/generated/broker-configs.md is generated from this table.
 
 import { balanceSettings } from './balance-config.js';
+import { failureTimeoutSettings } from './failure-timeouts.js';
 import { groupConfigSettings } from './group-config.js';
 import {
   gatewayProtocols,
@@ -595,6 +596,7 @@ export const brokerSettings = {
   ...loginSettings,
   ...quotaSettings,
   ...auditSettings,
+  ...failureTimeoutSettings,
   ...balanceSettings,
   ...tieringSettings,
   ...groupConfigSettings,

@@ -400,8 +400,8 @@ export class LogStore {
   }
 
   /** Starts replication for this store's partitions. It must be closed before the store. */
-  openReplication(receiveSizeMax: number, onWake: () => void): NativeReplication {
-    return new NativeReplication(this.#native, receiveSizeMax, onWake);
+  openReplication(receiveSizeMax: number, silenceMs: number, onWake: () => void): NativeReplication {
+    return new NativeReplication(this.#native, receiveSizeMax, silenceMs, onWake);
   }
 
   /** Gives `Net.openFastPath` access to the native store. */

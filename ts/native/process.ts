@@ -35,3 +35,8 @@ export function notifySupervisor(message: string): string | undefined {
   if (socket === undefined || socket === '') return undefined;
   return loadAddon().notifySystemd(socket, message) ?? undefined;
 }
+
+/** Closes the connections that wait to be accepted on these ports and, if asked to, all others, whichever thread owns them. */
+export function disconnectClients(ports: readonly number[], includesAccepted: boolean): void {
+  loadAddon().disconnectClients([...ports], includesAccepted);
+}

@@ -68,6 +68,12 @@ export class Consensus {
     this.#native.guardVotes(waitTicks);
   }
 
+  /** Call it before the first `processReady`. */
+  setElectionTicks(ticks: number): void {
+    const failure = this.#native.setElectionTicks(ticks);
+    assert(failure === null, () => `cannot set the election timeout: ${failure?.message}`);
+  }
+
   /** Starts an election now. A quorum of one becomes leader immediately. */
   campaign(): Failure | undefined {
     return this.#native.campaign() ?? undefined;

@@ -21,8 +21,8 @@ export class NativeReplication {
   readonly #watches: readonly BindingWakeup[];
 
   /** `onWake` is called when there are notices or missing links, or when the thread needs a tick. */
-  constructor(store: BindingStore, receiveSizeMax: number, onWake: () => void) {
-    const opened = loadAddon().openReplication(store, receiveSizeMax);
+  constructor(store: BindingStore, receiveSizeMax: number, silenceMs: number, onWake: () => void) {
+    const opened = loadAddon().openReplication(store, receiveSizeMax, silenceMs);
     assert(typeof opened !== 'string', () => `failed to start replication: ${opened}`);
     this.#native = opened;
     this.#watches = [wakeupOrThrow(opened.watchLinks(onWake)), wakeupOrThrow(opened.watchTimer(onWake))];

@@ -1,4 +1,5 @@
 import { connect } from 'node:net';
+import { defaultFailureTimeouts } from '../model/failure-timeouts.js';
 import { parseAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { failureOfRejection, type HandshakeFailure, readHandshake } from './handshake.js';
@@ -11,21 +12,19 @@ export interface DialedConnection {
   readonly welcome: Welcome;
 }
 
-/** Short, because the kernel's own retries of a lost SYN back off for minutes and would delay recovery from a partition. */
-const dialTimeoutMs = 2000;
-
 /** Connects to another node's peer address and performs the handshake. Works on any thread. */
 export function dialPeer(
   address: string,
   hello: Omit<Hello, 'versions'>,
   tls?: PeerTls,
+  timeoutMs = defaultFailureTimeouts.dialMs,
 ): Promise<Result<DialedConnection, HandshakeFailure>> {
   const parsed = parseAddress(address);
   if (parsed === undefined) return Promise.resolve(failed({ code: 'unreachable', message: `${address} is not HOST:PORT` }));
   const socket = secure(connect({ ...parsed, noDelay: true, keepAlive: true, keepAliveInitialDelay: 5000 }), tls, 'dialer');
   socket.write(encodeHandshake({ ...hello, versions: peerVersions }));
   return new Promise((resolve) => {
-    readHandshake(socket, dialTimeoutMs, (result) => {
+    readHandshake(socket, timeoutMs, (result) => {
       if (!result.ok) return resolve(result);
       const response: unknown = result.value;
       if (isWelcome(response)) return resolve(ok({ socket, welcome: response }));

@@ -1,4 +1,5 @@
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { defaultFailureTimeouts } from '../model/failure-timeouts.js';
 import { type Address, formatAddress } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { readHandshake } from './handshake.js';
@@ -14,7 +15,6 @@ export interface PeerListenerEvents {
   onRejected(host: string, reason: string): void;
 }
 
-const handshakeTimeoutMs = 5000;
 /** Limit on unfinished handshakes. With TLS, each may hold 32 KiB of input. */
 const handshakesMax = 256;
 
@@ -23,11 +23,13 @@ export class PeerListener {
   readonly #server: Server = createServer({ noDelay: true, keepAlive: true, keepAliveInitialDelay: 5000 });
   /** The connections whose handshake is unfinished, with their remote hosts. The oldest comes first. */
   readonly #handshakes = new Map<PeerSocket, string>();
+  readonly #handshakeTimeoutMs: number;
   readonly #tls: PeerTls | undefined;
   readonly #events: PeerListenerEvents;
 
   /** With `tls`, a connection that has no node's certificate never reaches `greet` or `accept`. */
-  constructor(events: PeerListenerEvents, tls?: PeerTls) {
+  constructor(events: PeerListenerEvents, tls?: PeerTls, handshakeTimeoutMs = defaultFailureTimeouts.peerMs) {
+    this.#handshakeTimeoutMs = handshakeTimeoutMs;
     this.#tls = tls;
     this.#events = events;
     this.#server.on('connection', (socket) => this.#onConnection(socket));
@@ -52,7 +54,7 @@ export class PeerListener {
     if (this.#handshakes.size >= handshakesMax) this.#evict();
     const socket = secure(connection, this.#tls, 'listener');
     this.#handshakes.set(socket, host);
-    readHandshake(socket, handshakeTimeoutMs, (result) => {
+    readHandshake(socket, this.#handshakeTimeoutMs, (result) => {
       this.#handshakes.delete(socket);
       if (result.ok) this.#respond(socket, host, result.value);
       // Port scans and health checks connect and leave without sending anything.

@@ -1,4 +1,5 @@
 import type { MetricsBuffer } from '../metrics/buffer.js';
+import type { FailureTimeouts } from '../model/failure-timeouts.js';
 import type { Clock, DebugLog } from '../model/ports.js';
 import type { PartitionRole, RoleUpdate } from '../model/replication.js';
 import type { LogStore } from '../native/log.js';
@@ -24,6 +25,7 @@ export interface ReplicationPorts {
   readonly metricsBuffer: MetricsBuffer;
   readonly log: ShardLog;
   readonly peerTls: PeerTls | undefined;
+  readonly timeouts: FailureTimeouts;
   /** Runs the thread's tick loop. Called from the event loop. */
   readonly wake: () => void;
 }
@@ -63,7 +65,7 @@ export class Replication {
     this.#metrics = new ReplicationMetrics(ports.metricsBuffer);
     this.#dialer = new LeaderDialer({
       ...ports,
-      dial: (address, hello) => dialPeer(address, hello, ports.peerTls),
+      dial: (address, hello) => dialPeer(address, hello, ports.peerTls, ports.timeouts.dialMs),
       missingLinks: () => this.#native?.missingLinks() ?? [],
       adopt: (socket, leader, brokerEpoch, version) => {
         const connection = detach(socket);
@@ -145,7 +147,8 @@ export class Replication {
 
   #open(): NativeReplication {
     if (this.#native !== undefined) return this.#native;
-    const native = this.#ports.store.openReplication(this.#ports.receiveSizeMax, () => {
+    const { store, receiveSizeMax, timeouts } = this.#ports;
+    const native = store.openReplication(receiveSizeMax, timeouts.sessionMs, () => {
       for (const notice of native.takeNotices()) this.#log(notice);
       if (native.mayLackLinks()) this.#dialer.dialMissing();
       this.#ports.wake();

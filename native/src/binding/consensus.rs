@@ -201,6 +201,11 @@ impl BindingConsensus {
     }
 
     #[napi]
+    pub fn set_election_ticks(&mut self, ticks: u32) -> Option<BindingFailure> {
+        guarded(|| self.run(|consensus, _| consensus.set_election_ticks(ticks as usize)).err())
+    }
+
+    #[napi]
     pub fn campaign(&mut self) -> Option<BindingFailure> {
         guarded(|| self.run(|consensus, _| consensus.campaign()).err())
     }

@@ -134,6 +134,7 @@ pub(super) struct Directory {
     pub shards_count: u32,
     pub store: StoreConfig,
     pub choice: IoChoice,
+    pub writes_inline: bool,
     pub page_cache: PageCache,
     pub trace: Option<Trace>,
 }
@@ -227,7 +228,7 @@ pub fn open_data_directory(
 fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDataDirectory, BindingFailure> {
     let choice = io_choice(&options.io)?;
     let core = core_options(options)?;
-    let (mut io, why_not_uring) = open_traced(choice, PageCache::Buffered, trace.as_ref())?;
+    let (mut io, why_not_uring) = open_traced(choice, PageCache::Buffered, false, trace.as_ref())?;
     let node = options.node_id.map(u64::from);
     if node == Some(0) {
         return Err(BindingFailure::new(FailureCode::WrongSetting, "the node id must be at least 1"));
@@ -248,6 +249,7 @@ fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDat
         shards_count: core.shards,
         store: options.tuning.unwrap_or_default().applied_to(core.journal),
         choice,
+        writes_inline: options.tuning.and_then(|tuning| tuning.writes_inline).unwrap_or(true),
         page_cache,
         trace,
     });
@@ -331,9 +333,13 @@ async fn create_each(files: &Files, missing: Vec<PathBuf>) -> IoResult<()> {
 pub(super) fn open_traced(
     choice: IoChoice,
     page_cache: PageCache,
+    writes_inline: bool,
     trace: Option<&Trace>,
 ) -> Result<(Box<dyn Io>, String), BindingFailure> {
-    let opened = open_io(choice, page_cache).map_err(|why| BindingFailure::new(FailureCode::NoIo, why))?;
+    let mut opened = open_io(choice, page_cache).map_err(|why| BindingFailure::new(FailureCode::NoIo, why))?;
+    if !writes_inline {
+        opened.io.forbid_inline_writes();
+    }
     let io: Box<dyn Io> = match trace {
         Some(trace) => Box::new(TraceIo::new(opened.io, trace)),
         None => opened.io,

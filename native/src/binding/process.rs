@@ -33,3 +33,9 @@ pub fn pin_to_core(core: u32) -> Option<String> {
 pub fn duplicate_descriptor(descriptor: i32) -> Option<i32> {
     crate::io::duplicate_descriptor(descriptor).ok()
 }
+
+/// Closes the connections that wait to be accepted on these ports and, with `includes_accepted`, shuts down all others.
+#[napi]
+pub fn disconnect_clients(ports: Vec<u16>, includes_accepted: bool) {
+    guarded(|| crate::io::socket::disconnect_clients(&ports, includes_accepted));
+}

@@ -172,7 +172,7 @@ pub struct BindingReplication {
 /// Starts replication for the store's partitions, or returns an error message. `receive_size_max` limits the memory of
 /// batches that are received from leaders and not yet written to their segments.
 #[napi]
-pub fn open_replication(store: &BindingStore, receive_size_max: f64) -> Either<BindingReplication, String> {
+pub fn open_replication(store: &BindingStore, receive_size_max: f64, silence_ms: u32) -> Either<BindingReplication, String> {
     guarded(|| {
         let (sockets, timer) = match EpollSockets::new().and_then(|sockets| Ok((sockets, Timer::new()?))) {
             Ok(opened) => opened,
@@ -182,7 +182,8 @@ pub fn open_replication(store: &BindingStore, receive_size_max: f64) -> Either<B
             return Either::B("the store has been released".to_owned());
         };
         let sockets = TlsSockets::over(Box::new(sockets));
-        let replicator = Replicator::new(sockets, ReplicationSettings::new(receive_size_max as usize, batch_size_max));
+        let defaults = ReplicationSettings::new(receive_size_max as usize, batch_size_max);
+        let replicator = Replicator::new(sockets, ReplicationSettings { silence_ms: silence_ms.into(), ..defaults });
         *store.replication.0.borrow_mut() = Some(ReplicationDriver { replicator, timer, fires_at_ms: None });
         Either::A(BindingReplication {
             slot: store.replication.clone(),

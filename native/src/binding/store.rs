@@ -80,7 +80,7 @@ pub fn open_store(
 
 fn open(directory: u32, shard: u32, clocks: Clocks, needs_roles: bool) -> Result<BindingStore, BindingFailure> {
     let (directory, recovered) = take_shard(directory, shard)?;
-    let (io, _) = open_traced(directory.choice, directory.page_cache, directory.trace.as_ref())?;
+    let (io, _) = open_traced(directory.choice, directory.page_cache, directory.writes_inline, directory.trace.as_ref())?;
     // Three quarters of the file descriptors go to clients (`connection_limiter.rs`). The shards share the rest, less a small reserve. A
     // file written with direct I/O needs two descriptors. A lower limit costs a sync whenever a recently written segment is
     // closed to open another.

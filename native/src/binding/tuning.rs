@@ -20,6 +20,10 @@ pub struct BindingTuning {
     pub segment_preallocate_max: Option<f64>,
     /// Time after which a shard with new data starts a checkpoint, unless the amount of data has triggered one sooner.
     pub checkpoint_interval_ms: Option<u32>,
+    /// How long a follower may stay behind before its leader takes it out of the in-sync replicas.
+    pub replica_lag_max_ms: Option<u32>,
+    /// Whether a shard's thread may do small buffered writes itself, which blocks it if the disk hangs. True by default.
+    pub writes_inline: Option<bool>,
 }
 
 impl BindingTuning {
@@ -38,6 +42,7 @@ impl BindingTuning {
             writes_max: count(self.segment_writes_max, defaults.writes_max),
             reserve_size_max: (size(self.segment_preallocate_max, defaults.reserve_size_max as usize) as u64).max(64 << 10),
             checkpoint_age_max_ms: self.checkpoint_interval_ms.map_or(defaults.checkpoint_age_max_ms, u64::from),
+            replica_lag_max_ms: self.replica_lag_max_ms.map_or(defaults.replica_lag_max_ms, u64::from),
             ..defaults
         }
     }
@@ -59,6 +64,7 @@ mod tests {
             segment_writes_max: Some(7),
             segment_preallocate_max: Some(1.0),
             checkpoint_interval_ms: Some(500),
+            ..BindingTuning::default()
         };
         let tuned = tuning.applied_to(journal);
         assert_eq!(tuned.checkpoint_age_max_ms, 500);

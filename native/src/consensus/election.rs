@@ -4,9 +4,10 @@ use super::storage::LogStorage;
 use raft::eraftpb::{Message, MessageType};
 use raft::{Raft, StateRole, INVALID_ID};
 
-/// The caller ticks every 100 ms, so the first voter campaigns after 1.5 s without a heartbeat.
+/// The caller ticks every 100 ms, so by default the first voter campaigns after 1.5 s without a heartbeat.
 pub const ELECTION_TICKS: usize = 15;
 pub const HEARTBEAT_TICKS: usize = 2;
+/// At the default election timeout. It grows with the timeout, and the heartbeat interval does not.
 const TICKS_PER_RANK: usize = 2;
 
 /// Replaces Raft's random election timeout with one that depends on the voter's rank among the voters. No two voters then
@@ -14,7 +15,8 @@ const TICKS_PER_RANK: usize = 2;
 /// before every tick.
 pub fn set_timeout_by_rank(raft: &mut Raft<LogStorage>, voters: &[u64]) {
     let rank = voters.iter().position(|voter| *voter == raft.id).unwrap_or(0);
-    raft.set_randomized_election_timeout((ELECTION_TICKS + TICKS_PER_RANK * rank).min(2 * ELECTION_TICKS - 1));
+    let ticks = raft.election_timeout();
+    raft.set_randomized_election_timeout((ticks + (ticks * TICKS_PER_RANK).div_ceil(ELECTION_TICKS) * rank).min(2 * ticks - 1));
 }
 
 /// Withdraws this node's pre-vote in favour of a voter with a lower id and a log that is at least as recent.

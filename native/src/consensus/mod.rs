@@ -172,7 +172,7 @@ impl Consensus {
     fn from_stored(stored: StoredLog, journal: MetadataJournal, owner: Option<u64>) -> Result<Self, ConsensusError> {
         let member = stored.own_member.or(owner).unwrap_or_else(|| stored.snapshot.voters[0]);
         let (persistence, members) = (Persistence::new(journal, &stored), stored.members_at(stored.snapshot.index));
-        let node = start_raft(member, stored, 0)?;
+        let node = start_raft(member, stored, 0, ELECTION_TICKS)?;
         Ok(Self { node, members, persistence, released: Vec::new(), vote_guard: None, failed: None })
     }
 
@@ -211,9 +211,18 @@ impl Consensus {
         self.write_now(io, None)
     }
 
+    /// Sets the election timeout. Call it before the first `take_ready`.
+    ///
+    /// # Errors
+    /// The timeout is not longer than the heartbeat interval.
+    pub fn set_election_ticks(&mut self, ticks: usize) -> Result<(), ConsensusError> {
+        self.node = start_raft(self.node.raft.id, self.stored().clone(), 0, ticks)?;
+        Ok(())
+    }
+
     fn restart_raft(&mut self, member: u64, stored: StoredLog, applied: u64) -> Result<(), ConsensusError> {
         self.members = stored.members_at(applied);
-        self.node = start_raft(member, stored, applied)?;
+        self.node = start_raft(member, stored, applied, self.node.raft.election_timeout())?;
         self.persistence.on_replaced();
         self.persistence.drop_held();
         self.released.clear();
@@ -560,13 +569,18 @@ impl Consensus {
 }
 
 /// Starts Raft on a stored log whose entries up to `applied` have already been delivered.
-fn start_raft(member: u64, stored: StoredLog, applied: u64) -> Result<RawNode<LogStorage>, ConsensusError> {
+fn start_raft(
+    member: u64,
+    stored: StoredLog,
+    applied: u64,
+    election_ticks: usize,
+) -> Result<RawNode<LogStorage>, ConsensusError> {
     let applied = applied.max(stored.snapshot.index);
     let changes: Vec<MemberChange> =
         stored.entries.iter().take_while(|entry| entry.index <= applied).filter_map(|entry| entry.change).collect();
     let config = raft::Config {
         id: member,
-        election_tick: ELECTION_TICKS,
+        election_tick: election_ticks,
         heartbeat_tick: HEARTBEAT_TICKS,
         applied,
         max_size_per_msg: MESSAGE_SIZE_MAX,

@@ -226,6 +226,8 @@ pub trait Io {
     fn supports_direct_append(&self) -> bool {
         false
     }
+    /// Stops doing small buffered writes on the calling thread. They save a context switch, but block it if the disk hangs.
+    fn forbid_inline_writes(&mut self) {}
     /// Operations submitted and not yet returned by `poll` or `wait`.
     fn in_flight(&self) -> usize;
     /// A descriptor that is readable when completions are available. A late signal can also make it readable spuriously; the

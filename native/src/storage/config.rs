@@ -3,6 +3,7 @@
 use crate::io::LARGE_PAGE_SIZE;
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::transactions::aborted::SpillLimits;
+use crate::storage::replica::LAG_MAX_MS;
 
 #[derive(Clone, Copy, Debug)]
 pub struct StoreConfig {
@@ -42,6 +43,8 @@ pub struct StoreConfig {
     pub needs_roles: bool,
     /// Maximum number of acknowledgements that wait for followers. Further ones time out at once.
     pub held_acks_max: usize,
+    /// How long a follower may stay behind before it is proposed for removal from the ISR.
+    pub replica_lag_max_ms: u64,
     /// When a checkpoint moves aborted transactions from memory to a file.
     pub aborted_spill: SpillLimits,
     /// Check all invariants after every tick. This is too slow for production; the simulator turns it on.
@@ -68,6 +71,7 @@ impl Default for StoreConfig {
             commit_marker_delay_ms: 50,
             needs_roles: false,
             held_acks_max: 1 << 18,
+            replica_lag_max_ms: LAG_MAX_MS,
             aborted_spill: SpillLimits::default(),
             checks_invariants: false,
         }

@@ -93,6 +93,7 @@ pub fn assign(
     if state.replica.is_replicated() {
         env.replicas.changed.insert(handle);
     }
+    state.replica.lag_max_ms = env.config.replica_lag_max_ms;
     with_replica(env, state, handle, |replica, release| replica.assign(node, assignment, log, now_ms, release));
     state.has_assigned_epoch = true;
     if let (false, Some(before), Some(after)) = (is_new_role, isr_before, state.replica.isr_count()) {
@@ -219,7 +220,8 @@ pub fn sweep(env: &mut Environment, partitions: &mut Partitions) {
     }
     for handle in env.replicas.timed.drain().collect::<Vec<u32>>() {
         let Some(state) = partitions.get_mut(handle) else { continue };
-        with_replica(env, state, handle, |replica, release| replica.expire_acks(now_ms, release));
+        let log = state.log_ends();
+        with_replica(env, state, handle, |replica, release| replica.sweep(log, now_ms, release));
         propose(env, state, handle, true);
     }
 }

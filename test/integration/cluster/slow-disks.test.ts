@@ -1,6 +1,7 @@
 // The shipped control plane on simulated nodes whose metadata writes are slow or never end.
 
 import { expect, test } from 'vitest';
+import { failureTimeoutsOf } from '../../../ts/model/failure-timeouts.js';
 import { type Simulation, simulate } from '../../support/control-plane/simulation.js';
 
 const threeVoters = { votersCount: 3, learnersCount: 0 };
@@ -57,6 +58,23 @@ test('voters whose every sync takes seconds elect a controller', async () => {
     simulation.crash(controllerOf(simulation).nodeId, 'kill');
     await simulation.advance(25_000);
     expect(controllerOf(simulation).log.state().quorumEpoch).toBeLessThanOrEqual(before + 3);
+    await simulation.heal();
+  });
+});
+
+test('with longer timeouts, a controller that is silent for 3.5 s stays, and one that is silent for longer is replaced', async () => {
+  const timeouts = failureTimeoutsOf({ 'broker.session.timeout.ms': 9000, 'controller.quorum.election.timeout.ms': 4000 });
+  await simulate(4, { ...threeVoters, timeouts }, async (simulation) => {
+    await simulation.heal();
+    const [controller, before] = [controllerOf(simulation), quorumEpochs(simulation)];
+    const stateOfController = () => controllerOf(simulation).controlPlane.image.nodes.get(controller.nodeId)?.state;
+    controller.process.pause();
+    await simulation.advance(3500);
+    expect(quorumEpochs(simulation)).toEqual(before);
+    await simulation.advance(4500);
+    expect([controllerOf(simulation) === controller, stateOfController()]).toEqual([false, 'active']);
+    await simulation.advance(3000);
+    expect(stateOfController()).toBe('fenced');
     await simulation.heal();
   });
 });

@@ -1,9 +1,10 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
-import { heartbeatMs, silentHeartbeatsMax } from '../../../ts/gateway/proxy/channel.js';
+import { heartbeatMs } from '../../../ts/gateway/proxy/channel.js';
 import type { Header } from '../../../ts/gateway/proxy/protocol.js';
 import { roleWaitMs } from '../../../ts/gateway/proxy/served-gateway.js';
+import { defaultFailureTimeouts } from '../../../ts/model/failure-timeouts.js';
 import type { TopicId } from '../../../ts/model/ids.js';
 import type { Offset } from '../../../ts/model/offset.js';
 import type { Failure, ShardPort, SubmitStatus } from '../../../ts/model/ports.js';
@@ -201,7 +202,7 @@ test('a gateway replaces a silent connection, and its subscriptions continue', a
   Object.assign(socket as Socket, { write: () => true });
   const written = write(client, 'a');
   await poll(() => nodes.logOf(0).length).toBe(1);
-  nodes.node(1).test.clock.advance((silentHeartbeatsMax + 1) * heartbeatMs);
+  nodes.node(1).test.clock.advance(defaultFailureTimeouts.peerMs + heartbeatMs);
   expect(await written).toBe('leader-changed');
   await client.until(() => client.values.length === 1);
   expect([client.values, client.events()]).toEqual([['a'], []]);
@@ -212,7 +213,7 @@ test('a leader closes a silent connection and ends its watches', async () => {
   const end = await dial();
   end.send(call({ method: 'watch' }));
   await poll(() => end.received.length).toBe(2);
-  nodes.node(2).test.clock.advance((silentHeartbeatsMax + 1) * heartbeatMs);
+  nodes.node(2).test.clock.advance(defaultFailureTimeouts.peerMs + heartbeatMs);
   expect(nodes.node(2).shard.partition(0).watcher).toBeUndefined();
   await end.closed;
 });

@@ -7,6 +7,7 @@ import type { RecoveryRequest } from '../../../ts/cluster/quorum/recovery.js';
 import { View } from '../../../ts/cluster/view.js';
 import type { PartitionName, ShardAssignment } from '../../../ts/model/assignment.js';
 import { metadataVersions } from '../../../ts/model/cluster.js';
+import type { FailureTimeouts } from '../../../ts/model/failure-timeouts.js';
 import { defaultGroupConfigSettings } from '../../../ts/model/group-config.js';
 import type { LinkThrottle, PartitionRole, RoleUpdate } from '../../../ts/model/replication.js';
 import { failed, ok } from '../../../ts/model/result.js';
@@ -37,6 +38,7 @@ export interface World {
   /** The node IDs in `--quorum`. */
   readonly voters: readonly number[];
   readonly balance: BalanceSettings;
+  readonly timeouts?: FailureTimeouts | undefined;
   /** The node whose address this one gets as `--join`, or `undefined` if it gets `--quorum`. */
   contactOf(nodeId: number): number | undefined;
   trace(nodeId: number, text: string): void;
@@ -100,6 +102,7 @@ export class NodeRun {
     this.controlPlane = new ControlPlane(
       options({
         log: this.log,
+        ...(world.timeouts && { timeouts: world.timeouts }),
         clock: this.process,
         random,
         identity: { nodeId, directoryId: disk.directoryId, startCount: this.#directory.report.incarnation, metadataVersions },

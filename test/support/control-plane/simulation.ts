@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { type BalanceSettings, manualBalancing } from '../../../ts/cluster/balance/settings.js';
 import { nodeOf } from '../../../ts/cluster/quorum/members.js';
 import type { Failure } from '../../../ts/model/errors.js';
+import type { FailureTimeouts } from '../../../ts/model/failure-timeouts.js';
 import type { ClusterCommands } from '../../../ts/model/ports.js';
 import type { PartitionRole } from '../../../ts/model/replication.js';
 import type { Result } from '../../../ts/model/result.js';
@@ -17,6 +18,7 @@ export interface Shape {
   readonly votersCount: number;
   readonly learnersCount: number;
   readonly balance?: BalanceSettings;
+  readonly timeouts?: FailureTimeouts;
   /** Whether nodes join and leave, so that the cluster chooses its voters. */
   readonly isResizing?: boolean;
 }
@@ -51,6 +53,7 @@ export class Simulation implements World {
   nodes: readonly number[];
   readonly voters: readonly number[];
   readonly balance: BalanceSettings;
+  readonly timeouts: FailureTimeouts | undefined;
   readonly events: string[] = [];
   readonly #checker = new SafetyChecker();
   /** In memory, because thousands of syncs would dominate the run time, and a simulated crash loses no synced write. */
@@ -70,7 +73,8 @@ export class Simulation implements World {
   #disksCount = 0;
   #violation: unknown;
 
-  constructor(seed: number, { votersCount, learnersCount, balance = manualBalancing, isResizing = false }: Shape) {
+  constructor(seed: number, { votersCount, learnersCount, balance = manualBalancing, isResizing = false, timeouts }: Shape) {
+    this.timeouts = timeouts;
     this.#isResizing = isResizing;
     this.#lastNodeId = votersCount + learnersCount;
     this.balance = balance;

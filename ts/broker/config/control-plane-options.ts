@@ -1,6 +1,7 @@
 import type { ControlPlaneOptions } from '../../cluster/control-plane.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
 import { metadataVersions } from '../../model/cluster.js';
+import { failureTimeoutsOf } from '../../model/failure-timeouts.js';
 import { groupConfigSettingsOf } from '../../model/group-config.js';
 import { formatListener } from '../../model/listeners.js';
 import { formatAddress } from '../../model/quantities.js';
@@ -27,7 +28,9 @@ export function controlPlaneOptions(
     (bound) => config['gateway-advertised']?.find(({ protocol }) => protocol === bound.protocol) ?? bound,
   );
   const peer = config.peer && (config['peer-advertised'] ?? config.peer);
+  const timeouts = failureTimeoutsOf(config);
   return {
+    timeouts,
     identity: {
       nodeId: config['node-id'],
       directoryId: report.directoryId,
@@ -70,7 +73,7 @@ export function controlPlaneOptions(
     },
     recoveryRequest: readRecoveryRequest(config.data),
     peers: peer && {
-      network: tcpControlNetwork(peerTls),
+      network: tcpControlNetwork(peerTls, timeouts.dialMs),
       quorum: (config.quorum ?? []).map(({ nodeId, address }) => ({ nodeId, address: formatAddress(address) })),
       join: config.join && formatAddress(config.join),
     },

@@ -1,5 +1,6 @@
 import { defaultSettings, type GatewaySettings } from '../../gateway/settings.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
+import { failureTimeoutsOf } from '../../model/failure-timeouts.js';
 import { type ListenerAddress, usesTls } from '../../model/listeners.js';
 import { formatAddress } from '../../model/quantities.js';
 import { clientAuthOf } from '../../model/tls-config.js';
@@ -43,6 +44,7 @@ export function gatewaySettings(
   const inFlightMax = Math.min(config['in-flight-size-max'], memory.receiveSizeMax);
   return {
     ...defaultSettings,
+    timeouts: failureTimeoutsOf(config),
     ...(usesNativeSockets ? { webSockets } : {}),
     authorization: nodePolicyOf(config),
     login: { ...loginSettingsOf(config), failureMemory: createFailureMemory() },

@@ -4,6 +4,7 @@ import { isLevelEnabled, type LogLevel } from '../../model/log-level.js';
 import type { DiskUsage } from '../../model/node-usage.js';
 import type { Failure } from '../../model/ports.js';
 import type { NodeHealth, ThreadUsage } from '../threads/messages.js';
+import type { DiskState } from './disk-stall.js';
 import type { DiskHeadroom } from './disk-watch.js';
 import type { GroupLagReport, GroupLags } from './group-lags.js';
 
@@ -15,6 +16,13 @@ export interface HealthMonitorPorts {
   readonly broadcast: (health: NodeHealth) => void;
 }
 
+const stalledReason = 'the disk or a data thread has not responded within disk.stall.timeout.ms';
+const diskStateTexts: Readonly<Record<DiskState, string>> = {
+  stalled: `${stalledReason}; this node keeps its partitions, because the disks of most voters are slow too`,
+  'failed-over': `${stalledReason}; handing this node's partitions to other nodes, and disconnecting its clients`,
+  recovering: "the disk responds again; this node's replicas will catch up if it keeps doing so",
+  working: 'the disk works again',
+};
 const isolatedReason = "this node cannot reach a majority of the cluster's voters";
 /** Clocks are unconfirmed for a moment at every start, and seem to differ for a moment when all of them are corrected. */
 const clockGraceMs = 3_000;
@@ -25,6 +33,7 @@ export class HealthMonitor {
   #logLevel: LogLevel;
   readonly #offlineReasons: string[] = [];
   #fullDisk: Failure | undefined;
+  #diskState: DiskState = 'working';
   #isDraining = false;
   #isIsolated = false;
   #isStarting = false;
@@ -56,7 +65,18 @@ export class HealthMonitor {
   }
 
   get #storageFailure(): Failure | undefined {
-    return this.#offlineReasons.length === 0 ? undefined : { error: 'storage-failed', message: this.#offlineReasons.join('; ') };
+    const reasons = [...this.#offlineReasons, ...(this.#diskState === 'failed-over' ? [stalledReason] : [])];
+    return reasons.length === 0 ? undefined : { error: 'storage-failed', message: reasons.join('; ') };
+  }
+
+  get #isDiskStalled(): boolean {
+    return this.#diskState === 'stalled' || this.#diskState === 'failed-over';
+  }
+
+  setDiskState(state: DiskState): void {
+    this.#diskState = state;
+    this.#ports.log[this.#isDiskStalled ? 'error' : 'info'](diskStateTexts[state]);
+    this.broadcast();
   }
 
   onOffline(shard: number, reason: string): void {
@@ -166,6 +186,7 @@ export class HealthMonitor {
     const reasons = [
       this.#waitingFor ?? (this.#isStarting ? 'the node is starting' : undefined),
       this.#storageFailure?.message,
+      this.#diskState === 'stalled' ? stalledReason : undefined,
       this.#fullDisk?.message,
       this.#isIsolated ? isolatedReason : undefined,
       this.#isDraining ? 'shutting down' : undefined,
@@ -179,6 +200,7 @@ export class HealthMonitor {
       ...this.diskUsage,
       logLevel: this.#logLevel,
       ...(this.#clocks && { clocks: this.#clocks }),
+      ...(this.#isDiskStalled && { isDiskStalled: true }),
       ...this.#tls,
       ...(this.#rejectedPeersCount > 0 && { rejectedPeersCount: this.#rejectedPeersCount }),
       ...(rejection === undefined ? {} : { produceRejection: rejection }),

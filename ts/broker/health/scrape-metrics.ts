@@ -37,6 +37,11 @@ export const collectedMetrics = {
     'bytes',
     'Disk space left before produce requests are rejected, or 0 while they are. Updated every few seconds.',
   ),
+  diskStalled: gauge(
+    'disk_stalled',
+    'none',
+    '1 while the disk of a node with peers has not responded within disk.stall.timeout.ms.',
+  ),
   produceRejected: gauge(
     'produce_blocked',
     'none',
@@ -134,6 +139,7 @@ export function healthMetrics(health: NodeHealth): readonly Collected[] {
       samples: groups.lags.map(({ group, topic, lag }) => ({ labels: { group, topic }, value: lag })),
     },
     { metric: collectedMetrics.diskHeadroom, samples: [{ labels: {}, value: diskHeadroom }] },
+    { metric: collectedMetrics.diskStalled, samples: [{ labels: {}, value: Number(health.isDiskStalled === true) }] },
     { metric: collectedMetrics.produceRejected, samples: rejectionSamples },
     { metric: collectedMetrics.peersRejected, samples: [{ labels: {}, value: rejectedPeersCount }] },
     { metric: collectedMetrics.ready, samples: [{ labels: {}, value: Number(health.isReady) }] },

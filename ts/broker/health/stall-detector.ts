@@ -10,7 +10,7 @@ const intervalMs = 5000;
  * A stall is measured in consecutive polls and not in time, so that a process resumed after a pause does not report its own
  * threads as stalled.
  */
-const unchangedPollsMax = 4;
+const unchangedPollsMin = 4;
 /** Fraction of time with a journal write in flight above which a shard counts as continuously writing. */
 const busyThreshold = 0.9;
 
@@ -21,26 +21,21 @@ interface Sample {
 
 /**
  * Detects stalled data threads and journal writes. A hung disk or thread raises no error: clients wait, the node may still
- * report ready, and only the log can say why. The MillraceStalled alert uses the same metrics. Runs on the cluster
- * thread until `stop`.
+ * report ready, and only the log can say why. The MillraceStalled alert uses the same metrics. In a cluster,
+ * disk-stall.ts notices a hung disk much sooner. Runs on the cluster thread until `stop`.
  */
 export class StallDetector {
   readonly #clock: Clock;
   readonly #metricsBuffers: readonly MetricsBuffer[];
   readonly #log: Pick<Logger, 'error'>;
-  readonly #onChange: () => void;
+  readonly #unchangedPollsMax: number;
   #threads: readonly Sample[] = [];
   #journalWrites: readonly Sample[] = [];
   #cancel: (() => void) | undefined;
 
-  /** `metricsBuffers` are the metrics buffers of all threads. `onChange` is called when `stalledShards` changes. */
-  constructor(
-    clock: Clock,
-    metricsBuffers: readonly MetricsBuffer[],
-    log: Pick<Logger, 'error'>,
-    onChange: () => void = () => undefined,
-  ) {
-    this.#onChange = onChange;
+  /** `metricsBuffers` are the metrics buffers of all threads. A stall is reported after 20 s, or well after `diskStallMs`. */
+  constructor(clock: Clock, metricsBuffers: readonly MetricsBuffer[], log: Pick<Logger, 'error'>, diskStallMs = 0) {
+    this.#unchangedPollsMax = Math.max(unchangedPollsMin, Math.ceil(diskStallMs / intervalMs) + 2);
     this.#clock = clock;
     this.#metricsBuffers = metricsBuffers;
     this.#log = log;
@@ -55,17 +50,14 @@ export class StallDetector {
     this.#cancel?.();
   }
 
-  /** The shards whose thread or journal is stalled. Each thread hosts the shard with its own number. */
-  get stalledShards(): readonly number[] {
-    const isStalled = (sample: Sample | undefined) => (sample?.unchangedCount ?? 0) >= unchangedPollsMax;
-    return this.#threads.flatMap((sample, shard) => (isStalled(sample) || isStalled(this.#journalWrites[shard]) ? [shard] : []));
+  get hasStalledShard(): boolean {
+    return [...this.#threads, ...this.#journalWrites].some(({ unchangedCount }) => unchangedCount >= this.#unchangedPollsMax);
   }
 
   #poll(): void {
-    const before = this.stalledShards.join();
     this.#cancel = this.#clock.after(intervalMs, () => this.#poll());
     this.#threads = updateSamples(this.#threads, valuesIn(this.#metricsBuffers, threadMetrics, 'wakes'));
-    for (const thread of newlyStalled(this.#threads))
+    for (const thread of newlyStalled(this.#threads, this.#unchangedPollsMax))
       this.#log.error({ thread }, 'data thread stalled, possibly on disk I/O; its clients are blocked');
     const busy = valuesIn(this.#metricsBuffers, shardMetrics, 'journalBusy');
     const journalWrites = valuesIn(this.#metricsBuffers, shardMetrics, 'journalWrites');
@@ -73,9 +65,8 @@ export class StallDetector {
       this.#journalWrites,
       journalWrites.map((count, shard) => ((busy[shard] ?? 0) > busyThreshold ? count : undefined)),
     );
-    for (const shard of newlyStalled(this.#journalWrites))
+    for (const shard of newlyStalled(this.#journalWrites, this.#unchangedPollsMax))
       this.#log.error({ shard }, 'journal write stalled; the disk is not responding and producers are blocked');
-    if (this.stalledShards.join() !== before) this.#onChange();
   }
 }
 
@@ -87,6 +78,6 @@ function updateSamples(before: readonly Sample[], values: readonly (number | und
 }
 
 /** Returns the indexes whose value has just reached the stall threshold. */
-function newlyStalled(all: readonly Sample[]): readonly number[] {
+function newlyStalled(all: readonly Sample[], unchangedPollsMax: number): readonly number[] {
   return all.flatMap(({ unchangedCount }, index) => (unchangedCount === unchangedPollsMax ? [index] : []));
 }

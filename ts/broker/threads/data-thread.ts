@@ -119,6 +119,7 @@ export class DataThread {
       cluster: this.#catalog,
       log: this.#log,
       peerTls: start.peerTls,
+      timeouts: start.gateway.timeouts,
       onOffline: (reason) => this.#send({ kind: 'offline', shard, reason }),
       onIsrProposals: (proposals) => this.#send({ kind: 'isr-proposals', proposals }),
       onSuspects: (suspects) => this.#send({ kind: 'suspects', suspects }),

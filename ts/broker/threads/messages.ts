@@ -40,6 +40,7 @@ export interface NodeHealth {
   readonly tls?: TlsStatus;
   /** Absent if nodes do not use TLS. */
   readonly peerTls?: TlsStatus;
+  readonly isDiskStalled?: boolean;
   /** Connections to the peer port that were rejected since the node started. Absent if there are none. */
   readonly rejectedPeersCount?: number;
   /** How much longer the node may serve clients (../health/metadata-lease.ts). Absent if there is no limit. */

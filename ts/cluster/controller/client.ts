@@ -6,10 +6,6 @@ import type { RaftHost } from '../raft/host.js';
 import type { Controller, ControllerResponse } from './controller.js';
 import { type BodyOf, type ControllerRequest, isRepeatable, type RequestName, type ResultOf } from './requests.js';
 
-/** A request waits 5 s for a controller, which outlasts any election, and 15 s for its response. */
-const waitTicksMax = 50;
-const totalTicksMax = 150;
-
 interface Call {
   readonly request: ControllerRequest;
   readonly done: (response: ControllerResponse) => void;
@@ -38,10 +34,13 @@ export class ControllerClient {
   readonly #links: ControlLinks;
   readonly #local: Controller;
   readonly #capacity: number;
+  /** A request waits this long for a controller, and three times as long for its response. */
+  readonly #waitTicksMax: number;
   readonly #calls = new Set<Call>();
   #isStopped = false;
 
-  constructor(raft: RaftHost, links: ControlLinks, local: Controller, capacity: number) {
+  constructor(raft: RaftHost, links: ControlLinks, local: Controller, capacity: number, waitTicksMax: number) {
+    this.#waitTicksMax = waitTicksMax;
     this.#raft = raft;
     this.#links = links;
     this.#local = local;
@@ -77,7 +76,7 @@ export class ControllerClient {
     for (const call of [...this.#calls]) {
       call.ticks += 1;
       const isUnsent = call.attempt === undefined && !call.isMaybeApplied;
-      if (call.ticks >= (isUnsent ? waitTicksMax : totalTicksMax))
+      if (call.ticks >= (isUnsent ? 1 : 3) * this.#waitTicksMax)
         this.#fail(call, { error: isUnsent ? 'no-controller' : 'timed-out' });
     }
   }

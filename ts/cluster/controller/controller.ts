@@ -12,7 +12,7 @@ import { isOffsetsTopicOutdated, upgradeOffsetsTopic } from '../commands/upgrade
 import type { Image } from '../metadata/image.js';
 import type { ControlLinks } from '../quorum/links.js';
 import { newestMemberOf, nextMemberChange, nextMemberOf, nodeOf } from '../quorum/members.js';
-import { silentTicksMax, tickMs } from '../quorum/network.js';
+import { tickMs } from '../quorum/network.js';
 import { duplicateNodeId, type RunIdentity, removedNode } from '../quorum/run-identity.js';
 import { isAvailable, nextVoterChange, type QuorumState, removalObstacle } from '../quorum/voters.js';
 import type { RaftHost } from '../raft/host.js';
@@ -41,8 +41,6 @@ type Respond<A> = (response: ControllerResponse<A>) => void;
 /** The request was not applied, and its sender may pass it to the next controller. */
 const notController: Failure = { error: 'no-controller' };
 const outcomeUnknown: Failure = { error: 'timed-out' };
-/** A new controller may have been cut off itself, so it gives the other nodes 1.5 s to reconnect before it calls them silent. */
-const reconnectTicks = 15;
 
 /**
  * The duties of the node that leads the metadata quorum: it decides requests in order and commits their records, fences
@@ -216,12 +214,14 @@ export class Controller {
    */
   #lostNodes({ nodes }: Image): readonly NodeRun[] {
     const { links, own } = this.#ports;
-    const mayJudgeSilence = links.ticks >= this.#activeSince.ticks + reconnectTicks;
+    // A new controller may have been cut off itself, so it gives the other nodes half a session to reconnect.
+    const mayJudgeSilence = links.ticks >= this.#activeSince.ticks + links.silentTicksMax / 2;
     return [...nodes.values()].filter((node) => {
       if (node.state === 'fenced') return false;
       if (node.nodeId === own().nodeId) return node.runId !== own().runId && nodes.size > 1;
       return (
-        links.isProcessDead(node) || (mayJudgeSilence && (links.silentTicksOf(node.nodeId) ?? links.ticks) >= silentTicksMax)
+        links.isProcessDead(node) ||
+        (mayJudgeSilence && (links.silentTicksOf(node.nodeId) ?? links.ticks) >= links.silentTicksMax)
       );
     });
   }

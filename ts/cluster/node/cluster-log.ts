@@ -16,8 +16,6 @@ export interface ClusterLogEvents {
   onIsolated(isIsolated: boolean): void;
 }
 
-/** An election takes at most about 2 s, so a node without a controller for 3 s is cut off or the quorum is lost. */
-const isolatedTicks = 30;
 /** A node that is not ready says why after 3 s, and then every 10 s. */
 const firstReminderTicks = 30;
 const reminderTicks = 100;
@@ -25,6 +23,7 @@ const reminderTicks = 100;
 /** Tells the operator what happens in the cluster, once for each change. */
 export class ClusterLog {
   readonly #events: ClusterLogEvents;
+  readonly #isolatedTicks: number;
   /** The last failure that was logged for each address. */
   #failureCodes: ReadonlyMap<string, string> = new Map();
   #quorumEpoch = 0;
@@ -32,7 +31,9 @@ export class ClusterLog {
   #policyDifferences: readonly string[] = [];
   #ticksWithoutController = 0;
 
-  constructor(events: ClusterLogEvents) {
+  /** The node counts as isolated after `isolatedTicks` without a controller, which must outlast an election. */
+  constructor(events: ClusterLogEvents, isolatedTicks: number) {
+    this.#isolatedTicks = isolatedTicks;
     this.#events = events;
   }
 
@@ -83,9 +84,9 @@ export class ClusterLog {
       this.#events.onLog({ level: 'warn', fields: { unreachable }, text: obstacle });
     }
     this.#logRejections(failures);
-    const wasIsolated = this.#ticksWithoutController >= isolatedTicks;
+    const wasIsolated = this.#ticksWithoutController >= this.#isolatedTicks;
     this.#ticksWithoutController = hasController || obstacle !== undefined ? 0 : this.#ticksWithoutController + 1;
-    if (wasIsolated !== this.#ticksWithoutController >= isolatedTicks) this.#events.onIsolated(!wasIsolated);
+    if (wasIsolated !== this.#ticksWithoutController >= this.#isolatedTicks) this.#events.onIsolated(!wasIsolated);
   }
 
   /** A node that is down needs no line here, because the controller fences it. One that answers and disagrees does. */

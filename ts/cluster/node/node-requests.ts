@@ -27,6 +27,7 @@ export interface RequestServerPorts {
   readonly recovery: QuorumRecovery;
   readonly time: ClusterTime | undefined;
   logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
+  readonly isDiskSlow: (() => boolean) | undefined;
   readonly onRepairRequest: ((body: unknown, respond: (body: unknown) => void) => void) | undefined;
 }
 
@@ -68,6 +69,8 @@ export function serveRequest(
     respond(ports.time.tell());
   } else if (name === 'logEnds' && isPartitionNames(body)) {
     ports.logEnds(body as readonly PartitionName[], respond);
+  } else if (name === 'disk') {
+    respond({ isSlow: ports.isDiskSlow?.() === true });
   } else if (name === 'repair' && ports.onRepairRequest !== undefined) {
     ports.onRepairRequest(body, respond);
   } else if (!ports.balancing.serve(name, body, respond)) {

@@ -88,6 +88,14 @@ export class Registration {
     );
   }
 
+  /** Passes the leadership of the quorum on. Returns whether the controller knows of all failed replicas. */
+  resign(): boolean {
+    this.review();
+    if (this.#isRequesting || this.#isStopping || this.#ports.client.controller === 0) return false;
+    this.#transferLeadership(() => undefined);
+    return true;
+  }
+
   #transferLeadership(done: () => void): void {
     const { replica, links } = this.#ports;
     const { raft, image } = replica;

@@ -28,8 +28,8 @@ export interface BootstrapPorts {
   onFatal(reason: ExitReason, message: string): void;
 }
 
-/** The previous run of a node looks alive for up to 3 s after its host lost power, so a duplicate ID must persist for 5 s. */
-const duplicateTicksMax = 50;
+/** The previous run of a node looks alive for up to a session after its host lost power, so a duplicate ID must persist 2 s longer. */
+const duplicateExtraTicks = 20;
 /** A cluster whose voters were all wiped dials their addresses every 250 ms. They wait for that before they found another. */
 const foundingTicksMin = 4;
 
@@ -177,7 +177,8 @@ export class Bootstrap {
     const duplicate = failures.find(({ code }) => code === 'duplicate-node-id')?.message;
     const message = duplicate ?? (this.#isRejectedAsDuplicate ? this.#lastAdmissionFailure : undefined);
     this.#duplicateTicks = message === undefined ? 0 : this.#duplicateTicks + 1;
-    if (message !== undefined && this.#duplicateTicks >= duplicateTicksMax) onFatal('wrongUsage', message);
+    if (message !== undefined && this.#duplicateTicks >= links.silentTicksMax + duplicateExtraTicks)
+      onFatal('wrongUsage', message);
     // One node that disagrees may be the one that is wrong.
     // The nodes that a recovered cluster has left behind are wrong, however many they are.
     const isRecovery = replica.image.recovery !== undefined || this.#successorId !== undefined || this.#ports.isRecovering();

@@ -1,13 +1,10 @@
+import type { FailureTimeouts } from '../../model/failure-timeouts.js';
 import type { Clock } from '../../model/ports.js';
 import type { RaftHost } from '../raft/host.js';
+import { ticksIn } from './network.js';
 
 /** The delay between the first attempts of two voters, which lets the first usually win unopposed. */
 const rankDelayMs = 30;
-/** Ticks to wait once an election has reached the real vote, which needs a sync on each voter. It doubles with each. */
-const votingTicksMin = 3;
-const votingTicksMax = 50;
-/** A learner forgets a leader that has sent it no Raft message for 2 s. Raft's own timeout applies only to voters. */
-const leaderSilenceTicksMax = 20;
 
 /**
  * Starts elections sooner than Raft's timeout would, whenever this node knows no leader. That is harmless if there is one,
@@ -16,12 +13,21 @@ const leaderSilenceTicksMax = 20;
 export class Campaigner {
   readonly #raft: RaftHost;
   readonly #clock: Clock;
+  /** Ticks to wait once an election has reached the real vote, which needs a sync on each voter. It doubles with each. */
+  readonly #votingTicksMin: number;
+  readonly #votingTicksMax: number;
+  /** A learner forgets a leader that has sent it no Raft message for this long. Raft's own timeout applies only to voters. */
+  readonly #leaderSilenceTicksMax: number;
   #quorumEpoch: number | undefined;
   #ticksLeft = 0;
-  #votingTicks = votingTicksMin;
+  #votingTicks: number;
   #leaderSilenceTicks = 0;
 
-  constructor(raft: RaftHost, clock: Clock) {
+  constructor(raft: RaftHost, clock: Clock, { electionMs, diskStallMs }: FailureTimeouts) {
+    this.#votingTicksMin = ticksIn(electionMs / 5);
+    this.#votingTicksMax = ticksIn(Math.max(electionMs, diskStallMs));
+    this.#votingTicks = this.#votingTicksMin;
+    this.#leaderSilenceTicksMax = ticksIn((4 * electionMs) / 3);
     this.#raft = raft;
     this.#clock = clock;
   }
@@ -48,13 +54,13 @@ export class Campaigner {
     this.#quorumEpoch = quorumEpoch;
     if (leader !== 0) {
       this.#ticksLeft = 0;
-      this.#votingTicks = votingTicksMin;
+      this.#votingTicks = this.#votingTicksMin;
     } else if (hasVoted) {
       this.#ticksLeft = this.#votingTicks;
-      this.#votingTicks = Math.min(2 * this.#votingTicks, votingTicksMax);
+      this.#votingTicks = Math.min(2 * this.#votingTicks, this.#votingTicksMax);
     } else if (this.#ticksLeft > 0) {
       // No vote leaves this node before its sync ends, and the other voters' disks may be just as slow.
-      this.#ticksLeft = Math.min(this.#ticksLeft + (this.#raft.isWriting ? 2 : -1), votingTicksMax);
+      this.#ticksLeft = Math.min(this.#ticksLeft + (this.#raft.isWriting ? 2 : -1), this.#votingTicksMax);
     } else {
       this.#raft.campaign();
     }
@@ -65,6 +71,6 @@ export class Campaigner {
     const { member, leader } = this.#raft.state;
     const isVoter = this.#raft.members.some((each) => each.member === member && each.isVoter);
     this.#leaderSilenceTicks = isVoter || leader === 0 ? 0 : this.#leaderSilenceTicks + 1;
-    if (this.#leaderSilenceTicks >= leaderSilenceTicksMax) this.#raft.forgetLeader();
+    if (this.#leaderSilenceTicks >= this.#leaderSilenceTicksMax) this.#raft.forgetLeader();
   }
 }

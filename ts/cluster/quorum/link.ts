@@ -6,7 +6,7 @@
 //   response   3 · JSON { id, body }
 
 import { isCount, isRecord, isText, parseJson } from '../../peer/json.js';
-import { type Channel, type OpenChannel, silentTicksMax } from './network.js';
+import { type Channel, type OpenChannel, tickMs } from './network.js';
 import type { RunIdentity } from './run-identity.js';
 
 const frameKinds = { ping: 0, raft: 1, request: 2, response: 3 } as const;
@@ -62,8 +62,8 @@ export class Link {
     return true;
   }
 
-  tick(): void {
-    if (++this.#silentTicks >= silentTicksMax) this.close('it has been silent for 3 s');
+  tick(silentTicksMax: number): void {
+    if (++this.#silentTicks >= silentTicksMax) this.close(`it has been silent for ${silentTicksMax * tickMs} ms`);
     else if (++this.#idleTicks >= idleTicksMax) this.#send(frameKinds.ping);
   }
 

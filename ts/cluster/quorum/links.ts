@@ -48,6 +48,8 @@ interface Target {
  * are alive, silent or dead. Two nodes that dial each other at the same time keep both links.
  */
 export class ControlLinks {
+  /** A node that has been silent for this long is fenced, and its link is closed and dialled again. */
+  readonly silentTicksMax: number;
   readonly #network: ControlNetwork | undefined;
   readonly #clock: Clock;
   readonly #events: LinksEvents;
@@ -60,7 +62,8 @@ export class ControlLinks {
   #ticks = 0;
   #isClosed = false;
 
-  constructor(network: ControlNetwork | undefined, clock: Clock, events: LinksEvents) {
+  constructor(network: ControlNetwork | undefined, clock: Clock, silentTicksMax: number, events: LinksEvents) {
+    this.silentTicksMax = silentTicksMax;
     this.#network = network;
     this.#clock = clock;
     this.#events = events;
@@ -166,7 +169,7 @@ export class ControlLinks {
 
   tick(): void {
     this.#ticks += 1;
-    for (const link of this.all) link.tick();
+    for (const link of this.all) link.tick(this.silentTicksMax);
   }
 
   close(): void {

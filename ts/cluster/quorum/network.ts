@@ -25,8 +25,10 @@ export interface ControlNetwork {
 
 /**
  * The control plane's unit of time. Failure detection counts ticks and never replays missed ones, so a node that was
- * itself paused or blocked in a sync does not conclude that the others have failed.
+ * itself paused does not conclude that the others have failed.
  */
 export const tickMs = 100;
-/** A node that has been silent for 3 s is fenced, and its link is closed and dialled again. */
-export const silentTicksMax = 30;
+
+export function ticksIn(durationMs: number): number {
+  return Math.ceil(durationMs / tickMs);
+}

@@ -18,6 +18,7 @@ export interface MetadataLog {
   entries(): readonly LogEntry[];
   foundWith(content: Uint8Array): Failure | undefined;
   join(member: number): Failure | undefined;
+  setElectionTicks(ticks: number): void;
   campaign(): Failure | undefined;
   guardVotes(waitTicks: number): void;
   forgetLeader(): void;

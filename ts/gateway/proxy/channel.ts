@@ -1,3 +1,4 @@
+import type { FailureTimeouts } from '../../model/failure-timeouts.js';
 import type { Clock, CopyInto, DebugLog } from '../../model/ports.js';
 import { FrameStream, type FrameStreamLimits } from '../../peer/frame-stream.js';
 import { isRecord, parseJson } from '../../peer/json.js';
@@ -18,6 +19,7 @@ export interface ChannelPorts {
   readonly copy: CopyInto;
   readonly count: ProxyCounts;
   readonly log: DebugLog;
+  readonly timeouts: FailureTimeouts;
 }
 
 export interface ChannelEvents {
@@ -32,8 +34,6 @@ export interface ChannelEvents {
 }
 
 export const heartbeatMs = 1000;
-/** Silence is counted in this end's own heartbeats, so that a stall of this thread is not blamed on the other node. */
-export const silentHeartbeatsMax = 5;
 
 const sizeFieldSize = 4;
 const noParts: readonly Uint8Array[] = [];
@@ -47,6 +47,7 @@ export class Channel {
   #cancelTimer: () => void;
   /** Bytes received as of the last heartbeat. */
   #receivedSize: number;
+  /** Silence is counted in this end's own heartbeats, so that a stall of this thread is not blamed on the other node. */
   #silentCount = 0;
   #isClosed = false;
 
@@ -112,8 +113,8 @@ export class Channel {
     const { bytesRead } = this.#socket;
     this.#silentCount = bytesRead === this.#receivedSize ? this.#silentCount + 1 : 0;
     this.#receivedSize = bytesRead;
-    if (this.#silentCount >= silentHeartbeatsMax) {
-      this.close(`the other node has sent nothing for ${silentHeartbeatsMax * heartbeatMs} ms`);
+    if (this.#silentCount * heartbeatMs >= this.#ports.timeouts.peerMs) {
+      this.close(`the other node has sent nothing for ${this.#silentCount * heartbeatMs} ms`);
       return;
     }
     this.#cancelTimer = this.#ports.clock.after(heartbeatMs, () => this.#onTimer());

@@ -63,7 +63,8 @@ export class Link {
     const { clusterId, nodeId, nodes } = this.#ports.cluster.view;
     const from = { clusterId, nodeId, brokerEpoch: nodes.find((node) => node.nodeId === nodeId)?.brokerEpoch ?? 0 };
     const plane = { kind: 'proxy', shard: this.#shard } as const;
-    const dialed = await dialPeer(this.node.peer ?? '', { from, to: this.node.nodeId, plane }, this.#ports.peerTls);
+    const { peerTls, timeouts } = this.#ports;
+    const dialed = await dialPeer(this.node.peer ?? '', { from, to: this.node.nodeId, plane }, peerTls, timeouts.dialMs);
     if (!dialed.ok) this.#onClosed(dialed.error.message);
     else if (this.#state !== 'connecting') dialed.value.socket.destroy();
     else this.#start(dialed.value.socket);

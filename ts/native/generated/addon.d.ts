@@ -45,6 +45,8 @@ export interface Addon {
   describeNetCodes(): string
   /** Returns every layout constant by name as JSON, so that tests can compare them with ts/ring/layout.ts. */
   describeRingLayout(): string
+  /** Closes the connections that wait to be accepted on these ports and, with `includes_accepted`, shuts down all others. */
+  disconnectClients(ports: ReadonlyArray<number>, includesAccepted: boolean): void
   /** Returns free and total space. Costs one system call, so a node can poll it. */
   diskSpace(path: string): BindingSpace
   /** Called by the supervisor when a worker that held a lease on the ring has exited. */
@@ -91,7 +93,7 @@ export interface Addon {
    * Starts replication for the store's partitions, or returns an error message. `receive_size_max` limits the memory of
    * batches that are received from leaders and not yet written to their segments.
    */
-  openReplication(store: BindingStore, receiveSizeMax: number): BindingReplication | string
+  openReplication(store: BindingStore, receiveSizeMax: number, silenceMs: number): BindingReplication | string
   /**
    * Takes over a shard of an open data directory. Call on the thread that will own the shard. Without `needs_roles`, the
    * store leads every partition alone.
@@ -149,6 +151,7 @@ export interface BindingConsensus {
   /** The stored entries after the snapshot, including those that may not be committed. */
   entries(): ReadonlyArray<LogEntry>
   foundWith(content: Uint8Array): Failure | null
+  setElectionTicks(ticks: number): Failure | null
   campaign(): Failure | null
   propose(content: Uint8Array): LogPosition | Failure
   proposeChange(kind: MemberChangeKind, member: number): LogPosition | Failure
@@ -1095,6 +1098,10 @@ export interface LogTuning {
   readonly segmentPreallocateMax?: number
   /** Time after which a shard with new data starts a checkpoint, unless the amount of data has triggered one sooner. */
   readonly checkpointIntervalMs?: number
+  /** How long a follower may stay behind before its leader takes it out of the in-sync replicas. */
+  readonly replicaLagMaxMs?: number
+  /** Whether a shard's thread may do small buffered writes itself, which blocks it if the disk hangs. True by default. */
+  readonly writesInline?: boolean
 }
 
 export type MemberChangeKind =

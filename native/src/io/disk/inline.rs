@@ -5,6 +5,7 @@
 //! block the thread: while the file system commits its journal, when too many pages are dirty, or when a VM's host has to
 //! supply pages. So only small writes go inline, and only while no file is being synced. After a write that took longer than
 //! its copy should, all writes go to workers for a while (docs/decisions/0016-small-buffered-writes-inline.md).
+//! A node with peers forbids them, because its threads must keep responding while its disk hangs (decision 0133).
 
 use std::time::Duration;
 
@@ -57,6 +58,10 @@ impl InlineWrites {
         self.quick_count = 0;
         self.paused_until = now + self.pause;
         self.pause = (self.pause * 2).min(PAUSE_MAX);
+    }
+
+    pub fn forbid(&mut self) {
+        self.paused_until = Duration::MAX;
     }
 
     pub fn tick_ended(&mut self) {

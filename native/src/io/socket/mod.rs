@@ -16,6 +16,7 @@
 
 mod calls;
 mod congestion;
+mod disconnect;
 mod epoll;
 #[cfg(any(test, feature = "testing"))]
 pub mod sim;
@@ -24,6 +25,7 @@ mod suite;
 pub mod tls;
 mod uring;
 
+pub use disconnect::disconnect_clients;
 pub use epoll::EpollSockets;
 pub use uring::UringSockets;
 

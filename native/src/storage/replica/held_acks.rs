@@ -4,9 +4,6 @@
 use crate::storage::types::{Ack, Offset};
 use std::collections::VecDeque;
 
-/// How long an acknowledgement is held. It is twice the time after which a follower that does not keep up leaves the ISR.
-pub const ACK_TIMEOUT_MS: u64 = 10_000;
-
 /// Why a batch that is in the leader's log is not acknowledged. In every case it may still be committed later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AckFailure {
@@ -32,10 +29,11 @@ impl HeldAcks {
         self.queue.len()
     }
 
-    pub fn hold(&mut self, ack: Ack, now_ms: u64) {
+    pub fn hold(&mut self, ack: Ack, due_ms: u64) {
         // Only a duplicate belongs before the end of the queue.
         let at = if ack.is_duplicate { self.queue.partition_point(|(held, _)| held.next <= ack.next) } else { self.queue.len() };
-        self.queue.insert(at, (ack, now_ms + ACK_TIMEOUT_MS));
+        self.queue.insert(at, (ack, due_ms));
+        self.earliest_due_ms = self.earliest_due_ms.min(due_ms);
     }
 
     pub fn release_below(&mut self, high_watermark: Offset, mut release: impl FnMut(Ack, AckResult)) {
@@ -57,6 +55,6 @@ impl HeldAcks {
             }
             now_ms < *due_ms
         });
-        self.earliest_due_ms = self.queue.iter().map(|(_, due_ms)| *due_ms).min().unwrap_or(now_ms + ACK_TIMEOUT_MS);
+        self.earliest_due_ms = self.queue.iter().map(|(_, due_ms)| *due_ms).min().unwrap_or(u64::MAX);
     }
 }

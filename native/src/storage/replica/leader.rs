@@ -9,9 +9,9 @@
 
 use super::held_acks::HeldAcks;
 use super::{NodeId, RoleAssignment};
-use crate::storage::types::Offset;
+use crate::storage::types::{Ack, Offset};
 
-/// A follower that has been behind for this long is proposed for removal from the ISR.
+/// The default for how long a follower may stay behind before it is proposed for removal from the ISR.
 pub const LAG_MAX_MS: u64 = 5000;
 /// A proposal has no response, so it is repeated at this interval until the partition epoch rises.
 pub const PROPOSAL_REPEAT_MS: u64 = 500;
@@ -42,8 +42,8 @@ struct Progress {
 }
 
 impl Progress {
-    fn is_lagging(&self, now_ms: u64) -> bool {
-        self.target.is_some_and(|target| now_ms >= target.since_ms + LAG_MAX_MS)
+    fn is_lagging(&self, lag_max_ms: u64, now_ms: u64) -> bool {
+        self.target.is_some_and(|target| now_ms >= target.since_ms + lag_max_ms)
     }
 }
 
@@ -58,6 +58,7 @@ pub struct Leader {
     pub epoch_start: Offset,
     log_end: Offset,
     min_in_sync_replicas: usize,
+    lag_max_ms: u64,
     /// The controller may elect a replica that is not in the ISR.
     has_other_candidates: bool,
     followers: Vec<Progress>,
@@ -67,12 +68,13 @@ pub struct Leader {
 
 impl Leader {
     /// Call `update` next.
-    pub fn new(node: NodeId, epoch_start: Offset) -> Self {
+    pub fn new(node: NodeId, epoch_start: Offset, lag_max_ms: u64) -> Self {
         Self {
             node,
             epoch_start,
             log_end: epoch_start,
             min_in_sync_replicas: 1,
+            lag_max_ms,
             has_other_candidates: false,
             followers: Vec::new(),
             proposal: None,
@@ -176,6 +178,19 @@ impl Leader {
         }
     }
 
+    /// Holds an acknowledgement for twice the time after which a follower that does not keep up leaves the ISR.
+    pub fn hold(&mut self, ack: Ack, now_ms: u64) {
+        self.held.hold(ack, now_ms + 2 * self.lag_max_ms);
+    }
+
+    /// Restarts the lag of the in-sync followers that have all that is durable here. They delay no commit, and a stall of all
+    /// disks must not leave this replica as the only one in sync.
+    pub fn excuse_followers_at(&mut self, durable_end: Offset, now_ms: u64) {
+        for follower in self.followers.iter_mut().filter(|follower| follower.is_in_isr && follower.end >= Some(durable_end)) {
+            follower.target.iter_mut().for_each(|target| target.since_ms = now_ms);
+        }
+    }
+
     pub fn on_log_start(&mut self, node: NodeId, log_start: Offset) {
         self.follower(node).into_iter().for_each(|follower| follower.log_start = log_start);
     }
@@ -208,11 +223,12 @@ impl Leader {
         }
         // A new leader's high watermark may be too low, so a follower needs the start of the epoch as well.
         let needed = high_watermark.max(self.epoch_start);
+        let lag_max_ms = self.lag_max_ms;
         let belongs = |follower: &Progress| match follower.is_in_isr {
-            true => !(may_remove && follower.is_lagging(now_ms)),
+            true => !(may_remove && follower.is_lagging(lag_max_ms, now_ms)),
             false => {
                 let is_active = || active.contains(&(follower.node, follower.broker_epoch));
-                follower.end >= Some(needed) && !follower.is_lagging(now_ms) && is_active()
+                follower.end >= Some(needed) && !follower.is_lagging(lag_max_ms, now_ms) && is_active()
             }
         };
         let is_held_back = self.has_other_candidates && !self.is_under_min_isr() && high_watermark < self.log_end;

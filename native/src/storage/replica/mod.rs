@@ -14,7 +14,7 @@ mod leader;
 #[cfg(test)]
 mod tests;
 
-pub use held_acks::{AckFailure, AckResult, ACK_TIMEOUT_MS};
+pub use held_acks::{AckFailure, AckResult};
 pub use leader::{LAG_MAX_MS, PROPOSAL_REPEAT_MS};
 
 use crate::storage::types::{Ack, Acks, Offset};
@@ -119,6 +119,8 @@ pub struct Replica {
     is_replicated: bool,
     /// A truncation is running, so the log end is about to move back. A replica that is elected meanwhile commits nothing.
     is_truncating: bool,
+    /// How long a follower may stay behind. A change applies from the next leader epoch on.
+    pub lag_max_ms: u64,
 }
 
 impl Replica {
@@ -136,6 +138,7 @@ impl Replica {
             is_in_sync: false,
             is_replicated,
             is_truncating: false,
+            lag_max_ms: LAG_MAX_MS,
         }
     }
 
@@ -255,7 +258,7 @@ impl Replica {
         self.leader().map_or(0, |leader| leader.held.count())
     }
 
-    /// Whether time alone can change anything, so that `expire_acks` and `propose` must be called periodically.
+    /// Whether time alone can change anything, so that `sweep` and `propose` must be called periodically.
     #[must_use]
     pub fn needs_timer(&self) -> bool {
         self.leader().is_some_and(Leader::needs_timer)
@@ -301,7 +304,7 @@ impl Replica {
             self.state = match assignment.leader {
                 NO_NODE => State::None,
                 leader if leader != node => State::Follower(Follower::new(leader)),
-                _ if is_replicated => State::Leader(Box::new(Leader::new(node, log.appended))),
+                _ if is_replicated => State::Leader(Box::new(Leader::new(node, log.appended, self.lag_max_ms))),
                 _ => State::Alone,
             };
         }
@@ -352,7 +355,7 @@ impl Replica {
             _ if ack.acks == Acks::None => {}
             State::Alone => release(ack, Ok(())),
             State::Leader(_) if is_of_this_epoch && ack.acks == Acks::Leader => release(ack, Ok(())),
-            State::Leader(leader) if is_of_this_epoch => leader.held.hold(ack, now_ms),
+            State::Leader(leader) if is_of_this_epoch => leader.hold(ack, now_ms),
             _ => release(ack, Err(AckFailure::LeaderChanged)),
         }
     }
@@ -378,8 +381,10 @@ impl Replica {
         self.high_watermark > before
     }
 
-    pub fn expire_acks(&mut self, now_ms: u64, release: impl FnMut(Ack, AckResult)) {
+    /// Lets time pass: times out held acknowledgements, and notes which followers are not to blame for them.
+    pub fn sweep(&mut self, log: LogEnds, now_ms: u64, release: impl FnMut(Ack, AckResult)) {
         if let State::Leader(leader) = &mut self.state {
+            leader.excuse_followers_at(log.durable, now_ms);
             leader.held.expire(now_ms, release);
         }
     }

@@ -95,7 +95,7 @@ impl Harness {
     /// Lets time pass, and returns the nodes of the proposal that is then due.
     fn sweep_after(&mut self, ms: u64) -> Option<Vec<NodeId>> {
         self.now_ms += ms;
-        self.replica.expire_acks(self.now_ms, |ack, result| self.released.push((ack.next.0, result)));
+        self.replica.sweep(self.log, self.now_ms, |ack, result| self.released.push((ack.next.0, result)));
         let proposal = self.replica.propose(0, &self.active, true, self.now_ms)?;
         assert_eq!(proposal.partition_epoch, self.role.partition_epoch);
         Some(proposal.isr.iter().map(|(node, _)| *node).collect())
@@ -170,6 +170,18 @@ fn lagging_follower_is_proposed_for_removal_but_counts_until_that_is_committed()
 }
 
 #[test]
+fn followers_do_not_lag_while_the_disk_of_the_leader_stalls_too() {
+    let mut leader = Harness::elected(&[1, 2], 0);
+    leader.report(2, 0);
+    leader.log.appended = Offset(1);
+    leader.replica.on_append(leader.log.appended, leader.now_ms);
+    assert_eq!(leader.sweep_after(3 * LAG_MAX_MS), None);
+    leader.log.durable = Offset(1);
+    assert_eq!(leader.sweep_after(LAG_MAX_MS - 1), None, "the lag counts from the end of the leader's stall");
+    assert_eq!(leader.sweep_after(1), Some(vec![1]));
+}
+
+#[test]
 fn follower_that_is_always_slightly_behind_stays_and_an_idle_one_needs_no_timer() {
     let mut leader = Harness::elected(&[1, 2], 0);
     for end in 0..20 {
@@ -207,7 +219,7 @@ fn duplicate_is_released_with_its_original_and_a_held_ack_times_out() {
     leader.acknowledge(1, true);
     leader.report(2, 1);
     assert_eq!(leader.released, [(1, Ok(())), (1, Ok(()))]);
-    leader.sweep_after(ACK_TIMEOUT_MS - 1);
+    leader.sweep_after(2 * LAG_MAX_MS - 1);
     assert_eq!(leader.released.len(), 2);
     leader.sweep_after(1);
     assert_eq!(leader.released[2..], [(2, Err(AckFailure::TimedOut))]);

@@ -553,6 +553,10 @@ impl Io for UringIo {
         self.page_cache == PageCache::Direct
     }
 
+    fn forbid_inline_writes(&mut self) {
+        self.inline.forbid();
+    }
+
     fn open_shared(&mut self, path: &Path) -> Option<SharedFile> {
         SharedFile::open(path).ok()
     }

@@ -3,7 +3,7 @@
 use super::fixture::{batch_of, buffered, contents_of, id, sequenced, Fixture, Response};
 use super::replica_fixture::role;
 use crate::storage::log::config::LogConfig;
-use crate::storage::replica::{RoleAssignment, ACK_TIMEOUT_MS, LAG_MAX_MS, NO_NODE};
+use crate::storage::replica::{RoleAssignment, LAG_MAX_MS, NO_NODE};
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::{AppendError, FollowerRead, PartitionOp, ReadError, StoreConfig, StoreError};
 use crate::testing::sim::harness::{small_config, small_log};
@@ -26,7 +26,7 @@ fn partition_without_a_role_accepts_and_serves_nothing() {
     assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(0) }), Response::Failed(StoreError::NotLeader));
     fixture.assign(&role(1, 1));
     let overtaking = fixture.expect_rejection(id(1), &sequenced(1, 1));
-    assert_eq!(overtaking, fixture.sequence_error(id(1), 0, 1));
+    assert_eq!(overtaking, fixture.premature_error(id(1), 0, 1));
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn silent_followers_are_proposed_for_removal_and_the_ack_times_out_without_a_con
     assert_eq!(fixture.store().take_isr_proposals(), []);
     fixture.advance_ms(300);
     assert_eq!(fixture.store().take_isr_proposals().iter().map(|proposal| &proposal.isr[..]).collect::<Vec<_>>(), [[(1, 0)]]);
-    fixture.advance_ms(ACK_TIMEOUT_MS - LAG_MAX_MS);
+    fixture.advance_ms(LAG_MAX_MS);
     assert_eq!(fixture.response(held), Some(&Response::Rejected(AppendError::ReplicationTimedOut)));
     assert_eq!(fixture.store().take_isr_proposals().len(), 1);
 }

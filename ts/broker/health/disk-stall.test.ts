@@ -1,0 +1,78 @@
+import { expect, test } from 'vitest';
+import { DiskStall } from './disk-stall.js';
+
+/** Something that responds at once, unless it is hung. */
+class Device {
+  isHung = false;
+  readonly waiting: (() => void)[] = [];
+
+  readonly run = () => new Promise<void>((resolve) => this.waiting.push(resolve));
+}
+
+function createFixture() {
+  const [disk, thread] = [new Device(), new Device()];
+  const cluster = { haveWorkingDisks: true, hasNewLeaders: true };
+  const events: string[] = [];
+  let next: () => void = () => undefined;
+  const after = (_: number, callback: () => void) => {
+    next = callback;
+    return () => undefined;
+  };
+  new DiskStall(5000, {
+    clock: { after },
+    probe: disk.run,
+    hasStalledShard: () => false,
+    threadPings: [thread.run],
+    pollVoters: () => cluster.haveWorkingDisks,
+    resign: () => cluster.hasNewLeaders,
+    disconnectClients: (includesAccepted) => events.push(includesAccepted ? 'close all' : 'close waiting'),
+    onChange: (state) => events.push(state),
+  }).start();
+  /** Returns what happens in this time. */
+  const run = async (durationMs: number, isDiskHung: boolean) => {
+    disk.isHung = isDiskHung;
+    for (let ms = 0; ms < durationMs; ms += 500) {
+      for (const { isHung, waiting } of [disk, thread]) if (!isHung) for (const resolve of waiting.splice(0)) resolve();
+      await new Promise(setImmediate);
+      next();
+    }
+    return events.splice(0);
+  };
+  return { run, thread, cluster };
+}
+
+test('stalls that are shorter than the timeout change nothing, however many there are', async () => {
+  const { run } = createFixture();
+  for (let round = 0; round < 5; round++) expect([...(await run(4500, true)), ...(await run(500, false))]).toEqual([]);
+});
+
+test('a node with a hung disk fails over, disconnects its clients once there are new leaders, and comes back', async () => {
+  const { run, cluster } = createFixture();
+  cluster.hasNewLeaders = false;
+  expect(await run(5000, true)).toEqual(['failed-over']);
+  expect(await run(5000, true)).toEqual([]);
+  cluster.hasNewLeaders = true;
+  expect(await run(20_000, true)).toEqual(['close all']);
+  expect(await run(3500, false)).toEqual(['recovering', 'working']);
+});
+
+test('a disk that works only for a moment between long stalls stays out of service', async () => {
+  const { run } = createFixture();
+  for (let round = 0; round < 3; round++)
+    expect([...(await run(6000, true)), ...(await run(1500, false))]).toEqual(['failed-over', 'close all', 'recovering']);
+});
+
+test('nothing fails over while the disks of most voters stall, nor when those come back a moment earlier', async () => {
+  const { run, cluster } = createFixture();
+  cluster.haveWorkingDisks = false;
+  expect(await run(20_000, true)).toEqual(['stalled']);
+  cluster.haveWorkingDisks = true;
+  expect([...(await run(1000, true)), ...(await run(500, false))]).toEqual(['working']);
+});
+
+test('a thread that blocks later loses its connections, and those that the kernel gives it afterwards', async () => {
+  const { run, thread } = createFixture();
+  await run(10_000, true);
+  thread.isHung = true;
+  expect(await run(2000, true)).toEqual(['close waiting', 'close all', 'close waiting', 'close waiting']);
+});

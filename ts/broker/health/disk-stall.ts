@@ -1,0 +1,143 @@
+// What a node of a cluster does when its disk hangs without an error (decision 0133).
+//
+//   working ──a probe takes disk.stall.timeout.ms──► stalled ──most voters' disks work──► failed-over
+//      ▲  ◄──────────────the probe ends────────────────┘                                   │     ▲ another stall
+//      └──────────────six probes end in time────────── recovering ◄──────the probe ends────┘─────┘
+//
+// While the disks of most voters stall too, no leader could change, and a report would only move leaderships once they are back.
+
+import { constants, open } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Clock } from '../../model/ports.js';
+
+/** In `failed-over` the node rejects writes. In `recovering` it accepts them again, but its replicas stay out of service. */
+export type DiskState = 'working' | 'stalled' | 'failed-over' | 'recovering';
+
+export interface DiskStallPorts {
+  readonly clock: Pick<Clock, 'after'>;
+  /** Resolves once the disk has finished or failed one synced write. */
+  probe(): Promise<void>;
+  /** Whether a thread or a journal has stalled, which the probe does not show. */
+  hasStalledShard(): boolean;
+  /** One function for each data thread, which resolves once that thread has run. */
+  readonly threadPings: readonly (() => Promise<unknown>)[];
+  /** Asks the voters whether their disks are slow, and returns whether a majority said no the last time. */
+  pollVoters(): boolean;
+  /** Gives up the leadership of the quorum. Returns whether the metadata shows this node's replicas as failed. */
+  resign(): boolean;
+  /** Closes the connections that wait to be accepted and, if asked to, all others. */
+  disconnectClients(includesAccepted: boolean): void;
+  onChange(state: DiskState): void;
+}
+
+/** Time is counted in polls, so that a process that was paused does not blame its disk. */
+const stalledPolls = 10;
+const slowPolls = 5;
+/** Disks that have stalled together do not come back in the same instant. */
+const quorumPollsMin = 2;
+/** A disk that works for a moment between two stalls must not get its replicas back in sync, where they would delay producers. */
+const recoveredProbes = 6;
+const blockedPolls = 2;
+
+/** Counts the polls for which an operation has been running, and starts it again once it has ended. */
+class RepeatedOperation {
+  waitedPolls = 0;
+  readonly #run: () => Promise<unknown>;
+  #isRunning = false;
+
+  constructor(run: () => Promise<unknown>) {
+    this.#run = run;
+  }
+
+  poll(): void {
+    this.waitedPolls = this.#isRunning ? this.waitedPolls + 1 : 0;
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    void this.#run().then(() => {
+      this.#isRunning = false;
+    });
+  }
+}
+
+/** Runs on the cluster thread until `stop`. */
+export class DiskStall {
+  readonly #ports: DiskStallPorts;
+  readonly #intervalMs: number;
+  readonly #probe: RepeatedOperation;
+  readonly #threads: readonly RepeatedOperation[];
+  #state: DiskState = 'working';
+  #quorumPolls = 0;
+  #goodProbes = 0;
+  #hasDisconnected = false;
+  #cancel: (() => void) | undefined;
+
+  constructor(timeoutMs: number, ports: DiskStallPorts) {
+    this.#ports = ports;
+    this.#intervalMs = timeoutMs / stalledPolls;
+    this.#probe = new RepeatedOperation(ports.probe);
+    this.#threads = ports.threadPings.map((ping) => new RepeatedOperation(ping));
+  }
+
+  get state(): DiskState {
+    return this.#state;
+  }
+
+  /** Whether the disk is at least halfway to a stall. */
+  get isSlow(): boolean {
+    return this.#probe.waitedPolls >= slowPolls || this.#ports.hasStalledShard();
+  }
+
+  start(): void {
+    this.#probe.poll();
+    this.#quorumPolls = this.isSlow && this.#ports.pollVoters() ? this.#quorumPolls + 1 : 0;
+    const state = this.#nextState();
+    if (state !== this.#state) {
+      this.#state = state;
+      [this.#goodProbes, this.#hasDisconnected] = [0, false];
+      this.#ports.onChange(state);
+    }
+    if (state === 'recovering' && this.#probe.waitedPolls === 0) this.#goodProbes += 1;
+    if (state === 'failed-over') this.#releaseClients();
+    const areClientsWaiting = state === 'failed-over' && !this.#hasDisconnected;
+    this.#cancel = this.#ports.clock.after(this.#intervalMs / (areClientsWaiting ? 5 : 1), () => this.start());
+  }
+
+  stop(): void {
+    this.#cancel?.();
+  }
+
+  #nextState(): DiskState {
+    const hasFailedOver = this.#state === 'failed-over' || this.#state === 'recovering';
+    if (this.#probe.waitedPolls >= stalledPolls || this.#ports.hasStalledShard())
+      return hasFailedOver || this.#quorumPolls > quorumPollsMin ? 'failed-over' : 'stalled';
+    return hasFailedOver && this.#goodProbes < recoveredProbes ? 'recovering' : 'working';
+  }
+
+  /**
+   * A request that waits for the disk holds up all later ones on its connection, and a client would wait 30 s or more for it.
+   * The connections are closed only once the new leaders are known, so that no client sends its requests here again. The
+   * kernel also keeps giving new connections to a thread that is blocked.
+   */
+  #releaseClients(): void {
+    for (const thread of this.#threads) thread.poll();
+    if (!this.#ports.resign()) return;
+    const closesAll = !this.#hasDisconnected || this.#threads.some(({ waitedPolls }) => waitedPolls === blockedPolls);
+    this.#hasDisconnected = true;
+    if (closesAll || this.#threads.some(({ waitedPolls }) => waitedPolls > 0)) this.#ports.disconnectClients(closesAll);
+  }
+}
+
+const probeBlock = new Uint8Array(4096);
+
+/** Overwrites and syncs the one block of DATA/probe, on another thread. A disk that returns an error has responded. */
+export async function probeDisk(data: string): Promise<void> {
+  try {
+    const file = await open(join(data, 'probe'), constants.O_WRONLY | constants.O_CREAT, 0o600);
+    await file
+      .write(probeBlock)
+      .then(() => file.datasync())
+      .finally(() => file.close());
+  } catch {
+    // The store reports a full or failed disk.
+  }
+}

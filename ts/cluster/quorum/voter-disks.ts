@@ -1,0 +1,31 @@
+import { isRecord } from '../../peer/json.js';
+import type { RaftHost } from '../raft/host.js';
+import type { ControlLinks } from './links.js';
+
+/** What a node whose own disk is slow knows about the disks of the other voters. */
+export class VoterDisks {
+  readonly #raft: RaftHost;
+  readonly #links: ControlLinks;
+  readonly #slowMembers = new Set<number>();
+
+  constructor(raft: RaftHost, links: ControlLinks) {
+    this.#raft = raft;
+    this.#links = links;
+  }
+
+  /**
+   * Asks the voters again, and returns whether a majority had working disks the last time. A voter of an older release
+   * rejects the request, and counts as working.
+   */
+  poll(): boolean {
+    const voters = this.#raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
+    const working = voters.filter((member) => member !== this.#raft.state.member && !this.#slowMembers.has(member));
+    for (const member of voters) {
+      this.#links.toMember(member)?.request('disk', {}, (body) => {
+        if (isRecord(body) && body['isSlow'] === true) this.#slowMembers.add(member);
+        else this.#slowMembers.delete(member);
+      });
+    }
+    return 2 * working.length > voters.length;
+  }
+}
