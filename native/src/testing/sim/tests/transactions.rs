@@ -196,7 +196,7 @@ fn a_batch_cannot_overtake_the_first_one_of_its_producer_whose_verification_fail
     fixture.begin((1, 0), 0).unwrap();
     let guard = fixture.begin((1, 0), 1).unwrap().unwrap();
     assert!(fixture.confirm((1, 0), guard));
-    assert_eq!(fixture.send(&data((1, 0), 1), Leader), Err(fixture.sequence_error(id(1), 0, 1)));
+    assert_eq!(fixture.send(&data((1, 0), 1), Leader), Err(fixture.premature_error(id(1), 0, 1)));
     assert_eq!([0, 1].map(|sequence| fixture.send(&data((1, 0), sequence), Leader)), [Ok(0), Ok(1)]);
 }
 
