@@ -226,9 +226,8 @@ fn fail_disk(world: &mut World, node: NodeId, fault: fn(&mut World, NodeId)) -> 
     }
     for _ in 0..world.random.below(4) {
         (0..world.models.len()).for_each(|partition| produce(world, partition));
-        let pause_max_ms = pick(&mut world.random, &[3, 10, 50]);
-        let pause_ms = world.random.below(pause_max_ms);
-        world.run_for(pause_ms)?;
+        let wait_ms = pick(&mut world.random, &[2, 10, 500, 500]);
+        world.run_until(wait_ms, |world| world.producers.iter().all(Producer::is_idle))?;
     }
     let is_everywhere = world.random.below(3) != 0;
     let stopped: Vec<NodeId> = (1..=world.plan.nodes_count).filter(|id| is_everywhere || *id == node).collect();
