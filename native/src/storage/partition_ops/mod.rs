@@ -9,6 +9,7 @@
 //! would remove data appended after it.
 
 pub mod create;
+mod keeping;
 pub mod retention;
 mod truncation;
 
@@ -25,7 +26,7 @@ use super::reserve::release_reserve;
 use super::rings::Rings;
 use super::segments::SegmentCache;
 use super::writeback::Writeback;
-use super::{dropped, read, repair, roles, AppendError, Event, JournalTag, ReadError, StoreError, TaskResult};
+use super::{read, repair, roles, AppendError, Event, JournalTag, ReadError, StoreError, TaskResult};
 use crate::io::{IoError, IoResult};
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
@@ -37,6 +38,7 @@ use crate::storage::log::segment::{Segment, SegmentName};
 use crate::storage::replica::Role;
 use crate::storage::types::{Durability, FilePosition, Offset, RequestId};
 use create::Creations;
+use keeping::{keep_from, keep_records};
 use retention::{follow_log_starts, remove_old_segments};
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -644,37 +646,6 @@ fn check_role(state: &Partition, partition_op: PartitionOp) -> Result<(), StoreE
             Role::None | Role::Leader => Err(StoreError::NotFollower),
         },
         _ => Ok(()),
-    }
-}
-
-/// The offset from which the operation drops records that may have been acknowledged, and that the leader may lack.
-fn keep_from(state: &Partition, partition_op: PartitionOp) -> Option<Offset> {
-    let last_epoch = |epochs: &LeaderEpochs| epochs.latest().map_or(-1, |latest| latest.leader_epoch);
-    match partition_op {
-        // A reset also drops the records below `to`, which the leader has deleted.
-        PartitionOp::Truncate { to } | PartitionOp::Reset { to } => {
-            let first = state.replica.rebuild_matches().unwrap_or(to).max(state.log_start);
-            let first_epoch = state.epochs.epoch_of(first.signed()).unwrap_or(-1);
-            let has_records = first < state.end && state.epochs.latest().is_some();
-            (has_records && state.replica.may_have_acknowledged(first_epoch, last_epoch(&state.epochs))).then_some(first)
-        }
-        PartitionOp::Delete if state.is_being_replaced => {
-            let recorded = state.quarantined.as_ref().and_then(|record| LeaderEpochs::decode(&record.epochs).ok());
-            let last_epoch = last_epoch(recorded.as_ref().unwrap_or(&state.epochs));
-            state.replica.may_be_only_copy(last_epoch, state.is_quarantined()).then_some(state.log_start)
-        }
-        _ => None,
-    }
-}
-
-fn keep_records(cx: &mut Context<'_>, handle: u32, partition_op: PartitionOp, first: Offset) {
-    let (files, paths, state) = (cx.env.files(), cx.env.paths.clone(), cx.partitions.live(handle));
-    if partition_op == PartitionOp::Delete {
-        let kept = dropped::keep_segments(cx.env.io.as_mut(), files, paths, state);
-        spawn_op_task(cx.env, handle, async { OpTaskResult::Kept(kept.await) });
-    } else {
-        let kept = dropped::keep_tail(files, paths, state, first);
-        spawn_op_task(cx.env, handle, async { OpTaskResult::Kept(kept.await) });
     }
 }
 
