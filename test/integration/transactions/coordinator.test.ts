@@ -25,6 +25,7 @@ class Harness {
   readonly coordinators: ShardTransactions;
   heldAppends: (() => void)[] | undefined;
   readonly #scheduler = new Scheduler();
+  readonly clock = new Process(this.#scheduler, () => undefined);
   #leaderEpoch = 0;
   #lastProducerId = 0;
 
@@ -48,7 +49,7 @@ class Harness {
         writeMarker: ({ partition }, marker, done) => void this.markers.push({ partition, marker, done }),
       },
       allocateProducer: async () => ok({ producerId: ++this.#lastProducerId, producerEpoch: 0 }),
-      clock: new Process(this.#scheduler, () => undefined),
+      clock: this.clock,
       settings: { ...transactionDefaults, ...settings },
       metricsBuffer: this.metricsBuffer,
       logger: { debug: () => undefined, info: () => undefined },
@@ -261,6 +262,16 @@ test('the timeout counts from the first partition, also across a change of coord
   expect(harness.markers).toEqual([]);
   await harness.advance(1);
   expect(harness.markers).toMatchObject(Array(3).fill({ marker: { ...as(1), isCommit: false } }));
+});
+
+test('a new coordinator whose clock is unconfirmed gives a transaction its whole timeout', async () => {
+  const harness = await ongoing();
+  Object.assign(harness.clock, { wallMs: () => 30 * 86_400_000, expiryMs: () => Number.NEGATIVE_INFINITY });
+  await harness.elect();
+  await harness.advance(9999);
+  expect(harness.markers).toEqual([]);
+  await harness.advance(1);
+  expect(harness.markers).not.toEqual([]);
 });
 
 test('an idle ID expires with a tombstone and makes room for another, but one with an open transaction stays', async () => {

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Address } from '../../model/quantities.js';
@@ -7,10 +7,14 @@ import { findGateway } from './find-gateway.js';
 
 const dead = { host: '127.0.0.1', port: 1 };
 
-async function node(state: 'healthy' | 'isolated' | 'frozen'): Promise<Address> {
-  const server = createServer((_, response) => {
+function node(state: 'healthy' | 'isolated' | 'frozen'): Promise<Address> {
+  return serve((_, response) => {
     if (state !== 'frozen') response.end(JSON.stringify({ clusterId: 'c', nodeId: 1, isIsolated: state === 'isolated' }));
-  }).listen(0, '127.0.0.1');
+  });
+}
+
+async function serve(listener: RequestListener): Promise<Address> {
+  const server = createServer(listener).listen(0, '127.0.0.1');
   await once(server, 'listening');
   onTestFinished(() => void server.close().closeAllConnections());
   return { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
@@ -31,4 +35,13 @@ test('settles for an isolated node, and otherwise says why each address failed',
     [dead, refused],
     [dead, refused],
   ]);
+});
+
+test.each([
+  ['application/json', '{"error":{"message":"no controller"}}', 'no controller'],
+  ['text/plain', 'starting\n', 'starting'],
+  ['text/html', '<h1>No backend</h1>', 'it, or a proxy in front of it, responded with HTTP 503'],
+])('a 503 with %s is an outage, and not a foreign web server', async (type, body, text) => {
+  const address = await serve((_, response) => response.writeHead(503, { 'content-type': type }).end(body));
+  expect(await findGateway([address])).toEqual([[address, { kind: 'unavailable', text, hasStatus: false }]]);
 });

@@ -215,6 +215,17 @@ test('over time, silent members are removed, offsets expire and empty groups are
   expect(toPlainState(harness.log.replay())).toEqual([]);
 });
 
+test('offsets do not expire while the clock is unconfirmed', async () => {
+  const harness = await loadedHarness();
+  harness.commit('simple', 1);
+  for (const isConfirmed of [false, true]) {
+    Object.assign(harness.clock, { expiryMs: () => (isConfirmed ? harness.clock.wallMs() : Number.NEGATIVE_INFINITY) });
+    harness.clock.advance(8 * 24 * 3_600_000);
+    harness.log.settle();
+    expect(harness.runtime.groupsCount).toBe(isConfirmed ? 0 : 1);
+  }
+});
+
 test('a forward clock correction does not expire offsets early, even after a restart', async () => {
   const day = 24 * 3_600_000;
   const harness = await loadedHarness();
