@@ -22,8 +22,10 @@ export class SafetyChecker {
   readonly #producerIds = new Set<number>();
 
   afterEvent(run: NodeRun): void {
-    const { isLeader, quorumEpoch, commitIndex } = run.log.state();
-    if (isLeader) claim(this.#controllers, quorumEpoch, run, 'quorum epoch');
+    const { isLeader, quorumEpoch, commitIndex, lastIndex } = run.log.state();
+    // A sole voter leads before its epoch is durable. It sends and commits nothing until then, so a crash may repeat the epoch.
+    const isProvisional = () => commitIndex < lastIndex && run.log.members().filter(({ isVoter }) => isVoter).length === 1;
+    if (isLeader && !isProvisional()) claim(this.#controllers, quorumEpoch, run, 'quorum epoch');
     if (commitIndex > this.#membersIndex) [this.#membersIndex, this.members] = [commitIndex, run.log.members()];
     const { image } = run.controlPlane;
     if (this.#checked.get(run) === image || image.clusterId === undefined) return;
