@@ -49,13 +49,6 @@ export function journalWrites(data) {
     .filter((writes) => writes.length > 0);
 }
 
-/** Flips a bit in the last write of every journal, since a test cannot know the shard of a partition. @param {string} data */
-export function flipBitInLastJournalWrites(data) {
-  const lastWrites = journalWrites(data).flatMap((writes) => writes.slice(-1));
-  if (lastWrites.length === 0) throw new Error(`no journal in ${data} has a write`);
-  for (const write of lastWrites) flipBit(write);
-}
-
 /**
  * The frames of the metadata journal that hold records, oldest first and without their padding.
  * @param {string} data

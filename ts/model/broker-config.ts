@@ -112,22 +112,6 @@ export const brokerSettings = {
     help: 'Peer address of any node of the cluster to join. A node with this setting never founds a cluster, even if it also has quorum.',
   },
   ...memberSettings,
-  'unclean.recovery.timeout.ms': {
-    kind: 'count',
-    value: 'MS',
-    default: 300_000,
-    min: 0,
-    max: 2 ** 31 - 1,
-    help: 'How long a partition stays offline to wait for absent replicas, if those that are running have crashed and may have lost records. Afterwards the longest available log is elected.',
-  },
-  'controller.quorum.recovery.timeout.ms': {
-    kind: 'count',
-    value: 'MS',
-    default: 10_000,
-    min: 0,
-    max: 2 ** 31 - 1,
-    help: 'How long a voter that has crashed waits for absent voters before it helps to elect a controller without them. They may hold metadata that its disk has lost.',
-  },
   'follower-reads': {
     kind: 'flag',
     default: true,

@@ -7,6 +7,22 @@ export const memberSettings = {
     value: 'NAME',
     help: "Rack or availability zone of this node. A partition's replicas are placed in different racks where possible, and Kafka consumers with the same client.rack read from this node. Kafka calls it broker.rack.",
   },
+  'unclean.recovery.timeout.ms': {
+    kind: 'count',
+    value: 'MS',
+    default: 300_000,
+    min: 0,
+    max: 2 ** 31 - 1,
+    help: 'How long a partition stays offline to wait for absent replicas, if those that are running have crashed and may have lost records. Afterwards the longest available log is elected.',
+  },
+  'controller.quorum.recovery.timeout.ms': {
+    kind: 'count',
+    value: 'MS',
+    default: 10_000,
+    min: 0,
+    max: 2 ** 31 - 1,
+    help: 'How long a voter that has crashed waits for absent voters before it helps to elect a controller without them. They may hold metadata that its disk has lost.',
+  },
   'clock.max.skew.ms': {
     kind: 'count',
     value: 'N',

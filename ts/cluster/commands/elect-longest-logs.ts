@@ -5,7 +5,7 @@
 //   the candidates that have reported                       wait for the other replicas
 //   all, and at least two                                   none
 //   the only one                                            short, in case its disk has lost what another replica holds
-//   two, of an `fsync` topic                                short: one faulty disk cannot have shortened both logs
+//   two that agree, of an `fsync` topic                     short: one faulty disk cannot have shortened both logs
 //   fewer                                                   long, or short if the topic allows unclean elections
 //   none                                                    until an operator asks for an unclean election
 
@@ -89,13 +89,14 @@ export function compareLogs(image: Image, name: PartitionName, all: readonly Log
     // An eligible replica has not crashed. It is compared only because it has reported a failure.
     if (present.some(({ nodeId }) => elr.includes(nodeId))) return 'none';
     if (absent.length === 0) return present.length > 1 || reports.length === replicas.length - emptied.length ? 'none' : 'short';
-    const hasTwoSyncedLogs = topic.settings.durability === 'fsync' && present.length > 1;
+    // Either of two logs that have diverged may be the faulty one.
+    const hasTwoSyncedLogs = topic.settings.durability === 'fsync' && present.length > 1 && !haveDiverged(present);
     return hasTwoSyncedLogs || allowsUncleanElection(topic.configs, image.topicDefaults) ? 'short' : 'long';
   };
 
   // A replica that is no candidate may hold an uncommitted batch of a higher epoch in the place of committed ones. It wins only
   // if its log continues the best candidate's.
-  const contenders = present.length > 0 ? present : reports;
+  const contenders = present.length > 0 ? withoutOutvoted(present) : reports;
   const best = latest(contenders);
   const longer = reports.filter((report) => continues(report, best));
   const winner = longer.length > 0 ? latest(longer) : best;
@@ -109,13 +110,37 @@ function latest(reports: readonly LogEndReport[]): LogEndReport {
   return cheapest(reports, [({ leaderEpoch }) => -leaderEpoch, ({ end }) => -end]);
 }
 
+/** The offset up to which two logs are the same, or `undefined` if their reports share no leader epoch. */
+function commonEnd(one: ReplicaLogEnd, other: ReplicaLogEnd): number | undefined {
+  const epochsOf = (log: ReplicaLogEnd) => [log, ...(log.earlierEpochs ?? [])].filter(({ leaderEpoch }) => leaderEpoch >= 0);
+  const ends = epochsOf(one).flatMap(({ leaderEpoch, end }) =>
+    epochsOf(other).flatMap((epoch) => (epoch.leaderEpoch === leaderEpoch ? Math.min(end, epoch.end) : [])),
+  );
+  return ends.length > 0 ? Math.max(...ends) : undefined;
+}
+
 /** Whether `log` is longer than `prefix`, and agrees with it. A log without batches agrees with any other. */
 function continues(log: ReplicaLogEnd, prefix: ReplicaLogEnd): boolean {
-  if (log.end <= prefix.end) return false;
-  if (log.leaderEpoch < 0 || prefix.leaderEpoch < 0) return true;
-  return [log, ...(log.earlierEpochs ?? [])].some(
-    ({ leaderEpoch, end }) => leaderEpoch === prefix.leaderEpoch && end >= prefix.end,
-  );
+  return log.end > prefix.end && (log.leaderEpoch < 0 || prefix.leaderEpoch < 0 || commonEnd(log, prefix) === prefix.end);
+}
+
+function pairsOf<T>(items: readonly T[]): readonly (readonly [T, T])[] {
+  return items.flatMap((one, index) => items.slice(index + 1).map((other) => [one, other] as const));
+}
+
+function haveDiverged(logs: readonly ReplicaLogEnd[]): boolean {
+  return pairsOf(logs).some(([one, other]) => (commonEnd(one, other) ?? Infinity) < Math.min(one.end, other.end));
+}
+
+/**
+ * A disk that was rolled back can hold a batch of a higher epoch that its replica has since truncated. Two intact candidates
+ * agree on every committed record, so a log that contradicts what two candidates agree on must not win.
+ */
+function withoutOutvoted(candidates: readonly LogEndReport[]): readonly LogEndReport[] {
+  if (candidates.length < 3) return candidates;
+  const agreements = pairsOf(candidates).map(([one, other]) => ({ log: one, end: commonEnd(one, other) ?? 0 }));
+  const { log, end } = cheapest(agreements, [(agreement) => -agreement.end]);
+  return candidates.filter((candidate) => (commonEnd(candidate, log) ?? end) >= end);
 }
 
 /** Elects the longest log of each partition whose wait, which the controller has timed, is over. */

@@ -234,6 +234,15 @@ describe('comparing logs', () => {
     },
   );
 
+  test('a rolled-back log with a batch of a higher epoch does not win against two that agree, and one alone waits', () => {
+    const cluster = new OnePartition();
+    cluster.restartAfterPowerCut(1, 2, 3);
+    const rolledBack = { ...cluster.report(1, 5, 11), earlierEpochs: [{ leaderEpoch: 4, end: 10 }] };
+    expect(cluster.compare(rolledBack, cluster.report(2, 4, 20))).toMatchObject({ wait: 'long' });
+    expect(cluster.compare(rolledBack, cluster.report(2, 4, 20), cluster.report(3, 4, 19))).toMatchObject({ longest: [2] });
+    expect(cluster.compare(rolledBack, cluster.report(2, 4, 10), cluster.report(3, 4, 9))).toMatchObject({ longest: [1] });
+  });
+
   test('a report from an earlier run does not count', () => {
     const cluster = new OnePartition();
     cluster.restartAfterPowerCut(1, 2, 3);
