@@ -16,7 +16,7 @@ import type { TopicId } from '../model/ids.js';
 import { isCoordinatorTopic, offsetsTopic, transactionsTopic } from '../model/internal-topics.js';
 import type { LogLevel } from '../model/log-level.js';
 import { nodeSettings } from '../model/node-settings.js';
-import type { Clock, ConnectionUsage, Failure } from '../model/ports.js';
+import type { Clock, ConnectionUsage, Failure, SystemClock } from '../model/ports.js';
 import { formatAddress } from '../model/quantities.js';
 import type { ReplicaLogEnd } from '../model/replication.js';
 import { failed, ok, type Result } from '../model/result.js';
@@ -77,7 +77,7 @@ export interface NodeAddresses {
 }
 
 export interface NodeEnvironment {
-  readonly clock: Clock;
+  readonly clock: SystemClock;
   /** The memory that `clock` reads. */
   readonly time: SharedTime;
   readonly log: Logger;

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Logger } from 'pino';
 import type { BrokerConfig } from '../model/broker-config.js';
 import { usesTls } from '../model/listeners.js';
-import type { Clock } from '../model/ports.js';
+import type { SystemClock } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { createTlsCredentials, type PemFiles, type TlsCredentials } from '../native/tls.js';
 import { nodeCertificateError } from '../peer/node-certificate.js';
@@ -20,7 +20,7 @@ const fileSizeMax = 4 << 20;
 type Prefix = 'ssl' | 'peer.ssl';
 
 export interface TlsFilesPorts {
-  readonly clock: Clock;
+  readonly clock: SystemClock;
   readonly log: Pick<Logger, 'info' | 'warn'>;
 }
 
@@ -82,6 +82,8 @@ export class TlsFiles {
       schedule();
     };
     const schedule = () => {
+      // With its own wrong clock, a node would keep its connections and its roles, but fail every new connection to a peer.
+      this.#credentials.setTime(this.#ports.clock.rawWallMs());
       this.#cancelTimer = this.#ports.clock.after(this.#isSettling ? settleMs : checkIntervalMs, () => void check());
     };
     report();

@@ -6,6 +6,7 @@ use crate::io::socket::tls::{PemFiles, TlsCredentials, TlsVersions};
 use napi::bindgen_prelude::Either;
 use napi_derive::napi;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 static CREDENTIALS: LazyLock<Registry<TlsCredentials>> = LazyLock::new(Registry::default);
 
@@ -43,6 +44,12 @@ impl BindingTlsCredentials {
     #[napi]
     pub fn reload(&self, files: BindingPemFiles) -> Option<String> {
         guarded(|| self.credentials.reload(files.borrowed()).err())
+    }
+
+    /// Sets the time against which all threads check the dates of certificates. It advances by itself.
+    #[napi]
+    pub fn set_time(&self, wall_ms: f64) {
+        guarded(|| self.credentials.set_time(Duration::from_millis(wall_ms as u64)));
     }
 }
 

@@ -140,3 +140,26 @@ test(
   },
   timeoutMs,
 );
+
+test(
+  'a running node whose clock jumps outside the dates of the certificates still accepts new connections from other nodes',
+  async () => {
+    const [root, host] = await Promise.all([newDirectory(), reserveHost()]);
+    const [first, second, third] = [join(root, 'first'), join(root, 'second'), join(root, 'third')];
+    const ports = (base: number) => ['kafka', 'gateway', 'peer'].map((name, index) => `--${name}-port=${base + index}`);
+    const joining = ['--host', host, '--from', first, '--join', `${host}:19112`];
+    await initSecure(first, '--host', host, ...ports(19110));
+    await initSecure(second, ...joining, ...ports(19120), '--node-id', '2');
+    await initSecure(third, ...joining, ...ports(19130), '--node-id', '3');
+    const clock = new FaultyClock(join(root, 'clock'));
+    const options = ['--config', join(first, 'millrace.config.json'), '--shards', '1'];
+    const node = await startNode(join(first, 'data'), options, { env: clock.env });
+    const [restarted] = await Promise.all([startInitialized(second, '--shards', '1'), startInitialized(third, '--shards', '1')]);
+    clock.set(-30 * dayMs);
+    await expect.poll(() => node.log.join(), patience).toContain("behind the cluster's time");
+    await restarted.kill('SIGTERM');
+    await startInitialized(second, '--shards', '1');
+    expect(node.log.join()).not.toContain('TLS failed');
+  },
+  timeoutMs,
+);

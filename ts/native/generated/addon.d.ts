@@ -798,6 +798,8 @@ export interface BindingTlsCredentials {
    * which case nothing changes.
    */
   reload(files: PemFiles): string | null
+  /** Sets the time against which all threads check the dates of certificates. It advances by itself. */
+  setTime(wallMs: number): void
 }
 
 /** One end of a mutual TLS connection, without its socket. It must not be used after `close` or `detach`. */

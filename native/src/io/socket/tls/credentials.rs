@@ -8,12 +8,14 @@ use super::session::TlsSession;
 use rustls::client::Resumption;
 use rustls::crypto::{ring, CryptoProvider};
 use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, ClientConnection, Error, RootCertStore, ServerConfig, ServerConnection, SupportedProtocolVersion};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 /// Whether a server asks its clients for a certificate, like Kafka's `ssl.client.auth`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +44,20 @@ pub enum TlsVersions {
 
 pub struct TlsCredentials {
     versions: TlsVersions,
+    clock: Arc<CertificateClock>,
     current: Mutex<Configs>,
+}
+
+/// The time against which the dates of certificates are checked: the last time that was set, advanced by the monotonic clock.
+/// Until then it is the system clock.
+#[derive(Debug, Default)]
+struct CertificateClock(Mutex<Option<(Duration, Instant)>>);
+
+impl TimeProvider for CertificateClock {
+    fn current_time(&self) -> Option<UnixTime> {
+        let set = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(set.map_or_else(UnixTime::now, |(since_epoch, at)| UnixTime::since_unix_epoch(since_epoch + at.elapsed())))
+    }
 }
 
 struct Configs {
@@ -62,12 +77,18 @@ const NO_AUTHORITIES: &str = "no certificate authority is configured";
 impl TlsCredentials {
     /// Returns an error message if the files are unusable. The message never quotes them.
     pub fn new(files: PemFiles<'_>, versions: TlsVersions) -> Result<Self, String> {
-        Ok(Self { versions, current: Mutex::new(Configs::new(files, versions)?) })
+        let clock = Arc::default();
+        Ok(Self { versions, current: Mutex::new(Configs::new(files, versions, &clock)?), clock })
+    }
+
+    /// Makes later handshakes check certificates against this time instead of the system clock, which may be wrong.
+    pub fn set_time(&self, since_epoch: Duration) {
+        *self.clock.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((since_epoch, Instant::now()));
     }
 
     /// Replaces the credentials. After an error, the previous ones stay in use.
     pub fn reload(&self, files: PemFiles<'_>) -> Result<(), String> {
-        let configs = Configs::new(files, self.versions)?;
+        let configs = Configs::new(files, self.versions, &self.clock)?;
         *self.lock() = configs;
         Ok(())
     }
@@ -97,7 +118,7 @@ impl TlsCredentials {
 }
 
 impl Configs {
-    fn new(files: PemFiles<'_>, versions: TlsVersions) -> Result<Self, String> {
+    fn new(files: PemFiles<'_>, versions: TlsVersions, clock: &Arc<CertificateClock>) -> Result<Self, String> {
         let provider = provider();
         let versions: &[&SupportedProtocolVersion] = match versions {
             TlsVersions::Tls12And13 => &[&rustls::version::TLS13, &rustls::version::TLS12],
@@ -105,7 +126,8 @@ impl Configs {
         };
         let identity = Arc::new(SingleCertAndKey::from(certified_key(files, &provider)?));
         let server_config = |verifier: Arc<dyn ClientCertVerifier>| {
-            let builder = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(versions);
+            let builder =
+                ServerConfig::builder_with_details(Arc::clone(&provider), clock.clone()).with_protocol_versions(versions);
             let builder = builder.expect("ring supports both versions").with_client_cert_verifier(verifier);
             let mut config = builder.with_cert_resolver(identity.clone());
             config.ignore_client_order = true;
@@ -118,7 +140,7 @@ impl Configs {
         let roots = Arc::new(root_store(authorities)?);
         let verifier = || WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
         let has_roots = "the store has at least one authority";
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(versions);
+        let builder = ClientConfig::builder_with_details(Arc::clone(&provider), clock.clone()).with_protocol_versions(versions);
         let builder = builder.expect("ring supports both versions").with_root_certificates(Arc::clone(&roots));
         let mut client = builder.with_client_cert_resolver(identity.clone());
         client.resumption = Resumption::disabled();
