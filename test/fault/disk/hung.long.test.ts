@@ -90,6 +90,8 @@ test.for([
   );
   await Promise.all(clients.map(producerProgress));
   if (variant.blockedCount !== 2) {
+    // By now the filesystem's own journal waits for the device, so a data thread that wrote to a file would block.
+    await sleep(8000);
     const listing = async () => (await promisify(execFile)('kcat', ['-L', '-b', hung.kafka, '-t', topic, '-m', '20'])).stdout;
     await expect.poll(listing, patience).toMatch(/leader [23],/);
   }

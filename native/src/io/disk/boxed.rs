@@ -25,6 +25,10 @@ impl<T: Io + ?Sized> Io for Box<T> {
         (**self).wait(completions);
     }
 
+    fn forbid_inline_writes(&mut self) {
+        (**self).forbid_inline_writes();
+    }
+
     fn open_shared(&mut self, path: &Path) -> Option<SharedFile> {
         (**self).open_shared(path)
     }
