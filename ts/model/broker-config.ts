@@ -109,7 +109,7 @@ export const brokerSettings = {
   },
   join: {
     kind: 'address',
-    help: 'Peer address of any node of the cluster to join. A node with this setting never founds a cluster, even if it also has quorum.',
+    help: 'Peer address of any node of the cluster to join, instead of founding one.',
   },
   ...memberSettings,
   'follower-reads': {
