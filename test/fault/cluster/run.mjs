@@ -23,6 +23,8 @@ import { VolatileTopic } from './volatile.mjs';
 
 /** How long the cluster and its clients may take for each step of their recovery, or to work around a faulty node. */
 const recoverySecondsMax = 60;
+/** On a busy machine, a JVM can need more than a minute to start and log in. */
+const startSecondsMax = 240;
 const progressIntervalMs = 10_000;
 const replicationFactor = 3;
 /** One transactional client is killed in every so many episodes. */
@@ -106,6 +108,10 @@ export class Run {
     await this.#transactions?.start(client, this.#programs.transactors, access);
     await client.close();
     this.#clients.start(this.#programs.workloads, access);
+    await until(startSecondsMax, () => {
+      if (!this.#report.isClean) return undefined;
+      return this.#clients.findWaitingProducer(0) ?? this.#transactions?.load.findStuck(0);
+    });
     if (await this.#awaitRecovery()) this.#report.print(`${ids.length} nodes serve ${this.#options.libraries.join(', ')}`);
     // The clients' own startup is not a gap.
     this.#clients.gaps.takeLongest();
