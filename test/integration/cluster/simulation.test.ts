@@ -136,8 +136,8 @@ test('after all nodes have died, the new controller fences its own earlier run a
     await simulation.heal();
     for (const nodeId of simulation.nodes) simulation.crash(nodeId, 'kill');
     for (const nodeId of [1, 2]) simulation.start(nodeId);
-    await simulation.advance(25_000);
-    // Node 3 may be the only one that has lost no record, so neither of the others may lead without it.
+    await simulation.advance(14_000);
+    // The controller was elected after 10 s. Node 3 may be the only one that has lost no record, so it gets 5 s more.
     const { partitions } = controllerOf(simulation).controlPlane.image.byName.get('t') ?? {};
     expect(partitions).toMatchObject(Array(2).fill({ isr: [], elr: [3] }));
     await simulation.heal();

@@ -5,7 +5,7 @@
 //   the candidates that have reported                       wait for the other replicas
 //   all, and at least two                                   none
 //   the only one                                            short, in case its disk has lost what another replica holds
-//   two that agree, of an `fsync` topic                     short: one faulty disk cannot have shortened both logs
+//   two that agree                                          short: one faulty disk cannot have shortened both logs
 //   fewer                                                   long, or short if the topic allows unclean elections
 //   none                                                    until an operator asks for an unclean election
 
@@ -90,8 +90,8 @@ export function compareLogs(image: Image, name: PartitionName, all: readonly Log
     if (present.some(({ nodeId }) => elr.includes(nodeId))) return 'none';
     if (absent.length === 0) return present.length > 1 || reports.length === replicas.length - emptied.length ? 'none' : 'short';
     // Either of two logs that have diverged may be the faulty one.
-    const hasTwoSyncedLogs = topic.settings.durability === 'fsync' && present.length > 1 && !haveDiverged(present);
-    return hasTwoSyncedLogs || allowsUncleanElection(topic.configs, image.topicDefaults) ? 'short' : 'long';
+    const haveTwoAgreed = present.length > 1 && !haveDiverged(present);
+    return haveTwoAgreed || allowsUncleanElection(topic.configs, image.topicDefaults) ? 'short' : 'long';
   };
 
   // A replica that is no candidate may hold an uncommitted batch of a higher epoch in the place of committed ones. It wins only

@@ -255,7 +255,7 @@ describe('comparing logs', () => {
   test.each([
     [{}, [1, 2], 'short'],
     [{}, [1], 'long'],
-    [buffered, [1, 2], 'long'],
+    [buffered, [1, 2], 'short'],
     [{ 'unclean.leader.election.enable': 'true' }, [1], 'short'],
   ] as const)('with the configs %j and the candidates %j of three, the wait is %s', (configs, nodes, wait) => {
     const cluster = new OnePartition(configs);
