@@ -153,8 +153,7 @@ async function cutPowerAfterWriteBack({ nodes, bufferedTopicId }, nodeId) {
 }
 
 /** Starts the victim, and does what docs/operating/repair.md tells an operator. @param {Target} target @param {Damage} damage */
-async function restart(target, damage) {
-  const { nodes, victim, print, waitFor, scrub } = target;
+async function restart({ nodes, victim, others, print, waitFor, scrub }, damage) {
   const startsWith = async (/** @type {readonly string[]} */ ...options) => {
     let isRefused = false;
     nodes.start(victim, { options, onDamage: () => (isRefused = true) });
@@ -164,37 +163,18 @@ async function restart(target, damage) {
   if (damage === damages.none) return nodes.start(victim);
   if (!(await startsWith())) {
     print(`  node ${victim} refuses to start, and is given --quarantine-corrupt`);
-    if (!(await startsWith('--quarantine-corrupt')) && (await waitFor(() => bringOnline(target)))) {
+    if (!(await startsWith('--quarantine-corrupt'))) {
+      const isOnline = await waitFor(async () => {
+        const offline = (await admin.partitionStatesAt(addressOf(others[0] ?? 0, 'kafka'))).find(({ leader }) => leader < 0);
+        return offline && `node ${victim} cannot be emptied while ${offline.name} is offline`;
+      });
+      if (!isOnline) return;
       print(`  node ${victim} still refuses, and is given an empty directory`);
       rmSync(nodes.dataOf(victim), { recursive: true });
       nodes.start(victim);
     }
   }
   if (damage.needsScrub) await scrub();
-}
-
-/**
- * After a power cut of all nodes, `buffered` partitions wait minutes for the victim unless an operator elects their leaders.
- * All others must come online by themselves. Describes a partition that is still offline.
- * @param {Target} target
- */
-async function bringOnline({ nodes, victim, others }) {
-  const starting = others.find((nodeId) => !nodes.isReady(nodeId));
-  if (starting !== undefined) return `node ${starting} is not ready`;
-  const client = await nodes.access.connect();
-  try {
-    const offline = (await client.admin.listTopics()).flatMap(({ name, durability, partitions }) =>
-      partitions.filter(({ leaderId }) => leaderId === 0).map(({ partition }) => ({ topic: name, partition, durability })),
-    );
-    const partitions = offline
-      .filter(({ durability }) => durability === 'buffered')
-      .map(({ topic, partition }) => ({ topic, partition }));
-    if (partitions.length > 0 && partitions.length === offline.length)
-      await client.admin.electLeaders({ type: 'unclean', partitions });
-    return offline[0] && `node ${victim} cannot be emptied while ${offline[0].topic}-${offline[0].partition} is offline`;
-  } finally {
-    await client.destroy();
-  }
 }
 
 /** Leaves either nothing, or enough for the node to notice before a write fails. @param {Target} target @param {readonly number[]} nodeIds */
