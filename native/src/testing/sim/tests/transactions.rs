@@ -225,11 +225,14 @@ fn a_transaction_stays_open_until_its_marker_is_replicated_and_reopens_if_that_i
 fn a_replayed_marker_does_not_count_before_the_high_watermark_has_passed_it() {
     let mut fixture = Fixture::replica(1, small_log());
     fixture.assign(&role(1, 1));
+    // Gaining other replicas takes a checkpoint.
+    fixture.run_until_idle();
+    let checkpoints = fixture.store().counters().checkpoints;
     fixture.verify((1, 0));
     fixture.submit(id(1), &data((1, 0), 0));
     fixture.try_submit(id(1), &marker((1, 0), COMMIT, 0), Coordinator);
     assert!(fixture.run_until(|fixture| fixture.offsets().durable_end == Offset(2)));
-    assert_eq!(fixture.store().counters().checkpoints, 0);
+    assert_eq!(fixture.store().counters().checkpoints, checkpoints);
     fixture.reopen_after_power_loss(1);
     fixture.assign(&role(1, 2));
     let last_stable_at = |end| {
