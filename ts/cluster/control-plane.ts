@@ -312,14 +312,15 @@ export class ControlPlane {
   /** Replays the metadata log and sets out to register this node. `onReady` or `onFatal` follows, perhaps much later. */
   start(): void {
     const { raft } = this.#replica;
-    const { log, peers, identity, description, settings, timeouts = defaultFailureTimeouts } = this.#options;
+    const { log, peers, identity, settings, timeouts = defaultFailureTimeouts } = this.#options;
     const others = raft.members.map(({ member }) => nodeOf(member)).filter((nodeId) => nodeId !== identity.nodeId);
     if (peers === undefined && (others.length > 0 || raft.state.member !== identity.nodeId)) {
       this.#fatal('wrongUsage', 'the data directory belongs to a cluster of several nodes: start this node with --peer');
       return;
     }
     if (raft.isBlank && peers?.quorum.length === 0 && peers.join === undefined) this.#log.onFoundingAlone();
-    if (peers !== undefined && !description.hasStoppedCleanly) log.guardVotes(ticksIn(settings.quorumRecoveryTimeoutMs));
+    // A clean stop is no evidence here: a disk that forgets a whole run returns to the clean stop before it.
+    if (peers !== undefined) log.guardVotes(ticksIn(settings.quorumRecoveryTimeoutMs));
     log.setElectionTicks(ticksIn(timeouts.electionMs));
     raft.start();
     if (this.#bootstrap.isMember && raft.members.filter(({ isVoter }) => isVoter).length === 1) raft.campaign();

@@ -21,7 +21,7 @@ export const memberSettings = {
     default: 10_000,
     min: 0,
     max: 2 ** 31 - 1,
-    help: 'How long a voter that has crashed waits for absent voters before it helps to elect a controller without them. They may hold metadata that its disk has lost.',
+    help: 'How long a voter that has just started waits for absent voters before it helps to elect a controller without them. They may hold metadata that its disk has lost.',
   },
   'clock.max.skew.ms': {
     kind: 'count',

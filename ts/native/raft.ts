@@ -63,7 +63,7 @@ export class Consensus {
     return this.#native.foundWith(content) ?? undefined;
   }
 
-  /** After a crash: withholds this node's vote until it has heard from the other voters, for at most this long. */
+  /** At the start: withholds this node's vote until it has heard from the other voters, for at most this long. */
   guardVotes(waitTicks: number): void {
     this.#native.guardVotes(waitTicks);
   }

@@ -2,7 +2,7 @@
 //!
 //! Raft assumes that a voter keeps what it has acknowledged. Suppose that an entry is committed on voters A and B, and that A's
 //! disk forgets it in a power cut. A and C are then a majority without the entry, and their leader would overwrite it on B.
-//! A voter that has crashed therefore first hears how long the other logs are, and votes only for the longest. Every voter
+//! A voter that starts therefore first hears how long the other logs are, and votes only for the longest. Every voter
 //! without a leader announces its log in a pre-vote request on each tick, so this needs no message of its own.
 
 use super::stored::StoredLog;
@@ -18,7 +18,7 @@ const SILENT_TICKS_MAX: u32 = 10;
 /// The term and index of a log's last entry. Raft prefers the greater one.
 pub type LogEnd = (u64, u64);
 
-/// Withholds the vote of a node that has crashed, until it has caught up with a leader or has waited long enough.
+/// Withholds the vote of a node that has started, until it has caught up with a leader or has waited long enough.
 pub struct VoteGuard {
     /// The log ends that the other voters have announced.
     announced: BTreeMap<u64, LogEnd>,

@@ -318,7 +318,7 @@ impl Consensus {
         Ok((self.node.raft.raft_log.last_index(), self.node.raft.term))
     }
 
-    /// Call this at the start if the node has crashed, so that its log may have lost entries. See `lost_entries.rs`.
+    /// Call this when a node starts, because its disk may have lost entries. See `lost_entries.rs`.
     pub fn guard_votes(&mut self, wait_ticks: u32) {
         self.vote_guard = Some(VoteGuard::new(wait_ticks));
     }

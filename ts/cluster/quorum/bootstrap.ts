@@ -136,7 +136,7 @@ export class Bootstrap {
     }
     const voters = replica.raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => nodeOf(member));
     if (!this.#ports.isRegistered())
-      return `a majority of the voters (nodes ${voters.sort((a, b) => a - b).join(', ')}) must be running and reachable; after a crash they wait up to controller.quorum.recovery.timeout.ms for the rest`;
+      return `a majority of the voters (nodes ${voters.sort((a, b) => a - b).join(', ')}) must be running and reachable; they then wait up to controller.quorum.recovery.timeout.ms for the rest`;
     const missing = this.#missingVoters();
     return missing.length > 0
       ? `these nodes in --quorum have not joined yet: ${missing.join(', ')}`
