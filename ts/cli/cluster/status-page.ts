@@ -62,7 +62,8 @@ function summary({ cluster, node }: StatusReport): string {
   ];
   if (offline > 0)
     lines.push(
-      'start the nodes that hold the offline partitions; if their data is gone for good: millrace cluster elect-leaders --unclean',
+      "start the nodes that hold the offline partitions; the controller's log says which partitions get a leader without them",
+      'if their data is gone for good: millrace cluster elect-leaders --unclean --topic NAME --partition N',
     );
   if (notOnPreferredLeader > 0)
     lines.push(

@@ -128,8 +128,8 @@ export class LongestLogElections {
       const comparison = compareLogs(replica.image, partition, reports);
       if (comparison?.wait !== election.timer?.wait) election.timer = comparison && { wait: comparison.wait, since: this.#ticks };
       const { timer } = election;
-      if (comparison === undefined || timer === undefined || timer.wait === 'operator') continue;
-      this.#reviewWithin(waitTicks);
+      if (comparison === undefined || timer === undefined) continue;
+      if (timer.wait !== 'operator' || !timer.isLogged) this.#reviewWithin(waitTicks);
       const waitedMs = (this.#ticks - timer.since) * tickMs;
       if (waitedMs >= waitsMs[timer.wait]) due.push({ ...partition, ...comparison });
       else if (waitedMs >= shortWaitMs && !timer.isLogged) {
@@ -137,7 +137,11 @@ export class LongestLogElections {
         waiting.push({ ...partition, ...comparison });
       }
     }
-    this.#warn(waiting, waitingText);
+    for (const [wait, text] of Object.entries(waitingTexts))
+      this.#warn(
+        waiting.filter((partition) => partition.wait === wait),
+        text,
+      );
     if (due.length === 0 || this.#isElecting) return;
     this.#isElecting = true;
     controller.submit(
@@ -167,7 +171,12 @@ export class LongestLogElections {
 
 type Compared = PartitionName & LogComparison;
 
-const waitingText =
-  'partitions wait up to unclean.recovery.timeout.ms for absent nodes, because the replicas that are running have crashed and ' +
-  'may have lost records; start those nodes, or run millrace cluster elect-leaders --unclean';
+const waitingTexts = {
+  long:
+    'partitions wait up to unclean.recovery.timeout.ms for absent nodes, because the replicas that are running have crashed and may ' +
+    'have lost records; start those nodes, or end the wait with millrace cluster elect-leaders --unclean --topic NAME --partition N',
+  operator:
+    'partitions stay offline, because the replicas that are running lack committed records; start the absent nodes, or give ' +
+    'those records up with millrace cluster elect-leaders --unclean --topic NAME --partition N',
+};
 const gaveUpText = 'partitions have a leader without the absent nodes, which may hold records that it lacks';

@@ -14,7 +14,7 @@ const namesMax = 10;
 const changeKinds: readonly ChangeKind[] = [
   {
     level: 'warn',
-    text: 'partitions are led by the longest log that was found, because their available replicas had all crashed',
+    text: 'partitions are led by the longest log that was found, after a crash or a recovery',
     matches: (before, after) => after.uncleanEpoch !== before.uncleanEpoch && before.lastKnownElr.length > 0,
   },
   {

@@ -177,7 +177,9 @@ export class HttpHandler {
     const outage = this.#outageFor(request, route);
     if (outage !== undefined) return failureAt(route.path, outage);
     const identified = await authenticate(operations, request);
-    const rejection = identified.ok ? undefined : identified.error;
+    // A node that is starting with an empty directory knows no user, and must not blame the password.
+    const knowsUsers = operations.routing.view.security.tables.users.size > 0;
+    const rejection = identified.ok ? undefined : ((knowsUsers ? undefined : this.#outageFor(request)) ?? identified.error);
     if (rejection !== undefined && route.access !== 'public') return failureAt(route.path, rejection);
     const caller: Caller = identified.ok ? identified.value : { principal: anonymous(request.transport.host) };
     const access = new Access(operations, {
