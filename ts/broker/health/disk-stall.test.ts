@@ -41,10 +41,22 @@ function createFixture() {
   return { run, thread, cluster };
 }
 
-test('stalls that are shorter than the timeout change nothing, however many there are', async () => {
+test('stalls that are shorter than the timeout change nothing, while the disk works a third of the time', async () => {
   const { run } = createFixture();
-  for (let round = 0; round < 5; round++) expect([...(await run(4500, true)), ...(await run(500, false))]).toEqual([]);
+  for (let round = 0; round < 5; round++) expect([...(await run(4500, true)), ...(await run(3000, false))]).toEqual([]);
 });
+
+test.each([true, false])(
+  'a disk that is nearly always in a short stall fails over if the other disks work: %s',
+  async (othersWork) => {
+    const { run, cluster } = createFixture();
+    cluster.haveWorkingDisks = othersWork;
+    const events: string[] = [];
+    for (let round = 0; round < 8; round++) events.push(...(await run(4000, true)), ...(await run(500, false)));
+    expect(events).toEqual(othersWork ? ['failed-over', 'close all'] : ['stalled']);
+    expect((await run(10_000, false)).at(-1)).toBe('working');
+  },
+);
 
 test('a node with a hung disk fails over, disconnects its clients once there are new leaders, and comes back', async () => {
   const { run, cluster } = createFixture();

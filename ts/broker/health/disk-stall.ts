@@ -4,6 +4,9 @@
 //      ▲  ◄──────────────the probe ends────────────────┘                                   │     ▲ another stall
 //      └──────────────six probes end in time────────── recovering ◄──────the probe ends────┘─────┘
 //
+// A disk that stalls again and again, each time for less than the timeout, counts as stalled too: it would slow down every
+// partition that has a replica on it.
+//
 // While the disks of most voters stall too, no leader could change, and a report would only move leaderships once they are back.
 
 import { constants, open } from 'node:fs/promises';
@@ -33,6 +36,8 @@ export interface DiskStallPorts {
 /** Time is counted in polls, so that a process that was paused does not blame its disk. */
 const stalledPolls = 10;
 const slowPolls = 5;
+/** The same limits for the polls that found a probe waiting, among the last 30. One stall below the timeout has at most 9. */
+const recentPolls = { count: 30, stalled: 21, slow: 12 };
 /** Disks that have stalled together do not come back in the same instant. */
 const quorumPollsMin = 2;
 /** A disk that works for a moment between two stalls must not get its replicas back in sync, where they would delay producers. */
@@ -65,6 +70,8 @@ export class DiskStall {
   readonly #intervalMs: number;
   readonly #probe: RepeatedOperation;
   readonly #threads: readonly RepeatedOperation[];
+  /** For each recent poll, whether the probe was waiting. */
+  #recentWaits: readonly boolean[] = [];
   #state: DiskState = 'working';
   #quorumPolls = 0;
   #goodProbes = 0;
@@ -84,11 +91,18 @@ export class DiskStall {
 
   /** Whether the disk is at least halfway to a stall. */
   get isSlow(): boolean {
-    return this.#probe.waitedPolls >= slowPolls || this.#ports.hasStalledShard();
+    return this.#probe.waitedPolls >= slowPolls || this.#recentWaitsCount >= recentPolls.slow || this.#ports.hasStalledShard();
+  }
+
+  get #recentWaitsCount(): number {
+    return this.#recentWaits.filter((hasWaited) => hasWaited).length;
   }
 
   start(): void {
     this.#probe.poll();
+    // One long stall says nothing about the disk once it has ended.
+    const { waitedPolls } = this.#probe;
+    this.#recentWaits = waitedPolls >= stalledPolls ? [] : [...this.#recentWaits, waitedPolls > 0].slice(-recentPolls.count);
     this.#quorumPolls = this.isSlow && this.#ports.pollVoters() ? this.#quorumPolls + 1 : 0;
     const state = this.#nextState();
     if (state !== this.#state) {
@@ -108,7 +122,8 @@ export class DiskStall {
 
   #nextState(): DiskState {
     const hasFailedOver = this.#state === 'failed-over' || this.#state === 'recovering';
-    if (this.#probe.waitedPolls >= stalledPolls || this.#ports.hasStalledShard())
+    const isChronic = this.#recentWaitsCount >= recentPolls.stalled;
+    if (this.#probe.waitedPolls >= stalledPolls || isChronic || this.#ports.hasStalledShard())
       return hasFailedOver || this.#quorumPolls > quorumPollsMin ? 'failed-over' : 'stalled';
     return hasFailedOver && this.#goodProbes < recoveredProbes ? 'recovering' : 'working';
   }
