@@ -143,7 +143,7 @@ function withoutOutvoted(candidates: readonly LogEndReport[]): readonly LogEndRe
   return candidates.filter((candidate) => (commonEnd(candidate, log) ?? end) >= end);
 }
 
-/** Elects the longest log of each partition whose wait, which the controller has timed, is over. */
+/** Elects the longest log of each partition in `waited`. These partitions have waited long enough for absent replicas. */
 export function electLongestLogs(
   image: Image,
   waited: readonly (PartitionName & { readonly wait: ElectionWait })[],

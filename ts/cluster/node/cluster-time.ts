@@ -22,7 +22,7 @@ export interface NodeTime {
   readonly offsetMs: number;
   /** The monotonic time until which `offsetMs` may be used for expiry. Negative infinity if it is not confirmed. */
   readonly confirmedUntilMs: number;
-  /** The cluster's time, jumps included. NaN if the node has only its system clock. */
+  /** The time that a majority of the nodes agree on, which can jump. NaN if the node has only its system clock. */
   readonly latestOffsetMs: number;
   readonly skewMaxMs: number;
 }
