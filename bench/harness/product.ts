@@ -21,6 +21,7 @@ const kafka = 'wire/kafka';
 const frames = (await load(`${kafka}/frames.js`)) as typeof import('../../ts/wire/kafka/frames.js');
 export const { encodeRequest, responseHeaderVersion } = frames;
 export const { Reader } = (await load(`${kafka}/reader.js`)) as typeof import('../../ts/wire/kafka/reader.js');
+export const { apis: kafkaApis } = (await load(`${kafka}/apis.js`)) as typeof import('../../ts/wire/kafka/apis.js');
 const apis = `${kafka}/schema`;
 export const { produce } = (await load(`${apis}/00-produce.js`)) as typeof import('../../ts/wire/kafka/schema/00-produce.js');
 export const { fetch: fetchApi } = (await load(`${apis}/01-fetch.js`)) as typeof import('../../ts/wire/kafka/schema/01-fetch.js');

@@ -107,6 +107,21 @@ export const nodeScenarios: readonly Scenario[] = [
     secondsMax: 480,
   },
   {
+    name: 'hostile-client',
+    program: 'hostile-client.js',
+    cases: cases('empty token', 'user'),
+    coresAwake: ['none'],
+    headline: { ours: 'attacked_p99_ms', peer: 'usual_p99_ms', unit: 'ms p99' },
+    goals: [atMost('p99_ratio', 2), atMost('memory_share', 1)],
+    remarks: [
+      remark('worst_request', 'was the worst request'),
+      remark('attacked_max_ms', 'ms at most'),
+      remark('peak_mib', 'MiB at the peak'),
+    ],
+    secondsMax: 1500,
+    showsLines: true,
+  },
+  {
     name: 'connection-storm',
     cases: cases('5000'),
     ...storm('bare', 'uWebSockets.js'),

@@ -50,6 +50,8 @@ export const startSections: readonly HelpSection[] = [
     'connections-per-address-max',
     'subscriptions-max',
     'requests-max',
+    'request.elements.max',
+    'request.unusual.elements.per.second',
     'message-size-max',
     'in-flight-size-max',
     'idle-seconds-max',

@@ -58,6 +58,7 @@ import { VerificationQueues } from './operations/verification-queues.js';
 import { ProxyClient, type ProxyClientPorts } from './proxy/client.js';
 import { ProxyServer } from './proxy/server.js';
 import { QuotaEnforcer } from './quotas/quota-enforcer.js';
+import { RequestScheduler } from './requests/scheduler.js';
 import { Routing } from './routing.js';
 import type { GatewaySettings } from './settings.js';
 import { ShardCalls } from './shard-calls.js';
@@ -164,6 +165,7 @@ export class Gateway implements Deadline {
   readonly webSockets: NativeWebSocketServer | undefined;
   readonly #http: HttpHandler;
   readonly #admission: Admission;
+  readonly #scheduler: RequestScheduler;
   readonly #fetch: Fetch;
   readonly #fetchMemory: MemoryBudget;
   readonly kafkaServer: KafkaServer | undefined;
@@ -219,6 +221,12 @@ export class Gateway implements Deadline {
     });
     const operations = this.#createOperations(routing);
     this.operations = operations;
+    this.#scheduler = new RequestScheduler(settings.requests, {
+      ...ports,
+      authorizer: operations.authorizer,
+      nextTurn: setImmediate,
+      count: this.#metrics.requestCosts,
+    });
     this.#proxyServer = new ProxyServer(settings, {
       ...proxy,
       routing,
@@ -232,6 +240,7 @@ export class Gateway implements Deadline {
     this.kafkaServer = this.#createKafkaServer(operations);
     this.#connectionPorts = {
       operations,
+      scheduler: this.#scheduler,
       grants: this.kafkaServer?.fastPath?.grants,
       allowanceOf: (number) => this.kafkaServer?.fastPath?.allowanceOf({ protocol: 'websocket', number }),
       heldMessages: new Budget(settings.waitingSizeMax),
@@ -255,6 +264,7 @@ export class Gateway implements Deadline {
       settings,
       ports,
       admission: this.#admission,
+      scheduler: this.#scheduler,
       beforeMetrics: () => this.#sampleMetricsNow(),
     });
     this.webSockets = ports.webSockets && this.#createNativeWebSocketServer(ports.webSockets);
@@ -526,6 +536,7 @@ export class Gateway implements Deadline {
       ...kafka,
       fastPath,
       operations,
+      scheduler: this.#scheduler,
       cluster,
       listeners,
       login: this.#settings.login,
@@ -588,6 +599,7 @@ export class Gateway implements Deadline {
       },
       countRejection: (by) => this.#metrics.rejected(by),
       onRecallRequested: (channel) => this.#subscriptions.onRecallRequested(channel),
+      onException: (error, address) => this.#scheduler.onException(error, { protocol: 'http', address }),
       onFault: this.#ports.onFault,
     };
   }

@@ -7,6 +7,7 @@ import { loginOutcomes } from '../security/authenticator.js';
 import { sessionEndReasons } from '../security/sessions.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
 import { rateQuotas } from './quotas/client-meter.js';
+import { requestOutcomes } from './requests/scheduler.js';
 import { recordEvents } from './share/window.js';
 import { rejectionKinds } from './websocket/listener.js';
 import { requestNames } from './websocket/messages/names.js';
@@ -268,6 +269,14 @@ export const gatewayMetricDefinitions = {
     'none',
     'Connections closed, and REST or WebSocket requests rejected, by the quota that was exceeded.',
     valuesOf('quota', quotaNames),
+  ),
+  requestElements: counter('gateway_request_elements', 'none', 'List items decoded on the slow path, in all protocols.'),
+  requestYields: counter('gateway_request_yields', 'none', 'Times that a request waited for the next turn of its data thread.'),
+  requestsLimited: counter(
+    'gateway_requests_limited',
+    'none',
+    "Requests that exceeded request.elements.max, were delayed for their sender's earlier large requests, were rejected because too many such waited, or failed with an exception. The log names the client.",
+    valuesOf('reason', requestOutcomes),
   ),
   auditEvents: counter('gateway_audit_events', 'none', 'Events stored in the audit topic.', valuesOf('stream', auditStreams)),
   auditEventsDropped: counter(

@@ -24,6 +24,7 @@ import {
 import type { ProduceCounts } from './operations/produce.js';
 import type { ProxyCounts } from './proxy/channel.js';
 import { type QuotaCounts, rateQuotas } from './quotas/client-meter.js';
+import { type RequestCounts, requestOutcomes } from './requests/scheduler.js';
 import { type CountRecords, recordEvents } from './share/window.js';
 import type { ConnectionCounts } from './websocket/connection.js';
 import { type Rejection, rejectionKinds } from './websocket/listener.js';
@@ -61,6 +62,7 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly kafka: KafkaServerMetrics;
   readonly logins: LoginCounts;
   readonly quotas: QuotaCounts;
+  readonly requestCosts: RequestCounts;
   readonly audit: AuditCounts;
   readonly proxy: ProxyCounts;
   readonly followerReads: FollowerReadCounts;
@@ -88,6 +90,7 @@ export class GatewayMetrics implements ConnectionCounts {
     this.kafka = kafkaServerMetrics(writer);
     this.logins = loginCounts(writer);
     this.quotas = quotaCounts(writer);
+    this.requestCosts = requestCounts(writer);
     this.audit = auditCounts(writer);
     this.proxy = proxyCounts(writer);
     const followerFetched = writer.counter('followerFetched');
@@ -239,6 +242,15 @@ function quotaCounts(writer: MetricsWriter): QuotaCounts {
       times.get(quota)?.add(delayMs / 1000);
     },
     rejected: labeledCounter(writer, 'quotaRejections', quotaNames),
+  };
+}
+
+function requestCounts(writer: MetricsWriter): RequestCounts {
+  const [elements, yields] = [writer.counter('requestElements'), writer.counter('requestYields')];
+  return {
+    decoded: (count) => elements.add(count),
+    yielded: () => yields.add(),
+    limited: labeledCounter(writer, 'requestsLimited', requestOutcomes),
   };
 }
 

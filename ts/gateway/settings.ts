@@ -4,6 +4,7 @@ import type { NodePolicy } from '../model/security/node-policies.js';
 import type { ClientAuth } from '../model/tls-config.js';
 import { defaultLoginSettings, type LoginSettings } from '../security/settings.js';
 import type { QuotaSettings } from './quotas/quota-enforcer.js';
+import type { RequestSettings } from './requests/scheduler.js';
 import type { SessionLimits } from './websocket/session.js';
 
 /** A listener for Kafka clients. */
@@ -79,6 +80,7 @@ export interface GatewaySettings {
   readonly timeouts: FailureTimeouts;
   readonly login: LoginSettings;
   readonly quotas: QuotaSettings;
+  readonly requests: RequestSettings;
   /** Whether security events are written to the audit topic. */
   readonly hasAuditTopic: boolean;
   /** If absent, security is off and every request is allowed. */
@@ -146,6 +148,7 @@ export const defaultSettings: GatewaySettings = {
   timeouts: defaultFailureTimeouts,
   login: defaultLoginSettings,
   quotas: { windowMs: 1000, windowsCount: 11 },
+  requests: { elementsMax: 65_536, unusualPerSecond: 2000, waitingSizeMax: 32 * mebibyte },
   hasAuditTopic: false,
   httpServer: 'auto',
   listeners: [{ protocol: 'http', host: '127.0.0.1', port: 9080, clientAuth: undefined }],

@@ -1,3 +1,4 @@
+import { StorageFault } from '../model/assert.js';
 import type { Acks, AppendContext, Appended, AppendSubmitStatus, Failure, ShardPort, SubmitStatus } from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
@@ -73,7 +74,7 @@ export class ShardCalls {
     acks: Acks,
     context: AppendContext | undefined,
   ): AppendSubmitStatus {
-    const status = this.port.append(handle, batch, done, acks, context);
+    const status = orStorageFault(() => this.port.append(handle, batch, done, acks, context));
     if (status === 'accepted' || status === 'unordered') this.#sentSize += batch.length;
     return status;
   }
@@ -83,7 +84,7 @@ export class ShardCalls {
     start: (port: ShardPort, done: (result: Result<T, Failure>) => void) => SubmitStatus,
     done: (result: Result<T, Failure>) => void,
   ): void {
-    const call = () => start(this.port, done);
+    const call = () => orStorageFault(() => start(this.port, done));
     const fail = (error: Failure) => done({ ok: false, error });
     if (!this.#others.mustQueue(noPartition)) {
       const status = call();
@@ -95,5 +96,13 @@ export class ShardCalls {
     }
     const submitted = this.#others.add({ partition: noPartition, batch: noBatch, call, fail }, false);
     if (submitted === 'overloaded') fail({ error: 'overloaded' });
+  }
+}
+
+function orStorageFault<T>(call: () => T): T {
+  try {
+    return call();
+  } catch (error) {
+    throw new StorageFault(error);
   }
 }

@@ -1,9 +1,16 @@
 /**
- * Thrown when an internal invariant is violated, which always means a bug in Millrace. The thread's entry point catches it
- * and exits the process with the matching exit code.
+ * Thrown when an internal invariant is violated, which always means a bug in Millrace. Within a client's request it ends that
+ * connection. Elsewhere, the thread's entry point catches it and exits the process with the matching exit code.
  */
 export class BrokenInvariant extends Error {
   override readonly name = 'BrokenInvariant';
+}
+
+/** An exception on the way into a shard, whose ring may now be half written. It ends the process even within a request. */
+export class StorageFault extends BrokenInvariant {
+  constructor(cause: unknown) {
+    super(`a call to a shard failed: ${cause instanceof Error ? cause.stack : cause}`);
+  }
 }
 
 /**

@@ -314,6 +314,22 @@ export const brokerSettings = {
     max: 65_536,
     help: 'Maximum number of requests in flight per WebSocket connection. Kafka connections have a fixed limit of 64.',
   },
+  'request.elements.max': {
+    kind: 'count',
+    value: 'N',
+    default: 65_536,
+    min: 1000,
+    max: 1_000_000,
+    help: 'Maximum number of list items in one request of any protocol. Every 256 bytes that are not records count as one. A Kafka response may take 512 bytes for each. Raise it if one request must name more than about 10,000 partitions.',
+  },
+  'request.unusual.elements.per.second': {
+    kind: 'count',
+    value: 'N',
+    default: 2000,
+    min: 1,
+    max: 1_000_000_000,
+    help: 'List items per second for the unusual requests of one user or anonymous address: those with more than 1,000 items, plus 8 for each partition that it may describe. Beyond this, its large requests wait up to 10 s each. Administrators are exempt.',
+  },
   'message-size-max': {
     kind: 'size',
     value: 'SIZE',

@@ -584,6 +584,8 @@ export interface DebugLog {
    * counted. Lines with the same `onceKey` are logged once an hour, whichever thread they come from.
    */
   info(fields: Readonly<Record<string, unknown>>, text: string, onceKey?: string): void;
+  /** Logs a bug. Rate-limited too. */
+  error?(fields: Readonly<Record<string, unknown>>, text: string): void;
 }
 
 /** A gateway's immutable snapshot of the cluster metadata. Each change replaces the whole view. */

@@ -5,13 +5,12 @@ import { systemClock } from '../../../ts/broker/clock.js';
 import { apiHandler } from '../../../ts/gateway/kafka/apis/handler.js';
 import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
 import { type Identity, SecuredIdentity } from '../../../ts/gateway/kafka/authentication.js';
-import { type ConnectionContext, dispatch } from '../../../ts/gateway/kafka/dispatch.js';
+import { type ConnectionContext, decodeFrame, dispatch } from '../../../ts/gateway/kafka/dispatch.js';
 import { saslMechanisms } from '../../../ts/model/security/login-config.js';
 import type { Principal, ScopeEntry } from '../../../ts/model/security/principal.js';
 import { defaultLoginSettings } from '../../../ts/security/settings.js';
 import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
 import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
-import { Reader } from '../../../ts/wire/kafka/reader.js';
 import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
 import { fetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
 import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
@@ -156,7 +155,7 @@ test('passes the authenticated principal to handlers', async () => {
   const frame = toWireBytes(encodeRequest(metadata, 9, { correlationId: 1, clientId: null }, { topics: [] })).subarray(4);
   const dispatchFrame = () => {
     const context = { identity } as ConnectionContext;
-    return dispatch(new Map([[metadata.key, handler]]), context, new Reader(frame), () => expect.fail(), expect.fail);
+    return dispatch(context, decodeFrame(new Map([[metadata.key, handler]]), frame), () => expect.fail(), expect.fail);
   };
   expect(dispatchFrame()).toContain('before authentication');
   identity.sasl?.handshake('PLAIN', false);

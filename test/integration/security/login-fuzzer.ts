@@ -1,13 +1,12 @@
 import { expect } from 'vitest';
 import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
 import { SecuredIdentity } from '../../../ts/gateway/kafka/authentication.js';
-import { type ConnectionContext, dispatch } from '../../../ts/gateway/kafka/dispatch.js';
+import { type ConnectionContext, decodeFrame, dispatch } from '../../../ts/gateway/kafka/dispatch.js';
 import { defaultLoginSettings } from '../../../ts/security/settings.js';
 import { mutated, SeededRandom } from '../../../ts/tools/fuzz/mutations.js';
 import type { Api } from '../../../ts/wire/kafka/api.js';
 import type { Encodable, Fields } from '../../../ts/wire/kafka/field.js';
 import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
-import { Reader } from '../../../ts/wire/kafka/reader.js';
 import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
 import { saslHandshake } from '../../../ts/wire/kafka/schema/17-sasl-handshake.js';
 import { apiVersions } from '../../../ts/wire/kafka/schema/18-api-versions.js';
@@ -111,7 +110,7 @@ async function converse(fixture: LoginFixture, steps: readonly Step[], proofs: r
         sent();
         resolve();
       };
-      const problem = dispatch(guardedHandlers, context, new Reader(isToken ? wrapped(bytes).bytes : bytes), reply, close);
+      const problem = dispatch(context, decodeFrame(guardedHandlers, isToken ? wrapped(bytes).bytes : bytes), reply, close);
       if (problem !== undefined) close(problem);
     });
     expect(responsesCount).toBeLessThanOrEqual(1);

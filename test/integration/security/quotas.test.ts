@@ -39,7 +39,11 @@ function newNode(values: QuotaValues) {
   const budget = new Budget(1 << 20);
   const webSocket = () => {
     const events: (number | 'writable')[] = [];
-    const ports = { start: (bytes: Uint8Array) => events.push(bytes[0] ?? 0), onWritable: () => events.push('writable') };
+    const ports = {
+      start: (bytes: Uint8Array) => events.push(bytes[0] ?? 0),
+      run: (work) => work(),
+      onWritable: () => events.push('writable'),
+    };
     const throttle = new MessageThrottle(connect().quota, { clock, count, budget, ...ports });
     return {
       throttle,
@@ -107,9 +111,11 @@ test('request_percentage keeps a connection off the fast path, and throttles it 
   const { quota, throttle, allowances } = kafka();
   throttle.onRequest(produceKey, 10);
   expect(allowances).toEqual({ read: 0, write: 0 });
-  quota.meter?.timed(() => quota.meter?.timed(() => clock.advance(150)));
+  clock.advance(150);
+  quota.meter?.buckets.request_percentage?.charge(150);
   expect(throttle.throttleMs(metadataKey)).toBe(500);
-  quota.meter?.timed(() => clock.advance(5000));
+  clock.advance(5000);
+  quota.meter?.buckets.request_percentage?.charge(5000);
   expect(throttle.throttleMs(metadataKey)).toBe(1000);
 });
 

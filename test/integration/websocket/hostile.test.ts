@@ -9,6 +9,7 @@ import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import { Transactions } from '../../../ts/gateway/operations/transactions.js';
+import { quietScheduler } from '../../../ts/gateway/requests/scheduler.fixture.js';
 import { Routing } from '../../../ts/gateway/routing.js';
 import { defaultLimits } from '../../../ts/gateway/settings.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
@@ -134,6 +135,7 @@ class Harness implements Socket {
     );
     this.connection = new Connection(this, {
       heldMessages: new Budget(0),
+      scheduler: quietScheduler({ cluster, clock }),
       operations: {
         ...quietLoginOperations(cluster, cluster, clock),
         ...quietAuthorization(cluster.security, cluster),

@@ -180,7 +180,11 @@ export class TestGateway {
             return ok(undefined);
           },
         },
-        log: { debug: () => undefined, info: (...line) => void this.logged.push(line) },
+        log: {
+          debug: () => undefined,
+          info: (...line) => void this.logged.push(line),
+          error: (fields) => void this.faults.push(fields),
+        },
         cluster: this.cluster,
         clock: this.clock,
         copy: (target, at, source) => target.set(source, at),

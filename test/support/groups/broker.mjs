@@ -15,10 +15,9 @@ const { planThreads } = await import(`${dist}broker/threads/thread-plan.js`);
 const { wire } = await import(`${dist}broker/threads/wiring.js`);
 const { anonymousIdentity } = await import(`${dist}gateway/kafka/authentication.js`);
 const { VisibleAssignment } = await import(`${dist}gateway/authorization/visible-assignment.js`);
-const { dispatch } = await import(`${dist}gateway/kafka/dispatch.js`);
+const { decodeFrame, dispatch } = await import(`${dist}gateway/kafka/dispatch.js`);
 const { handlers } = await import(`${dist}gateway/kafka/apis/index.js`);
 const { ProducerSequenceGuard } = await import(`${dist}gateway/operations/sequence-guard.js`);
-const { Reader } = await import(`${dist}wire/kafka/reader.js`);
 const { layoutOf } = await import(`${dist}metrics/definitions.js`);
 const { readBrokerConfig } = await import(`${dist}model/broker-config-reader.js`);
 const { groupConfigSettingsOf } = await import(`${dist}model/group-config.js`);
@@ -173,7 +172,7 @@ export class Broker {
         resolve(encoded.bytes.slice(4));
         sent();
       };
-      const problem = dispatch(handlers, context, new Reader(frame), reply, (/** @type {string} */ reason) =>
+      const problem = dispatch(context, decodeFrame(handlers, frame), reply, (/** @type {string} */ reason) =>
         reject(new Error(reason)),
       );
       if (problem !== undefined) reject(new Error(problem));

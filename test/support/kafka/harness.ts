@@ -13,7 +13,7 @@ import { VisibleAssignment } from '../../../ts/gateway/authorization/visible-ass
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { handlers } from '../../../ts/gateway/kafka/apis/index.js';
 import { anonymousIdentity } from '../../../ts/gateway/kafka/authentication.js';
-import { dispatch } from '../../../ts/gateway/kafka/dispatch.js';
+import { decodeFrame, dispatch } from '../../../ts/gateway/kafka/dispatch.js';
 import { FetchSession } from '../../../ts/gateway/kafka/fetch-session.js';
 import type { FinishedResponse, Task } from '../../../ts/gateway/kafka/pipeline.js';
 import { ShareSessionBudget, ShareSessions } from '../../../ts/gateway/kafka/share-sessions.js';
@@ -44,7 +44,6 @@ import { watchDoorbell } from '../../../ts/native/wakeup.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import type { Api } from '../../../ts/wire/kafka/api.js';
 import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
-import { Reader } from '../../../ts/wire/kafka/reader.js';
 import { FakeGroupCluster } from '../fake-group-cluster.js';
 import { quietAuthorization } from '../gateway/authorization.js';
 import { localLeaders, quietFollowerReads } from '../gateway/local-leaders.js';
@@ -268,7 +267,7 @@ export class KafkaHarness implements Peer {
         if (encoded === undefined) reject(new Error('no response'));
         else resolve(toWireBytes(encoded).subarray(sizePrefixLength));
       };
-      const problem = dispatch(handlers, context, new Reader(frame), reply, (reason) => reject(new Error(reason)));
+      const problem = dispatch(context, decodeFrame(handlers, frame), reply, (reason) => reject(new Error(reason)));
       if (problem !== undefined) reject(new Error(problem));
     });
   }

@@ -3,6 +3,7 @@ import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
 import { KafkaFastPath } from '../../../ts/gateway/kafka/fast-path.js';
 import { KafkaServer as Server } from '../../../ts/gateway/kafka/server.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
+import { quietScheduler } from '../../../ts/gateway/requests/scheduler.fixture.js';
 import { parseAddress } from '../../../ts/model/quantities.js';
 import { anonymous } from '../../../ts/model/security/principal.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
@@ -51,6 +52,7 @@ export class SecuredListener {
       });
     fastPath?.setAcceptsWrites(true);
     this.#server = new Server({
+      scheduler: quietScheduler({ cluster: watch, clock }),
       ...kafkaSettings,
       net: this.#kafka.net,
       wake: this.#kafka.wake,

@@ -53,6 +53,12 @@ export function gatewaySettings(
       windowsCount: config['quota.window.num'],
       memory: { buckets: createSharedTable(), connections: createSharedTable() },
     },
+    requests: {
+      elementsMax: config['request.elements.max'],
+      unusualPerSecond: config['request.unusual.elements.per.second'],
+      waitingSizeMax: memory.receiveSizeMax,
+      debts: createSharedTable(),
+    },
     hasAuditTopic: config['security.enable'] && config['audit.log.enable'],
     hasFollowerReads: config['follower-reads'],
     httpServer: config['http-server'],

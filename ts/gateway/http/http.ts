@@ -8,6 +8,7 @@ import { anonymous } from '../../model/security/principal.js';
 import { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
+import type { RequestScheduler } from '../requests/scheduler.js';
 import type { GatewaySettings } from '../settings.js';
 import { aclRoutes } from './acls.js';
 import type { Admission } from './admission.js';
@@ -36,6 +37,7 @@ import { registrySettingRoutes } from './registry/setting-routes.js';
 import { registrySubjectRoutes } from './registry/subject-routes.js';
 import { securityHeaders, text } from './responses.js';
 import type { Route, RoutePorts } from './route.js';
+import { serveInTurn } from './scheduling.js';
 import { getScrub, startScrub } from './scrub.js';
 import { shardMoveRoutes } from './shard-moves.js';
 import { staticFile } from './static.js';
@@ -54,6 +56,7 @@ export interface HttpOptions {
     readonly node: NodeView;
   };
   readonly admission: Admission;
+  readonly scheduler: RequestScheduler;
   /** Called before rendering /metrics, to update the gauges. */
   readonly beforeMetrics: () => void;
 }
@@ -64,11 +67,13 @@ export class HttpHandler {
   readonly #patterns: readonly { readonly route: Route; readonly segments: readonly string[] }[];
   readonly #files: StaticFiles;
   readonly #admission: Admission;
+  readonly #scheduler: RequestScheduler;
   readonly #ports: RoutePorts;
   #rotation = 0;
 
-  constructor({ operations, settings, ports, admission, beforeMetrics }: HttpOptions) {
+  constructor({ operations, settings, ports, admission, scheduler, beforeMetrics }: HttpOptions) {
     this.#admission = admission;
+    this.#scheduler = scheduler;
     this.#files = ports.files;
     const openapi = openapiRoute(() => openapiDocument(this.routes, ports.node.version));
     const topics = [listTopics, createTopic, getTopic, alterTopic, deleteTopic];
@@ -190,7 +195,11 @@ export class HttpHandler {
     const denial = typeof route.access === 'function' ? access.checkAll(route.access(path)) : undefined;
     if (denial !== undefined) return failureAt(route.path, denial);
     const context = { ...this.#ports, caller, access, rejection };
-    const reply = await withinQuotas(context, route, request, () => route.handle(context, request, path));
+    const reply = await withinQuotas(context, route, request, (meter) =>
+      serveInTurn(this.#scheduler, { principal: caller.principal, meter }, route, request, () =>
+        route.handle(context, request, path),
+      ),
+    );
     // What one principal may see must not stay in a cache for the next.
     return access.isEnforced ? { ...reply, headers: { ...reply.headers, 'cache-control': 'no-store' } } : reply;
   }

@@ -16,6 +16,7 @@ export interface HttpResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | string;
+  readonly closesConnection?: boolean;
 }
 
 /** Implemented with uWebSockets.js and with node:http. */

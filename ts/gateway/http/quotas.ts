@@ -1,5 +1,6 @@
 import { actions } from '../../model/security/actions.js';
 import { entityFields, type QuotaChange, quotaNames } from '../../model/security/quotas.js';
+import type { ClientMeter } from '../quotas/client-meter.js';
 import { jsonBody, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { failureAt, isRegistryPath } from './registry/responses.js';
@@ -60,11 +61,11 @@ export async function withinQuotas(
   { operations: { quotaEnforcer }, caller }: RouteContext,
   { path, quota }: Route,
   request: HttpRequest,
-  serve: () => HttpResponse | Promise<HttpResponse>,
+  serve: (meter: ClientMeter | undefined) => Promise<HttpResponse>,
 ): Promise<HttpResponse> {
   const isMetered = (path.startsWith('/api/') || isRegistryPath(path)) && !request.transport.isInProcess;
   const meter = isMetered ? quotaEnforcer.limitsOf(caller.principal.name, '').meter : undefined;
-  if (meter === undefined) return serve();
+  if (meter === undefined) return serve(undefined);
   const throttle = meter.throttle(quota);
   if (throttle !== undefined) {
     quotaEnforcer.count.rejected(throttle.quota);
@@ -74,7 +75,7 @@ export async function withinQuotas(
     return { ...reply, headers: { ...reply.headers, 'retry-after': String(seconds) } };
   }
   if (quota === 'producer_byte_rate') meter.buckets[quota]?.charge(request.body.length);
-  const reply = await meter.timed(serve);
+  const reply = await serve(meter);
   if (quota === 'consumer_byte_rate') meter.buckets[quota]?.charge(Buffer.byteLength(reply.body));
   return reply;
 }

@@ -12,7 +12,7 @@ function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
       admit: () => ({ isAdmitted: true }),
       serve: async ({ body }) => ({ status: 200, headers: {}, body }),
       rejected: () => undefined,
-      onFault: () => undefined,
+      onException: () => undefined,
     },
     false,
   );

@@ -1,7 +1,7 @@
 import { isHandshake, type WebSocketListenerPorts } from '../websocket/listener.js';
 import { Budget } from '../websocket/message-assembler.js';
 import type { HttpRequest, HttpResponse } from './message.js';
-import { forbidden, text } from './responses.js';
+import { failure, forbidden, text } from './responses.js';
 
 // The rules and limits of the HTTP server. The two implementations, uWebSockets.js (../websocket/server.ts) and node:http
 // (node-server.ts), only move bytes: each wraps a request in an `HttpExchange` and passes it to the `HttpDispatcher`.
@@ -29,7 +29,7 @@ export interface EncodedResponse extends Omit<HttpResponse, 'body'> {
 
 export type HttpServerPorts = Pick<
   WebSocketListenerPorts,
-  'bodySizeMax' | 'bodiesSizeMax' | 'admit' | 'serve' | 'screen' | 'rejected' | 'onFault'
+  'bodySizeMax' | 'bodiesSizeMax' | 'admit' | 'serve' | 'screen' | 'rejected' | 'onException'
 >;
 
 /** The limit that the native listener applies to the head of a connection's first request. */
@@ -96,6 +96,20 @@ export class HttpDispatcher {
 
   dispatch(exchange: HttpExchange): void {
     const request = this.#track(exchange);
+    try {
+      this.#admit(request);
+    } catch (error) {
+      this.#fail(request, error);
+    }
+  }
+
+  #fail(request: InFlightRequest, error: unknown): void {
+    this.#ports.onException(error, request.exchange.head.transport.host);
+    this.#respond(request, { ...failure({ error: 'internal' }), closesConnection: true });
+  }
+
+  #admit(request: InFlightRequest): void {
+    const { exchange } = request;
     const { method, path, header, transport } = exchange.head;
     const admission = this.#ports.admit(header('host'), header('origin'), transport.isTls);
     if (!admission.isAdmitted) {
@@ -145,12 +159,15 @@ export class HttpDispatcher {
   }
 
   #screen(request: InFlightRequest): void {
-    this.#ports.screen?.(request.exchange.head).then((rejection) => {
-      // A request that is already being served gets its response from there.
-      if (rejection === undefined || request.receivedSize === 0) return;
-      this.#releaseBody(request);
-      this.#respond(request, rejection);
-    }, this.#ports.onFault);
+    this.#ports.screen?.(request.exchange.head).then(
+      (rejection) => {
+        // A request that is already being served gets its response from there.
+        if (rejection === undefined || request.receivedSize === 0) return;
+        this.#releaseBody(request);
+        this.#respond(request, rejection);
+      },
+      (error) => this.#fail(request, error),
+    );
   }
 
   /**
@@ -180,8 +197,7 @@ export class HttpDispatcher {
     try {
       this.#respond(request, await this.#ports.serve({ ...request.exchange.head, body }));
     } catch (error) {
-      this.#ports.onFault(error);
-      this.#respond(request, { status: 500, headers: {}, body: '' });
+      this.#fail(request, error);
     }
   }
 
@@ -200,6 +216,12 @@ export class HttpDispatcher {
     }
     request.hasResponded = true;
     const bytes = !hasBody ? empty : typeof body === 'string' ? Buffer.from(body) : body;
-    request.exchange.send({ status, headers, body: bytes, contentLength, closesConnection: this.isDraining });
+    request.exchange.send({
+      status,
+      headers,
+      body: bytes,
+      contentLength,
+      closesConnection: this.isDraining || response.closesConnection === true,
+    });
   }
 }

@@ -1,14 +1,26 @@
-import { Reader } from '../../wire/kafka/reader.js';
+import type { Failure } from '../../model/errors.js';
+import { anonymous, type Principal } from '../../model/security/principal.js';
+import type { ClientMeter } from '../quotas/client-meter.js';
+import { type DecodedRequest, inRequest, RequestQueue, type RequestSource } from '../requests/queue.js';
+import { type RequestScheduler, senderOf } from '../requests/scheduler.js';
 import type { ApiHandler } from './apis/handler.js';
 import type { BrokerCloseReason } from './close-reasons.js';
-import { type ConnectionContext, dispatch } from './dispatch.js';
+import { type ConnectionContext, type DecodedFrame, decodeFrame, dispatch } from './dispatch.js';
 import { Outbox } from './outbox.js';
-import { type FinishedResponse, Pipeline } from './pipeline.js';
-import type { ConnectionMemory } from './request-memory.js';
+import { type FinishedResponse, Pipeline, type Task } from './pipeline.js';
+import type { ConnectionMemory, RequestMemoryLimiter } from './request-memory.js';
 
 /** What a connection needs from the server that owns it. */
 export interface ConnectionPorts {
   readonly handlers: ReadonlyMap<number, ApiHandler>;
+  readonly scheduler: RequestScheduler;
+  readonly requestMemory: RequestMemoryLimiter;
+  /** Called when the next request must wait for request memory. */
+  onPostponed(connection: KafkaConnection): void;
+  /** Called for a request that gets no response, because the connection is closing. */
+  onSkipped(connection: KafkaConnection): void;
+  /** Called when the connection must close at once. */
+  onMustAbort(connection: KafkaConnection, reason: string): void;
   /** Called when responses are ready for `collect`. */
   onResponsesReady(connection: KafkaConnection): void;
   /** Counts record bytes that were copied into memory for a response. */
@@ -20,12 +32,6 @@ export interface ConnectionPorts {
   onMustClose(connection: KafkaConnection, reason: string, hasResponded: boolean): void;
 }
 
-/** A request frame that is still in its receive buffer. */
-export interface ReceivedFrame {
-  readonly bufferId: number;
-  readonly bytes: Uint8Array;
-}
-
 /** Fixed memory overhead charged for each request, in bytes. */
 const requestOverhead = 512;
 
@@ -33,13 +39,13 @@ const requestOverhead = 512;
  * One Kafka client connection. Dispatches request frames and queues their responses in request order. Runs on the server's
  * thread.
  */
-export class KafkaConnection {
+export class KafkaConnection implements RequestSource {
+  readonly protocol = 'kafka';
   readonly number: number;
   readonly context: ConnectionContext;
   readonly outbox = new Outbox();
   readonly memory: ConnectionMemory;
-  /** Frames waiting for request memory before they can start. */
-  readonly postponed: ReceivedFrame[] = [];
+  readonly requests: RequestQueue;
   readonly #ports: ConnectionPorts;
   readonly #pipeline = new Pipeline();
   /** Set when the socket accepted only part of a write. Nothing more is written until it is writable again. */
@@ -52,17 +58,54 @@ export class KafkaConnection {
   closeReason: BrokerCloseReason | undefined;
   #isClosed = false;
 
-  constructor(number: number, context: Omit<ConnectionContext, 'runInOrder'>, memory: ConnectionMemory, ports: ConnectionPorts) {
+  constructor(number: number, context: Omit<ConnectionContext, 'runInOrder'>, ports: ConnectionPorts) {
+    const { settings, responseSizeMax } = ports.scheduler;
+    const limits = { elementsMax: settings.elementsMax, responseSizeMax };
     this.number = number;
-    this.context = { ...context, runInOrder: (task) => this.#pipeline.runInOrder(task) };
-    this.memory = memory;
+    this.context = { ...context, limits, runInOrder: (task) => this.#runInOrder(task) };
+    this.memory = ports.requestMemory.open(() => senderOf(this.principal));
+    this.requests = new RequestQueue(ports.scheduler, this);
     this.#ports = ports;
   }
 
-  /** Handles one request. `frame` is valid only during the call. */
-  onFrame(frame: Uint8Array): void {
+  get principal(): Principal {
+    return this.context.identity.principal ?? anonymous(this.context.clientHost);
+  }
+
+  get meter(): ClientMeter | undefined {
+    return this.context.throttle?.quota.meter;
+  }
+
+  #runInOrder(task: Task): void {
+    let cancel: (() => void) | undefined;
+    const start = inRequest(() => {
+      cancel = task();
+    });
+    this.#pipeline.runInOrder(() => {
+      start();
+      return () => cancel?.();
+    });
+  }
+
+  mayStart(): boolean {
+    const mayStart = this.isClosing || this.#ports.requestMemory.mayStartRequest(this.memory);
+    if (!mayStart) this.#ports.onPostponed(this);
+    return mayStart;
+  }
+
+  decode(frame: Uint8Array, elementsMax: number): DecodedRequest {
+    if (this.isClosing) return { elementsCount: 0, start: () => this.#ports.onSkipped(this) };
+    const decoded = decodeFrame(this.#ports.handlers, frame, elementsMax);
+    const start = () => (this.isClosing ? this.#ports.onSkipped(this) : this.#start(decoded));
+    return { elementsCount: decoded.reader.elementsCount, start };
+  }
+
+  abort({ error, message = error }: Failure): void {
+    if (!this.#isClosed) this.#ports.onMustAbort(this, message);
+  }
+
+  #start(decoded: DecodedFrame): void {
     const finish = this.#pipeline.add(() => this.#ports.onResponsesReady(this));
-    const reader = new Reader(frame);
     let size = 0;
     let hasResponded = false;
     const reply = (finished: FinishedResponse) => {
@@ -71,15 +114,13 @@ export class KafkaConnection {
       if (this.#isClosed) finished.sent();
       else finish(this.#chargeUntilSent(finished));
     };
-    const problem = dispatch(this.#ports.handlers, this.context, reader, reply, (reason) =>
-      this.close('rejected', reason, hasResponded),
-    );
+    const problem = dispatch(this.context, decoded, reply, (reason) => this.close('rejected', reason, hasResponded));
     if (problem !== undefined) {
       this.close('protocol', problem);
       return;
     }
     if (hasResponded) return;
-    size = requestOverhead + reader.decodedSize;
+    size = requestOverhead + decoded.reader.decodedSize;
     this.memory.add(size);
   }
 
@@ -116,6 +157,7 @@ export class KafkaConnection {
   onClosed(): void {
     this.#isClosed = true;
     this.isClosing = true;
+    this.requests.close();
     this.#pipeline.drop();
     this.outbox.clear();
     this.context.shareSessions.close();

@@ -1,5 +1,6 @@
 import { noNode } from '../../model/cluster.js';
 import type { Clock, ClusterView, ClusterWatch, PartitionRoute } from '../../model/ports.js';
+import { inRequest } from '../requests/queue.js';
 
 /** The longest that a response is held. */
 export const failoverWaitMsMax = 300;
@@ -43,7 +44,11 @@ export class FailoverWaits {
       respond();
       return;
     }
-    const wait: Wait = { routesIn, respond, cancelTimer: this.#clock.after(failoverWaitMsMax, () => this.#end(wait)) };
+    const wait: Wait = {
+      routesIn,
+      respond: inRequest(respond),
+      cancelTimer: this.#clock.after(failoverWaitMsMax, () => this.#end(wait)),
+    };
     this.#waits.add(wait);
   }
 

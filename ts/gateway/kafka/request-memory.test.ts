@@ -5,8 +5,8 @@ import { RequestMemoryLimiter } from './request-memory.js';
 const sizeMax = 25_600;
 
 test('heavy connections wait, light ones continue, and none starts a request above the limit', () => {
-  const limiter = new RequestMemoryLimiter(sizeMax);
-  const [heavy, other, light] = [limiter.open(), limiter.open(), limiter.open()];
+  const limiter = new RequestMemoryLimiter(sizeMax, 0);
+  const [heavy, other, light] = [limiter.open(() => 'ann'), limiter.open(() => 'ann'), limiter.open(() => 'ann')];
   heavy.add(sizeMax / 8);
   expect([limiter.mayStartRequest(heavy), limiter.mayStartRequest(other)]).toEqual([false, true]);
   other.add(sizeMax / 2);
@@ -14,7 +14,7 @@ test('heavy connections wait, light ones continue, and none starts a request abo
   expect([limiter.isUnderPressure, limiter.mayStartRequest(heavy), limiter.mayStartRequest(light)]).toEqual([true, false, true]);
   light.add(1);
   expect(limiter.mayStartRequest(light)).toBe(false);
-  const late = limiter.open();
+  const late = limiter.open(() => 'ann');
   expect(limiter.mayStartRequest(late)).toBe(true);
   other.add(sizeMax / 2);
   expect(limiter.mayStartRequest(late)).toBe(false);
@@ -27,8 +27,8 @@ test('the total matches the in-flight requests, and only the last one started ca
   const steps = fc.array(fc.tuple(fc.nat(20), fc.nat(4000), fc.boolean()), { maxLength: 300 });
   fc.assert(
     fc.property(steps, (actions) => {
-      const limiter = new RequestMemoryLimiter(sizeMax);
-      const connections = Array.from({ length: 21 }, () => ({ memory: limiter.open(), inFlight: [] as number[] }));
+      const limiter = new RequestMemoryLimiter(sizeMax, 0);
+      const connections = Array.from({ length: 21 }, () => ({ memory: limiter.open(() => 'ann'), inFlight: [] as number[] }));
       for (const [at, size, completes] of actions) {
         const { memory, inFlight } = connections[at] as (typeof connections)[number];
         if (completes) memory.add(-(inFlight.pop() ?? 0));
@@ -43,4 +43,13 @@ test('the total matches the in-flight requests, and only the last one started ca
       expect(limiter.total).toBe(0);
     }),
   );
+});
+
+test("one sender's large response stops only its own connections, up to the overdraft", () => {
+  const limiter = new RequestMemoryLimiter(sizeMax, 2 * sizeMax);
+  const open = (sender: string) => limiter.open(() => sender);
+  open('ann').add(2 * sizeMax);
+  expect([limiter.mayStartRequest(open('ann')), limiter.mayStartRequest(open('bob'))]).toEqual([false, true]);
+  open('cy').add(sizeMax);
+  expect(limiter.mayStartRequest(open('bob'))).toBe(false);
 });

@@ -6,14 +6,18 @@
  * receive buffers (durability.md rule 19).
  *
  * Below 50% total usage, a connection may start requests while it holds less than 1/8 of `sizeMax`. Above that, only
- * connections holding less than 1/256 may, so heavy clients cannot starve light ones. At 100%, no request starts.
+ * connections holding less than 1/256 may, so heavy clients cannot starve light ones. At 100%, the same goes for all connections of
+ * a sender together, because a single response can be larger than the whole budget. Nothing starts beyond `overdraftSize` more.
  */
 export class RequestMemoryLimiter {
   readonly #sizeMax: number;
+  readonly #overdraftSize: number;
+  readonly #bySender = new Map<string, number>();
   #total = 0;
 
-  constructor(sizeMax: number) {
+  constructor(sizeMax: number, overdraftSize: number) {
     this.#sizeMax = sizeMax;
+    this.#overdraftSize = overdraftSize;
   }
 
   get total(): number {
@@ -24,25 +28,33 @@ export class RequestMemoryLimiter {
     return this.#total >= this.#sizeMax / 2;
   }
 
-  open(): ConnectionMemory {
-    return new ConnectionMemory((size) => {
+  open(senderOf: () => string): ConnectionMemory {
+    return new ConnectionMemory(senderOf, (sender, size) => {
       this.#total += size;
+      const ofSender = (this.#bySender.get(sender) ?? 0) + size;
+      if (ofSender > 0) this.#bySender.set(sender, ofSender);
+      else this.#bySender.delete(sender);
     });
   }
 
-  mayStartRequest({ size }: ConnectionMemory): boolean {
-    if (this.isUnderPressure) return this.#total < this.#sizeMax && size < this.#sizeMax / 256;
-    return size < this.#sizeMax / 8;
+  mayStartRequest({ size, senderOf }: ConnectionMemory): boolean {
+    if (!this.isUnderPressure) return size < this.#sizeMax / 8;
+    if (this.#total >= this.#sizeMax + this.#overdraftSize) return false;
+    return (this.#total < this.#sizeMax ? size : (this.#bySender.get(senderOf()) ?? 0)) < this.#sizeMax / 256;
   }
 }
 
 /** The request memory held by one connection. */
 export class ConnectionMemory {
-  readonly #add: (size: number) => void;
+  readonly senderOf: () => string;
+  readonly #add: (sender: string, size: number) => void;
+  /** The sender that `size` is charged to. A login changes it. */
+  #sender = '';
   #size = 0;
   #isClosed = false;
 
-  constructor(add: (size: number) => void) {
+  constructor(senderOf: () => string, add: (sender: string, size: number) => void) {
+    this.senderOf = senderOf;
     this.#add = add;
   }
 
@@ -51,9 +63,10 @@ export class ConnectionMemory {
   }
 
   add(size: number): void {
-    if (this.#isClosed) return;
+    if (this.#isClosed || size === 0) return;
+    if (this.#size === 0) this.#sender = this.senderOf();
     this.#size += size;
-    this.#add(size);
+    this.#add(this.#sender, size);
   }
 
   /** Releases all of the connection's memory. Requests that finish later are no longer counted. */

@@ -10,6 +10,7 @@ import { VisibleAssignment } from '../authorization/visible-assignment.js';
 import type { Operations } from '../operations/operations.js';
 import { ProducerSequenceGuard } from '../operations/sequence-guard.js';
 import { ConnectionQuota, tooManyConnections } from '../quotas/connection-quota.js';
+import type { RequestScheduler } from '../requests/scheduler.js';
 import { logHandshakeFailure, transportOf } from '../sockets/client-transport.js';
 import { noGrants } from '../sockets/fast-path-grants.js';
 import type { FastPathSockets } from '../sockets/fast-path-results.js';
@@ -60,6 +61,7 @@ interface ListenerConfig {
 
 export interface KafkaServerPorts extends Omit<KafkaSockets, 'fastPath'> {
   readonly operations: Operations;
+  readonly scheduler: RequestScheduler;
   readonly cluster: ClusterWatch;
   readonly fastPath: KafkaFastPath | undefined;
   /** Indexed by listener number. */
@@ -99,8 +101,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
   readonly #shareSessionBudget = new ShareSessionBudget();
   readonly #failoverWaits: FailoverWaits;
   readonly #requestMemory: RequestMemoryLimiter;
-  /** Connections with frames waiting for request memory. */
-  readonly #postponed = new Set<KafkaConnection>();
+  /** Connections with frames waiting for request memory, and since when. */
+  readonly #postponed = new Map<KafkaConnection, number>();
   /** Connections with responses ready to send. */
   #ready = new Set<KafkaConnection>();
   /** Bytes of records copied into memory for responses. */
@@ -111,10 +113,18 @@ export class KafkaServer implements NetEvents, TrafficSource {
   constructor(ports: KafkaServerPorts) {
     this.#ports = ports;
     this.#oversizeBuffers = new OversizeBuffers(ports.net, ports.oversizeMemoryMax, ports.wake);
-    this.#requestMemory = new RequestMemoryLimiter(ports.requestMemoryMax);
+    this.#requestMemory = new RequestMemoryLimiter(ports.requestMemoryMax, 4 * ports.scheduler.responseSizeMax);
     this.#failoverWaits = new FailoverWaits(ports.cluster, ports.clock);
     this.#connectionPorts = {
       handlers,
+      scheduler: ports.scheduler,
+      requestMemory: this.#requestMemory,
+      onPostponed: (connection) => this.#postponed.set(connection, ports.clock.monotonicMs()),
+      onSkipped: ({ number }) => {
+        ports.net.responded(number);
+        ports.wake();
+      },
+      onMustAbort: ({ number }, reason) => this.#abort(number, 'rejected', reason),
       onResponsesReady: (connection) => this.#onReady(connection),
       onRecordsCopied: (size) => {
         this.#copiedSize += size;
@@ -203,20 +213,10 @@ export class KafkaServer implements NetEvents, TrafficSource {
 
   /** Starts postponed requests, now that sent responses have freed memory. */
   #resumePostponed(): void {
-    const { net } = this.#ports;
-    for (const connection of this.#postponed) {
-      const { postponed, memory } = connection;
-      let count = 0;
-      for (let next = postponed[0]; next !== undefined && this.#requestMemory.mayStartRequest(memory); next = postponed[count]) {
-        count += 1;
-        if (connection.isClosing) net.responded(connection.number);
-        else connection.onFrame(next.bytes);
-        net.release(next.bufferId);
-      }
-      postponed.splice(0, count);
-      if (postponed.length === 0) this.#postponed.delete(connection);
-      // The socket commands queued above run only on the next tick.
-      if (count > 0) this.#ports.wake();
+    for (const connection of this.#postponed.keys()) {
+      if (!connection.isClosing && !this.#requestMemory.mayStartRequest(connection.memory)) continue;
+      this.#postponed.delete(connection);
+      connection.requests.resume();
     }
   }
 
@@ -281,7 +281,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
       failoverWaits: this.#failoverWaits,
       sequenceGuard,
     };
-    this.#connections.set(number, new KafkaConnection(number, context, this.#requestMemory.open(), this.#connectionPorts));
+    this.#connections.set(number, new KafkaConnection(number, context, this.#connectionPorts));
     identity.open();
   }
 
@@ -334,16 +334,18 @@ export class KafkaServer implements NetEvents, TrafficSource {
   frame(number: number, bufferId: number, memory: Uint8Array, position: number, size: number): void {
     const { net, count } = this.#ports;
     const connection = this.#connections.get(number);
-    const bytes = memory.subarray(position, position + size);
     count.request();
-    if (connection === undefined || connection.isClosing) net.responded(number);
-    else if (this.#postponed.has(connection) || !this.#requestMemory.mayStartRequest(connection.memory)) {
-      connection.postponed.push({ bufferId, bytes });
-      this.#postponed.add(connection);
-      return;
-    } else connection.onFrame(bytes);
-    // The handler has copied whatever it needs from the frame. Batches were copied into their ring.
-    net.release(bufferId);
+    // A handler copies whatever it needs from the frame. Batches are copied into their ring.
+    const release = () => {
+      if (this.#isClosed) return;
+      net.release(bufferId);
+      if (!this.#isReceiving) this.#ports.wake();
+    };
+    if (connection !== undefined) connection.requests.submit(memory.subarray(position, position + size), { release });
+    else {
+      net.responded(number);
+      release();
+    }
   }
 
   #closeRejected(number: number, reason: string): void {
@@ -394,7 +396,6 @@ export class KafkaServer implements NetEvents, TrafficSource {
   #forget(connection: KafkaConnection): void {
     connection.onClosed();
     this.#postponed.delete(connection);
-    for (const { bufferId } of connection.postponed.splice(0)) this.#ports.net.release(bufferId);
   }
 
   rejected(_listener: number, code: RejectCode, errno: number): void {
@@ -406,7 +407,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
   }
 
   #logClose(connection: KafkaConnection | undefined, reason: string): void {
-    this.#ports.log.info({ client: connection?.context.clientHost, reason }, 'Kafka connection closed');
+    const { clientHost: client, identity } = connection?.context ?? {};
+    this.#ports.log.info({ client, principal: identity?.principal?.name, reason }, 'Kafka connection closed');
   }
 
   /**
@@ -432,7 +434,9 @@ export class KafkaServer implements NetEvents, TrafficSource {
         'client is not reading fetched data, and other connections are waiting for its fetch memory',
       );
     }
-    if (this.#requestMemory.isUnderPressure && this.#postponed.size > 0) {
+    // A large request holds its memory for a moment, which is no reason to close its connection.
+    const [postponedSinceMs = Number.POSITIVE_INFINITY] = this.#postponed.values();
+    if (this.#requestMemory.isUnderPressure && this.#ports.clock.monotonicMs() - postponedSinceMs >= this.#ports.stallMsMin / 2) {
       const reason = 'connection holds the most request memory while other connections are waiting for memory';
       const heaviest = ({ memory }: KafkaConnection) => (memory.size > 0 ? memory.size : undefined);
       if (!this.#evictOne(this.#stalled(), heaviest, 'stalled', reason))

@@ -1,5 +1,6 @@
 import type { Offset } from '../../model/offset.js';
 import type { Batches, HeldRead, LargerBatch } from '../../model/ports.js';
+import { inRequest } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';
 import { DelayedFetch } from './delayed-fetch.js';
 import { findDivergences, mayHaveDiverged } from './fetch-divergence.js';
@@ -76,7 +77,7 @@ export class Fetch {
     // Never wait for more bytes than fit in a response.
     const sizeMin = Math.min(request.sizeMin, sizeMax);
     const waitMs = this.#isShuttingDown ? 0 : request.waitMs;
-    const fetch = new DelayedFetch(this.ports, this.waiting, { ...request, sizeMin, sizeMax, waitMs }, done);
+    const fetch = new DelayedFetch(this.ports, this.waiting, { ...request, sizeMin, sizeMax, waitMs }, inRequest(done));
     fetch.start();
     return (options) => (options?.needsResults === true ? fetch.completeNow() : fetch.cancel());
   }

@@ -7,6 +7,7 @@ import { failed, ok, type Result } from '../../model/result.js';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { callRemote } from '../remote-calls.js';
+import { inRequest } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';
 import { groupFailure } from './group-failures.js';
 import type { Groups } from './groups.js';
@@ -88,10 +89,10 @@ export class GroupRouting {
       return;
     }
     this.#largeRequestsSize += chargedSize;
-    const onResult: Done<T> = (result) => {
+    const onResult: Done<T> = inRequest((result) => {
       this.#largeRequestsSize -= chargedSize;
       done(result);
-    };
+    });
     const resume = () => {
       const route = this.#groups.routeOf(call.request.groupId);
       if (route !== undefined) this.#followPartition(route.partition, call, serveHere, onResult);

@@ -13,6 +13,7 @@ import { listGroups } from '../../model/list-groups.js';
 import { partitionOfGroup } from '../../model/partition-of-group.js';
 import type { ClusterCommands, PartitionRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { inRequest } from '../requests/queue.js';
 import type { Routing } from '../routing.js';
 import { InternalTopic } from './internal-topic.js';
 import { SerialTasks } from './serial-tasks.js';
@@ -47,7 +48,7 @@ export class Groups implements GroupCoordinator {
 
   /** Ensures that the offsets topic exists. `done` may be called synchronously. */
   prepare(done: (failure: Failure | undefined) => void): void {
-    this.#topic.prepare(done);
+    this.#topic.prepare(inRequest(done));
   }
 
   send<V extends GroupOperation>(
@@ -55,10 +56,11 @@ export class Groups implements GroupCoordinator {
     request: GroupOperations[V]['request'],
     done: (response: GroupResponse<V>) => void,
   ): void {
+    const respond = inRequest(done);
     this.prepare(() => {
       const coordinator = this.#coordinatorOf(this.routeOf(request.groupId));
-      if (coordinator.ok) coordinator.value.send(operation, request, done);
-      else queueMicrotask(() => done(coordinator));
+      if (coordinator.ok) coordinator.value.send(operation, request, respond);
+      else queueMicrotask(() => respond(coordinator));
     });
   }
 
@@ -77,7 +79,7 @@ export class Groups implements GroupCoordinator {
   /** Lists only the groups that this node coordinates. Kafka's admin clients ask every broker. */
   list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void {
     if (request.partition === undefined) {
-      listGroups(this.#topic.route === undefined ? [] : this.#coordinators, request, done);
+      listGroups(this.#topic.route === undefined ? [] : this.#coordinators, request, inRequest(done));
       return;
     }
     const coordinator = this.#coordinatorOf(this.#topic.route?.partitions[request.partition]);

@@ -3,6 +3,7 @@ import type { Offset } from '../../model/offset.js';
 import type { Failure, FoundOffset, Isolation, PartitionDescription } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Leaders } from '../leaders.js';
+import { mapBounded } from './map-bounded.js';
 import { findStartWithin, type Start, type StartLookup } from './start.js';
 
 export interface ListedOffset {
@@ -38,26 +39,20 @@ export function listOffsets(
     done(failed({ error: 'unknown-partition' }));
     return;
   }
-  const offsets = new Array<ListedOffsets['offsets'][number]>(wanted.length);
-  let pending = wanted.length;
-  const onResult = (index: number, partition: number, result: Result<ListedOffset, Failure>) => {
-    offsets[index] = { partition, result };
-    pending -= 1;
-    if (pending === 0) done(ok({ topicId: topic.topicId, offsets }));
-  };
-  if (pending === 0) {
-    done(ok({ topicId: topic.topicId, offsets }));
-    return;
-  }
   const { at: start, isolation } = request;
   const startedMs = leaders.clock.monotonicMs();
-  for (const [index, partition] of wanted.entries()) {
-    leaders.withLeader<ListedOffset>(
-      { topic: topic.name, partition },
-      (routed, onListed) => listOne({ routed, start, isolation, hasCaughtUp: leaders.hasCaughtUp(startedMs) }, onListed),
-      (result) => onResult(index, partition, result),
-    );
-  }
+  mapBounded<number, ListedOffsets['offsets'][number]>(
+    wanted,
+    (partition, onResult) =>
+      leaders.withLeader<ListedOffset>(
+        { topic: topic.name, partition },
+        (routed, onListed) => listOne({ routed, start, isolation, hasCaughtUp: leaders.hasCaughtUp(startedMs) }, onListed),
+        (result) => onResult({ partition, result }),
+      ),
+    (offsets) => done(ok({ topicId: topic.topicId, offsets })),
+    // A partition without a leader waits for seconds, so the lookups must not wait for each other.
+    wanted.length,
+  );
 }
 
 function listOne(lookup: StartLookup, done: (result: Result<ListedOffset, Failure>) => void): void {

@@ -1,4 +1,5 @@
 import type { ClusterCommands, Failure } from '../../model/ports.js';
+import { inRequest } from '../requests/queue.js';
 import type { Routing } from '../routing.js';
 import { inFlightMax } from './map-bounded.js';
 
@@ -46,9 +47,10 @@ export class MissingTopics {
     if (this.#count >= waitingMax || this.#size + size > this.#sizeMax) return { error: 'overloaded' };
     this.#count += 1;
     this.#size += size;
-    if (others !== undefined) others.push({ size, ready });
+    const waiter = { size, ready: inRequest(ready) };
+    if (others !== undefined) others.push(waiter);
     else {
-      this.#waiting.set(name, [{ size, ready }]);
+      this.#waiting.set(name, [waiter]);
       this.#queued.push(name);
       this.#createNext();
     }

@@ -16,6 +16,7 @@ import type { CancelHandle } from '../call-queue.js';
 import type { Deadline, Deadlines } from '../deadlines.js';
 import { leaderWaitMs } from '../leader-waits.js';
 import { type Leaders, mustWait, remoteShard, waitKeyOf } from '../leaders.js';
+import { inRequest } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';
 import { checkImportable, checkWritable, type ImportTerms } from './import-rules.js';
 import type { MissingTopics } from './missing-topics.js';
@@ -126,7 +127,7 @@ export class Produce {
 
   /** Starts a request. `done` may be called before this returns. */
   start(request: ProduceRequest, done: (results: readonly ProduceResult[]) => void): void {
-    new PendingProduce(this, request, done).start();
+    new PendingProduce(this, request, inRequest(done)).start();
   }
 }
 

@@ -13,6 +13,7 @@ import type {
   TransactionResponse,
 } from '../../model/transactions.js';
 import type { Leaders } from '../leaders.js';
+import { inRequest } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';
 import { mapBounded } from './map-bounded.js';
 import { concatResults, listOpen, writeMarker } from './partition-transactions.js';
@@ -42,7 +43,7 @@ export class Transactions {
     request: TransactionRequest<V>,
     done: (response: TransactionResponse<V>) => void,
   ): void {
-    this.coordinators.send({ operation, request } as TransactionCall, done as Done<unknown>);
+    this.coordinators.send({ operation, request } as TransactionCall, inRequest(done) as Done<unknown>);
   }
 
   /** Calls the coordinator on any node, and retries for a few seconds while it moves, loads or completes a transaction. */
@@ -51,7 +52,7 @@ export class Transactions {
     request: TransactionRequest<V>,
     done: (response: TransactionResponse<V>) => void,
   ): void {
-    this.coordinators.forward({ operation, request } as TransactionCall, done as Done<unknown>);
+    this.coordinators.forward({ operation, request } as TransactionCall, inRequest(done) as Done<unknown>);
   }
 
   /** Lets the producer write transactionally to a partition that this node leads. See `Verifier`. */

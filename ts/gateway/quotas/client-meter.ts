@@ -1,4 +1,3 @@
-import type { Clock } from '../../model/ports.js';
 import type { QuotaName } from '../../model/security/quotas.js';
 import type { TokenBucket } from './token-bucket.js';
 
@@ -24,12 +23,9 @@ const delayMsMax = 300_000;
 export class ClientMeter {
   /** Bytes, or for `request_percentage` milliseconds on a data thread. */
   readonly buckets: Readonly<Partial<Record<RateQuota, TokenBucket>>>;
-  readonly #clock: Pick<Clock, 'monotonicMs'>;
-  #isTiming = false;
 
-  constructor(buckets: ClientMeter['buckets'], clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(buckets: ClientMeter['buckets']) {
     this.buckets = buckets;
-    this.#clock = clock;
   }
 
   /** Returns how long the client must wait before another request, which moves the bytes of `bytes` if that is given. */
@@ -39,19 +35,5 @@ export class ClientMeter {
     const delayMs = Math.min(Math.ceil(Math.max(requestMs, bytesMs)), delayMsMax);
     if (delayMs === 0) return undefined;
     return { quota: bytes !== undefined && bytesMs > requestMs ? bytes : 'request_percentage', delayMs };
-  }
-
-  /** Runs part of a request and charges its duration. A nested call is not charged again. */
-  timed<T>(work: () => T): T {
-    const bucket = this.buckets.request_percentage;
-    if (bucket === undefined || this.#isTiming) return work();
-    const startedMs = this.#clock.monotonicMs();
-    this.#isTiming = true;
-    try {
-      return work();
-    } finally {
-      this.#isTiming = false;
-      bucket.charge(this.#clock.monotonicMs() - startedMs);
-    }
   }
 }

@@ -71,7 +71,7 @@ export class QuotaEnforcer {
     const signature = JSON.stringify(applied);
     if (signature === current.signature) return current;
     const buckets = rateQuotas.flatMap((name) => (applied[name] ? [[name, this.#bucketOf(name, applied[name])]] : []));
-    const meter = buckets.length === 0 ? undefined : new ClientMeter(Object.fromEntries(buckets), this.#ports.clock);
+    const meter = buckets.length === 0 ? undefined : new ClientMeter(Object.fromEntries(buckets));
     return { signature, meter, connections: applied.max_connections && this.#countOf(applied.max_connections) };
   }
 

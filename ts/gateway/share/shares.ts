@@ -14,6 +14,7 @@ import type { Deadlines } from '../deadlines.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { mapBounded } from '../operations/map-bounded.js';
 import { callRemote } from '../remote-calls.js';
+import { inRequest } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';
 import type { ShardCalls } from '../shard-calls.js';
 import { acknowledgementsProblem } from './checks.js';
@@ -53,9 +54,10 @@ export class Shares {
    * and the caller must release the records that it cannot deliver.
    */
   fetch(request: ShareFetchRequest, done: (fetched: readonly FetchedShare[]) => void): () => void {
+    const respond = inRequest(done);
     const fetch: ShareFetch = new ShareFetch(this.#withinLimits(request), this.#fetchPorts, (fetched) => {
       this.#fetches.delete(fetch);
-      done(fetched);
+      respond(fetched);
     });
     this.#fetches.add(fetch);
     fetch.start();

@@ -2,14 +2,15 @@ import { isIsolated } from '../../model/cluster-status.js';
 import type { ClientTransport } from '../../model/listeners.js';
 import type { Batches, DebugLog, Failure } from '../../model/ports.js';
 import { actions } from '../../model/security/actions.js';
+import { anonymous, type Principal } from '../../model/security/principal.js';
 import type { ClientMessage, FetchResponse, Hello, ServerMessage } from '../../wire/proto/generated/messages.js';
 import {
-  clientMessageLimits,
   type Draft,
   decodeClientMessage,
   encodeReply,
   encodeServerMessage,
   fetchReplyFrame,
+  longStrings,
 } from '../../wire/proto/messages.js';
 import { closeCodes } from '../../wire/websocket/frames.js';
 import { Access } from '../authorization/access.js';
@@ -18,7 +19,10 @@ import { type Frame, frameOf } from '../frame.js';
 import { ConnectionMembers, type Members } from '../members/members.js';
 import type { Operations } from '../operations/operations.js';
 import { ConnectionQueues } from '../queues/connection-queues.js';
+import type { ClientMeter } from '../quotas/client-meter.js';
 import { ConnectionQuota, type ReplaceAllowance, tooManyConnections } from '../quotas/connection-quota.js';
+import { type DecodedRequest, type ReceiveBuffer, RequestQueue, type RequestSource, tooManyElements } from '../requests/queue.js';
+import type { RequestScheduler } from '../requests/scheduler.js';
 import { type ConnectionGrants, type FastPathGrants, noGrants } from '../sockets/fast-path-grants.js';
 import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpressure.js';
 import { withBatches } from '../subscriptions/framer.js';
@@ -69,6 +73,7 @@ export interface ConnectionFastPath {
 /** Dependencies shared by all connections. */
 export interface ConnectionPorts {
   readonly operations: Operations;
+  readonly scheduler: RequestScheduler;
   readonly subscriptions: Subscriptions;
   readonly members: Members;
   readonly responses: ResponseBatcher;
@@ -98,7 +103,8 @@ export interface ConnectionCounts {
  * One WebSocket connection. Decodes its messages, passes them to the `Session` state machine and carries out the resulting
  * verdicts.
  */
-export class Connection implements MessageContext, FlowOwner, Subscriber, Flushable, IdentityEvents {
+export class Connection implements MessageContext, FlowOwner, Subscriber, Flushable, IdentityEvents, RequestSource {
+  readonly protocol = 'websocket';
   readonly flow: Flow;
   readonly identity: ConnectionIdentity;
   readonly grants: ConnectionGrants;
@@ -106,6 +112,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   readonly #socket: Socket;
   readonly #ports: ConnectionPorts;
   readonly #session: Session;
+  readonly #requests: RequestQueue;
   #responses: Uint8Array[] | undefined;
   #members: ConnectionMembers | undefined;
   #queues: ConnectionQueues | undefined;
@@ -118,6 +125,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.#socket = socket;
     this.#ports = ports;
     this.#session = new Session(ports.operations.limits, ports.operations.clock.monotonicMs());
+    this.#requests = new RequestQueue(ports.scheduler, this);
     this.identity = new ConnectionIdentity(ports.operations, socket.transport, this);
     const native = socket.fastPath && ({ protocol: 'websocket', number: socket.fastPath.number } as const);
     const principalOf = () => (this.#session.isOpen ? this.identity.caller.principal : undefined);
@@ -152,35 +160,52 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     return this.#socket.transport;
   }
 
-  /** `bytes` is valid only during the call. */
-  onMessage(bytes: Uint8Array, isBinary: boolean): void {
-    const meter = this.#throttle?.quota.meter;
-    if (meter === undefined) this.#handleMessage(bytes, isBinary);
-    else meter.timed(() => this.#handleMessage(bytes, isBinary));
-    this.#reportSlowPathState();
+  /** Without a buffer, `bytes` is valid only during the call. */
+  onMessage(bytes: Uint8Array, isBinary: boolean, buffer?: ReceiveBuffer): void {
+    if (!this.#session.isClosing) {
+      this.#ports.count.received(bytes.length);
+      if (!isBinary) this.#applyVerdict(this.#session.onText());
+      else if (bytes.length > this.#session.messageSizeMax) this.#applyVerdict(this.#session.onTooLarge(bytes.length));
+    }
+    this.#requests.submit(bytes, buffer);
+  }
+
+  afterMessages(callback: () => void): void {
+    this.#requests.whenEmpty(callback);
   }
 
   #reportSlowPathState(): void {
     this.#socket.fastPath?.setSlowPathState(this.#session.slowPathState);
   }
 
-  #handleMessage(bytes: Uint8Array, isBinary: boolean): void {
-    if (this.#session.isClosing) return;
-    this.#ports.count.received(bytes.length);
-    if (!isBinary) {
-      this.#applyVerdict(this.#session.onText());
-      return;
-    }
-    if (bytes.length > this.#session.messageSizeMax) {
-      this.#applyVerdict(this.#session.onTooLarge(bytes.length));
-      return;
-    }
-    const decoded = decodeClientMessage(bytes);
-    if (!decoded.ok) {
-      this.#applyVerdict(this.#session.onMalformed(decodeErrorMessages[decoded.error]));
-      return;
-    }
-    this.#onDecoded(decoded.value, bytes);
+  // Implementation of `RequestSource`.
+
+  get principal(): Principal {
+    return this.#session.isOpen ? this.identity.caller.principal : anonymous(this.transport.host);
+  }
+
+  get meter(): ClientMeter | undefined {
+    return this.#throttle?.quota.meter;
+  }
+
+  decode(bytes: Uint8Array, elementsMax: number): DecodedRequest {
+    const decoded = decodeClientMessage(bytes, elementsMax);
+    const { elementsCount } = decoded;
+    const start = () => {
+      const limit = this.#ports.scheduler.settings.elementsMax;
+      if (elementsCount > limit) this.abort({ error: 'limit-exceeded', message: tooManyElements(limit) });
+      else if (decoded.ok) this.#onDecoded(decoded.value, bytes);
+      else this.#applyVerdict(this.#session.onMalformed(decodeErrorMessages[decoded.error]));
+      this.#reportSlowPathState();
+    };
+    return { elementsCount, isData: this.transport.isInProcess === true, start };
+  }
+
+  abort(failure: Failure): void {
+    const { host: address, name: principal } = this.principal;
+    if (!this.#session.isClosing)
+      this.#ports.log.info({ address, principal, reason: failure.message ?? failure.error }, 'WebSocket connection closed');
+    this.#applyVerdict(this.#session.onAborted(failure));
   }
 
   #onDecoded(message: ClientMessage, bytes: Uint8Array): void {
@@ -203,13 +228,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   #startHeld(bytes: Uint8Array): void {
     if (this.flow.isClosed || this.#session.isClosing) return;
-    const start = () => {
-      const decoded = decodeClientMessage(bytes);
-      if (decoded.ok) this.#dispatch(decoded.value as Request);
-    };
-    const meter = this.#throttle?.quota.meter;
-    if (meter === undefined) start();
-    else meter.timed(start);
+    const decoded = decodeClientMessage(bytes);
+    if (decoded.ok) this.#dispatch(decoded.value as Request);
   }
 
   /** Returns an error if the client has too many connections, which cannot be the case if this one `isOpen` already. */
@@ -222,6 +242,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
       clock,
       count: quotaEnforcer.count,
       budget: this.#ports.heldMessages,
+      run: (work) => this.#requests.run(work),
       start: (bytes) => this.#startHeld(bytes),
       onWritable: () => this.onWritable(),
     });
@@ -263,7 +284,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   onSessionEnded(failure: Failure): void {
     this.grants.revoke();
-    this.#applyVerdict(this.#session.onLoginEnded(failure));
+    this.#applyVerdict(this.#session.onAborted(failure));
   }
 
   #welcome(requestId: number): void {
@@ -310,6 +331,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   onClosed(): void {
     if (this.flow.isClosed) return;
     this.flow.isClosed = true;
+    this.#requests.close();
     this.identity.close();
     this.#throttle?.close();
     this.subscriptions.close();
@@ -432,6 +454,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   #applyVerdict(verdict: Verdict): void {
     if (verdict.do !== 'close' || this.flow.isClosed) return;
     this.#isClosedByNode = true;
+    this.#requests.close();
     this.#ports.count.closed(verdict.code);
     const { error: reason, message } = verdict.failure;
     this.#ports.log.debug({ code: verdict.code, reason, message }, 'WebSocket connection closed');
@@ -465,6 +488,6 @@ const terminateCodes: ReadonlySet<number> = new Set([
 
 const decodeErrorMessages = {
   malformed: 'not a valid protocol message',
-  'too-many-fields': `a message may have at most ${clientMessageLimits.fieldsMax} fields and list items, and ${clientMessageLimits.longStringsMax} very long strings`,
+  'limit-exceeded': `a message may have at most ${longStrings.countMax} strings of ${longStrings.lengthMin} characters or more`,
   'number-too-large': 'offsets, sizes and times must be below 2^53',
 } as const;

@@ -3,6 +3,7 @@ import type { Frame } from '../frame.js';
 import type { AdmissionResult } from '../http/admission.js';
 import type { HttpRequest, HttpResponse, HttpServer } from '../http/message.js';
 import type { NetCounters } from '../kafka/server.js';
+import type { ReceiveBuffer } from '../requests/queue.js';
 import type { GatewayListenerSettings } from '../settings.js';
 import type { Socket } from './connection.js';
 import type { AppendResult } from './messages/produce.js';
@@ -51,7 +52,9 @@ export interface WebSocketListenerPorts {
   countRejection(by: Rejection['by']): void;
   /** Called when native code, which is publishing for the channel, asks for the feed to be recalled. */
   onRecallRequested?(channel: number): void;
-  /** Called on an internal error in a callback. The process must not continue. */
+  /** Called on an exception in a handshake or an HTTP request. The caller closes the connection. */
+  onException(error: unknown, address: string | undefined): void;
+  /** Called on an internal error in any other callback. The process must not continue. */
   onFault(error: unknown): void;
 }
 
@@ -60,7 +63,10 @@ export interface SocketEvents {
   readonly client?: string | undefined;
   /** Such as `User:alice`. Absent until Hello has been accepted. */
   readonly principalName?: string | undefined;
-  onMessage(bytes: Uint8Array, isBinary: boolean): void;
+  /** Without a buffer, `bytes` is valid only during the call. */
+  onMessage(bytes: Uint8Array, isBinary: boolean, buffer?: ReceiveBuffer): void;
+  /** Calls back once the messages so far have been handled. */
+  afterMessages(callback: () => void): void;
   /** Called when the socket has accepted some buffered data. */
   onDrain(): void;
   /** Called when the socket did not accept all of a write. */

@@ -157,7 +157,8 @@ export class Session {
     return nothing;
   }
 
-  onLoginEnded(failure: Failure): Verdict {
+  /** Called when the login has ended, or a request has cost too much or failed with an exception. */
+  onAborted(failure: Failure): Verdict {
     return this.#close(failure);
   }
 

@@ -2,6 +2,7 @@ import type { Failure } from '../../model/errors.js';
 import type { Clock } from '../../model/ports.js';
 import type { ByteQuota, QuotaCounts, Throttle } from '../quotas/client-meter.js';
 import type { ConnectionQuota } from '../quotas/connection-quota.js';
+import { mustYield } from '../requests/queue.js';
 import type { PushQuota } from '../subscriptions/backpressure.js';
 import type { Budget } from './message-assembler.js';
 import type { RequestName } from './messages/names.js';
@@ -11,6 +12,8 @@ export interface MessageThrottlePorts {
   readonly count: QuotaCounts;
   /** Memory for the held messages of all connections. */
   readonly budget: Budget;
+  /** See `RequestQueue.run`. */
+  run(work: () => void): void;
   /** Starts a request that was held. */
   start(bytes: Uint8Array): void;
   /** Called when subscriptions may push again. */
@@ -97,18 +100,22 @@ export class MessageThrottle implements PushQuota {
   }
 
   #arm(key: ByteQuota | undefined, lane: Lane): void {
-    const { clock, start } = this.#ports;
-    const [first] = lane.messages;
-    if (first === undefined) {
-      this.#lanes.delete(key);
-      return;
-    }
-    lane.cancel = clock.after(Math.max(0, first.dueMs - clock.monotonicMs()), () => {
-      const notDue = lane.messages.findIndex(({ dueMs }, index) => index > 0 && dueMs > clock.monotonicMs());
-      const due = this.#take(lane, notDue < 0 ? lane.messages.length : notDue);
-      this.#arm(key, lane);
-      for (const { bytes } of due) start(bytes);
-    });
+    const { clock, run } = this.#ports;
+    const delayMs = this.#delayMsOf(lane);
+    if (delayMs === undefined) this.#lanes.delete(key);
+    else lane.cancel = clock.after(delayMs, () => run(() => this.#startDue(key, lane)));
+  }
+
+  /** The time that each request takes can put the client in debt again. */
+  #delayMsOf({ messages: [first] }: Lane): number | undefined {
+    const debtMs = this.quota.meter?.throttle()?.delayMs ?? 0;
+    return first && Math.max(debtMs, first.dueMs - this.#ports.clock.monotonicMs());
+  }
+
+  #startDue(key: ByteQuota | undefined, lane: Lane): void {
+    do for (const { bytes } of this.#take(lane, 1)) this.#ports.start(bytes);
+    while (this.#delayMsOf(lane) === 0 && !mustYield());
+    if (this.#lanes.get(key) === lane) this.#arm(key, lane);
   }
 
   #take(lane: Lane, count: number): readonly HeldMessage[] {
@@ -154,7 +161,7 @@ export class MessageThrottle implements PushQuota {
   /** Changed quotas start without debt, so nothing waits any longer. */
   onQuotasChanged(): void {
     if (!this.quota.refresh()) return;
-    for (const { bytes } of this.takeHeld()) this.#ports.start(bytes);
+    for (const { bytes } of this.takeHeld()) this.#ports.run(() => this.#ports.start(bytes));
     this.#resume();
   }
 

@@ -1,6 +1,6 @@
 import { assert } from '../../model/assert.js';
 import { CodecError } from './codec-error.js';
-import { structCodec, type VersionContext } from './compile.js';
+import { structCodec, type VersionContext, writeInSteps } from './compile.js';
 import type { Decoded, Encodable, Fields } from './field.js';
 import type { Reader } from './reader.js';
 import type { FieldCodec } from './scalars.js';
@@ -46,6 +46,15 @@ export class Message<F extends Fields> {
     const codec = this.#codecFor(version);
     try {
       codec.write(writer, value as never);
+    } catch (error) {
+      throw this.#withMessageName(error, version);
+    }
+  }
+
+  /** Like `encode`, but pauses every few rows of a large value. */
+  *encodeInSteps(version: number, value: Encodable<F>, writer: Writer): Generator<void, void> {
+    try {
+      yield* writeInSteps(this.#codecFor(version), writer, value);
     } catch (error) {
       throw this.#withMessageName(error, version);
     }

@@ -1,7 +1,7 @@
 import { assert } from '../../model/assert.js';
 import { withPath } from './codec-error.js';
 import { generateReader, generateWriter, type Step, type Value } from './codegen.js';
-import type { Field, Fields, Type } from './field.js';
+import type { Field, Fields, Rows, Type } from './field.js';
 import type { Reader } from './reader.js';
 import { type FieldCodec, type LengthPrefix, longPrefix, readSize, scalars, writeNull } from './scalars.js';
 import type { Writer } from './writer.js';
@@ -29,15 +29,40 @@ export function structCodec(fields: Fields, context: VersionContext): FieldCodec
     tags?.read(reader, value);
     return value;
   };
-  const write = (writer: Writer, value: Value): void => {
+  const check = (writer: Writer, value: Value): void => {
     for (const { name, isDefault } of unsupported) {
       if (!isDefault(value[name])) throw withPath(writer.failure(`field is not supported in version ${context.version}`), name);
     }
+  };
+  const write = (writer: Writer, value: Value): void => {
+    check(writer, value);
     writeFields(writer, value);
     tags?.write(writer, value);
   };
   const sizeMin = steps.reduce((sum, step) => sum + step.sizeMin, tags === undefined ? 0 : 1);
-  return { sizeMin, read, write };
+  const withRows = steps.filter(({ stepwise }) => stepwise !== undefined);
+  if (withRows.length === 0) return { sizeMin, read, write };
+  const stepwise = {
+    isLarge: (value: Value) => withRows.some(({ name, stepwise }) => stepwise?.isLarge(value[name] as never)),
+    *write(writer: Writer, value: Value) {
+      check(writer, value);
+      for (const step of steps) {
+        const { name, fallback } = step;
+        try {
+          yield* writeInSteps(step, writer, value[name] === undefined ? fallback : value[name]);
+        } catch (error) {
+          throw withPath(error, name);
+        }
+      }
+      tags?.write(writer, value);
+    },
+  };
+  return { sizeMin, read, write, stepwise };
+}
+
+export function* writeInSteps({ write, stepwise }: FieldCodec, writer: Writer, value: unknown): Generator<void, void> {
+  if (stepwise?.isLarge(value as never)) yield* stepwise.write(writer, value as never);
+  else write(writer, value as never);
 }
 
 function stepOf([name, field]: readonly [string, Field], context: VersionContext): Step {
@@ -48,7 +73,7 @@ function codecFor(field: Field, context: VersionContext): FieldCodec {
   const { type, traits } = field;
   const isNullable = context.version >= traits.nullableFrom;
   if (typeof type === 'string') return scalars[type].codec(context.isFlexible, isNullable);
-  if ('array' in type) return arrayCodec(codecFor(type.array, context), context.isFlexible, isNullable);
+  if ('array' in type) return arrayCodec(type.array, context, isNullable);
   const codec = structCodec(type.struct, context);
   return traits.nullableFrom === Number.POSITIVE_INFINITY ? codec : nullableStructCodec(codec, isNullable);
 }
@@ -66,7 +91,14 @@ function nullableStructCodec(codec: FieldCodec, isNullable: boolean): FieldCodec
   };
 }
 
-function arrayCodec(element: FieldCodec, isFlexible: boolean, isNullable: boolean): FieldCodec {
+/** An array with more rows is written in steps of this many. */
+const stepRowsCount = 16;
+
+function arrayCodec(field: Field, context: VersionContext, isNullable: boolean): FieldCodec {
+  const { isFlexible } = context;
+  const element = codecFor(field, context);
+  // A share consumer sends one int8 for each record that it acknowledges.
+  const weight = field.type === 'int8' ? 1 / 16 : 1;
   const prefix = longPrefix(isFlexible);
   assert(
     element.sizeMin > 0,
@@ -75,7 +107,7 @@ function arrayCodec(element: FieldCodec, isFlexible: boolean, isNullable: boolea
   const read = (reader: Reader): unknown => {
     const count = readSize(prefix, reader, isNullable);
     if (count === null) return null;
-    reader.checkElementCount(count, element.sizeMin);
+    reader.checkElementCount(count, element.sizeMin, weight);
     const values: unknown[] = [];
     try {
       while (values.length < count) values.push(element.read(reader));
@@ -84,18 +116,38 @@ function arrayCodec(element: FieldCodec, isFlexible: boolean, isNullable: boolea
     }
     return values;
   };
-  const write = (writer: Writer, values: readonly unknown[] | null): void => {
+  const write = (writer: Writer, values: Rows<unknown> | null): void => {
     if (values === null) writeNull(prefix, writer, isNullable);
     else writeElements(element, prefix, writer, values);
   };
-  return { sizeMin: prefix.sizeMin, read, write };
+  if (typeof field.type === 'string') return { sizeMin: prefix.sizeMin, read, write };
+  const isRowLarge = (row: unknown) => element.stepwise?.isLarge(row as never) === true;
+  const stepwise = {
+    isLarge: (rows: Rows<unknown> | null | undefined) =>
+      Array.isArray(rows) ? rows.length > stepRowsCount || rows.some(isRowLarge) : rows !== null && rows !== undefined,
+    *write(writer: Writer, rows: Rows<unknown>) {
+      prefix.write(writer, rows.length);
+      let index = 0;
+      try {
+        for (; index < rows.length; index++) {
+          const row = rows.at(index);
+          if (isRowLarge(row)) yield* writeInSteps(element, writer, row);
+          else element.write(writer, row as never);
+          if (index % stepRowsCount === stepRowsCount - 1) yield;
+        }
+      } catch (error) {
+        throw withPath(error, index);
+      }
+    },
+  };
+  return { sizeMin: prefix.sizeMin, read, write, stepwise };
 }
 
-function writeElements(element: FieldCodec, prefix: LengthPrefix, writer: Writer, values: readonly unknown[]): void {
+function writeElements(element: FieldCodec, prefix: LengthPrefix, writer: Writer, values: Rows<unknown>): void {
   prefix.write(writer, values.length);
   let index = 0;
   try {
-    for (; index < values.length; index++) element.write(writer, values[index] as never);
+    for (; index < values.length; index++) element.write(writer, values.at(index) as never);
   } catch (error) {
     throw withPath(error, index);
   }
@@ -120,11 +172,12 @@ function taggedFieldsCodec(present: readonly (readonly [string, Field])[], conte
   const byTag = new Map(known.map((step) => [step.tag, step]));
   return {
     read(reader, value) {
-      // Each field takes at least two bytes, so an inflated count runs into the end of the input and cannot cause a long loop.
-      for (let remaining = reader.varint(); remaining > 0; remaining--) {
+      const count = reader.varint();
+      if (count > 0) reader.checkElementCount(count, 0);
+      for (let remaining = count; remaining > 0; remaining--) {
         const step = byTag.get(reader.varint());
         const size = reader.varint();
-        if (step === undefined) reader.take(size);
+        if (step === undefined) reader.skip(size);
         else value[step.name] = readTagged(step, reader, size);
       }
     },

@@ -144,3 +144,15 @@ export function list<F extends Field>(element: F): List<F> {
 export function rows<F extends Fields>(fields: F): List<Struct<F>> {
   return list(struct(fields));
 }
+
+export type Rows<Row> = Pick<readonly Row[], 'length' | 'at'>;
+
+/** Like `rows`, but the encoder also takes the result of `mapLazily`. */
+export function lazyRows<F extends Fields>(fields: F): Field<readonly Decoded<F>[], Rows<Encodable<F>>, false> {
+  return new Field({ array: struct(fields) });
+}
+
+/** Builds each row only when it is encoded. The encoder can then pause between rows, and stop at its size limit. */
+export function mapLazily<Item, Row>(items: readonly Item[], rowOf: (item: Item, index: number) => Row): Rows<Row> {
+  return { length: items.length, at: (index) => rowOf(items[index] as Item, index) };
+}

@@ -67,9 +67,11 @@ function readClientId(reader: Reader): string | null {
 }
 
 function skipTagged(reader: Reader): void {
-  for (let remaining = reader.varint(); remaining > 0; remaining--) {
+  const count = reader.varint();
+  reader.checkElementCount(count, 0);
+  for (let remaining = count; remaining > 0; remaining--) {
     reader.varint();
-    reader.take(reader.varint());
+    reader.skip(reader.varint());
   }
 }
 
@@ -81,11 +83,30 @@ export function encodeResponse<Response extends Fields>(
   value: Encodable<Response>,
   writer: Writer = new Writer(),
 ): Encoded {
-  const at = writer.reserve();
-  writer.int32(correlationId);
-  if (responseHeaderVersion(api.key, version) === 1) writer.varint(0);
+  const at = writeResponseHeader(api.key, version, correlationId, writer);
   api.response.encode(version, value, writer);
   return finishFrame(writer, at);
+}
+
+/** Like `encodeResponse`, but pauses every few rows of a large response. */
+export function* encodeResponseInSteps(
+  api: Api,
+  version: number,
+  correlationId: number,
+  value: Encodable<Fields>,
+  writer: Writer,
+): Generator<void, Encoded> {
+  const at = writeResponseHeader(api.key, version, correlationId, writer);
+  yield* api.response.encodeInSteps(version, value, writer);
+  return finishFrame(writer, at);
+}
+
+/** Returns the position of the frame's size. */
+function writeResponseHeader(key: number, version: number, correlationId: number, writer: Writer): number {
+  const at = writer.reserve();
+  writer.int32(correlationId);
+  if (responseHeaderVersion(key, version) === 1) writer.varint(0);
+  return at;
 }
 
 /** Encodes a complete request frame. */

@@ -3,8 +3,8 @@ import { decodeUtf8 } from './text.js';
 
 export interface MessageLimits {
   /**
-   * Limit on the total number of array elements. A two-byte element can decode to a hundred-byte object, so the frame size
-   * alone would be a weak bound on memory.
+   * Limit on `Reader.elementsCount`. A two-byte element can decode to a hundred-byte object, so the frame size alone would be a
+   * weak bound on memory.
    */
   readonly elementsMax: number;
   readonly stringSizeMax: number;
@@ -24,7 +24,7 @@ export const defaultMessageLimits: MessageLimits = {
  * The margin is for keys that add something to a name.
  */
 const longStringSize = 16_000;
-/** Approximate heap size of one decoded element. */
+/** Approximate heap size of one decoded element. Strings and bytes of this size count as one. */
 const elementSize = 256;
 const twoPow32 = 2 ** 32;
 const hex = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
@@ -38,7 +38,6 @@ export class Reader {
   limits = defaultMessageLimits;
   #elementsCount = 0;
   #longStringsCount = 0;
-  #textSize = 0;
 
   constructor(bytes: Uint8Array, position = 0, end = bytes.length) {
     this.bytes = bytes;
@@ -50,9 +49,14 @@ export class Reader {
     return this.end - this.position;
   }
 
-  /** Approximate heap size of the values decoded so far. Views on the frame are not counted. */
+  /** The array elements and tagged fields so far, including those that exceeded the limit. See `countBytes`. */
+  get elementsCount(): number {
+    return Math.floor(this.#elementsCount);
+  }
+
+  /** Approximate heap size of the values decoded so far. Records are not counted. */
   get decodedSize(): number {
-    return this.#elementsCount * elementSize + this.#textSize * 2;
+    return this.elementsCount * elementSize;
   }
 
   fail(reason: string): never {
@@ -138,7 +142,7 @@ export class Reader {
   text(size: number): string {
     const from = this.take(size);
     if (size > longStringSize) this.#checkLongString(size);
-    this.#textSize += size;
+    this.countBytes(size);
     return decodeUtf8(this.bytes, from, from + size);
   }
 
@@ -160,11 +164,26 @@ export class Reader {
    * Checks, before anything is allocated, that `count` elements can fit in the remaining bytes and stay within the element
    * limit.
    */
-  checkElementCount(count: number, sizeMin: number): void {
+  checkElementCount(count: number, sizeMin: number, weight = 1): void {
     if (count * sizeMin > this.remaining)
       this.fail(`array declares ${count} elements of at least ${sizeMin} bytes each, but only ${this.remaining} bytes remain`);
+    this.#count(count * weight);
+  }
+
+  /** Counts bytes that are not records against the limit on elements. */
+  countBytes(size: number): void {
+    this.#count(size / elementSize);
+  }
+
+  /** Skips a tagged field. */
+  skip(size: number): void {
+    this.take(size);
+    this.countBytes(size);
+  }
+
+  #count(count: number): void {
     const { elementsMax } = this.limits;
     this.#elementsCount += count;
-    if (this.#elementsCount > elementsMax) this.fail(`message has more than ${elementsMax} array elements`);
+    if (this.elementsCount > elementsMax) this.fail(`message has more than ${elementsMax} array elements`);
   }
 }

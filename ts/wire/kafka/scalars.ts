@@ -10,6 +10,11 @@ export interface FieldCodec {
   readonly read: (reader: Reader) => unknown;
   /** Receives only values of the field's own type, which `Encodable` guarantees. */
   readonly write: (writer: Writer, value: never) => void;
+  /** Present if a value can hold rows. */
+  readonly stepwise?: {
+    readonly isLarge: (value: never) => boolean;
+    readonly write: (writer: Writer, value: never) => Generator<void, void>;
+  };
 }
 
 interface ScalarDefinition {
@@ -92,6 +97,12 @@ function readView(reader: Reader, size: number): Uint8Array {
   return reader.view(size);
 }
 
+function readBytes(reader: Reader, size: number): Uint8Array {
+  const bytes = reader.view(size);
+  reader.countBytes(size);
+  return bytes;
+}
+
 function writeBytes(writer: Writer, value: Uint8Array, prefix: LengthPrefix): void {
   prefix.write(writer, value.length);
   writer.raw(value);
@@ -170,6 +181,6 @@ export const scalars: Readonly<Record<Scalar, ScalarDefinition>> = {
     (reader, size) => reader.text(size),
     (writer, value, prefix) => writer.text(value, prefix.write),
   ),
-  bytes: prefixed(empty, longPrefix, readView, writeBytes),
+  bytes: prefixed(empty, longPrefix, readBytes, writeBytes),
   records: prefixed<Uint8Array | Span>(empty, longPrefix, readView, writeRecords),
 };

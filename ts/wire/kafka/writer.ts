@@ -25,11 +25,6 @@ export interface Encoded {
 }
 
 const initialSize = 512;
-/**
- * No legitimate message is larger. A failed allocation would crash the whole node, whereas this limit only closes the
- * connection.
- */
-const sizeMax = 256 << 20;
 const twoPow32 = 2 ** 32;
 
 /** Returns the value of a lowercase hexadecimal digit, or -1 for any other character. */
@@ -45,6 +40,8 @@ function nibbleAt(text: string, index: number): number {
  */
 export class Writer {
   position = 0;
+  /** Limit on the bytes in the buffer, which spans are not. */
+  sizeMax = 256 << 20;
   #bytes: Uint8Array;
   #gaps: Gap[] = [];
   #gapsSize = 0;
@@ -75,8 +72,9 @@ export class Writer {
     const from = this.position;
     this.position = from + size;
     if (this.position > this.#bytes.length) {
+      const { sizeMax } = this;
       if (this.position > sizeMax) this.fail(`message exceeds the limit of ${sizeMax} bytes`);
-      const grown = new Uint8Array(Math.max(this.#bytes.length * 2, this.position));
+      const grown = new Uint8Array(Math.max(Math.min(this.#bytes.length * 2, sizeMax), this.position));
       grown.set(this.#bytes.subarray(0, from));
       this.#bytes = grown;
     }

@@ -3,7 +3,6 @@ import protobuf from 'protobufjs/minimal.js';
 import { expect, test } from 'vitest';
 import { BrokenInvariant } from '../../model/assert.js';
 import {
-  clientMessageLimits,
   decodeClientMessage,
   decodeServerMessage,
   encodeClientMessage,
@@ -172,7 +171,7 @@ test('never throws on arbitrary or corrupted bytes', () => {
     });
   const property = fc.property(fc.oneof(damaged, fc.uint8Array({ maxLength: 60 })), (bytes) => {
     for (const decoded of [decodeClientMessage(bytes), decodeServerMessage(bytes)]) {
-      if (!decoded.ok) expect(['malformed', 'number-too-large', 'too-many-fields']).toContain(decoded.error);
+      if (!decoded.ok) expect(['malformed', 'number-too-large', 'limit-exceeded']).toContain(decoded.error);
       else if (decoded.value.body !== undefined) expect(Object.keys(decoded.value)).toContain(decoded.value.body);
     }
   });
@@ -188,19 +187,19 @@ test('round-trips any message that decodes', () => {
 });
 
 test('a client message with too many fields, list items or long strings is rejected', () => {
-  const limit = clientMessageLimits.fieldsMax;
-  const withTopics = (topics: readonly string[]) => decodeClientMessage(encodeClientMessage({ metadata: { topics } }));
+  const limit = 65_536;
+  const withTopics = (topics: readonly string[]) => decodeClientMessage(encodeClientMessage({ metadata: { topics } }), limit);
   const withPartitions = (count: number) =>
-    decodeClientMessage(encodeClientMessage({ listOffsets: { partitions: new Array<number>(count).fill(0) } }));
+    decodeClientMessage(encodeClientMessage({ listOffsets: { partitions: new Array<number>(count).fill(0) } }), limit);
   // The field that holds the request, and each of its topics: tag 1, empty.
   const withEmptyTopics = (count: number) => {
     const [...tag] = encodeClientMessage({ metadata: {} }).subarray(0, -1);
     const body = protobuf.Writer.create().bytes(Buffer.alloc(2 * count, Buffer.of(0x0a, 0)));
-    return decodeClientMessage(Buffer.concat([Buffer.from(tag), body.finish()]));
+    return decodeClientMessage(Buffer.concat([Buffer.from(tag), body.finish()]), limit);
   };
   const long = (count: number) => new Array<string>(count).fill('x'.repeat(16_384));
   for (const accepted of [withEmptyTopics(limit - 1), withPartitions(20_000), withTopics(long(16))])
     expect(accepted.ok).toBe(true);
   for (const rejected of [withEmptyTopics(limit), withPartitions(limit), withTopics(long(17))])
-    expect(rejected.ok || rejected.error).toBe('too-many-fields');
+    expect(rejected.ok || rejected.error).toBe('limit-exceeded');
 });

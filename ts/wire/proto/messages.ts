@@ -58,43 +58,61 @@ class ExactWriter extends protobuf.Writer {
   }
 }
 
-/**
- * A message is decoded before it is authorized, and its size says little about its cost: 8 MiB can hold four million objects. V8
- * hashes a string of more than 16,383 characters by its length alone, so a set of many such strings takes quadratic time.
- */
-export const clientMessageLimits = { fieldsMax: 250_000, longStringLength: 16_384, longStringsMax: 16 } as const;
+/** V8 hashes a string of more than 16,383 characters by its length alone, so a set of many such strings takes quadratic time. */
+export const longStrings = { lengthMin: 16_384, countMax: 16 } as const;
 
 const importFieldsSizeMax = 1024;
+const elementSize = 256;
+const lengthDelimited = 2;
 
-class TooManyFields extends Error {}
+class LimitExceeded extends Error {}
 
+/** A message is decoded before it is authorized, and its size says little about its cost: 8 MiB can hold four million objects. */
 class ClientReader extends ExactReader {
-  #fieldsCount = 0;
+  readonly #elementsMax: number;
+  #elementsCount = 0;
   #longStringsCount = 0;
 
-  override tag(): number {
-    this.#countFields(1);
-    return super.tag();
+  constructor(bytes: Uint8Array, elementsMax: number) {
+    super(bytes);
+    this.#elementsMax = elementsMax;
   }
 
-  /** Each byte of a packed list counts as a field, because it can be an item. */
+  get elementsCount(): number {
+    return Math.floor(this.#elementsCount);
+  }
+
+  /** A number allocates nothing, and counts as a quarter of a message, string or bytes. */
+  override tag(): number {
+    const tag = super.tag();
+    this.#count((tag & 7) === lengthDelimited ? 1 : 1 / 4);
+    return tag;
+  }
+
+  /** Each byte of a packed list counts, because it can be an item. */
   override uint32s(array?: number[]): number[] {
-    const { pos } = this;
-    this.#countFields(this.uint32());
-    this.pos = pos;
+    this.#count(this.#nextSize());
     return super.uint32s(array);
   }
 
   override stringVerify(): string {
+    this.#count(this.#nextSize() / elementSize);
     const text = super.stringVerify();
-    if (text.length >= clientMessageLimits.longStringLength && ++this.#longStringsCount > clientMessageLimits.longStringsMax)
-      throw new TooManyFields();
+    if (text.length >= longStrings.lengthMin && ++this.#longStringsCount > longStrings.countMax) throw new LimitExceeded();
     return text;
   }
 
-  #countFields(count: number): void {
-    this.#fieldsCount += count;
-    if (this.#fieldsCount > clientMessageLimits.fieldsMax) throw new TooManyFields();
+  #nextSize(): number {
+    const { pos } = this;
+    const size = this.uint32();
+    if (size > this.len - this.pos) throw new RangeError('truncated');
+    this.pos = pos;
+    return size;
+  }
+
+  #count(count: number): void {
+    this.#elementsCount += count;
+    if (this.elementsCount > this.#elementsMax) throw new LimitExceeded();
   }
 }
 
@@ -102,12 +120,19 @@ function problemOf(error: unknown): MessageProblem {
   return error instanceof NumberTooLarge ? 'number-too-large' : 'malformed';
 }
 
+export type DecodedClientMessage = Result<ClientMessage, MessageProblem | 'limit-exceeded'> & { readonly elementsCount: number };
+
 /** Bytes fields are views on `bytes`. If this version does not know the message's body type, `body` is undefined. */
-export function decodeClientMessage(bytes: Uint8Array): Result<ClientMessage, MessageProblem | 'too-many-fields'> {
+export function decodeClientMessage(bytes: Uint8Array, elementsMax = Number.POSITIVE_INFINITY): DecodedClientMessage {
+  const reader = new ClientReader(bytes, elementsMax);
   try {
-    return ok(v1.ClientMessage.decode(new ClientReader(bytes)));
+    return { ok: true, value: v1.ClientMessage.decode(reader), elementsCount: reader.elementsCount };
   } catch (error) {
-    return failed(error instanceof TooManyFields ? 'too-many-fields' : problemOf(error));
+    return {
+      ok: false,
+      error: error instanceof LimitExceeded ? 'limit-exceeded' : problemOf(error),
+      elementsCount: reader.elementsCount,
+    };
   }
 }
 

@@ -43,7 +43,7 @@ if (isMainThread) {
     open: (socket) => {
       socket.follow(1);
       const noop = () => undefined;
-      return { onMessage: noop, onActivity: noop, onDrain: noop, onFull: noop, onClosed: noop };
+      return { onMessage: noop, afterMessages: noop, onActivity: noop, onDrain: noop, onFull: noop, onClosed: noop };
     },
     hasCapacity: () => true,
     serve: () => ({ status: 200, headers: {}, body: '' }),

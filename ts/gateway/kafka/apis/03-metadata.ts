@@ -3,8 +3,9 @@ import { isInternalTopic } from '../../../model/internal-topics.js';
 import type { ClusterView, Failure, PartitionRoute, TopicRoute } from '../../../model/ports.js';
 import { actions } from '../../../model/security/actions.js';
 import { topicNameError } from '../../../model/topic-name.js';
-import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
+import { type Decoded, type Encodable, mapLazily, noTopicId } from '../../../wire/kafka/field.js';
 import { metadata } from '../../../wire/kafka/schema/03-metadata.js';
+import { mapBounded, mapInSteps } from '../../operations/map-bounded.js';
 import { Brokers } from '../brokers.js';
 import { authorizedClusterOperations, authorizedOperationsOn } from './authorized.js';
 import { distinct } from './distinct.js';
@@ -24,18 +25,27 @@ type Response = Encodable<typeof metadata.response.fields>;
 export const metadataHandler = apiHandler(metadata, (context, request, respond, version) => {
   // Version 0 has no null list, so an empty list means all topics.
   const isForAll = request.topics === null || (version === 0 && request.topics.length === 0);
-  const requested = isForAll ? undefined : distinct(request.topics ?? [], ({ name, topicId }) => `${topicId} ${name}`);
+  const requested = isForAll ? undefined : distinct(request.topics ?? [], keyOf);
   const respondWith = (lookups: readonly TopicLookup[]) => respond(responseOf(context, request, lookups, version));
   context.failoverWaits.whenSettled(
     (view) => routesOf(view, requested),
     () => {
       if (requested !== undefined) return find(context, requested, request.allowAutoTopicCreation, respondWith);
       const { operations, access } = context;
-      const topics = [...operations.routing.view.topics()].filter(({ name }) => access.allows(actions.describeTopic(name)));
-      respondWith(topics.map((topic) => ({ name: topic.name, topicId: topic.topicId, found: topic })));
+      mapInSteps(
+        [...operations.routing.view.topics()],
+        (found) =>
+          access.allows(actions.describeTopic(found.name)) ? { name: found.name, topicId: found.topicId, found } : undefined,
+        (lookups) => respondWith(lookups.filter((each) => each !== undefined)),
+      );
     },
   );
 });
+
+/** An ID decides alone, whatever name comes with it. */
+function keyOf({ name, topicId }: RequestedTopic): string {
+  return name === null || topicId !== noTopicId ? topicId : ` ${name}`;
+}
 
 function* routesOf(view: ClusterView, requested: readonly RequestedTopic[] | undefined): Generator<PartitionRoute> {
   const topics = requested?.map(({ name, topicId }) => view.topicById(topicId) ?? view.topic(name ?? '')) ?? view.topics();
@@ -56,7 +66,7 @@ function responseOf(context: RequestContext, request: Request, lookups: readonly
     brokers: brokers.live,
     clusterId: view.clusterId,
     controllerId: brokers.controllerId,
-    topics: lookups.map((each) => ({
+    topics: mapLazily(lookups, (each) => ({
       ...topicMetadata(each, brokers, view.nodeId, version),
       topicAuthorizedOperations: operationsOn(each),
     })),
@@ -76,48 +86,29 @@ function find(
   createsMissing: boolean,
   done: (lookups: readonly TopicLookup[]) => void,
 ): void {
-  const lookups: TopicLookup[] = [];
-  let waiting = 1;
-  const completeOne = () => {
-    waiting -= 1;
-    if (waiting === 0) done(lookups);
-  };
-  for (const [index, { name, topicId }] of requested.entries()) {
+  const lookUp = ({ name, topicId }: RequestedTopic, report: (lookup: TopicLookup) => void) => {
     // Clients that look up a topic by id send an empty name instead of null.
     if (name === null || topicId !== noTopicId) {
       const topic = routing.view.topicById(topicId);
       const denial = topic && access.check(actions.describeTopic(topic.name));
-      if (denial === undefined) lookups[index] = { name: topic?.name ?? null, topicId, found: topic ?? noTopicOf(topicId) };
-      else lookups[index] = { name: null, topicId, found: denial };
-      continue;
+      if (denial !== undefined) return report({ name: null, topicId, found: denial });
+      return report({ name: topic?.name ?? null, topicId, found: topic ?? noTopicOf(topicId) });
     }
     const isToBeCreated = createsMissing && !isInternalTopic(name) && missing.isMissing(name);
     const denial =
       access.check(actions.describeTopic(name)) ??
       (isToBeCreated && routing.view.autoCreateTopics ? access.check(actions.createTopic(name)) : undefined);
-    if (denial !== undefined) {
-      lookups[index] = { name, topicId: noTopicId, found: denial };
-      continue;
-    }
-    const recordResult = (failure?: Failure) => {
-      const topic = routing.topic(name);
-      lookups[index] = { name, topicId: noTopicId, found: topic ?? failure ?? noTopicNamed(name) };
-    };
-    if (!isToBeCreated) {
-      recordResult();
-      continue;
-    }
-    waiting += 1;
+    if (denial !== undefined) return report({ name, topicId, found: denial });
+    const finish = (failure?: Failure) => report({ name, topicId, found: routing.topic(name) ?? failure ?? noTopicNamed(name) });
+    if (!isToBeCreated) return finish();
     const rejection = missing.ensure(name, (failure) => {
       access.recordChange('auto-create-topic', { topic: name }, failure?.error);
-      recordResult(failure !== undefined && isControllerOutage(failure) ? { error: 'leader-not-available' } : failure);
-      completeOne();
+      finish(failure !== undefined && isControllerOutage(failure) ? { error: 'leader-not-available' } : failure);
     });
-    if (rejection === undefined) continue;
-    recordResult(rejection.error === 'unknown-topic' ? undefined : rejection);
-    waiting -= 1;
-  }
-  completeOne();
+    if (rejection !== undefined) finish(rejection.error === 'unknown-topic' ? undefined : rejection);
+  };
+  // `missing` bounds the creations.
+  mapBounded(requested, lookUp, done, requested.length);
 }
 
 /** Clients keep asking for a topic that has no leader yet, but some give up on a timeout. */
@@ -143,6 +134,6 @@ function topicMetadata({ name, topicId, found }: TopicLookup, brokers: Brokers, 
     const responseName = name ?? (version < namelessFrom ? '' : null);
     return { errorCode: codeOf(found), name: responseName, topicId, isInternal: isInternalTopic(name ?? ''), partitions: [] };
   }
-  const partitions = found.partitions.map((route) => partitionMetadata(route, brokers, nodeId));
+  const partitions = mapLazily(found.partitions, (route) => partitionMetadata(route, brokers, nodeId));
   return { errorCode: 0, name: found.name, topicId: found.topicId, isInternal: isInternalTopic(found.name), partitions };
 }

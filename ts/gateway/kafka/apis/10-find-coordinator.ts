@@ -1,9 +1,10 @@
 import { noNode } from '../../../model/cluster.js';
 import { actions } from '../../../model/security/actions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { mapLazily } from '../../../wire/kafka/field.js';
 import { findCoordinator } from '../../../wire/kafka/schema/10-find-coordinator.js';
+import { mapInSteps } from '../../operations/map-bounded.js';
 import { Brokers } from '../brokers.js';
-import { AuthorizedItems } from './authorized.js';
 import { apiHandler, codeOf, messageOf, type RequestContext } from './handler.js';
 
 const keyTypes = { group: 0, transaction: 1 } as const;
@@ -21,15 +22,24 @@ export const findCoordinatorHandler = apiHandler(findCoordinator, (context, requ
   const keys = version < batchedFrom ? [request.key] : request.coordinatorKeys;
   const actionOn = request.keyType === keyTypes.group ? actions.describeGroup : actions.describeTransaction;
   const isKnownType = request.keyType === keyTypes.group || request.keyType === keyTypes.transaction;
-  const authorized = new AuthorizedItems(keys, (key) => (isKnownType ? context.access.check(actionOn(key)) : undefined));
-  const finish = (ofAllowed: readonly Found[]) => {
-    const found = authorized.merge(ofAllowed, (_, denial) => errorResult(codeOf(denial), messageOf(denial)));
-    if (version < batchedFrom) respond(found[0]);
-    else respond({ coordinators: found.map((each, index) => ({ key: keys[index] ?? '', ...each })) });
+  const finish = (find: (key: string) => Found) => {
+    const resultOf = (key: string) => {
+      const denial = isKnownType ? context.access.check(actionOn(key)) : undefined;
+      return denial === undefined ? find(key) : errorResult(codeOf(denial), messageOf(denial));
+    };
+    if (version < batchedFrom) respond(resultOf(request.key));
+    else respond({ coordinators: mapLazily(keys, (key) => ({ key, ...resultOf(key) })) });
   };
-  // A client without any permission must not cause the coordinators' topic to be created.
-  if (authorized.allowed.length === 0) finish([]);
-  else prepare(context, request.keyType, authorized.allowed, (find) => finish(authorized.allowed.map(find)));
+  mapInSteps(
+    keys,
+    (key) => !isKnownType || context.access.allows(actionOn(key)),
+    (verdicts) => {
+      const allowed = keys.filter((_, index) => verdicts[index]);
+      // A client without any permission must not cause the coordinators' topic to be created.
+      if (allowed.length === 0) finish(() => notAvailable('The permissions have just changed.'));
+      else prepare(context, request.keyType, allowed, finish);
+    },
+  );
 });
 
 /** Passes a function that finds a key's coordinator to `done`, once the coordinators' topic exists. */

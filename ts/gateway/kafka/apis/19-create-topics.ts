@@ -4,7 +4,7 @@ import { actions } from '../../../model/security/actions.js';
 import { checkTopicConfigs } from '../../../model/topic-config.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
-import { noTopicId } from '../../../wire/kafka/field.js';
+import { mapLazily, noTopicId } from '../../../wire/kafka/field.js';
 import { createTopics } from '../../../wire/kafka/schema/19-create-topics.js';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
@@ -28,16 +28,17 @@ export const createTopicsHandler = apiHandler(createTopics, ({ operations, acces
     if (!topic.ok) return { name, ...topic.error };
     const result = await auditedCommands(operations.commands, access).createTopic(topic.value, validateOnly);
     if (!result.ok) return { name, ...outcomeOf(result.error) };
-    const description = descriptionOf(operations, result.value, topic.value, validateOnly);
-    if (access.allows(actions.describeTopicConfigs(name))) return { name, ...succeeded, ...description };
-    return {
-      name,
-      ...succeeded,
-      topicId: description.topicId,
-      topicConfigErrorCode: kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code,
-    };
+    return { name, ...succeeded, route: result.value, topic: topic.value };
   });
-  void created.then((results) => respond({ topics: results.map(withDefaultConfigs) }));
+  const rowOf = (result: Awaited<typeof created>[number]) => {
+    if (!('route' in result)) return withDefaultConfigs(result);
+    const { name, route, topic } = result;
+    const description = descriptionOf(operations, route, topic, validateOnly);
+    if (access.allows(actions.describeTopicConfigs(name))) return { name, ...succeeded, ...description };
+    const topicConfigErrorCode = kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code;
+    return withDefaultConfigs({ name, ...succeeded, topicId: description.topicId, topicConfigErrorCode });
+  };
+  return created.then((results) => respond({ topics: mapLazily(results, rowOf) }));
 });
 
 /** Defaults `configs` to null, meaning unknown, instead of an empty list. */

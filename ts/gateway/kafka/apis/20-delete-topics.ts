@@ -28,7 +28,7 @@ export const deleteTopicsHandler = apiHandler(deleteTopics, (context, request, r
     const isVisible = resolvedName === null || access.allows(seeTopic(resolvedName));
     return { ...(isVisible ? { name: resolvedName, topicId } : each), ...outcome };
   });
-  void deleted.then((responses) => respond({ responses }));
+  return deleted.then((responses) => respond({ responses }));
 });
 
 /** Older versions list topic names. The latest version lists names or ids. */

@@ -19,7 +19,7 @@ export const initProducerIdHandler = apiHandler(initProducerId, ({ operations },
     });
   }
   // An idempotent producer that sends its previous id and epoch still gets a new id. The old one does not need to be fenced.
-  void operations.commands.allocateProducer().then((result) => {
+  return operations.commands.allocateProducer().then((result) => {
     if (result.ok) respond({ errorCode: 0, ...result.value });
     else reject(errorCodeOf(result.error));
   });

@@ -4,7 +4,7 @@ import { aclOfCreation } from './acl-codes.js';
 import { apiHandler } from './handler.js';
 
 export const createAclsHandler = apiHandler(createAcls, ({ operations, access }, { creations }, respond) => {
-  void operations.acls.create(access, creations.map(aclOfCreation)).then((created) => {
+  return operations.acls.create(access, creations.map(aclOfCreation)).then((created) => {
     respond({ results: creations.map((_, index) => aclOutcomeOf(created.ok ? created.value[index] : created.error)) });
   });
 });

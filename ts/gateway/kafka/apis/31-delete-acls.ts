@@ -5,7 +5,7 @@ import { apiHandler } from './handler.js';
 import { succeeded } from './outcome.js';
 
 export const deleteAclsHandler = apiHandler(deleteAcls, ({ operations, access }, { filters }, respond) => {
-  void operations.acls.delete(access, filters.map(filterOf)).then((deleted) => {
+  return operations.acls.delete(access, filters.map(filterOf)).then((deleted) => {
     const filterResults = deleted.ok
       ? deleted.value.map((acls) => ({ ...succeeded, matchingAcls: acls.map((acl) => ({ ...succeeded, ...aclFields(acl) })) }))
       : filters.map(() => ({ ...aclOutcomeOf(deleted.error), matchingAcls: [] }));

@@ -3,6 +3,7 @@ import { replicationFactorOf } from '../../../model/reassignment.js';
 import { type Action, actions } from '../../../model/security/actions.js';
 import { topicNameError } from '../../../model/topic-name.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
+import { mapLazily } from '../../../wire/kafka/field.js';
 import { describeConfigs } from '../../../wire/kafka/schema/32-describe-configs.js';
 import {
   type ConfigEntry,
@@ -23,7 +24,7 @@ type ConfigLookup = Outcome & { readonly configs: readonly ConfigEntry[] };
 
 export const describeConfigsHandler = apiHandler(describeConfigs, ({ operations, access }, request, respond) => {
   const keyOf = ({ resourceType, resourceName }: Resource) => `${resourceType} ${resourceName}`;
-  const results = distinct(request.resources, keyOf).map((resource) => {
+  const results = mapLazily(distinct(request.resources, keyOf), (resource) => {
     const denial = access.check(actionOn(resource));
     const { configs, ...outcome } =
       denial === undefined ? lookUpConfigs(operations, resource) : { ...outcomeOf(denial), configs: [] };

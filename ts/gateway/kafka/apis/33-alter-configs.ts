@@ -16,5 +16,5 @@ export const alterConfigsHandler = apiHandler(alterConfigs, (context, request, r
       resetsOthers: true,
     });
   });
-  void altered.then((responses) => respond({ responses }));
+  return altered.then((responses) => respond({ responses }));
 });

@@ -19,6 +19,6 @@ export const createPartitionsHandler = apiHandler(
       const result = await auditedCommands(operations.commands, access).addPartitions(name, count, validateOnly, replicas);
       return { name, ...(result.ok ? succeeded : outcomeOf(result.error)) };
     });
-    void grown.then((results) => respond({ results }));
+    return grown.then((results) => respond({ results }));
   },
 );

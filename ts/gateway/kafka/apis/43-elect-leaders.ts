@@ -25,7 +25,7 @@ export const electLeadersHandler = apiHandler(electLeaders, (context, request, r
     });
   const kind = electionKinds[request.electionType];
   if (kind === undefined) return reject({ error: 'invalid-request', message: `Unknown election type ${request.electionType}.` });
-  void elect(context, kind, partitions).then((results) =>
+  return elect(context, kind, partitions).then((results) =>
     'error' in results ? reject(results) : respond({ errorCode: 0, replicaElectionResults: byTopic(results) }),
   );
 });

@@ -15,7 +15,7 @@ const configOperations: ReadonlySet<number> = new Set(Object.values(operation));
 
 export const incrementalAlterConfigsHandler = apiHandler(incrementalAlterConfigs, (context, request, respond) => {
   const altered = alterResources(context, request, changeOf);
-  void altered.then((responses) => respond({ responses }));
+  return altered.then((responses) => respond({ responses }));
 });
 
 function changeOf({ resourceType: type, configs }: Resource): Result<ConfigChange, Outcome> {

@@ -11,7 +11,7 @@ export const alterPartitionReassignmentsHandler = apiHandler(
       partitions.map(({ partitionIndex: partition, replicas }) => ({ topic, partition, replicas: replicas ?? undefined })),
     );
     const request = { partitions, allowsReplicationFactorChange: allowReplicationFactorChange };
-    void reassignPartitions(operations, access, request).then((result) =>
+    return reassignPartitions(operations, access, request).then((result) =>
       respond({
         allowReplicationFactorChange,
         ...(result.ok ? succeeded : outcomeOf(result.error)),

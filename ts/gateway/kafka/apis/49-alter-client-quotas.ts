@@ -13,7 +13,7 @@ export const alterClientQuotasHandler = apiHandler(alterClientQuotas, ({ operati
   const { entries, validateOnly } = request;
   const parsed = entries.map(changeOf);
   const changes = parsed.flatMap((change) => (change.ok ? [change.value] : []));
-  void operations.quotas.alter(access, changes, validateOnly).then((results) => {
+  return operations.quotas.alter(access, changes, validateOnly).then((results) => {
     let next = 0;
     const failures = parsed.map((change) => (change.ok ? results[next++] : change.error));
     const outcomes = failures.map((failure) => (failure === undefined ? succeeded : outcomeOf(failure)));

@@ -30,7 +30,7 @@ export const alterUserScramCredentialsHandler = apiHandler(
       outcomes.set(alteration.name, change.ok ? succeeded : change.error);
       if (change.ok) changes.push(change.value);
     }
-    void operations.users.alter(access.requester, changes).then((results) => {
+    return operations.users.alter(access.requester, changes).then((results) => {
       for (const [index, { name }] of changes.entries()) {
         const result = results[index];
         if (result?.ok === false) outcomes.set(name, outcomeOf(result.error));

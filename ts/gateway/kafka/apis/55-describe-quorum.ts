@@ -22,7 +22,7 @@ export const describeQuorumHandler = apiHandler(describeQuorum, ({ operations },
     }));
     return respond({ ...succeeded, topics: unknown });
   }
-  void operations.commands.describeQuorum().then((quorum) => {
+  return operations.commands.describeQuorum().then((quorum) => {
     if (!quorum.ok) return respond({ ...outcomeOf(quorum.error), topics: [] });
     respond({
       ...succeeded,

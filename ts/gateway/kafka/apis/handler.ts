@@ -59,14 +59,14 @@ type Respond<Response extends Fields> = (reply: Encodable<Response> | undefined,
 /**
  * Starts handling a request. Requests start in arrival order, and their responses are sent in the same order. `respond`
  * must be called exactly once, possibly before this returns. The request's byte fields and records are valid only during
- * the call.
+ * the call. A handler that uses a promise returns it.
  */
 type Handle<Request extends Fields, Response extends Fields> = (
   context: RequestContext,
   request: Decoded<Request>,
   respond: Respond<Response>,
   version: number,
-) => void;
+) => unknown;
 
 /** The handler for one Kafka API. */
 export interface ApiHandler {

@@ -43,11 +43,11 @@ export type BodyOf<Name extends BodyName> =
 
 /**
  * Handles one type of message: calls the operation with the decoded body and responds, possibly before returning. The message's
- * rule in access-rules.ts has already been applied.
+ * rule in access-rules.ts has already been applied. A handler that uses a promise returns it.
  */
 export type MessageHandler<Name extends BodyName> = (
   context: MessageContext,
   requestId: number,
   body: BodyOf<Name>,
   access: Access,
-) => void;
+) => unknown;

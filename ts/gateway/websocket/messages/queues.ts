@@ -31,7 +31,7 @@ export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, { gro
     clientId: context.client ?? '',
     clientHost: clientHostOf(context),
   };
-  void context.queues
+  return context.queues
     .join(join)
     .then((failure) =>
       failure === undefined ? context.respond(requestId, { joinQueue: {} }) : context.fail(requestId, failure),
@@ -45,7 +45,7 @@ export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberI
   if (!context.canSend(sizeMax))
     return context.fail(requestId, { error: 'overloaded', message: 'too much unread data is buffered; retry shortly' });
   const groupId = context.queues.groupOf(memberId);
-  void context.queues.acquire(memberId, { recordsMax: maxRecords, sizeMax, waitMs: maxWaitMs }).then((fetched) => {
+  return context.queues.acquire(memberId, { recordsMax: maxRecords, sizeMax, waitMs: maxWaitMs }).then((fetched) => {
     if (!fetched.ok) return context.fail(requestId, fetched.error);
     const { view } = routing;
     const partitions = fetched.value.map(({ topicId, partition, result }) => ({
@@ -82,7 +82,7 @@ export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, {
 
 export const leaveQueue: MessageHandler<'leaveQueue'> = (context, requestId, { groupId, memberId }) => {
   if (rejectsMember(context, requestId, { groupId, memberId })) return;
-  void context.queues
+  return context.queues
     .leave({ groupId, memberId })
     .then((failure) =>
       failure === undefined ? context.respond(requestId, { leaveQueue: {} }) : context.fail(requestId, failure),

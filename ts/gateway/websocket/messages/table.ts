@@ -1,5 +1,6 @@
 import type { ClientMessage } from '../../../wire/proto/generated/messages.js';
 import type { Access } from '../../authorization/access.js';
+import { watchRequest } from '../../requests/queue.js';
 import { type AccessRule, accessRules } from './access-rules.js';
 import { addPartitions } from './add-partitions.js';
 import { allocateProducer } from './allocate-producer.js';
@@ -113,7 +114,12 @@ export function dispatchRequest(
   const body = (message as unknown as Readonly<Record<RequestName, unknown>>)[message.body];
   const rule = accessRules[message.body] as AccessRule<unknown>;
   const denial = access.isEnforced && typeof rule === 'function' ? access.checkAll(rule(body, context)) : undefined;
-  const handler = handlers[message.body] as (context: MessageContext, requestId: number, body: unknown, access: Access) => void;
-  if (denial === undefined) handler(context, message.requestId, body, access);
+  const handler = handlers[message.body] as (
+    context: MessageContext,
+    requestId: number,
+    body: unknown,
+    access: Access,
+  ) => unknown;
+  if (denial === undefined) watchRequest(handler(context, message.requestId, body, access));
   else context.fail(message.requestId, denial);
 }

@@ -13,6 +13,7 @@ import type { HttpServer } from '../../http/message.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
 import { headSizeMax } from '../../http/server.js';
 import { remoteShard } from '../../leaders.js';
+import type { ReceiveBuffer } from '../../requests/queue.js';
 import type { RoutedPartition } from '../../routing.js';
 import type { SocketBuffers } from '../../settings.js';
 import { logHandshakeFailure, transportOf } from '../../sockets/client-transport.js';
@@ -289,12 +290,22 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
       this.#guard(() => passthrough.onInput(bytes, bufferId));
       return;
     }
-    this.#guard(() => {
+    const buffer = {
+      release: () => this.#sender.release(bufferId),
+      done: () => {
+        this.#sockets.get(number)?.reportSlowPathState();
+        this.#sender.frameDone(number);
+      },
+    };
+    try {
       if (head === handshakeHead) this.#handleHandshake(number, bytes);
-      else this.#handleFrame(number, head, bytes);
-    });
-    this.#sockets.get(number)?.reportSlowPathState();
-    this.#sender.frameDone(number, bufferId);
+      else if (this.#handleFrame(number, head, bytes, buffer)) return;
+    } catch (error) {
+      this.#ports.onException(error, this.#net.peer(number));
+      this.#sender.abort(number);
+    }
+    buffer.release();
+    buffer.done();
   }
 
   #handleHandshake(number: number, bytes: Uint8Array): void {
@@ -341,25 +352,17 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     this.#sender.send(number, [response]);
   }
 
-  #handleFrame(number: number, head: number, bytes: Uint8Array): void {
+  /** Returns true if the connection has taken over the buffer. */
+  #handleFrame(number: number, head: number, bytes: Uint8Array, buffer: ReceiveBuffer): boolean {
     const socket = this.#sockets.get(number);
-    if (socket?.events === undefined) return;
+    if (socket?.events === undefined) return false;
     const action = socket.assembler.onFrame(head, bytes, this.#nowMs);
-    switch (action.do) {
-      case 'message':
-        socket.events.onMessage(action.bytes, action.isBinary);
-        return;
-      case 'pong':
-        socket.onPing(action.bytes);
-        return;
-      case 'end':
-        socket.close(action.code === closeCodes.none ? closeCodes.normal : action.code, '');
-        return;
-      case 'fail':
-        socket.closeWithError(action.code, action.reason);
-        return;
-      case 'nothing':
-    }
+    if (action.do === 'message') socket.events.onMessage(action.bytes, action.isBinary, buffer);
+    else if (action.do === 'pong') socket.onPing(action.bytes);
+    else if (action.do === 'fail') socket.closeWithError(action.code, action.reason);
+    else if (action.do === 'end')
+      socket.events.afterMessages(() => socket.close(action.code === closeCodes.none ? closeCodes.normal : action.code, ''));
+    return action.do === 'message';
   }
 
   protocolError(number: number, code: CloseCode, first: string | undefined): void {

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { boolean, int16, int32, list, rows, string, topicId } from '../field.js';
+import { boolean, int16, int32, lazyRows, list, rows, string, topicId } from '../field.js';
 
 // Metadata returns the brokers and the leader of each partition. To request all topics, send an empty list in version 0 and
 // null from version 1.
@@ -41,12 +41,12 @@ export const metadata = api({
     }),
     clusterId: string.since(2).nullable().default(null).ignorable(),
     controllerId: int32.since(1).default(-1).ignorable(),
-    topics: rows({
+    topics: lazyRows({
       errorCode: int16,
       name: string.nullable(12),
       topicId: topicId.since(10).ignorable(),
       isInternal: boolean.since(1).ignorable(),
-      partitions: rows({
+      partitions: lazyRows({
         errorCode: int16,
         partitionIndex: int32,
         leaderId: int32,

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { int8, int16, int32, list, rows, string } from '../field.js';
+import { int8, int16, int32, lazyRows, list, string } from '../field.js';
 
 // FindCoordinator returns the coordinator of a group (key type 0), a transaction (1) or a share group partition (2).
 //
@@ -23,7 +23,7 @@ export const findCoordinator = api({
     nodeId: int32.upTo(3),
     host: string.upTo(3),
     port: int32.upTo(3),
-    coordinators: rows({
+    coordinators: lazyRows({
       key: string,
       nodeId: int32,
       host: string,

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { boolean, int8, int16, int32, list, rows, string, topicId } from '../field.js';
+import { boolean, int8, int16, int32, lazyRows, list, rows, string, topicId } from '../field.js';
 
 // CreateTopics creates topics, or only validates the request.
 //
@@ -28,7 +28,7 @@ export const createTopics = api({
   },
   response: {
     throttleTimeMs: int32.default(0),
-    topics: rows({
+    topics: lazyRows({
       name: string,
       topicId: topicId.since(7).ignorable(),
       errorCode: int16,

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { boolean, int8, int16, int32, list, rows, string } from '../field.js';
+import { boolean, int8, int16, int32, lazyRows, list, rows, string } from '../field.js';
 
 // DescribeConfigs returns the configs of topics (resource type 2), brokers (4), loggers (8) and groups (32).
 //
@@ -20,7 +20,7 @@ export const describeConfigs = api({
   },
   response: {
     throttleTimeMs: int32.default(0),
-    results: rows({
+    results: lazyRows({
       errorCode: int16,
       errorMessage: string.nullable(),
       resourceType: int8,

@@ -1,0 +1,3 @@
+import { testInflatedRequests } from './inflated-requests.js';
+
+testInflatedRequests({ elementsMax: 1500, isComplete: false });

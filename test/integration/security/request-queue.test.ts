@@ -1,0 +1,154 @@
+import { expect, test } from 'vitest';
+import { mapBounded, mapInSteps } from '../../../ts/gateway/operations/map-bounded.js';
+import { inRequest, RequestQueue } from '../../../ts/gateway/requests/queue.js';
+import { quietScheduler } from '../../../ts/gateway/requests/scheduler.fixture.js';
+import type { RequestSettings } from '../../../ts/gateway/requests/scheduler.js';
+import { BrokenInvariant, StorageFault } from '../../../ts/model/assert.js';
+import type { ClusterView } from '../../../ts/model/ports.js';
+import { ManualClock } from '../../support/gateway/memory-cluster.js';
+
+/** A thread whose turns and clock the test drives. Its cluster has 1,000 partitions. */
+function newThread(settings: Partial<RequestSettings> = {}) {
+  const clock = new ManualClock();
+  const [turns, events, errors, faults] = [[] as (() => void)[], [] as string[], [] as object[], [] as unknown[]];
+  const view = { topics: () => [{ name: 't', partitions: new Array(1000) }] } as unknown as ClusterView;
+  const log = { debug: () => undefined, info: () => undefined, error: (fields: object) => void errors.push(fields) };
+  const nextTurn = (turn: () => void) => void turns.push(turn);
+  const scheduler = quietScheduler({ cluster: { view }, clock, nextTurn, log, onFault: (error) => faults.push(error) }, settings);
+  const connect = (user: string) => {
+    const requests: { name: string; elementsCount: number; work: () => unknown }[] = [];
+    const connection = { heldCount: 0, decodedCount: 0, send };
+    const queue = new RequestQueue(scheduler, {
+      protocol: 'kafka',
+      principal: { name: `User:${user}`, host: '10.0.0.1' },
+      meter: undefined,
+      decode: ([index = 0], elementsMax) => {
+        const { name, elementsCount, work } = requests[index] as (typeof requests)[number];
+        connection.decodedCount += elementsCount > elementsMax ? 0 : elementsCount;
+        return {
+          elementsCount,
+          start: () => void (events.push(elementsCount > elementsMax ? `${name} rejected` : name) && work()),
+        };
+      },
+      abort: ({ error }) => events.push(`${user} closed: ${error}`),
+    });
+    function send(name: string, elementsCount = 1, work: () => unknown = () => undefined) {
+      const bytes = new Uint8Array(1000).fill(requests.push({ name, elementsCount, work }) - 1);
+      connection.heldCount += 1;
+      // The receive buffer is reused at once.
+      const release = () => {
+        bytes.fill(255);
+        connection.heldCount -= 1;
+      };
+      queue.submit(bytes, { release });
+    }
+    return connection;
+  };
+  /** Runs one turn, and returns what has happened since the last call. */
+  const turn = () => {
+    turns.shift()?.();
+    return events.splice(0);
+  };
+  return { clock, connect, turn, turns, events, errors, faults, busyFor: (ms: number) => () => (clock.nowMs += ms) };
+}
+
+test('senders take turns, however many connections one has, and each connection keeps its order', () => {
+  const { connect, turn, events, busyFor } = newThread();
+  const [first, second, bob] = [connect('ann'), connect('ann'), connect('bob')];
+  for (const name of ['a1', 'a2', 'a3']) first.send(name, 1, busyFor(1));
+  second.send('a4', 1, busyFor(1));
+  for (const name of ['b1', 'b2']) bob.send(name, 1, busyFor(1));
+  expect(events.splice(0)).toEqual(['a1']);
+  expect([turn(), turn(), turn(), turn(), turn()]).toEqual([['a2'], ['b1'], ['a4'], ['b2'], ['a3']]);
+  expect([first.heldCount, second.heldCount, bob.heldCount]).toEqual([0, 0, 0]);
+});
+
+test("a sender without a backlog starts between the turns of another's", () => {
+  const { connect, turn, events, busyFor } = newThread();
+  const ann = connect('ann');
+  for (const name of ['a1', 'a2', 'a3']) ann.send(name, 1, busyFor(5));
+  turn();
+  connect('bob').send('b1');
+  expect(events).toEqual(['b1']);
+});
+
+test.each([
+  ['mapInSteps', (items: number[], work: () => number, done: () => void) => mapInSteps(items, work, done)],
+  [
+    'mapBounded',
+    (items: number[], work: () => number, done: () => void) => mapBounded(items, (_, report) => report(work()), done),
+  ],
+])('%s gives up the thread after about a millisecond', (_, map) => {
+  const { clock, connect, turn, turns, events, busyFor } = newThread();
+  connect('ann').send('long', 1, () => map(new Array(10_000).fill(0), busyFor(0.01), () => events.push('done')));
+  let [turnsCount, last] = [0, [] as string[]];
+  for (let sinceMs = 0; turns.length > 0; turnsCount++) {
+    expect(clock.nowMs - sinceMs).toBeLessThan(2);
+    sinceMs = clock.nowMs;
+    last = turn();
+  }
+  expect([last, turnsCount > 50]).toEqual([['done'], true]);
+});
+
+test('a request over the limit is rejected without being decoded', () => {
+  const { connect, events } = newThread();
+  const ann = connect('ann');
+  ann.send('huge', 65_537);
+  expect([events, ann.decodedCount]).toEqual([['huge rejected'], 0]);
+});
+
+test('requests that the partitions explain are never delayed', () => {
+  const { connect, events } = newThread();
+  const ann = connect('ann');
+  for (let count = 0; count < 100; count++) ann.send('usual', 9000);
+  expect(events.length).toBe(100);
+});
+
+test("an unusual request delays its sender's next large one, on any connection, and nothing else", () => {
+  const { clock, connect, turn, events } = newThread();
+  connect('ann').send('first', 30_000);
+  const [waiting, other] = [connect('ann'), connect('ann')];
+  waiting.send('second', 30_000);
+  waiting.send('behind it');
+  other.send('small');
+  connect('bob').send('large', 30_000);
+  expect([events.splice(0), waiting.decodedCount, waiting.heldCount]).toEqual([['first', 'small', 'large'], 0, 0]);
+  clock.advance(4999);
+  expect(turn()).toEqual([]);
+  clock.advance(1);
+  expect(turn()).toEqual(['second', 'behind it']);
+});
+
+test('the requests that wait for a debt take bounded memory, and one sender at most half of it', () => {
+  const { connect, events } = newThread({ waitingSizeMax: 7000 });
+  for (const user of ['ann', 'bob']) for (let count = 0; count < 4; count++) connect(user).send(user, 30_000);
+  expect(events).toEqual(['ann', 'ann closed: overloaded', 'bob', 'bob closed: overloaded']);
+});
+
+const raise = (error: Error) => () => {
+  throw error;
+};
+
+test.each([
+  ['a handler', raise(new TypeError('bug'))],
+  ['a failed assertion', raise(new BrokenInvariant('bug'))],
+  ['a callback', () => queueMicrotask(inRequest(raise(new TypeError('bug'))))],
+  ['a promise', () => inRequest(() => Promise.reject(new TypeError('bug')))()],
+])('an exception in %s closes its connection, and is logged with the client', async (_, work) => {
+  const { connect, events, errors, faults } = newThread();
+  const ann = connect('ann');
+  ann.send('bad', 1, work);
+  await new Promise(setImmediate);
+  ann.send('later');
+  connect('bob').send('other');
+  expect([events, faults, ann.heldCount]).toEqual([['bad', 'ann closed: internal', 'other'], [], 0]);
+  expect(errors).toEqual([
+    { protocol: 'kafka', address: '10.0.0.1', principal: 'User:ann', error: expect.stringContaining('bug') },
+  ]);
+});
+
+test('an exception on the way into a shard ends the process', () => {
+  const { connect, faults } = newThread();
+  connect('ann').send('append', 1, raise(new StorageFault(new Error('the ring is corrupt'))));
+  expect(faults).toEqual([expect.any(StorageFault)]);
+});

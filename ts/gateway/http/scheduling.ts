@@ -1,0 +1,71 @@
+import type { Principal } from '../../model/security/principal.js';
+import type { ClientMeter } from '../quotas/client-meter.js';
+import { RequestQueue, tooManyElements } from '../requests/queue.js';
+import type { RequestScheduler } from '../requests/scheduler.js';
+import { mediaTypeOf } from './body.js';
+import type { HttpRequest, HttpResponse } from './message.js';
+import { failureAt } from './registry/responses.js';
+import type { Route } from './route.js';
+
+/** `JSON.stringify` recurses, and runs out of stack after a few thousand levels. */
+const depthMax = 256;
+const tooDeep = `the body has more than ${depthMax} levels of nested JSON`;
+const [quote, backslash, comma, openArray, closeArray, openObject, closeObject] = Buffer.from('"\\,[]{}');
+
+/** Counts the items and levels of a JSON text without parsing it. Stops once it has more than `elementsMax` items. */
+export function measureJson(
+  text: Uint8Array,
+  elementsMax: number,
+): { readonly elementsCount: number; readonly isTooDeep: boolean } {
+  let [elementsCount, depth, isInString] = [0, 0, false];
+  for (let at = 0; at < text.length && elementsCount <= elementsMax && depth <= depthMax; at++) {
+    const byte = text[at];
+    if (byte === quote) isInString = !isInString;
+    else if (isInString) at += byte === backslash ? 1 : 0;
+    else if (byte === closeArray || byte === closeObject) depth -= 1;
+    else if (byte === comma) elementsCount += 1;
+    else if (byte === openArray || byte === openObject) {
+      depth += 1;
+      elementsCount += 1;
+    }
+  }
+  return { elementsCount, isTooDeep: depth > depthMax };
+}
+
+interface Client {
+  readonly principal: Principal;
+  readonly meter: ClientMeter | undefined;
+}
+
+/** Serves a request under the rules of `RequestScheduler`. */
+export function serveInTurn(
+  scheduler: RequestScheduler,
+  client: Client,
+  { path, quota }: Route,
+  request: HttpRequest,
+  serve: () => HttpResponse | Promise<HttpResponse>,
+): Promise<HttpResponse> {
+  const isJson = mediaTypeOf(request) !== 'application/octet-stream';
+  const hasRecords = quota === 'producer_byte_rate';
+  const limit = scheduler.settings.elementsMax;
+  return new Promise((resolve) => {
+    const decode = (body: Uint8Array, elementsMax: number) => {
+      const measured = isJson || !hasRecords ? measureJson(body, elementsMax) : undefined;
+      const elementsCount = (measured?.elementsCount ?? 0) + (hasRecords ? 0 : Math.floor(body.length / 256));
+      const problem = elementsCount > limit ? tooManyElements(limit) : measured?.isTooDeep ? tooDeep : undefined;
+      const start = async () => {
+        const response = problem === undefined ? await serve() : failureAt(path, { error: 'invalid-request', message: problem });
+        if (hasRecords && response.status >= 400 && response.status < 500) requests.chargeUnusual(elementsCount);
+        resolve(response);
+      };
+      return { elementsCount, isData: hasRecords || request.transport.isInProcess === true, start: () => requests.run(start) };
+    };
+    const requests = new RequestQueue(scheduler, {
+      ...client,
+      protocol: 'http',
+      decode,
+      abort: (failure) => resolve({ ...failureAt(path, failure), closesConnection: failure.error === 'internal' }),
+    });
+    requests.submit(request.body, { release: () => undefined });
+  });
+}

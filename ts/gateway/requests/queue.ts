@@ -1,0 +1,279 @@
+import type { Failure } from '../../model/errors.js';
+import type { Principal } from '../../model/security/principal.js';
+import type { ClientMeter } from '../quotas/client-meter.js';
+import { type RequestScheduler, senderOf, smallElementsMax } from './scheduler.js';
+
+/** A Kafka or WebSocket connection, or one HTTP request. */
+export interface RequestSource {
+  readonly protocol: 'kafka' | 'websocket' | 'http';
+  /** Anonymous until the login. */
+  readonly principal: Principal;
+  /** The client's quotas, which are charged with the time that its requests take. */
+  readonly meter: ClientMeter | undefined;
+  /** Has no effects. Stops as soon as it has counted more than `elementsMax` elements. */
+  decode(bytes: Uint8Array, elementsMax: number): DecodedRequest;
+  /** If this returns false, the source calls `resume` later. */
+  mayStart?(): boolean;
+  /** Closes the connection, or fails the HTTP request. */
+  abort(failure: Failure): void;
+}
+
+export interface DecodedRequest {
+  readonly elementsCount: number;
+  /** Set if the elements are records, which any client may send many of. */
+  readonly isData?: boolean;
+  /** Handles the request, or rejects one that could not be decoded. `bytes` is valid until it returns. */
+  start(): void;
+}
+
+/** Keeps a request's bytes valid, and so applies back-pressure to its socket. */
+export interface ReceiveBuffer {
+  release(): void;
+  /** Called once the request has started or was dropped, and after `release`. */
+  done?(): void;
+}
+
+interface QueuedRequest {
+  bytes: Uint8Array;
+  /** Gives back the memory that holds `bytes`. Absent if they are valid only during the current call. */
+  release: (() => void) | undefined;
+  isCopy: boolean;
+  readonly buffer: ReceiveBuffer | undefined;
+  isLarge: boolean;
+  decoded: DecodedRequest | undefined;
+}
+
+const overloaded: Failure = {
+  error: 'overloaded',
+  message: 'too many large requests of this client are waiting for their turn; send fewer or smaller ones',
+};
+const copyOverhead = 512;
+
+/** The queue whose work is on the stack, and the time up to which it has been charged. */
+let running: RequestQueue | undefined;
+let chargedUntilMs = 0;
+
+/** Starts the requests of one source in order, under the rules of `RequestScheduler`, and contains their exceptions. */
+export class RequestQueue {
+  readonly #scheduler: RequestScheduler;
+  readonly #source: RequestSource;
+  readonly #queued: QueuedRequest[] = [];
+  /** Why the first queued request has not started. */
+  #state: 'ready' | 'awaiting-turn' | 'awaiting-source' | 'in-debt' | 'closed' = 'ready';
+  #cancelTimer: (() => void) | undefined;
+  #onEmpty: (() => void) | undefined;
+
+  constructor(scheduler: RequestScheduler, source: RequestSource) {
+    this.#scheduler = scheduler;
+    this.#source = source;
+  }
+
+  get #sender(): string {
+    return senderOf(this.#source.principal);
+  }
+
+  /** Without a buffer, `bytes` is valid only during the call. Waiting would then take a copy, so a small request starts at once. */
+  submit(bytes: Uint8Array, buffer?: ReceiveBuffer): void {
+    const release = buffer && (() => buffer.release());
+    const request: QueuedRequest = { bytes, release, buffer, isCopy: false, isLarge: false, decoded: undefined };
+    this.#queued.push(request);
+    if (this.#state === 'closed') this.close();
+    else if (this.#state === 'ready' && this.#queued.length === 1) {
+      if (buffer === undefined || this.#scheduler.mayRunNow(this.#sender)) this.#advance();
+      else this.#awaitTurn('last');
+    }
+    if (this.#queued.length > 0 && (buffer === undefined || this.#state === 'in-debt')) this.#copy(request);
+  }
+
+  /** Calls back once all submitted requests have started. */
+  whenEmpty(callback: () => void): void {
+    if (this.#queued.length === 0) callback();
+    else this.#onEmpty ??= callback;
+  }
+
+  resume(): void {
+    if (this.#state === 'awaiting-source') this.#awaitTurn('last');
+  }
+
+  /** Drops the requests that have not started. Those that have started run to their end. */
+  close(): void {
+    this.#state = 'closed';
+    this.#cancelTimer?.();
+    for (const request of this.#queued.splice(0)) finish(request);
+  }
+
+  #awaitTurn(place: 'first' | 'last'): void {
+    this.#state = 'awaiting-turn';
+    this.#scheduler.add(this.#sender, () => this.#advance(), place);
+  }
+
+  #advance(): void {
+    const [request] = this.#queued;
+    if (request === undefined) return;
+    this.#state = 'ready';
+    if (this.#source.mayStart?.() === false) this.#state = 'awaiting-source';
+    else this.run(() => this.#step(request));
+  }
+
+  #step(request: QueuedRequest): void {
+    if (request.decoded === undefined && request.isLarge) this.#decodeLarge(request);
+    else if (request.decoded !== undefined) this.#start(request, request.decoded);
+    else {
+      const decoded = this.#decode(request, smallElementsMax);
+      request.isLarge = decoded.elementsCount > smallElementsMax;
+      if (!request.isLarge || decoded.elementsCount > this.#scheduler.settings.elementsMax) this.#start(request, decoded);
+      else this.#decodeLarge(request);
+    }
+  }
+
+  #decode({ bytes }: QueuedRequest, elementsMax: number): DecodedRequest {
+    const { settings, ports } = this.#scheduler;
+    const decoded = this.#source.decode(bytes, elementsMax);
+    ports.count.decoded(Math.min(decoded.elementsCount, elementsMax));
+    if (decoded.elementsCount > settings.elementsMax) ports.count.limited('too-large');
+    return decoded;
+  }
+
+  #decodeLarge(request: QueuedRequest): void {
+    const scheduler = this.#scheduler;
+    const { principal, meter } = this.#source;
+    const delayMs = Math.max(scheduler.bucketOf(this.#sender).debtMs, meter?.throttle()?.delayMs ?? 0);
+    if (delayMs > 0) {
+      this.#awaitDebt(delayMs);
+      return;
+    }
+    const decoded = this.#decode(request, scheduler.settings.elementsMax);
+    if (decoded.isData !== true && !scheduler.isUsual(principal, decoded.elementsCount))
+      this.chargeUnusual(decoded.elementsCount);
+    request.decoded = decoded;
+    if (request.release === undefined || !mustYield()) this.#start(request, decoded);
+    else this.#awaitTurn('first');
+  }
+
+  chargeUnusual(elementsCount: number): void {
+    if (elementsCount > smallElementsMax) this.#scheduler.bucketOf(this.#sender).charge(elementsCount);
+  }
+
+  /** The wait can take seconds, so the requests leave the receive buffers, which other clients need. */
+  #awaitDebt(delayMs: number): void {
+    const { clock, count, log } = this.#scheduler.ports;
+    count.limited('delayed');
+    const text =
+      "delaying a large request, because the client's earlier ones exceeded request.unusual.elements.per.second or its quota";
+    log.info({ ...this.#logFields, delayMs: Math.ceil(delayMs) }, text, `large requests of ${this.#sender}`);
+    this.#state = 'in-debt';
+    this.#cancelTimer = clock.after(delayMs, () => this.#awaitTurn('last'));
+    for (const request of [...this.#queued]) this.#copy(request);
+  }
+
+  #copy(request: QueuedRequest): void {
+    if (request.isCopy || this.#state === 'closed') return;
+    const release = this.#scheduler.reserveWaiting(this.#sender, request.bytes.length + copyOverhead);
+    if (release === undefined) {
+      this.#scheduler.ports.count.limited('overloaded');
+      this.#abort(overloaded);
+      return;
+    }
+    request.bytes = new Uint8Array(request.bytes);
+    request.release?.();
+    request.release = release;
+    request.isCopy = true;
+  }
+
+  #start(request: QueuedRequest, decoded: DecodedRequest): void {
+    this.#queued.shift();
+    try {
+      decoded.start();
+    } finally {
+      finish(request);
+    }
+    if (this.#state !== 'ready') return;
+    if (this.#queued.length > 0) this.#awaitTurn('last');
+    else this.#onEmpty?.();
+  }
+
+  /** Runs part of a request. Its time is charged to the source, and its exception ends the source instead of the process. */
+  run(work: () => unknown): void {
+    const outer = running;
+    if (outer !== this) this.#switchTo(this);
+    try {
+      const result = work();
+      if (result instanceof Promise) result.catch((error) => this.#onException(error));
+    } catch (error) {
+      this.#onException(error);
+    } finally {
+      if (outer !== this) this.#switchTo(outer);
+    }
+  }
+
+  #switchTo(next: RequestQueue | undefined): void {
+    const nowMs = this.#scheduler.ports.clock.monotonicMs();
+    if (running !== undefined) {
+      running.#scheduler.spend(nowMs - chargedUntilMs);
+      running.#source.meter?.buckets.request_percentage?.charge(nowMs - chargedUntilMs);
+    }
+    running = next;
+    chargedUntilMs = nowMs;
+  }
+
+  get mustYield(): boolean {
+    return !this.#scheduler.hasTime(this.#scheduler.ports.clock.monotonicMs() - chargedUntilMs);
+  }
+
+  continueLater(work: () => void): void {
+    this.#scheduler.add(this.#sender, () => this.run(work), 'first');
+  }
+
+  #onException(error: unknown): void {
+    this.#scheduler.onException(error, this.#logFields);
+    this.#abort({ error: 'internal' });
+  }
+
+  #abort(failure: Failure): void {
+    this.close();
+    this.#source.abort(failure);
+  }
+
+  get #logFields() {
+    const { protocol, principal } = this.#source;
+    return { protocol, address: principal.host, principal: principal.name };
+  }
+}
+
+function finish({ release, buffer }: QueuedRequest): void {
+  release?.();
+  buffer?.done?.();
+}
+
+/** Makes a callback part of the request that is running, if there is one. See `RequestQueue.run`. */
+export function inRequest<Args extends unknown[]>(callback: (...args: Args) => unknown): (...args: Args) => void {
+  const queue = running;
+  return queue === undefined ? callback : (...args) => queue.run(() => callback(...args));
+}
+
+/** Takes what a handler has returned. If that is a promise, its rejection counts as an exception of the running request. */
+export function watchRequest(result: unknown): void {
+  if (result instanceof Promise) running?.run(() => result);
+}
+
+/** Whether the request that is running has used up this turn. A long loop then goes on through `continueLater`. */
+export function mustYield(): boolean {
+  return running?.mustYield === true;
+}
+
+export function continueLater(work: () => void): void {
+  if (running === undefined) work();
+  else running.continueLater(work);
+}
+
+/** Runs a generator to its end, in as many turns as it takes. */
+export function runInSteps<T>(steps: Generator<void, T>, done: (result: T) => void): void {
+  let next = steps.next();
+  while (!next.done && !mustYield()) next = steps.next();
+  if (next.done) done(next.value);
+  else continueLater(() => runInSteps(steps, done));
+}
+
+export function tooManyElements(elementsMax: number): string {
+  return `the request has more than ${elementsMax} list items, counting every 256 bytes as one; split it, or raise request.elements.max`;
+}

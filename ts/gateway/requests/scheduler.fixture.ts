@@ -1,0 +1,23 @@
+import type { Authorizer } from '../../model/security/authorizer.js';
+import { defaultSettings } from '../settings.js';
+import { RequestScheduler, type RequestSettings, type SchedulerPorts } from './scheduler.js';
+
+const noop = () => undefined;
+const raise = (error: unknown) => {
+  throw error;
+};
+
+/** A scheduler without security that throws a request's exception at the test. */
+export function quietScheduler(
+  ports: Pick<SchedulerPorts, 'cluster' | 'clock'> & Partial<SchedulerPorts>,
+  settings: Partial<RequestSettings> = {},
+): RequestScheduler {
+  const defaults = {
+    authorizer: { isEnforced: false, allows: () => true } as unknown as Authorizer,
+    nextTurn: setImmediate,
+    log: { debug: noop, info: noop, error: ({ error }: { readonly error?: unknown }) => raise(error) },
+    count: { decoded: noop, yielded: noop, limited: noop },
+    onFault: raise,
+  };
+  return new RequestScheduler({ ...defaultSettings.requests, ...settings }, { ...defaults, ...ports });
+}

@@ -1,0 +1,173 @@
+// Bounds what a request may cost a data thread, in every protocol (docs/decisions/0134-bounded-requests.md).
+//
+// Work is counted in elements: one for each item of a list, and one for every 256 bytes that are not records.
+//
+// 1. A request with more than `elementsMax` elements is rejected before they are decoded.
+// 2. Requests get about 1 ms of each turn of the event loop. The rest waits, and the senders that wait take turns. A long loop
+//    over a request's items or a response's rows gives up the thread in the same way.
+// 3. Some steps cannot be split, and take tens of milliseconds for the largest request. No ordinary client needs more than a few
+//    elements for each partition that it may see. A sender of larger requests gets `unusualPerSecond` elements per second.
+
+import { StorageFault } from '../../model/assert.js';
+import type { Clock, ClusterWatch, DebugLog } from '../../model/ports.js';
+import { actions } from '../../model/security/actions.js';
+import type { Authorizer } from '../../model/security/authorizer.js';
+import { anonymousName, type Principal } from '../../model/security/principal.js';
+import { createSharedTable, SharedTable, type SharedTableMemory } from '../../ring/shared-table.js';
+import { TokenBucket } from '../quotas/token-bucket.js';
+
+export interface RequestSettings {
+  readonly elementsMax: number;
+  readonly unusualPerSecond: number;
+  /** Memory for the requests that wait for their sender's debt. One sender may use half of it. */
+  readonly waitingSizeMax: number;
+  /** The debts of all threads. If absent, this thread counts alone. */
+  readonly debts?: SharedTableMemory;
+}
+
+export const requestOutcomes = ['too-large', 'delayed', 'overloaded', 'exception'] as const;
+
+export interface RequestCounts {
+  decoded(elementsCount: number): void;
+  yielded(): void;
+  limited(outcome: (typeof requestOutcomes)[number]): void;
+}
+
+export interface SchedulerPorts {
+  readonly cluster: Pick<ClusterWatch, 'view'>;
+  readonly authorizer: Authorizer;
+  readonly clock: Clock;
+  /** Runs a callback after the event loop's pending events. */
+  readonly nextTurn: (callback: () => void) => void;
+  readonly log: DebugLog;
+  readonly count: RequestCounts;
+  /** Ends the process. */
+  readonly onFault: (error: unknown) => void;
+}
+
+/** A request with at most this many elements is never unusual. */
+export const smallElementsMax = 1000;
+const elementsPerPartition = 8;
+const turnMs = 1;
+/** Well below the 30 s after which most clients give up on a request. */
+const debtMsMax = 10_000;
+const responseSizePerElement = 512;
+
+/** Names the clients that share a turn and a debt. The holders of a user's scoped tokens cannot delay that user. */
+export function senderOf({ name, host, scope }: Principal): string {
+  if (name === anonymousName) return host;
+  return scope === undefined ? name : `tokens of ${name}`;
+}
+
+/** Shares one data thread among the senders of requests. Each connection uses it through a `RequestQueue`. */
+export class RequestScheduler {
+  readonly settings: RequestSettings;
+  readonly ports: SchedulerPorts;
+  /** The steps that wait for a turn, by sender. The first sender is next. */
+  readonly #steps = new Map<string, (() => void)[]>();
+  readonly #debts: SharedTable;
+  readonly #waitingSizes = new Map<string, number>();
+  #waitingSize = 0;
+  #usedMs = 0;
+  #isTurnScheduled = false;
+
+  constructor(settings: RequestSettings, ports: SchedulerPorts) {
+    this.settings = settings;
+    this.ports = ports;
+    this.#debts = new SharedTable(settings.debts ?? createSharedTable());
+  }
+
+  /** The largest response, apart from its records. */
+  get responseSizeMax(): number {
+    return this.settings.elementsMax * responseSizePerElement;
+  }
+
+  /** Whether this turn has time left, after a step that has run for `runningMs`. */
+  hasTime(runningMs = 0): boolean {
+    return this.#usedMs + runningMs < turnMs;
+  }
+
+  mayRunNow(sender: string): boolean {
+    return this.hasTime() && !this.#steps.has(sender);
+  }
+
+  /** A lightly loaded thread takes many turns to use half the time, and schedules nothing until then. */
+  spend(durationMs: number): void {
+    this.#usedMs += durationMs;
+    if (this.#usedMs >= turnMs / 2) this.#scheduleTurn();
+  }
+
+  /** A step that continues a request goes first, so that a sender builds one large response at a time. */
+  add(sender: string, step: () => void, place: 'first' | 'last'): void {
+    const steps = this.#steps.get(sender) ?? [];
+    if (place === 'first') steps.unshift(step);
+    else steps.push(step);
+    this.#steps.set(sender, steps);
+    this.ports.count.yielded();
+    this.#scheduleTurn();
+  }
+
+  #scheduleTurn(): void {
+    if (this.#isTurnScheduled) return;
+    this.#isTurnScheduled = true;
+    this.ports.nextTurn(() => this.#takeTurn());
+  }
+
+  #takeTurn(): void {
+    this.#usedMs = 0;
+    for (const [sender, steps] of this.#steps) {
+      steps.shift()?.();
+      this.#steps.delete(sender);
+      if (steps.length > 0) this.#steps.set(sender, steps);
+      if (!this.hasTime()) break;
+    }
+    // A new request of a sender without a backlog starts at once.
+    this.#usedMs = 0;
+    this.#isTurnScheduled = false;
+    if (this.#steps.size > 0) this.#scheduleTurn();
+  }
+
+  /** Reports an exception that a client's input has led to. The caller closes the connection. */
+  onException(error: unknown, client: Readonly<Record<string, unknown>>): void {
+    const { log, count, onFault } = this.ports;
+    if (error instanceof StorageFault) onFault(error);
+    count.limited('exception');
+    const fields = { ...client, error: error instanceof Error ? error.stack : String(error) };
+    const text = 'a request failed with an exception, which is a bug in Millrace; closing its connection';
+    (log.error ?? log.info).call(log, fields, text);
+  }
+
+  /** Whether an ordinary client with this principal's permissions could need a request of this size. */
+  isUsual(principal: Principal, elementsCount: number): boolean {
+    const { authorizer, cluster } = this.ports;
+    if (authorizer.isEnforced && authorizer.allows(principal, actions.alterCluster)) return true;
+    let unexplained = elementsCount - smallElementsMax;
+    for (const { name, partitions } of cluster.view.topics()) {
+      if (unexplained <= 0) break;
+      if (authorizer.allows(principal, actions.describeTopic(name))) unexplained -= elementsPerPartition * partitions.length;
+    }
+    return unexplained <= 0;
+  }
+
+  /** The bucket that the elements of a sender's unusual requests are taken from. */
+  bucketOf(sender: string): TokenBucket {
+    const shape = { perSecond: this.settings.unusualPerSecond, burstMs: debtMsMax, debtMsMax };
+    return new TokenBucket(this.#debts, `elements of ${sender}`, shape, this.ports.clock);
+  }
+
+  /** Returns the function that gives the memory back, or `undefined` if there is not enough. */
+  reserveWaiting(sender: string, size: number): (() => void) | undefined {
+    const { waitingSizeMax } = this.settings;
+    const ownSize = this.#waitingSizes.get(sender) ?? 0;
+    if (ownSize + size > waitingSizeMax / 2 || this.#waitingSize + size > waitingSizeMax) return undefined;
+    this.#addWaiting(sender, size);
+    return () => this.#addWaiting(sender, -size);
+  }
+
+  #addWaiting(sender: string, size: number): void {
+    this.#waitingSize += size;
+    const ownSize = (this.#waitingSizes.get(sender) ?? 0) + size;
+    if (ownSize > 0) this.#waitingSizes.set(sender, ownSize);
+    else this.#waitingSizes.delete(sender);
+  }
+}
