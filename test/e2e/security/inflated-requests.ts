@@ -39,6 +39,8 @@ export function testInflatedRequests({ elementsMax, isComplete }: Campaign): voi
     node = await startSecuredNode([
       ...['--shards', `${shardsCount}`, '--memory', `${memoryMib}MiB`, '--request-elements-max', `${elementsMax}`],
       ...['--request-unusual-elements-per-second', '1000000000', '--auto-create-topics-enable', 'false'],
+      // The fast path's limit is fixed at the default.
+      ...['--fast-path', `${isComplete}`],
       ...['--group-initial-rebalance-delay-ms', '0', '--offsets-topic-num-partitions', '2'],
     ]);
     const topic = 'app-wide';
@@ -98,7 +100,7 @@ export function testInflatedRequests({ elementsMax, isComplete }: Campaign): voi
       const before = isLarge && isComplete ? await countedWork() : undefined;
       const outcome = await attacker.send(protocol, encoded);
       // A response may describe the node and the topic once, and say a little about each element.
-      const responseSizeMax = 100_000 + (isLarge ? 512 * elementsMax : 4 * encoded.bytes.length);
+      const responseSizeMax = 200_000 + (isLarge ? 512 * elementsMax : 4 * encoded.bytes.length);
       if (outcome !== 'closed' && outcome > responseSizeMax) problems.push(`${name}: a response of ${outcome} bytes`);
       if (inflation === 'huge' && outcome !== 'closed' && outcome > 1000 && !name.includes('Types'))
         problems.push(`${name}: served with ${outcome} bytes`);

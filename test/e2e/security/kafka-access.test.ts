@@ -201,18 +201,24 @@ const findGroups = (client: KafkaSocket, count: number, length = 1) =>
   client.request(findCoordinator, 4, { keyType: 0, coordinatorKeys: Array.from({ length: count }, () => 'g'.repeat(length)) });
 
 test('a request with too long a string, or with too many long ones, closes its connection', async () => {
-  expect((await findGroups(alice, 64, 32_767)).coordinators).toHaveLength(64);
+  expect((await findGroups(admin, 64, 32_767)).coordinators).toHaveLength(64);
   await expect(findGroups(alice, 65, 16_001)).rejects.toThrow('closed');
   await expect(findGroups(await connectAs(node.kafka, 'alice'), 1, 32_768)).rejects.toThrow('closed');
 });
 
-test('an anonymous client without any permission cannot send a request with many elements', async () => {
+test('a request with too many elements closes its connection, and the log names the client', async () => {
   const anonymous = await KafkaSocket.open(node.listeners[1] ?? '');
-  await setAcls(admin, [aclOf('topic', topic.name, 'read', { principal: 'User:ANONYMOUS' })]);
   expect((await findGroups(anonymous, 10_001)).coordinators).toHaveLength(10_001);
-  await setAcls(admin, []);
   expect(errorsIn(await anonymous.request(produce, 12, produceTo(topic, 'x'.repeat(50_000))))).toEqual(denied);
-  await expect(findGroups(anonymous, 10_001)).rejects.toThrow('closed');
+  await expect(findGroups(await connectAs(node.kafka, 'bob'), 999_999, 0)).rejects.toThrow('closed');
+  await expect
+    .poll(() => node.log.filter((line) => line.includes('FindCoordinator: the request has more than 65536')))
+    .toEqual([expect.stringMatching(/"client":"127.0.0.1","principal":"User:bob"/)]);
+});
+
+test('a topic ID under many names is described once', async () => {
+  const topics = Array.from({ length: 10_000 }, (_, index) => ({ topicId: topic.topicId, name: `name-${index}` }));
+  expect((await admin.request(metadata, 12, { topics })).topics.map(({ name }) => name)).toEqual([topic.name]);
 });
 
 test('a fetch that can read none of its partitions opens no session', async () => {

@@ -156,7 +156,7 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
     expect(errorNamesIn(await naming(20_001))).toEqual(['limit-exceeded']);
     void naming(250_000);
     await client.until(() => client.closed !== undefined);
-    expect(JSON.stringify(client.messages.at(-1))).toContain('at most 250000 fields');
+    expect(JSON.stringify(client.messages.at(-1))).toContain('more than 65536 list items');
   });
 
   test('an unauthenticated client is rejected before its large body has arrived, and no browser is invited to remember a password', async () => {

@@ -231,7 +231,7 @@ describe('errors report the field path and byte position', () => {
   test('rejects a message with more than a million array elements', () => {
     const bytes = new Uint8Array(4 + 1_000_001);
     new DataView(bytes.buffer).setInt32(0, 1_000_001);
-    const error = errorOf(() => messageOf({ ids: list(int8) }).decode(0, new Reader(bytes)));
+    const error = errorOf(() => messageOf({ ids: list(boolean) }).decode(0, new Reader(bytes)));
     expect([error.path, error.reason]).toEqual(['ids', 'message has more than 1000000 array elements']);
   });
 

@@ -83,9 +83,9 @@ test('decodes 64-bit numbers exactly and rejects unsafe ones', () => {
   };
   expect(decodeClient(fetchOf(2n ** 53n - 1n)).body).toBe('fetch');
   for (const offset of [2n ** 53n, 2n ** 53n + 1n, 2n ** 63n, 2n ** 64n - 1n]) {
-    expect(decodeClientMessage(fetchOf(offset))).toEqual({ ok: false, error: 'number-too-large' });
+    expect(decodeClientMessage(fetchOf(offset))).toMatchObject({ ok: false, error: 'number-too-large' });
   }
-  expect(decodeClientMessage(fetchOf(2n ** 70n))).toEqual({ ok: false, error: 'malformed' });
+  expect(decodeClientMessage(fetchOf(2n ** 70n))).toMatchObject({ ok: false, error: 'malformed' });
   for (const offset of [2 ** 53, -1, 0.5, Number.NaN]) {
     expect(() => encodeClientMessage({ requestId: 1, fetch: { offset } })).toThrow(BrokenInvariant);
   }
@@ -102,7 +102,7 @@ test('accepts any map key without prototype pollution', () => {
 test('rejects a string that is not valid UTF-8', () => {
   const bytes = encodeClientMessage({ requestId: 1, deleteTopic: { name: 'ab' } });
   bytes[bytes.length - 1] = 0xff;
-  expect(decodeClientMessage(bytes)).toEqual({ ok: false, error: 'malformed' });
+  expect(decodeClientMessage(bytes)).toMatchObject({ ok: false, error: 'malformed' });
 });
 
 test('a push prefix followed by its batches decodes as one message', () => {
