@@ -59,7 +59,7 @@ function lockedAddresses(port: number): readonly string[] {
     .split('\n')
     .map((line) => line.split(' ').at(-1) ?? '');
   // Older runtimes pad abstract socket names with NUL bytes, which appear as '@'.
-  return names.filter((name) => name.startsWith(start)).map((name) => name.slice(start.length).replace(/@+$/, ''));
+  return names.filter((name) => name.startsWith(start)).map((name) => name.slice(start.length).replace(/@.*/, ''));
 }
 
 /** Follows the kernel's rules, where `::` also covers IPv4. */

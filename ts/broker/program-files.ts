@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { StaticFiles } from '../gateway/http/ports.js';
@@ -12,22 +12,33 @@ const sdkFiles = /^\/(sdk(-\w+)?\.js|zstd\.wasm)$/;
 
 type Found = ReturnType<StaticFiles['find']>;
 
-/** Serves the built console and browser SDK. There are few files, so each is read on first request and then cached. */
+/**
+ * Serves the built console and browser SDK. Any client may ask for any path, so the directories are listed once and each file is
+ * read once. Source maps are left out, because they are five times as large as the rest.
+ */
 export class ProgramFiles implements StaticFiles {
+  /** The file behind each path. */
+  #files: ReadonlyMap<string, string> | undefined;
   readonly #cache = new Map<string, NonNullable<Found>>();
 
   find(path: string): Found {
-    const cached = this.#cache.get(path);
-    if (cached !== undefined) return cached;
-    const found = read(path);
-    // Do not cache misses, or requests for arbitrary paths could exhaust memory.
+    this.#files ??= new Map([
+      ...filesIn(join(dist, 'console')).filter(([name]) => /\.\w+$/.test(name) && !name.endsWith('.map')),
+      ...filesIn(join(dist, 'sdk', 'browser')).filter(([name]) => sdkFiles.test(name)),
+    ]);
+    const file = this.#files.get(path);
+    const found = this.#cache.get(path) ?? (file === undefined ? undefined : read(file));
     if (found !== undefined) this.#cache.set(path, found);
     return found;
   }
 }
 
-function read(path: string): Found {
-  const file = sdkFiles.test(path) ? join(dist, 'sdk', 'browser', path) : join(dist, 'console', path);
+function filesIn(directory: string): (readonly [path: string, file: string])[] {
+  const names = existsSync(directory) ? readdirSync(directory, { recursive: true, encoding: 'utf8' }) : [];
+  return names.map((name) => [`/${name}`, join(directory, name)]);
+}
+
+function read(file: string): Found {
   try {
     const bytes = readFileSync(file);
     return { bytes, etag: `"${createHash('sha256').update(bytes).digest('base64url').slice(0, 22)}"` };

@@ -2,14 +2,15 @@ import { readFileSync } from 'node:fs';
 import { SourceMap, type SourceMapPayload } from 'node:module';
 import { join } from 'node:path';
 
-const framePattern = /(?:file:\/\/)?(\/[^():]+\.js):(\d+):(\d+)/g;
+const framePattern = /(?:file:\/\/)?(\/[^():]+)(?::(\d+):(\d+))?/g;
 
 /**
  * Rewrites a stack trace to source locations, using the source maps next to the built program. Node can do this itself, but
  * it would then read the maps at every startup.
  */
 export function applySourceMaps(stack: string): string {
-  return stack.replace(framePattern, (found, file: string, line: string, column: string) => {
+  return stack.replace(framePattern, (found, file: string, line: string | undefined, column: string) => {
+    if (line === undefined || !file.endsWith('.js')) return found;
     return sourceLocation(file, Number(line), Number(column)) ?? found;
   });
 }

@@ -11,7 +11,9 @@ export function unmountedDisk(path: string, fstab = read('/etc/fstab'), mounts =
 
 /** The second field of each line, except for the root and for swap. Both files escape a space as \040. */
 function mountPoints(table: string): readonly string[] {
-  return [...table.matchAll(/^[ \t]*[^#\s]\S*[ \t]+(\/\S+?)\/*[ \t]/gm)].map(([, point = '']) => point.replaceAll('\\040', ' '));
+  return [...table.matchAll(/^[ \t]*[^#\s]\S*[ \t]+(\/\S*[^\s/])\/*[ \t]/gm)].map(([, point = '']) =>
+    point.replaceAll('\\040', ' '),
+  );
 }
 
 function read(file: string): string {

@@ -59,5 +59,5 @@ function readConfigFile(explicitPath: string | undefined) {
 /** Blanks out `//` comments and trailing commas, which keeps the positions in syntax errors. Strings are matched to skip them. */
 function toPlainJson(text: string): string {
   const blank = (match: string) => (match.startsWith('"') ? match : ' '.repeat(match.length));
-  return text.replace(/"(?:[^"\\]|\\.)*"|\/\/.*/g, blank).replace(/"(?:[^"\\]|\\.)*"|,(?=\s*\})/g, blank);
+  return text.replace(/"(?:[^"\\]|\\.)*"?|\/\/.*/g, blank).replace(/"(?:[^"\\]|\\.)*"?|,(?=\s*\})/g, blank);
 }

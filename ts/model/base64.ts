@@ -5,5 +5,5 @@
 export function decodeBase64(text: string): Uint8Array | undefined {
   const bytes = Buffer.from(text, 'base64');
   const reencoded = bytes.toString('base64');
-  return text === reencoded || text === reencoded.replace(/=+$/, '') ? new Uint8Array(bytes) : undefined;
+  return text === reencoded || text === reencoded.replace(/==?$/, '') ? new Uint8Array(bytes) : undefined;
 }

@@ -54,7 +54,7 @@ const nonSettingVariables: ReadonlySet<string> = new Set([
 // MILLRACE_PORT=tcp://10.0.0.11:9092  MILLRACE_PORT_9092_TCP=tcp://10.0.0.11:9092 (also with _ADDR, _PORT and _PROTO)
 // ```
 const kubernetesServicePattern =
-  /^MILLRACE_(\w+_)?(SERVICE_(HOST|PORT(_\w+)?)|PORT_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?)=|_PORT=(tcp|udp|sctp):/;
+  /^MILLRACE_(\w+_)?(SERVICE_(HOST|PORT(_\w{1,32})?)|PORT_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?)=|_PORT=(tcp|udp|sctp):/;
 
 function isSetting(name: string, text: string): boolean {
   return (

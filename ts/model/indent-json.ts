@@ -2,7 +2,7 @@
 const depthMax = 40;
 
 /** Matches strings, empty containers, punctuation and whitespace between tokens. */
-const tokenPattern = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g;
+const tokenPattern = /"[^"\\]*(?:\\.[^"\\]*)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g;
 
 /**
  * Pretty-prints valid JSON without reparsing its values. This preserves integers above 2^53, forms such as 1.0, and

@@ -48,6 +48,6 @@ export function quotaTime(): BusyTime {
 
 /** Throttled periods out of all periods. Both are 0 without a CPU quota. */
 export function timeOfQuota(stat: string): BusyTime {
-  const [all, busy] = ['nr_periods', 'nr_throttled'].map((name) => new RegExp(`^${name} (\\d+)$`, 'm').exec(stat)?.[1]);
+  const [all, busy] = [/^nr_periods (\d+)$/m, /^nr_throttled (\d+)$/m].map((line) => line.exec(stat)?.[1]);
   return all === undefined || busy === undefined ? zero : { busy: Number(busy), all: Number(all) };
 }

@@ -97,7 +97,9 @@ function textOf({ tag, content }: Element): string | undefined {
 
 function escaped(text: string): string {
   const special = text.replace(/[,=+<>#;"\\]/g, '\\$&').replaceAll('\0', '\\00');
-  return special.replace(/^[ \r]+|[ \r]+$/g, (blanks) => blanks.replace(/[ \r]/g, '\\$&'));
+  return special.replace(/[ \r]+/g, (blanks, at: number) =>
+    at === 0 || at + blanks.length === special.length ? blanks.replace(/[ \r]/g, '\\$&') : blanks,
+  );
 }
 
 function timeOf({ tag, content }: Element): number {

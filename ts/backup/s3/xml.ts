@@ -5,7 +5,8 @@ const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>',
 
 /** The raw content of each element with this name. */
 export function elementsOf(xml: string, name: string): string[] {
-  return [...xml.matchAll(new RegExp(`<${name}>(.*?)</${name}>`, 'gs'))].map(([, content = '']) => content);
+  const [, ...starts] = xml.split(`<${name}>`);
+  return starts.flatMap((rest) => rest.split(`</${name}>`, 2).slice(0, -1));
 }
 
 /** The text of the first element with this name. */
@@ -16,5 +17,5 @@ export function textOf(xml: string, name: string): string | undefined {
 }
 
 export function isErrorDocument(body: Buffer): boolean {
-  return /^\s*(<\?xml[^>]*>)?\s*<Error[\s>]/.test(body.toString('latin1', 0, 1024));
+  return /^\s*(<\?xml[^>]*>\s*)?<Error[\s>]/.test(body.toString('latin1', 0, 1024));
 }

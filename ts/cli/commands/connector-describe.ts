@@ -31,7 +31,7 @@ function format(connector: ConnectorOverview): string {
     activityOf(task),
   ]);
   const errors = tasks.flatMap(({ id, trace }) =>
-    trace ? [`task ${id}: ${printable(trace.replace(/\n\s+at .*/g, ''))}\n`] : [],
+    trace ? [`task ${id}: ${printable(trace.replace(/\n[ \t]+at .*/g, ''))}\n`] : [],
   );
   return [
     `${type} ${name} is ${overallState(connector)}; topics: ${topics.join(', ') || 'none yet'}\n`,

@@ -18,8 +18,8 @@ function limitOf(text: string): number {
 
 /** Parses a numeric field of /proc/PID/status, converting kB to bytes. */
 export function parseStatusNumber(status: string, field: string): number | undefined {
-  const found = new RegExp(`^${field}:\\s+(\\d+)( kB)?`, 'm').exec(status);
-  return found === null ? undefined : Number(found[1]) * (found[2] === undefined ? 1 : 1024);
+  const found = [...status.matchAll(/^(\w+):[ \t]+(\d+)( kB)?/gm)].find(([, name]) => name === field);
+  return found === undefined ? undefined : Number(found[2]) * (found[3] === undefined ? 1 : 1024);
 }
 
 const capIpcLock = 14n;

@@ -52,7 +52,7 @@ function parseReference(reference: string): SchemaReference {
 /** Avro schemas are often kept in .json files, so that extension decides nothing. */
 function detectType(file: string, schema: string): SchemaType {
   if (file.endsWith('.avsc')) return 'AVRO';
-  if (file.endsWith('.proto') || /^\s*(syntax|edition|package|message)\b/m.test(schema)) return 'PROTOBUF';
+  if (file.endsWith('.proto') || /^[ \t]*(syntax|edition|package|message)\b/m.test(schema)) return 'PROTOBUF';
   if (/"\$schema"\s*:|"type"\s*:\s*"object"/.test(schema)) return 'JSON';
   if (/^\s*["[]|"type"\s*:\s*"(record|enum|fixed)"/.test(schema)) return 'AVRO';
   throw new UsageError("cannot detect the schema's format; pass --type avro, protobuf or json");

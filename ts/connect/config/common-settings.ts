@@ -2,7 +2,7 @@
 
 import { topicNameError } from '../../model/topic-name.js';
 import { field } from '../api/config.js';
-import { regexField, topicField } from './patterns.js';
+import { subscriptionField, topicField } from './patterns.js';
 
 const dayMs = 86_400_000;
 
@@ -72,5 +72,5 @@ export const sourceSettings = {
 
 export const sinkSettings = {
   topics: field.list('The topics to read.', { default: [], check: (names) => names.map(topicNameError).find(Boolean) }),
-  'topics.regex': field.optional(regexField('Reads the topics whose whole name matches, including those created later.')),
+  'topics.regex': field.optional(subscriptionField('Reads the topics whose whole name matches, including those created later.')),
 };

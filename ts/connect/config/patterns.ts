@@ -1,18 +1,37 @@
+import { RE2JS } from 're2js';
+import { compileRegex } from '../../model/linear-regex.js';
 import { topicNameError } from '../../model/topic-name.js';
 import { type Field, field } from '../api/config.js';
 
-export function escapeRegExp(text: string): string {
-  return text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
+export interface NamePattern {
+  test(name: string): boolean;
 }
 
 /** Matches whole names. `*` stands for any characters, and `?` for one. */
-export function wildcardPattern(pattern: string): RegExp {
-  return new RegExp(`^${escapeRegExp(pattern).replaceAll('\\*', '.*').replaceAll('\\?', '.')}$`);
+export function wildcardPattern(pattern: string): NamePattern {
+  const compiled = RE2JS.compile(RE2JS.quote(pattern).replaceAll('\\*', '.*').replaceAll('\\?', '.'));
+  return { test: (name) => compiled.testExact(name) };
+}
+
+/** Compiles a setting's regular expression, in RE2 syntax. Throws if it is invalid or too large. */
+export function parseRegex(text: string, ignoresCase = false): RE2JS {
+  const compiled = compileRegex(text, 'The expression', ignoresCase);
+  if (!compiled.ok) throw new Error(compiled.error);
+  return compiled.value;
 }
 
 /** A regular expression that must match the whole text, as in Java. */
-export function regexField(description: string): Field<RegExp> {
-  return { ...field.string(description), default: undefined, parse: (text) => new RegExp(`^(?:${text})$`) };
+export function regexField(description: string): Field<RE2JS> {
+  return { ...field.string(description), default: undefined, parse: (text) => parseRegex(text) };
+}
+
+/** The form in which the SDK takes a pattern for whole topic names. The SDK only sends its source to the cluster. */
+export function topicSubscription(source: string): RegExp {
+  return new RegExp(`^(?:${source})$`);
+}
+
+export function subscriptionField(description: string): Field<RegExp> {
+  return { ...field.string(description), default: undefined, parse: (text) => topicSubscription(parseRegex(text).pattern()) };
 }
 
 export function topicField(description: string): Field<string> {

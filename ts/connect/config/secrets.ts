@@ -2,19 +2,29 @@
 
 import { readFile, stat } from 'node:fs/promises';
 import type { AccessPolicy } from './access.js';
-import { escapeRegExp } from './patterns.js';
 
 /** What Kafka shows in place of a password. */
 export const hiddenText = '[hidden]';
 
-const referencePattern = /\$\{(env|file):([^}]+)\}/g;
-const urlPassword = /(?<=:\/\/[^\s/:@]{0,256}:)[^\s/]+(?=@)|(?<=[?&](?:password|token|secret|api_?key)=)[^&\s]+/gi;
+const referencePattern = /\$\{(env|file):([^{}]+)\}/g;
+/** The password in a URL ends at the last "@" before its path. */
+const passwordAndHost = /(:\/\/[^\s/:@]*:)([^\s/]+)/g;
+const secretParameter = /([?&](?:password|token|secret|api_?key)=)([^&\s]+)/gi;
 const fileSizeMax = 1024 * 1024;
 
 /** A setting as responses show it. References stay visible, because they say only where a secret is. */
 export function shownValue(text: string, isSecret: boolean): string {
   const hide = (secret: string) => (secret.replace(referencePattern, '') === '' ? secret : hiddenText);
-  return isSecret ? hide(text) : text.replace(urlPassword, hide);
+  return isSecret ? hide(text) : replaceUrlPasswords(text, hide);
+}
+
+function replaceUrlPasswords(text: string, replace: (password: string) => string): string {
+  return text
+    .replace(passwordAndHost, (whole, before: string, rest: string) => {
+      const end = rest.lastIndexOf('@');
+      return end > 0 ? before + replace(rest.slice(0, end)) + rest.slice(end) : whole;
+    })
+    .replace(secretParameter, (_, before: string, password: string) => before + replace(password));
 }
 
 /** The secrets of one configuration. */
@@ -34,7 +44,10 @@ export class Secrets {
     }
     for (const value of values) this.#add(value);
     const resolved = text.replace(referencePattern, () => values.shift() ?? '');
-    for (const [password] of resolved.matchAll(urlPassword)) this.#add(password);
+    replaceUrlPasswords(resolved, (password) => {
+      this.#add(password);
+      return password;
+    });
     if (isSecret) this.#add(resolved);
     return resolved;
   }
@@ -44,8 +57,7 @@ export class Secrets {
     const longestFirst = [hiddenText, ...this.#values]
       .filter((value) => text.includes(value))
       .sort((a, b) => b.length - a.length);
-    if (longestFirst.length === 0) return text;
-    return text.replace(new RegExp(longestFirst.map(escapeRegExp).join('|'), 'g'), hiddenText);
+    return longestFirst.reduce((pieces, value) => pieces.flatMap((piece) => piece.split(value)), [text]).join(hiddenText);
   }
 
   /** Errors may quote a secret in an escaped form, or only a part of it, such as the token of "Bearer TOKEN". */
@@ -65,7 +77,7 @@ export class Secrets {
     if (!stats.isFile() || stats.size > fileSizeMax) throw new Error(`${path} must be a regular file of at most 1 MiB`);
     const content = await readFile(real, 'utf8');
     if (key === undefined) return content.replace(/\r?\n$/, '');
-    const value = new RegExp(`^[ \\t]*${escapeRegExp(key)}[ \\t]*=[ \\t]*(.*)$`, 'm').exec(content)?.[1];
+    const value = [...content.matchAll(/^([^=\n\r\u2028\u2029]*)=[ \t]*(.*)/gm)].find(([, name]) => name?.trim() === key)?.[2];
     if (value === undefined) throw new Error(`${path} has no line that starts with ${key}=`);
     return value;
   }

@@ -138,7 +138,7 @@ function parseHeaders(text: string): Readonly<Record<string, string>> {
 }
 
 function parseHeader(item: string): readonly [string, string] {
-  const [, name = '', value = ''] = /^([^:]+):\s*(.*)$/.exec(item.trim()) ?? [];
+  const [, name = '', value = ''] = /^([^:]+):\s*(\S.*)?$/.exec(item.trim()) ?? [];
   try {
     validateHeaderName(name);
     validateHeaderValue(name, value);

@@ -6,7 +6,7 @@ import { bufferOf, isStruct, textOf } from './values.js';
 
 /** Matches every long integer value, and text inside a string that looks like one. */
 const longInteger = /(^|[:,[\s])(-?[1-9]\d{15,999})(?=\s*(?:[,}\]]|$))/g;
-const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\d[\d.eE+-]*/g;
 /** Marks an integer that is passed through JSON.parse as a string. Input cannot imitate it, because it is random. */
 const integerMark = randomUUID();
 

@@ -3,7 +3,7 @@
 import type { TopicDescription } from '../../sdk/node/index.js';
 import type { SinkBatch, SinkTask } from '../api/sink.js';
 import type { SinkConfig } from '../config/connector-config.js';
-import { escapeRegExp } from '../config/patterns.js';
+import { topicSubscription } from '../config/patterns.js';
 import { isWorkerTopic } from '../control/status.js';
 import { Mutex, sleep, unlessAborted } from '../waiting.js';
 import type { Attempt, TaskRunner } from './context.js';
@@ -56,7 +56,7 @@ export class SinkRunner implements TaskRunner {
     const missing = topics.filter((topic) => !existing.includes(topic));
     if (missing.length > 0)
       context.log.warn(`waiting for topics that do not exist or that the worker may not read: ${missing.join(', ')}`);
-    return [...existing, ...missing.map((topic) => new RegExp(`^${escapeRegExp(topic)}$`))];
+    return [...existing, ...missing.map((topic) => topicSubscription(topic.replaceAll('.', '\\.')))];
   }
 
   async #write({ queue }: SinkInput, task: SinkTask): Promise<void> {

@@ -10,7 +10,7 @@ const isoRanges: Readonly<Record<string, readonly [number, number]>> = {
   SSS: [20, 23],
   X: [23, 24],
 };
-const quoteOrPattern = /'([^']*)'|([a-zA-Z])\2*/g;
+const quoteOrPattern = /'([^']*)'|y+|M+|d+|H+|m+|s+|S+|X+|[a-zA-Z]+/g;
 
 /** Formats a time in UTC. Throws if the format has an unsupported pattern. */
 export function formatTime(timeMs: number, format: string): string {

@@ -1,5 +1,6 @@
 // Transforms and predicates that work on topics and headers.
 
+import { RE2JS } from 're2js';
 import { type Fields, field } from '../api/config.js';
 import { defineTransform, type PredicatePlugin } from '../api/transform.js';
 import { regexField } from '../config/patterns.js';
@@ -7,6 +8,15 @@ import { kafkaNames } from './data-transform.js';
 import { checkTimeFormat, formatTime } from './dates.js';
 
 const [topicPlaceholder, timePlaceholder] = [`\${topic}`, `\${timestamp}`];
+
+/** Records come in runs from one topic, so an expression need not run for each. */
+function rememberingLast<Value>(compute: (topic: string) => Value): (topic: string) => Value {
+  let last: { readonly topic: string; readonly value: Value } | undefined;
+  return (topic) => {
+    if (last?.topic !== topic) last = { topic, value: compute(topic) };
+    return last.value;
+  };
+}
 
 const regexRouter = defineTransform({
   ...kafkaNames('RegexRouter'),
@@ -18,7 +28,9 @@ const regexRouter = defineTransform({
   create({ regex, replacement }) {
     // Java writes the whole match and named groups differently.
     const template = replacement.replaceAll('$0', () => '$&').replace(/\$\{(\w+)\}/g, (_reference, name) => `$<${name}>`);
-    return (record) => ({ ...record, topic: record.topic.replace(regex, template) });
+    const whole = RE2JS.compile(`^(?:${regex.pattern()})$`);
+    const rename = rememberingLast((topic) => whole.matcher(topic).replaceFirst(template));
+    return (record) => ({ ...record, topic: rename(record.topic) });
   },
 });
 
@@ -68,11 +80,10 @@ function predicate<Declared extends Fields>(
 }
 
 export const builtInPredicates = [
-  predicate(
-    'TopicNameMatches',
-    { pattern: regexField('Matches the whole topic name.') },
-    (config) => (record) => config.pattern.test(record.topic),
-  ),
+  predicate('TopicNameMatches', { pattern: regexField('Matches the whole topic name.') }, ({ pattern }) => {
+    const matches = rememberingLast((topic) => pattern.testExact(topic));
+    return (record) => matches(record.topic);
+  }),
   predicate(
     'HasHeaderKey',
     { name: field.string('The name of the header.') },

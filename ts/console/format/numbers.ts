@@ -52,5 +52,5 @@ function scaled(value: number, base: number, units: readonly string[]): string {
 function threeDigits(value: number): string {
   if (value >= 99.95 || Number.isInteger(value)) return String(Math.round(value));
   const digits = value >= 9.995 ? 1 : 2;
-  return value.toFixed(digits).replace(/\.?0+$/, '');
+  return value.toFixed(digits).replace(/\.?0{1,2}$/, '');
 }

@@ -1,6 +1,6 @@
+import { compileTopicRegex } from '../../model/linear-regex.js';
 import type { Clock } from '../../model/ports.js';
 import type { TopicView } from '../../model/security/authorizer.js';
-import { compileTopicRegex } from '../../model/topic-regex.js';
 import { PacedTask, sliceMs } from './paced-task.js';
 
 export interface RegexLimits {

@@ -4,6 +4,7 @@
 // must be one of this node's names, and Origin, if present, must match Host or be explicitly allowed.
 
 import { isWildcard } from '../../model/quantities.js';
+import { abbreviate } from '../abbreviate.js';
 
 export interface AdmissionSettings {
   /** The addresses that the gateway is bound to. */
@@ -46,13 +47,14 @@ export class Admission {
     if (name === undefined || !this.#isOwnHost(name)) {
       return rejected(
         'host',
-        `Host ${JSON.stringify(host)} is not a known name of this node; if it should be, add it to --gateway-advertised`,
+        `Host ${JSON.stringify(abbreviate(host))} is not a known name of this node; if it should be, add it to --gateway-advertised`,
       );
     }
     if (origin === '' || this.#isOriginAllowed(origin, host, isTls)) return admitted;
+    const shown = JSON.stringify(abbreviate(origin));
     return rejected(
       'origin',
-      `Origin ${JSON.stringify(origin)} is not allowed to use this node; to allow it, start the node with --origins ${JSON.stringify(origin).slice(1, -1)}`,
+      `Origin ${shown} is not allowed to use this node; to allow it, start the node with --origins ${shown.slice(1, -1)}`,
     );
   }
 
@@ -84,7 +86,7 @@ function hostnameOf(host: string): string | undefined {
   const match = /^(?:\[([0-9a-f:.]+)\]|([^:/?#@[\]\s]+))(?::\d{1,5})?\.?$/i.exec(host);
   const name = match?.[1] ?? match?.[2];
   if (name !== undefined) return name.toLowerCase().replace(/\.$/, '');
-  return /^[0-9a-f:.]*:[0-9a-f:.]*$/i.test(host) && host.split(':').length > 2 ? host.toLowerCase() : undefined;
+  return /^[0-9a-f:.]*$/i.test(host) && host.split(':').length > 2 ? host.toLowerCase() : undefined;
 }
 
 function isAddress(name: string): boolean {

@@ -1,4 +1,5 @@
-import { json } from './responses.js';
+import type { HttpResponse } from './message.js';
+import { encodedJson } from './responses.js';
 import type { Route } from './route.js';
 
 const errorSchema = {
@@ -69,13 +70,18 @@ function response({ description, type = 'application/json', schema = { type: 'st
   return { description, content: { [type]: { schema } } };
 }
 
+/** Any client may ask for the document, so it is built and encoded only once. */
 export function openapiRoute(document: () => object): Route {
+  let reply: HttpResponse | undefined;
   return {
     method: 'GET',
     path: '/openapi.json',
     summary: 'Get this OpenAPI document',
     access: 'public',
     replies: { 200: { description: 'OpenAPI 3.1', schema: { type: 'object' } } },
-    handle: () => json(200, document()),
+    handle: () => {
+      reply ??= encodedJson(200, Buffer.from(`${JSON.stringify(document())}\n`));
+      return reply;
+    },
   };
 }

@@ -13,7 +13,7 @@ import { groupSelector, topicSelector } from './selection.js';
 const addressesMax = 10;
 const definitionLengthMax = 512 * 1024;
 /** The parts of a regular expression such as `{1,3}` and `[^,]`. */
-const countsAndClasses = /\{.*?\}|\[.*?\]/g;
+const countsAndClasses = /\{[^}]*\}?|\[[^\]]*\]?/g;
 
 export const invalidRequest = (message: string) => errorForName('invalid-request', message);
 

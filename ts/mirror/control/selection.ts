@@ -1,5 +1,5 @@
+import { compileTopicRegex } from '../../model/linear-regex.js';
 import type { NewMirror } from '../../model/mirror.js';
-import { compileTopicRegex } from '../../model/topic-regex.js';
 import { errorForName } from '../../sdk/core/errors.js';
 
 /** Topics whose names begin with two underscores hold a cluster's own state, and are never mirrored. */

@@ -1,5 +1,6 @@
 // Kafka's `ssl.principal.mapping.rules`, which turn the subject of a client certificate into a user name.
 
+import { compileRegex } from '../linear-regex.js';
 import { failed, ok, type Result } from '../result.js';
 
 /** Returns the user name, or `undefined` if no rule matches the subject. */
@@ -23,18 +24,13 @@ export function parsePrincipalMapping(text: string): Result<PrincipalMapping, st
 }
 
 function compileRule(pattern: string, replacement: string, letterCase: string): Result<PrincipalMapping, string> {
-  let whole: RegExp;
-  try {
-    // The pattern is compiled alone first, because "a)|(b" would be valid inside the group and escape the anchors.
-    whole = new RegExp(`^(?:${new RegExp(pattern).source})$`);
-  } catch {
-    return failed(`${pattern} is not a valid regular expression`);
-  }
+  const compiled = compileRegex(pattern, 'the pattern');
+  if (!compiled.ok) return compiled;
   return ok((subject) => {
-    const groups = whole.exec(subject);
-    if (groups === null) return undefined;
+    const match = compiled.value.matcher(subject);
+    if (!match.matches()) return undefined;
     const name = replacement.replace(/\\(.)|\$(\d)/g, (text, escaped: string | undefined, group: string) => {
-      return escaped ?? (Number(group) < groups.length ? (groups[Number(group)] ?? '') : text);
+      return escaped ?? (Number(group) <= match.groupCount() ? (match.group(Number(group)) ?? '') : text);
     });
     if (letterCase === '') return name;
     return letterCase === 'L' ? name.toLowerCase() : name.toUpperCase();

@@ -120,5 +120,5 @@ function credentialError(mechanism: ScramMechanism, credential: Partial<ScramCre
 /** The number of bytes that the value encodes, or -1 if it is not padded base64. */
 function base64Size(value: unknown): number {
   if (typeof value !== 'string' || value.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(value)) return -1;
-  return Math.floor((value.replace(/=+$/, '').length * 3) / 4);
+  return Math.floor((value.replace(/==?$/, '').length * 3) / 4);
 }

@@ -65,7 +65,7 @@ export class QueryServer {
   /** Where other instances reach this one. */
   get address(): string {
     const { listen, advertised } = this.#settings;
-    return advertised ?? listen.replace(/\d+$/, String((this.#server.address() as AddressInfo).port));
+    return advertised ?? listen.replace(/\d{1,5}$/, String((this.#server.address() as AddressInfo).port));
   }
 
   close(): void {

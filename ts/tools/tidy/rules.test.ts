@@ -28,6 +28,22 @@ const cases: Readonly<Record<string, Case>> = {
       'ts/shard/y.ts': '// never call new Worker(url) here',
     },
   },
+  linearRegexes: {
+    rule: typescriptRules.linearRegexes,
+    violations: {
+      'ts/gateway/x.ts': 'text.replace(/ +$/, "");',
+      'ts/console/x.tsx': 'const x = <p>{/a*b/.test(text)}</p>;',
+      'ts/sdk/x.ts': 'const x = new RegExp(text);',
+      'ts/sdk/y.ts': 'const x = RegExp(text);',
+      'ts/cli/x.ts': 'text.match("a*b");',
+      'ts/cli/help.ts': 'new RegExp(a); new RegExp(b);',
+    },
+    allowed: {
+      'ts/gateway/x.ts': 'const x = /^a*b/, y = a * b / c * d / e;',
+      'ts/gateway/x.test.ts': '/a*b/',
+      'ts/cli/help.ts': 'new RegExp(a)',
+    },
+  },
   sharedMemory: {
     rule: typescriptRules.sharedMemory,
     violations: { 'ts/shard/x.ts': 'Atomics.load(a, 0);', 'ts/cli/x.ts': 'new SharedArrayBuffer(8);' },

@@ -1,3 +1,5 @@
+import ts from 'typescript';
+import { superLinearReason } from './backtracking.js';
 import { matchingLines, type Rule, testFile } from './tree.js';
 
 // TypeScript rules that an import linter cannot check.
@@ -46,3 +48,40 @@ export const addonImporter: Rule = (tree) =>
     pattern: /\bcreateRequire\b|process\.dlopen|\.node['"`]/,
     text: 'only ts/native/load.ts may load the addon',
   });
+
+/** The files that may build one regular expression at run time, and why that is safe. The rest use model/linear-regex.ts. */
+const builtRegexes: Readonly<Record<string, string>> = {
+  'ts/cli/help.ts': "it wraps the program's own help texts",
+  'ts/connect/config/patterns.ts': 'the SDK sends its source to the cluster, and never runs it',
+  'ts/connect/rest/router.ts': "it is an anchored route of the program's own, whose parameters end at a slash",
+};
+
+/** One request must not freeze a thread. The rule covers all code that ships, so it need not know where client input goes. */
+export const linearRegexes: Rule = function* (tree) {
+  for (const [path, content] of tree) {
+    if (!/^ts\/(?!tools\/).*(?<!\.d|\.fixture)\.tsx?$/.test(path) || testFile.test(path)) continue;
+    // Parsing takes the time, and most files have slashes only in imports and comments.
+    const code = content.replace(/^ *(\/\/.*|\/\*\*[^/\n]*\/?$|\*[^/\n]*\/?$|(import .*|\}) from '.*';$)/gm, '');
+    if (!/\/|RegExp|\.(match|matchAll|search)\(/.test(code)) continue;
+    const file = ts.createSourceFile(path, content, ts.ScriptTarget.Latest);
+    let builtCountMax = path in builtRegexes ? 1 : 0;
+    const nodes: ts.Node[] = [file];
+    for (const node of nodes) {
+      node.forEachChild((child) => void nodes.push(child));
+      const reason = ts.isRegularExpressionLiteral(node)
+        ? superLinearReason(node.text)
+        : buildsRegex(node) && builtCountMax-- <= 0 && 'it is built at run time; use compileRegex';
+      if (!reason) continue;
+      const line = file.getLineAndCharacterOfPosition(node.getStart(file)).line + 1;
+      yield { path, line, text: `this regular expression may take more than linear time: ${reason}` };
+    }
+  }
+};
+
+function buildsRegex(node: ts.Node): boolean {
+  if (!ts.isCallExpression(node) && !ts.isNewExpression(node)) return false;
+  const { expression: callee, arguments: [first] = [] } = node;
+  if (ts.isIdentifier(callee)) return callee.text === 'RegExp';
+  const isText = first !== undefined && (ts.isStringLiteralLike(first) || ts.isTemplateExpression(first));
+  return isText && ts.isPropertyAccessExpression(callee) && ['match', 'matchAll', 'search'].includes(callee.name.text);
+}

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import type { SourceContext, SourceOffset } from '../../api/source.js';
+import type { NamePattern } from '../../config/patterns.js';
 import { Cursor, type FileOffset } from './cursor.js';
 import type { Line } from './lines.js';
 import { ignoreMissing, isRotated, type ListedFile, listFiles } from './listing.js';
@@ -59,7 +60,7 @@ export class DirectoryFollower {
   }
 
   /** `fileCountMax` is this directory's share of `max.files`. */
-  async *poll(patterns: readonly RegExp[], fileCountMax: number): AsyncGenerator<Chunk> {
+  async *poll(patterns: readonly NamePattern[], fileCountMax: number): AsyncGenerator<Chunk> {
     const listed = await this.#list(patterns);
     if (listed.length > fileCountMax)
       throw new Error(`more than ${this.#context.config['max.files']} files match; raise max.files or use a narrower pattern`);
@@ -84,13 +85,13 @@ export class DirectoryFollower {
     await Promise.all([...this.#files.values()].map((file) => file.close()));
   }
 
-  #list(patterns: readonly RegExp[]): Promise<readonly ListedFile[]> {
+  #list(patterns: readonly NamePattern[]): Promise<readonly ListedFile[]> {
     const sought = this.#cursors.filter(({ file }) => file !== undefined || !this.#hasScanned);
     return listFiles(this.#directory, patterns, new Set(sought.map(({ offset }) => offset.inode)));
   }
 
   /** Moves each cursor to the file with its contents. Returns false, and changes no cursor, if files were rotated meanwhile. */
-  async #scan(listed: readonly ListedFile[], patterns: readonly RegExp[]): Promise<boolean> {
+  async #scan(listed: readonly ListedFile[], patterns: readonly NamePattern[]): Promise<boolean> {
     const candidates: Candidate[] = [];
     for (const entry of listed) {
       const file = await this.#open(entry).catch(ignoreMissing);

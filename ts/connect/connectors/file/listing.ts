@@ -2,7 +2,7 @@
 
 import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { wildcardPattern } from '../../config/patterns.js';
+import { type NamePattern, wildcardPattern } from '../../config/patterns.js';
 
 export interface ListedFile {
   readonly name: string;
@@ -16,7 +16,7 @@ export interface ListedFile {
 const directoryCountMax = 10_000;
 const compressedSuffix = /\.(gz|bz2|xz|zst|lz4|zip)$/;
 /** The separators at which a number or a date may begin, as in `app.log.1` and `app.log-20260131`. */
-const rotationSuffix = /[.-](?=\d[\d._-]*$)/g;
+const rotationSuffix = /[.-](?=\d)/g;
 
 export function ignoreMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw error;
@@ -32,8 +32,8 @@ export function fixedPrefixOf(pattern: string): string {
 }
 
 /** Returns the patterns for file names, by each directory that they apply to. */
-export async function expandDirectories(patterns: readonly string[]): Promise<ReadonlyMap<string, readonly RegExp[]>> {
-  const result = new Map<string, readonly RegExp[]>();
+export async function expandDirectories(patterns: readonly string[]): Promise<ReadonlyMap<string, readonly NamePattern[]>> {
+  const result = new Map<string, readonly NamePattern[]>();
   for (const pattern of patterns) {
     let directories = ['/'];
     for (const segment of dirname(pattern).split('/')) directories = await descend(directories, segment);
@@ -63,7 +63,7 @@ async function descend(parents: readonly string[], segment: string): Promise<str
 /** Lists the selected files, and those with one of `inodes` under any name. Each log's oldest file comes first. */
 export async function listFiles(
   directory: string,
-  patterns: readonly RegExp[],
+  patterns: readonly NamePattern[],
   inodes: ReadonlySet<string>,
 ): Promise<readonly ListedFile[]> {
   const names = new Set((await readdir(directory).catch(ignoreMissing))?.filter((name) => !compressedSuffix.test(name)));
@@ -89,9 +89,12 @@ async function describe(directory: string, name: string, logName: string | undef
   return { name, logName, inode: String(stats.ino), size: Number(stats.size), modifiedAtMs: Number(stats.mtimeMs) };
 }
 
-function logNameOf(name: string, patterns: readonly RegExp[], siblings: ReadonlySet<string>): string | undefined {
+function logNameOf(name: string, patterns: readonly NamePattern[], siblings: ReadonlySet<string>): string | undefined {
   const isSelected = (candidate: string) => patterns.some((pattern) => pattern.test(candidate));
-  const bases = [...name.matchAll(rotationSuffix)].map(({ index }) => name.slice(0, index)).filter(isSelected);
+  const bases = [...name.matchAll(rotationSuffix)]
+    .filter(({ index }) => /^[\d._-]*$/.test(name.slice(index)))
+    .map(({ index }) => name.slice(0, index))
+    .filter(isSelected);
   if (!isSelected(name)) return bases[0];
   // Under the pattern `*`, `worker-1` is a log of its own, but `app.log.1` is not.
   return bases.find((base) => siblings.has(base) || base.endsWith('.log')) ?? name;

@@ -68,7 +68,7 @@ function toRow(topic: string, partition: number, at: Position | StartPosition): 
 function base64url(text: string): string {
   let binary = '';
   for (const byte of new TextEncoder().encode(text)) binary += String.fromCharCode(byte);
-  return btoa(binary).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
+  return btoa(binary).replaceAll('+', '-').replaceAll('/', '_').replace(/==?$/, '');
 }
 
 export function decodeToken(token: string): ResumePositions {

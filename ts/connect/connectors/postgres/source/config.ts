@@ -1,10 +1,11 @@
 import { type ConfigOf, field } from '../../../api/config.js';
+import { parseRegex } from '../../../config/patterns.js';
 import { displayName, type TableName } from '../catalog.js';
 import { connectionFields } from '../connection-config.js';
 import { offsetsTableName } from '../sink/config.js';
 import { decimalModes } from '../types/mapping.js';
 
-const compile = (pattern: string) => new RegExp(`^(?:${pattern})$`, 'i');
+const compile = (pattern: string) => parseRegex(pattern, true);
 
 function patterns(description: string) {
   const check = (list: readonly string[]) => {
@@ -76,7 +77,7 @@ export const sourceFields = {
 export type SourceConfig = ConfigOf<typeof sourceFields>;
 
 function passes(config: SourceConfig, kind: 'schema' | 'table' | 'column', name: string): boolean {
-  const matches = (pattern: string) => compile(pattern).test(name);
+  const matches = (pattern: string) => compile(pattern).testExact(name);
   const included = config[`${kind}.include.list`];
   return (included.length === 0 || included.some(matches)) && !config[`${kind}.exclude.list`].some(matches);
 }

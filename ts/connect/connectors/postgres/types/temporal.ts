@@ -47,7 +47,7 @@ export function timeToMicros(text: string): number {
 export function microsToTime(micros: number): string {
   const seconds = Math.floor(micros / 1e6);
   const parts = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60, seconds % 60];
-  const fraction = `.${padded(micros % 1e6, 6)}`.replace(/\.?0*$/, '');
+  const fraction = `.${padded(micros % 1e6, 6)}`.replace(/\.?0{1,6}$/, '');
   return parts.map((part) => padded(part, 2)).join(':') + fraction;
 }
 

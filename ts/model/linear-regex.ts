@@ -8,25 +8,33 @@ const expandedLengthMax = 2_000;
 const unicodeClassesMax = 16;
 
 /**
- * Compiles a regular expression to a test of whole topic names, or returns an error message. The syntax is
- * RE2's, as in Kafka, and the test takes linear time.
+ * Compiles a regular expression that a client or an operator wrote, or returns an error message that begins with `subject`. The
+ * syntax is RE2's, and matching takes linear time.
  */
-export function compileTopicRegex(regex: string, subject = 'SubscribedTopicRegex'): Result<(name: string) => boolean, string> {
+export function compileRegex(regex: string, subject: string, ignoresCase = false): Result<RE2JS, string> {
   if (regex.length > lengthMax)
     return failed(`The regular expression has ${regex.length} characters; the limit is ${lengthMax}.`);
   const rejected = (why: string) => failed(`${subject} \`${regex}\` ${why}.`);
   // Folding the case of one wide Unicode range takes many milliseconds.
-  if (/[^\0-\x7f]|\\x\{/.test(regex)) return rejected('must not use \\x{…} or characters outside ASCII, which no topic name has');
+  if (/-\\?[^\0-\u052f]|\\x\{/.test(regex))
+    return rejected('must not use \\x{…} or a range that ends beyond U+052F; use a class such as \\pL');
   if (regex.split(/\\p/i).length - 1 > unicodeClassesMax)
     return rejected(`has more than ${unicodeClassesMax} Unicode classes; use ASCII classes such as [a-z]`);
   if (expandedLengthOf(regex) > expandedLengthMax)
     return rejected(`is too large: with its repetitions written out it may exceed ${expandedLengthMax} characters; use * or +`);
   try {
-    const pattern = RE2JS.compile(regex);
-    return ok((name) => pattern.testExact(name));
+    return ok(RE2JS.compile(regex, ignoresCase ? RE2JS.CASE_INSENSITIVE : 0));
   } catch (error) {
     return rejected(`is not a valid regular expression: ${(error as Error).message}`);
   }
+}
+
+/** Compiles a regular expression to a test of whole topic names, or returns an error message. Kafka also uses RE2's syntax. */
+export function compileTopicRegex(regex: string, subject = 'SubscribedTopicRegex'): Result<(name: string) => boolean, string> {
+  if (regex.length <= lengthMax && /[^\0-\x7f]|\\x\{/.test(regex))
+    return failed(`${subject} \`${regex}\` must not use \\x{…} or characters outside ASCII, which no topic name has.`);
+  const compiled = compileRegex(regex, subject);
+  return compiled.ok ? ok((name) => compiled.value.testExact(name)) : compiled;
 }
 
 /**
