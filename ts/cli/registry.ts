@@ -11,6 +11,7 @@ interface CommandEntry {
 export const registry: readonly CommandEntry[] = [
   { commandName: 'start', load: () => import('./commands/start.js') },
   { commandName: 'init', load: () => import('./commands/init.js') },
+  { commandName: 'certificate allow', load: () => import('./commands/certificate-allow.js') },
   { commandName: 'certificate renew', load: () => import('./commands/certificate-renew.js') },
   { commandName: 'topic create', load: () => import('./commands/topic-create.js') },
   { commandName: 'topic list', load: () => import('./commands/topic-list.js') },

@@ -14,8 +14,15 @@ export function loginOperations(
 ): Pick<Operations, 'authenticator' | 'users'> {
   const { cluster, commands, audit } = ports;
   const hashing = new FairQueue(1, hashesWaitingMax);
+  const authenticator = new NodeAuthenticator(settings, { ...ports, hashing });
   return {
-    authenticator: new NodeAuthenticator(settings, { ...ports, hashing }),
-    users: new Users({ security: cluster.view.security, commands, hashing, audit }),
+    authenticator,
+    users: new Users(settings.passwordLengthMin, {
+      security: cluster.view.security,
+      commands,
+      hashing,
+      audit,
+      sessions: authenticator,
+    }),
   };
 }

@@ -1,6 +1,7 @@
 import { assert } from '../model/assert.js';
 import type { Failure } from '../model/errors.js';
 import type { ClientCertificate } from '../model/listeners.js';
+import { LogDeduplicator } from '../model/log-dedup.js';
 import type { ClusterCommands, DebugLog, SystemClock } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
 import type { AuditLog, Requester } from '../model/security/audit.js';
@@ -14,6 +15,7 @@ import type {
   ScramChallenge,
   TokenRequest,
 } from '../model/security/login.js';
+import type { Principal } from '../model/security/principal.js';
 import { type PrincipalMapping, parsePrincipalMapping } from '../model/security/principal-mapping.js';
 import { principalNameError, type ScramMechanism } from '../model/security/users.js';
 import { createFailureMemory, FailureLimiter } from './failure-limiter.js';
@@ -48,6 +50,10 @@ export interface AuthenticatorPorts extends Pick<TokensPorts, 'cluster'> {
 /** Certificate subjects are longer than the names of stored users. */
 const subjectLengthMax = 1024;
 
+/** A client that logs in with every request is audited once in this time, unless more than `perRequestLoginsMax` others come between. */
+const perRequestAuditMs = 600_000;
+const perRequestLoginsMax = 10_000;
+
 /** One data thread's authenticator. It passes each attempt to its mechanism, and reports the outcome. */
 export class NodeAuthenticator implements Authenticator {
   readonly #ports: AuthenticatorPorts;
@@ -57,6 +63,7 @@ export class NodeAuthenticator implements Authenticator {
   readonly #tokens: Tokens;
   readonly #sessions: Sessions;
   readonly #issuer: TokenIssuer;
+  readonly #auditedLogins: LogDeduplicator;
 
   constructor(settings: LoginSettings, ports: AuthenticatorPorts) {
     const { cluster, clock, hashing, count } = ports;
@@ -66,6 +73,7 @@ export class NodeAuthenticator implements Authenticator {
     this.#ports = ports;
     this.#failureDelayMs = settings.failureDelayMs;
     this.#nameOfSubject = mapping.value;
+    this.#auditedLogins = new LogDeduplicator(clock, perRequestLoginsMax, perRequestAuditMs);
     const limiter = new FailureLimiter(failureMemory, settings.failuresPerMinuteMax, clock);
     this.#passwords = new Passwords(cluster.view.security, limiter, hashing);
     this.#tokens = new Tokens({ cluster, clock, provider: provider && { ...provider, keys: keySetOf(provider, ports) } });
@@ -116,6 +124,10 @@ export class NodeAuthenticator implements Authenticator {
     return this.#sessions.watch(login, onEnd);
   }
 
+  deferEnd(principal: Principal, change: Promise<unknown>): void {
+    this.#sessions.deferEnd(principal, change);
+  }
+
   issueToken(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>> {
     return this.#issuer.issue(login, origin, request);
   }
@@ -145,9 +157,12 @@ export class NodeAuthenticator implements Authenticator {
         mechanism,
         invalid('the credentials belong to another user than the earlier login or the authorization ID'),
       );
-    if (isPerRequest === true) return attempt;
-    this.#ports.count.login(mechanism, 'succeeded');
-    this.#ports.audit.record({ type: 'login', protocol, mechanism, host, principal: attempt.value.principal.name });
+    const { principal, user } = attempt.value;
+    if (isPerRequest !== true) this.#ports.count.login(mechanism, 'succeeded');
+    // The user's ID tells passwords apart, and the expiry tokens and certificates.
+    else if (!this.#auditedLogins.isNew([host, mechanism, user?.id, principal.expiresAtMs, principal.name].join(), ''))
+      return attempt;
+    this.#ports.audit.record({ type: 'login', protocol, mechanism, host, principal: principal.name });
     return attempt;
   }
 

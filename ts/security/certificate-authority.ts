@@ -4,6 +4,7 @@
 import {
   createHash,
   createPrivateKey,
+  createPublicKey,
   generateKeyPairSync,
   type KeyObject,
   randomBytes,
@@ -14,6 +15,7 @@ import { isIP } from 'node:net';
 import { isHostName } from '../model/quantities.js';
 import { failed, ok, type Result } from '../model/result.js';
 import { der, derTrue, oid, sequence, time } from './der.js';
+import { encodeNameConstraints, parseRange } from './name-constraints.js';
 
 const dayMs = 86_400_000;
 const authorityDays = 3650;
@@ -31,6 +33,7 @@ const extensions = {
   isNoAuthority: criticalExtension('551d13', sequence()),
   signsCertificates: criticalExtension('551d0f', der(0x03, Buffer.of(1, 0x06))),
   signsHandshakes: criticalExtension('551d0f', der(0x03, Buffer.of(7, 0x80))),
+  permittedNames: (names: readonly string[]) => criticalExtension('551d1e', encodeNameConstraints(names)),
   subjectKeyId: (key: KeyObject) => extension('551d0e', der(0x04, keyIdOf(key))),
   authorityKeyId: (key: KeyObject) => extension('551d23', sequence(der(0x80, keyIdOf(key)))),
   hosts: (hosts: readonly string[]) => extension('551d11', sequence(...hosts.map(alternativeName))),
@@ -51,23 +54,41 @@ interface Party {
   readonly key: KeyObject;
 }
 
+/** Starts the line of `privatePem` that repeats the name constraints, which node:crypto cannot read from the certificate. */
+const permittedLabel = 'Permitted names: ';
+
 export class CertificateAuthority {
   readonly certificate: X509Certificate;
+  /** See name-constraints.ts. `undefined` for an authority from an earlier release, which may certify any name. */
+  readonly permittedNames: readonly string[] | undefined;
   readonly #issuer: Party;
 
-  private constructor(certificate: X509Certificate, key: KeyObject) {
+  private constructor(certificate: X509Certificate, key: KeyObject, permittedNames: readonly string[] | undefined) {
     this.certificate = certificate;
+    this.permittedNames = permittedNames;
     this.#issuer = { commonName: certificate.subject.replace(/^CN=/, ''), key };
   }
 
-  static create(nowMs: number): CertificateAuthority {
-    const { publicKey, privateKey } = newKeys();
+  static create(permittedNames: readonly string[], nowMs: number): CertificateAuthority {
     // Unique, because some TLS libraries try only the first trusted authority with the issuer's name.
-    const commonName = `Millrace CA ${randomBytes(6).toString('hex')}`;
-    const own = [extensions.isAuthority, extensions.signsCertificates];
-    const validity = [nowMs, nowMs + authorityDays * dayMs] as const;
-    const certificate = signCertificate({ commonName, key: privateKey }, { commonName, key: publicKey }, validity, own);
-    return new CertificateAuthority(certificate, privateKey);
+    const issuer = { commonName: `Millrace CA ${randomBytes(6).toString('hex')}`, key: newKeys().privateKey };
+    return CertificateAuthority.#selfSigned(issuer, permittedNames, [nowMs, nowMs + authorityDays * dayMs]);
+  }
+
+  /** The same authority with other name constraints. Its name and key stay, so what it has issued remains valid. */
+  permitting(names: readonly string[], nowMs: number): CertificateAuthority {
+    return CertificateAuthority.#selfSigned(this.#issuer, names, [nowMs, Date.parse(this.certificate.validTo)]);
+  }
+
+  static #selfSigned(issuer: Party, names: readonly string[], validity: readonly [number, number]): CertificateAuthority {
+    const certificate = signCertificate(issuer, { ...issuer, key: createPublicKey(issuer.key) }, validity, [
+      extensions.isAuthority,
+      extensions.signsCertificates,
+      // Name constraints would not stop certificates for mail or code.
+      extensions.usages(['server', 'client']),
+      extensions.permittedNames(names),
+    ]);
+    return new CertificateAuthority(certificate, issuer.key, names);
   }
 
   /** The inverse of `privatePem`. An error message never quotes the text. */
@@ -77,7 +98,8 @@ export class CertificateAuthority {
       if (!/^CN=Millrace CA \w+$/.test(certificate.subject) || !certificate.checkPrivateKey(key))
         return failed('it is not an authority that millrace init created');
       if (Date.parse(certificate.validTo) <= nowMs) return failed(`the authority expired on ${certificate.validTo}`);
-      return ok(new CertificateAuthority(certificate, key));
+      const line = pem.split('\n').find((each) => each.startsWith(permittedLabel));
+      return ok(new CertificateAuthority(certificate, key, line?.slice(permittedLabel.length).trim().split(' ')));
     } catch {
       return failed('it must contain a certificate and its unencrypted key in PEM format');
     }
@@ -85,7 +107,8 @@ export class CertificateAuthority {
 
   /** The authority's certificate and private key. */
   get privatePem(): string {
-    return pemOf(this.certificate, this.#issuer.key);
+    const names = this.permittedNames === undefined ? '' : `${permittedLabel}${this.permittedNames.join(' ')}\n`;
+    return pemOf(this.certificate, this.#issuer.key) + names;
   }
 
   /** Returns a certificate and its new key as one PEM text, so that a single rename replaces both. */
@@ -134,14 +157,6 @@ export function isCertifiableHost(host: string): boolean {
 }
 
 function alternativeName(host: string): Buffer {
-  const family = isIP(host);
-  if (family === 0) return der(0x82, host);
-  return der(0x87, family === 4 ? Buffer.from(host.split('.').map(Number)) : ipv6Bytes(host));
-}
-
-function ipv6Bytes(address: string): Buffer {
-  // The URL parser rewrites an embedded IPv4 address as two groups.
-  const halves = new URL(`http://[${address}]`).hostname.slice(1, -1).split('::');
-  const [head = '', tail = ''] = halves.map((half) => half.replace(/(\w+):?/g, (_, group: string) => group.padStart(4, '0')));
-  return Buffer.from(head + tail.padStart(32 - head.length, '0'), 'hex');
+  const range = parseRange(host);
+  return range === undefined ? der(0x82, host) : der(0x87, range.address);
 }

@@ -142,9 +142,9 @@ export class Passwords {
   #conclude(claim: Claim, mechanism: LoginMechanism, isMatch: boolean): Attempt<Login> {
     const { host, name, userId } = claim;
     const user = findUser(this.#security.tables, name);
-    const isCurrent = user?.id === userId && user?.credentials[claim.mechanism]?.storedKey === claim.credential.storedKey;
-    if (isMatch && isCurrent && userId !== undefined)
-      return ok({ principal: { name: `User:${name}`, host }, mechanism, user: { name, id: userId } });
+    const isCurrent = user?.credentials[claim.mechanism]?.storedKey === claim.credential.storedKey;
+    if (isMatch && isCurrent && user !== undefined)
+      return ok({ principal: { name: `User:${name}`, host }, mechanism, user: { name, id: user.id } });
     this.#limiter.recordFailure(host, name);
     const failure = { error: 'authentication-failed', message: 'Authentication failed: Invalid username or password' } as const;
     if (user === undefined) return failed({ failure, reason: 'unknown user' });

@@ -1,21 +1,26 @@
 import type { Failure } from '../model/errors.js';
 import type { SystemClock } from '../model/ports.js';
 import type { Login } from '../model/security/login.js';
+import type { Principal } from '../model/security/principal.js';
 import type { SecurityChange, SecurityView } from '../model/security/tables.js';
 import { findUser, secretNames } from '../model/security/users.js';
 import { tokenKeyIdOf } from './tokens.js';
 
-export const sessionEndReasons = ['expired', 'user-deleted', 'token-revoked'] as const;
+export const sessionEndReasons = ['expired', 'user-deleted', 'password-changed', 'token-revoked'] as const;
 export type SessionEndReason = (typeof sessionEndReasons)[number];
 
 export const sessionEndMessages: Readonly<Record<SessionEndReason, string>> = {
   expired: 'the session has expired',
   'user-deleted': 'the user was deleted',
+  'password-changed': "the user's password was changed",
   'token-revoked': 'the token was revoked',
 };
 
 /** Timers follow the monotonic clock and expiry the wall clock, so a long wait is split to notice when they drift apart. */
 const waitMsMax = 60_000;
+
+/** Time for a connection to send a response that is ready. */
+const responseMs = 250;
 
 interface Session {
   readonly login: Login;
@@ -29,6 +34,7 @@ export class Sessions {
   readonly #clock: SystemClock;
   readonly #countEnded: (reason: SessionEndReason) => void;
   readonly #sessions = new Set<Session>();
+  readonly #ownChanges = new WeakMap<Principal, Promise<unknown>>();
 
   constructor(security: SecurityView, clock: SystemClock, countEnded: (reason: SessionEndReason) => void) {
     this.#security = security;
@@ -37,12 +43,12 @@ export class Sessions {
     security.onChange((changes) => this.#onChange(changes));
   }
 
-  /** Returns `undefined` while the login is valid. A new password does not end it, as in Kafka. */
+  /** Returns `undefined` while the login is valid. */
   endReason({ principal, user, tokenKeyId }: Login): SessionEndReason | undefined {
     const { tables } = this.#security;
     if (principal.expiresAtMs !== undefined && this.#msUntil(principal.expiresAtMs) <= 0) return 'expired';
-    // A user that was deleted and created again has the same name, but a new ID.
-    if (user !== undefined && findUser(tables, user.name)?.id !== user.id) return 'user-deleted';
+    const id = user && findUser(tables, user.name)?.id;
+    if (id !== user?.id) return id === undefined ? 'user-deleted' : 'password-changed';
     // Revoking tokens replaces the cluster's signing key, so a token that names another key is revoked.
     return tokenKeyId !== undefined && tokenKeyId !== tokenKeyIdOf(tables) ? 'token-revoked' : undefined;
   }
@@ -58,6 +64,14 @@ export class Sessions {
     if (this.endReason(login) === undefined) this.#awaitExpiry(session);
     else queueMicrotask(() => this.#review(session));
     return () => this.#remove(session);
+  }
+
+  /**
+   * Keeps the session of this principal object open until its client has the result of a change to its own user. Otherwise a
+   * change of one's own password would look like a failure. Further changes do not prolong the wait once it has begun.
+   */
+  deferEnd(principal: Principal, change: Promise<unknown>): void {
+    this.#ownChanges.set(principal, change);
   }
 
   #onChange(changes: readonly SecurityChange[]): void {
@@ -78,6 +92,13 @@ export class Sessions {
       this.#awaitExpiry(session);
       return;
     }
+    const ownChange = reason === 'expired' ? undefined : this.#ownChanges.get(session.login.principal);
+    if (ownChange === undefined) this.#end(session, reason);
+    else void ownChange.then(() => this.#clock.after(responseMs, () => this.#end(session, reason)));
+  }
+
+  #end(session: Session, reason: SessionEndReason): void {
+    if (!this.#sessions.has(session)) return;
     this.#remove(session);
     this.#countEnded(reason);
     session.onEnd({ error: 'session-ended', message: sessionEndMessages[reason] });

@@ -23,6 +23,7 @@ export interface LoginSettings {
   readonly reauthMsMax: number;
   readonly failuresPerMinuteMax: number;
   readonly failureDelayMs: number;
+  readonly passwordLengthMin: number;
   readonly tokenLifetimeMsMax: number;
   readonly principalMappingRules: string;
   readonly provider: ProviderSettings | undefined;
@@ -37,6 +38,7 @@ export const defaultLoginSettings: LoginSettings = {
   reauthMsMax: loginSettings['connections.max.reauth.ms'].default,
   failuresPerMinuteMax: loginSettings['login-failures-max'].default,
   failureDelayMs: loginSettings['connection.failed.authentication.delay.ms'].default,
+  passwordLengthMin: loginSettings['password-length-min'].default,
   tokenLifetimeMsMax: loginSettings['token.max.lifetime.ms'].default,
   principalMappingRules: loginSettings['ssl.principal.mapping.rules'].default,
   provider: undefined,
@@ -50,6 +52,7 @@ export function loginSettingsOf(config: BrokerConfig): LoginSettings {
     reauthMsMax: config['connections.max.reauth.ms'],
     failuresPerMinuteMax: config['login-failures-max'],
     failureDelayMs: config['connection.failed.authentication.delay.ms'],
+    passwordLengthMin: config['password-length-min'],
     tokenLifetimeMsMax: config['token.max.lifetime.ms'],
     principalMappingRules: config['ssl.principal.mapping.rules'],
     provider: providerOf(config),

@@ -57,7 +57,16 @@ const withNode = [
   'doctor',
   'topic delete',
 ];
-const withoutNode = ['init', 'certificate renew', 'log append', 'log dump', 'log verify', 'bench compare', 'bench report'];
+const withoutNode = [
+  'init',
+  'certificate allow',
+  'certificate renew',
+  'log append',
+  'log dump',
+  'log verify',
+  'bench compare',
+  'bench report',
+];
 /**
  * Commands tested elsewhere. `start` does not exit, and the README test runs it. `bench` takes minutes and compiles its
  * clients. `bench save-baseline` writes into the source tree, so bench/report/subcommands.test.ts runs it with another

@@ -1,7 +1,11 @@
 import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, renameSync, statSync } from 'node:fs';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { connect, createServer } from 'node:tls';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { readAuthority } from '../../../ts/cli/init/directory.js';
 import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
 import { reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -24,27 +28,75 @@ beforeAll(async () => {
   printed = await initSecure(at('first'), '--quorum', quorum);
 });
 
-test('a node starts from the directory after it has been moved, and the admin can log in', async () => {
+test('a node starts from its directory after that has been moved, and the admin can log in', async () => {
   const host = await reserveHost();
   await initSecure(at('before'), '--host', host, '--kafka-port', '19101', '--gateway-port', '19201');
-  renameSync(at('before'), at('moved'));
+  renameSync(at('before', 'node-1'), at('moved'));
   const node = await startInitialized(at('moved'), '--shards', '1');
   expect(node.url).toBe(`https://${host}:19201`);
-  const admin = await connectAsAdmin(node, at('moved'));
+  const admin = await connectAsAdmin(node, at('before'));
   expect((await admin.request(metadata, 9, { topics: [] })).brokers).toMatchObject([{ host, port: 19101 }]);
   admin.close();
   expect(node.log.filter((line) => /"level":(40|"warn")/.test(line) && /TLS|certificate/.test(line))).toEqual([]);
 });
 
 test('only ca.pem is readable by other users, and only the admin files hold the password', () => {
-  const names = readdirSync(at('first'));
-  expect(['.', ...names].filter((name) => (statSync(at('first', name)).mode & 0o077) !== 0)).toEqual(['ca.pem']);
+  const names = readdirSync(at('first'), { recursive: true, encoding: 'utf8' }).sort();
+  expect(['.', ...names].filter((name) => (statSync(at('first', name)).mode & 0o077) !== 0)).toEqual(['ca.pem', 'node-1/ca.pem']);
   const { secret } = adminOf(at('first'));
   expect(secret).toMatch(/^[0-9a-f]{32}$/);
   expect(printed).not.toContain(secret);
-  const holders = names.filter((name) => name !== 'data' && read('first', name).includes(secret));
+  const holders = names.filter((name) => statSync(at('first', name)).isFile() && read('first', name).includes(secret));
   expect(holders).toEqual(['admin.env', 'admin.kcat.conf', 'admin.properties']);
   expect(read('first', 'ca.pem')).not.toContain('KEY');
+});
+
+test("the first node's directory for its server has neither the authority's key nor the admin's password", () => {
+  const names = ['ca.pem', 'data', 'initial-users.json', 'millrace.config.json', 'node.pem', 'peer.pem'];
+  expect(readdirSync(at('first', 'node-1'))).toEqual(names);
+  const key = /PRIVATE KEY-----\n(.+\n.+)/.exec(read('first', 'ca.key'))?.[1] ?? '';
+  for (const name of names.filter((each) => each !== 'data')) expect(read('first', 'node-1', name)).not.toContain(key);
+  expect(printed).toContain(`copy ${at('first', 'node-1')} to its server`);
+});
+
+/** Why a client that trusts `ca` rejects a server with this certificate and key, or `undefined` if it accepts it. */
+async function rejectionOf(pem: string, ca: string): Promise<string | undefined> {
+  const server = createServer({ cert: pem, key: pem }, (socket) => socket.on('error', () => undefined)).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const client = connect({
+    port: (server.address() as AddressInfo).port,
+    host: '127.0.0.1',
+    ca,
+    checkServerIdentity: () => undefined,
+  });
+  const rejection = await once(client, 'secureConnect').then(
+    () => undefined,
+    (error: Error) => error.message,
+  );
+  client.destroy();
+  server.close();
+  return rejection;
+}
+
+test.each(['bank.example.com', '203.0.113.7', '2001:db8::1'])("a stolen authority's key cannot certify %s", async (host) => {
+  const authority = readAuthority(at('first'));
+  const forged = authority.issue({ commonName: 'site', hosts: [host], usages: ['server'] }, Date.now());
+  expect(await rejectionOf(forged, read('first', 'ca.pem'))).toMatch(/permitted subtree|unspecified certificate verification/);
+});
+
+test('a later host outside the constraints is rejected until it is allowed, and earlier certificates stay valid', async () => {
+  await initSecure(at('grown'), '--host', 'a.corp.com', '--peer-port', '9192');
+  const [oldCa, oldNode] = [read('grown', 'ca.pem'), read('grown', 'node.pem')];
+  const add = (id: string, host: string) => initSecure(at(`grown-${id}`), '--from', at('grown'), '--node-id', id, '--host', host);
+  await add('2', 'b.corp.com,10.1.2.3');
+  expect(await rejectionOf(read('grown-2', 'node.pem'), oldCa)).toBeUndefined();
+  await expect(add('3', 'c.other.org')).rejects.toThrow(`millrace certificate allow --dir ${at('grown')} --host c.other.org`);
+  await millrace('certificate', 'allow', '--dir', at('grown'), '--host', 'other.org');
+  await add('3', 'c.other.org');
+  for (const pem of [oldNode, read('grown-3', 'node.pem')])
+    expect(await rejectionOf(pem, read('grown', 'ca.pem'))).toBeUndefined();
+  expect(await rejectionOf(read('grown-3', 'peer.pem'), oldCa)).toBeUndefined();
+  await millrace('certificate', 'renew', '--dir', at('grown-2'), '--from', at('grown'));
 });
 
 test("a further node votes or joins, and gets neither the authority's key nor the admin's password", async () => {
@@ -85,8 +137,10 @@ test('a node for other machines binds the wildcard address, advertises its name 
 test('a renewal replaces the keys, keeps the hosts and adds new ones', async () => {
   await initSecure(at('renewed'), '--host', '127.0.0.9');
   const before = certificateOf('renewed', 'node.pem');
+  await millrace('certificate', 'allow', '--dir', at('renewed'), '--host', 'new.example,2001:db8::/32');
   await millrace('certificate', 'renew', '--dir', at('renewed'), '--host', 'new.example,2001:db8::a:1.2.3.4');
   const after = certificateOf('renewed', 'node.pem');
+  for (const name of ['ca.pem', 'node.pem', 'peer.pem']) expect(read('renewed', 'node-1', name)).toBe(read('renewed', name));
   expect(after.publicKey.equals(before.publicKey)).toBe(false);
   expect(after.subjectAltName).toBe(`${before.subjectAltName}, DNS:new.example, IP Address:2001:DB8:0:0:0:A:102:304`);
   await expect(millrace('certificate', 'renew', '--dir', at('renewed'), '--from', at('first'))).rejects.toThrow(

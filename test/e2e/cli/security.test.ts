@@ -114,8 +114,9 @@ test('acl create rejects an ACL that can never match, and warns of an unknown us
   expect(await run('acl delete --topic secrets')).toContain('deleted 2 ACLs');
 });
 
-test('a short password gets a warning', async () => {
-  expect(await run(`user create dora --new-password-file ${fileWith('dora', 'x')}`)).toContain('fewer than 12 characters');
+test('a short password is rejected, or gets a warning', async () => {
+  await expect(run(`user create dora --new-password-file ${fileWith('dora', 'a')}`)).rejects.toThrow('at least 8 characters');
+  expect(await run(`user create dora --new-password-file ${fileWith('dora', 'secret-1')}`)).toContain('fewer than 12 characters');
 });
 
 test('an unusable file is named, unless its name may be a secret', async () => {

@@ -59,7 +59,7 @@ export class LoginFixture {
   /** The operations of another thread or node with the same metadata. */
   newThread(settings: Partial<LoginSettings> = {}) {
     return loginOperations(
-      { ...defaultLoginSettings, failureDelayMs: 0, ...settings },
+      { ...defaultLoginSettings, failureDelayMs: 0, passwordLengthMin: 1, ...settings },
       {
         cluster: this,
         commands: this.commands,

@@ -177,7 +177,6 @@ test('a wrong password and an unknown user fail alike, and neither the log nor t
     await authenticator.password(client, 'alice', 'hunter2'),
   );
   valueIn(await authenticator.password(client, 'alice', 'secret'));
-  valueIn(await authenticator.password({ ...client, isPerRequest: true }, 'alice', 'secret'));
   expect(audited.slice(1)).toEqual([
     { type: 'login', ...client, mechanism: 'password', failure: 'unknown user' },
     { type: 'login', ...client, mechanism: 'password', failure: 'wrong password', principal: 'User:alice' },
@@ -186,6 +185,35 @@ test('a wrong password and an unknown user fail alike, and neither the log nor t
   expect(counted).toEqual(['password failed', 'password failed', 'password succeeded']);
   expect(logged).toHaveLength(2);
   expect(JSON.stringify([audited, logged])).not.toMatch(/hunter2|secret|storedKey/);
+});
+
+test('a client that logs in with every request is audited once for each address, credential and ten minutes', async () => {
+  const { authenticator, users, audited, counted, clock } = await LoginFixture.withAlice();
+  const auditedAfterPolling = async (host: string, password: string) => {
+    for (let count = 0; count < 3; count++)
+      valueIn(await authenticator.password({ protocol: 'http', host, isPerRequest: true }, 'alice', password));
+    return audited.splice(0).filter(({ type }) => type === 'login');
+  };
+  const login = { type: 'login', protocol: 'http', mechanism: 'password', host: '10.0.0.1', principal: 'User:alice' };
+  expect(await auditedAfterPolling('10.0.0.1', 'secret')).toEqual([login]);
+  expect(await auditedAfterPolling('10.0.0.2', 'secret')).toEqual([{ ...login, host: '10.0.0.2' }]);
+  valueIn(await users.setPassword(admin, 'alice', 'newer'));
+  expect(await auditedAfterPolling('10.0.0.1', 'newer')).toEqual([login]);
+  clock.advance(599_999);
+  expect(await auditedAfterPolling('10.0.0.1', 'newer')).toEqual([]);
+  clock.advance(1);
+  expect(await auditedAfterPolling('10.0.0.1', 'newer')).toEqual([login]);
+  expect(counted).toEqual([]);
+});
+
+test('a new password needs the minimum length, and a shorter one that is stored still works', async () => {
+  const { users, authenticator } = (await LoginFixture.withAlice()).newThread({ passwordLengthMin: 8 });
+  for (const password of ['a', 'seven-7', '🔑🔑🔑🔑']) {
+    expect(errorIn(await users.create(admin, 'bob', password))).toBe('unacceptable-credential');
+    expect(errorIn(await users.setPassword(admin, 'alice', password))).toBe('unacceptable-credential');
+  }
+  valueIn(await users.create(admin, 'bob', 'secret-1'));
+  valueIn(await authenticator.password(client, 'alice', 'secret'));
 });
 
 test('a failure is reported only after the delay, and a success at once', async () => {

@@ -10,6 +10,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import type { Failure } from '../../../ts/model/errors.js';
 import type { Login, TokenRequest } from '../../../ts/model/security/login.js';
 import type { ScopeEntry } from '../../../ts/model/security/principal.js';
+import { deriveCredentials } from '../../../ts/security/scram-keys.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 import { admin, client, errorIn, LoginFixture, origin, valueIn } from './login-fixture.js';
@@ -67,18 +68,46 @@ describe('tokens that the cluster issues', () => {
     expect(fixture.clock.timers).toBe(0);
   });
 
-  test('survive a new password, die with their user, and stay dead when the name is reused', async () => {
+  test.each([
+    ['a new password', ({ users }: LoginFixture) => users.setPassword(admin, 'alice', 'newer')],
+    ['the same password again', ({ users }: LoginFixture) => users.setPassword(admin, 'alice', 'secret')],
+    [
+      'the loss of one mechanism',
+      ({ users }: LoginFixture) => users.alter(admin, [{ kind: 'delete', name: 'alice', mechanism: 'SCRAM-SHA-512' }]),
+    ],
+    [
+      "a credential from Kafka's tools",
+      async ({ users }: LoginFixture) =>
+        users.alter(admin, [{ kind: 'merge', name: 'alice', credentials: await deriveCredentials('newer') }]),
+    ],
+  ])('end with their sessions and those of the password after %s', async (_, change) => {
+    const { fixture, issuer, login, use } = await issued({ scope });
+    const ends = [endsOf(fixture, issuer), endsOf(fixture, login)];
+    await change(fixture);
+    expect(ends.flat().map(({ message }) => message)).toEqual(Array(2).fill("the user's password was changed"));
+    expect(errorIn(await use())).toBe('authentication-failed');
+    expect(errorIn(await fixture.authenticator.issueToken(issuer, origin, {}))).toBe('session-ended');
+  });
+
+  test('end at once when their user changes its own password, but that session ends after the response', async () => {
+    const { fixture, issuer, login } = await issued();
+    const ends = [endsOf(fixture, issuer), endsOf(fixture, login)];
+    valueIn(await fixture.users.setPassword({ ...origin, principal: issuer.principal }, 'alice', 'newer'));
+    expect(ends.map(({ length }) => length)).toEqual([0, 1]);
+    fixture.clock.advance(250);
+    expect(ends.map(({ length }) => length)).toEqual([1, 1]);
+  });
+
+  test('die with their user, and stay dead when the name is reused', async () => {
     const { fixture, issuer, login, use } = await issued();
     const ends = [endsOf(fixture, issuer), endsOf(fixture, login)];
-    valueIn(await fixture.users.setPassword(admin, 'alice', 'newer'));
-    expect(ends.flat()).toEqual([]);
     const credentials = JSON.parse(fixture.image.security.users.get('alice') ?? '').credentials;
     // One change, as a node sees it that catches up from a snapshot.
     await fixture.users.alter(admin, [
       { kind: 'delete', name: 'alice' },
       { kind: 'create', name: 'alice', credentials },
     ]);
-    expect(ends.flat().map(({ message }) => message)).toEqual(['the user was deleted', 'the user was deleted']);
+    expect(ends.flat().map(({ message }) => message)).toEqual(Array(2).fill("the user's password was changed"));
     expect(errorIn(await use())).toBe('authentication-failed');
     expect(errorIn(await fixture.authenticator.issueToken(issuer, origin, {}))).toBe('session-ended');
   });

@@ -8,12 +8,15 @@ const none = () => undefined;
 /** The login operations with default settings, and without logs or metrics. */
 export function quietLoginOperations(cluster: ClusterWatch, commands: ClusterCommands, clock: SystemClock) {
   const count = { login: none, sessionEnded: none, keySetFailed: none };
-  return loginOperations(defaultLoginSettings, {
-    cluster,
-    commands,
-    clock,
-    audit: noAuditLog,
-    log: { debug: none, info: none },
-    count,
-  });
+  return loginOperations(
+    { ...defaultLoginSettings, passwordLengthMin: 1 },
+    {
+      cluster,
+      commands,
+      clock,
+      audit: noAuditLog,
+      log: { debug: none, info: none },
+      count,
+    },
+  );
 }

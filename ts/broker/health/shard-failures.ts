@@ -3,8 +3,8 @@ import type { HostResult } from '../../model/assignment.js';
 import { retryOf } from '../../model/errors.js';
 import { groupBy } from '../../model/group-by.js';
 import type { TopicId } from '../../model/ids.js';
+import { LogDeduplicator } from '../../model/log-dedup.js';
 import type { Clock } from '../../model/ports.js';
-import { LogDeduplicator } from './log-dedup.js';
 
 /** Maximum number of partitions listed in one log line. */
 const loggedPartitionsMax = 20;

@@ -1,7 +1,16 @@
 import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { defineCommand } from '../command.js';
-import { fileNames, issueNodeFiles, parseHosts, readAuthority, readFileIn, replaceFiles } from '../init/directory.js';
+import {
+  fileNames,
+  issueNodeFiles,
+  parseHosts,
+  readAuthority,
+  readFileIn,
+  replaceFiles,
+  trustedVersions,
+  withServerCopy,
+} from '../init/directory.js';
 import { settingsInFile } from '../settings.js';
 import { UsageError } from '../usage-error.js';
 
@@ -16,15 +25,20 @@ export const command = defineCommand({
   run({ options: { dir, from, host } }, terminal) {
     if (!dir) throw new UsageError('certificate renew requires --dir DIR');
     const authority = readAuthority(from ?? dir);
-    if (!readFileIn(dir, fileNames.ca).includes(authority.certificate.toString().trim()))
+    if (trustedVersions(dir, authority).length === 0)
       throw new UsageError(
         `${join(dir, fileNames.ca)} lacks this authority: first add it there, on every node and for every client`,
       );
     const nodeId = settingsInFile(join(dir, fileNames.config))['node-id'];
-    const files = issueNodeFiles(authority, nodeId, [...new Set([...certifiedHosts(dir), ...parseHosts(host)])]);
-    replaceFiles(dir, files);
+    const directories = withServerCopy(dir);
+    const files = issueNodeFiles(authority, from ?? dir, nodeId, [
+      ...new Set([...directories.flatMap(certifiedHosts), ...parseHosts(host)]),
+    ]);
+    for (const directory of directories) replaceFiles(directory, files);
     const { validTo } = new X509Certificate(files[fileNames.node] ?? '');
-    terminal.out(`Renewed ${Object.keys(files).join(' and ')} in ${dir}. They are valid until ${validTo}.\n`);
+    terminal.out(
+      `Renewed ${Object.keys(files).join(' and ')} in ${directories.join(' and ')}. They are valid until ${validTo}.\n`,
+    );
     return 'done';
   },
 });

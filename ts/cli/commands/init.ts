@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import { assert } from '../../model/assert.js';
 import { nodeIdMax } from '../../model/broker-config.js';
 import { settingsConflict } from '../../model/broker-config-conflicts.js';
-import { CertificateAuthority } from '../../security/certificate-authority.js';
+import { CertificateAuthority, isCertifiableHost } from '../../security/certificate-authority.js';
 import { formatInitialUsers } from '../../security/initial-users.js';
+import { permittedNamesFor } from '../../security/name-constraints.js';
 import { defineCommand } from '../command.js';
 import { adminFiles, firstNodeInstructions, furtherNodeInstructions } from '../init/clients.js';
 import {
@@ -15,6 +16,7 @@ import {
   parseHosts,
   readAuthority,
   readFileIn,
+  serverDirectoryName,
 } from '../init/directory.js';
 import { adminName, defaultPeerPort, type NodePlan, planNode } from '../init/node-plan.js';
 import { readSettings, settingsInFile } from '../settings.js';
@@ -44,7 +46,7 @@ export const command = defineCommand({
     from: {
       kind: 'text',
       value: 'DIR',
-      help: "create a further node with the authority in the first node's directory; it votes if that node's quorum lists it, and otherwise joins",
+      help: "create a further node with the authority in the directory of the first init; it votes if the first node's quorum lists it, and otherwise joins",
     },
     join: { kind: 'text', value: 'HOST:PORT', help: 'with --from: the peer address to join through (default: the first node)' },
   },
@@ -52,7 +54,7 @@ export const command = defineCommand({
     const { dir, from, 'node-id': nodeId } = options;
     if (!options.secure) throw new UsageError('init requires --secure; a node without security needs only millrace start');
     if (!dir) throw new UsageError('init requires --dir DIR');
-    const authority = from === undefined ? CertificateAuthority.create(Date.now()) : readAuthority(from);
+    const existing = from === undefined ? undefined : readAuthority(from);
     const membership = readSettings({
       options: { ...(options.quorum && { quorum: options.quorum }), ...(options.join && { join: options.join }) },
     });
@@ -66,27 +68,32 @@ export const command = defineCommand({
       join: membership.join,
       first: from === undefined ? undefined : settingsInFile(join(from, fileNames.config)),
     });
-    const certificates = issueNodeFiles(authority, nodeId, plan.hosts);
+    const known = [...plan.hosts, ...(membership.quorum ?? []).map(({ address }) => address.host).filter(isCertifiableHost)];
+    const authority = existing ?? CertificateAuthority.create(permittedNamesFor(known, 'peer' in plan.settings), Date.now());
+    const certificates = issueNodeFiles(authority, from ?? dir, nodeId, plan.hosts);
     const conflict = settingsConflict(readSettings({ file: { name: fileNames.config, content: plan.settings } }));
     if (conflict !== undefined) throw new UsageError(conflict);
-    createDirectory(dir, {
-      ...(from === undefined ? await firstNodeFiles(dir, plan, authority) : { [fileNames.ca]: readFileIn(from, fileNames.ca) }),
-      ...certificates,
-      [fileNames.config]: `${JSON.stringify(plan.settings, undefined, 2)}\n`,
-    });
-    terminal.out(from === undefined ? firstNodeInstructions(dir, plan) : furtherNodeInstructions(dir, nodeId, plan));
+    const files = { ...certificates, [fileNames.config]: `${JSON.stringify(plan.settings, undefined, 2)}\n` };
+    if (from === undefined) await createFirstDirectory(dir, nodeId, plan, authority, files);
+    else createDirectory(dir, { [fileNames.ca]: readFileIn(from, fileNames.ca), ...files });
+    terminal.out(
+      from === undefined ? firstNodeInstructions(dir, nodeId, plan, authority) : furtherNodeInstructions(dir, nodeId, plan),
+    );
     return 'done';
   },
 });
 
-async function firstNodeFiles(directory: string, plan: NodePlan, authority: CertificateAuthority): Promise<Files> {
+async function createFirstDirectory(
+  directory: string,
+  nodeId: number,
+  plan: NodePlan,
+  authority: CertificateAuthority,
+  files: Files,
+): Promise<void> {
   const password = randomBytes(16).toString('hex');
   const users = await formatInitialUsers({ [adminName]: password });
   assert(users.ok, 'a generated password must be valid');
-  return {
-    [fileNames.ca]: authority.certificate.toString(),
-    [fileNames.caKey]: authority.privatePem,
-    [fileNames.users]: users.value,
-    ...adminFiles(directory, plan, password),
-  };
+  const forServer = { ...files, [fileNames.ca]: authority.certificate.toString(), [fileNames.users]: users.value };
+  const forOperator = { [fileNames.caKey]: authority.privatePem, ...adminFiles(directory, plan, password) };
+  createDirectory(directory, { ...forServer, ...forOperator }, { [serverDirectoryName(nodeId)]: forServer });
 }

@@ -4,7 +4,7 @@ import { warnOfClearText, withClient } from '../client/client-session.js';
 import { defineCommand } from '../command.js';
 
 export const command = defineCommand({
-  summary: "Change a user's password; its connections and tokens stay valid",
+  summary: "Change a user's password, and end its connections and tokens",
   example: 'millrace user set-password alice --new-password-file alice.password',
   positionals: [userPositional],
   options: { ...newPasswordOption, ...jsonOption, ...clientOptions },

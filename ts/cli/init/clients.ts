@@ -3,7 +3,8 @@
 
 import { join, resolve } from 'node:path';
 import { type Address, formatAddress } from '../../model/quantities.js';
-import { type Files, fileNames } from './directory.js';
+import type { CertificateAuthority } from '../../security/certificate-authority.js';
+import { type Files, fileNames, serverDirectoryName } from './directory.js';
 import { adminName, defaultPeerPort, type NodePlan } from './node-plan.js';
 
 const lines = (...texts: readonly string[]) => `${texts.join('\n')}\n`;
@@ -31,13 +32,20 @@ export function adminFiles(directory: string, { kafka, gateway, otherHosts }: No
   };
 }
 
-export function firstNodeInstructions(directory: string, { kafka, gateway, settings }: NodePlan): string {
+export function firstNodeInstructions(
+  directory: string,
+  nodeId: number,
+  { kafka, gateway, settings }: NodePlan,
+  { permittedNames = [] }: CertificateAuthority,
+): string {
   const path = (name: string) => shellWord(join(directory, name));
   return lines(
     `Created a certificate authority, a node and the super user ${adminName} in ${directory}.`,
     '',
-    'Start the node:',
+    'Start the node on this machine:',
     `  millrace start --config ${path(fileNames.config)}`,
+    `Or copy ${path(serverDirectoryName(nodeId))} to its server, and start it there with the ${fileNames.config} in that directory.`,
+    `Copy nothing else to a server: ${fileNames.caKey} and the admin.* files stay with you.`,
     '',
     `Connect as ${adminName}. The password is in each of the admin.* files.`,
     `  CLI      . ${shellWord(resolve(directory, fileNames.shell))} && millrace topic list`,
@@ -49,7 +57,7 @@ export function firstNodeInstructions(directory: string, { kafka, gateway, setti
     '           })',
     `  Console  https://${formatAddress(gateway)}, in a browser that trusts ${path(fileNames.ca)}`,
     '',
-    `Give ${fileNames.ca} to clients, and keep every other file secret. The node does not need ${fileNames.caKey} or the admin.* files.`,
+    `Give ${fileNames.ca} to clients, and keep every other file secret. The authority may certify only ${permittedNames.join(', ')}.`,
     'peer' in settings
       ? `For a further node: millrace init --secure --dir DIR --from ${shellWord(directory)} --node-id N --host HOST`
       : `No node can join this one, because it has no peer port. For a cluster, run init with --quorum, or with --peer-port ${defaultPeerPort}.`,

@@ -1,11 +1,15 @@
-// The directory that `millrace init` writes for one node.
+// The directories that `millrace init` writes. A node's directory holds only what its server needs. The first run writes the
+// operator's directory: the authority's key, the admin's password, and the first node's files so that it can run in place. A copy
+// of those files, for a server, is in a subdirectory.
 
+import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defaultPeerName } from '../../model/peer-tls-config.js';
 import { isWildcard } from '../../model/quantities.js';
 import { CertificateAuthority, isCertifiableHost } from '../../security/certificate-authority.js';
-import { configFile } from '../settings.js';
+import { isPermitted } from '../../security/name-constraints.js';
+import { configFile, settingsInFile } from '../settings.js';
 import { UsageError } from '../usage-error.js';
 
 export const fileNames = {
@@ -17,13 +21,17 @@ export const fileNames = {
   node: 'node.pem',
   /** The certificate and key that other nodes see. */
   peer: 'peer.pem',
-  // Only the first node has the rest.
-  caKey: 'ca.key',
+  /** Only the first node has this. */
   users: 'initial-users.json',
+  // Only the operator's directory has the rest.
+  caKey: 'ca.key',
   java: 'admin.properties',
   kcat: 'admin.kcat.conf',
   shell: 'admin.env',
 } as const;
+
+/** The subdirectory of the operator's directory that goes to the first node's server. */
+export const serverDirectoryName = (nodeId: number) => `node-${nodeId}`;
 
 /** File contents by name. */
 export type Files = Readonly<Record<string, string>>;
@@ -36,9 +44,20 @@ export function parseHosts(text: string | undefined): readonly string[] {
   return hosts;
 }
 
-export function issueNodeFiles(authority: CertificateAuthority, nodeId: number, hosts: readonly string[]): Files {
+export function checkHosts(hosts: readonly string[]): void {
   const invalid = hosts.find((host) => !isCertifiableHost(host) || isWildcard({ host }));
   if (invalid !== undefined) throw new UsageError(`"${invalid}" is not a host name or IP address that clients can connect to`);
+}
+
+/** `from` is the directory of the authority. */
+export function issueNodeFiles(authority: CertificateAuthority, from: string, nodeId: number, hosts: readonly string[]): Files {
+  checkHosts(hosts);
+  const { permittedNames } = authority;
+  const outside = hosts.filter((host) => permittedNames !== undefined && !isPermitted(permittedNames, host)).join(',');
+  if (outside !== '')
+    throw new UsageError(
+      `the authority's name constraints do not cover ${outside}, so clients would reject the certificate. First run "millrace certificate allow --dir ${from} --host ${outside}", and give the new ${fileNames.ca} to every client`,
+    );
   const nowMs = Date.now();
   return {
     [fileNames.node]: authority.issue({ commonName: `Millrace node ${nodeId}`, hosts, usages: ['server'] }, nowMs),
@@ -57,15 +76,20 @@ export function readFileIn(directory: string, name: string): string {
 
 export function readAuthority(directory: string): CertificateAuthority {
   if (!existsSync(join(directory, fileNames.caKey)))
-    throw new UsageError(`${directory} has no ${fileNames.caKey}: pass --from with the directory of the cluster's first node`);
+    throw new UsageError(`${directory} has no ${fileNames.caKey}: use the directory that the first millrace init created`);
   const authority = CertificateAuthority.parse(readFileIn(directory, fileNames.caKey), Date.now());
   if (!authority.ok) throw new UsageError(`cannot use ${join(directory, fileNames.caKey)}: ${authority.error}`);
   return authority.value;
 }
 
-/** Creates the directory, its empty data directory and the files. It never overwrites, and leaves no file after an error. */
-export function createDirectory(directory: string, files: Files): void {
-  const existing = [...Object.keys(files), fileNames.data].find((name) => existsSync(join(directory, name)));
+/**
+ * Creates the directory, its empty data directory, the files, and subdirectories of the same kind. It never overwrites, and leaves no
+ * file after an error.
+ */
+export function createDirectory(directory: string, files: Files, subdirectories: Readonly<Record<string, Files>> = {}): void {
+  const existing = [...Object.keys({ ...files, ...subdirectories }), fileNames.data].find((name) =>
+    existsSync(join(directory, name)),
+  );
   if (existing !== undefined)
     throw new UsageError(
       `${join(directory, existing)} already exists, and millrace init overwrites nothing: choose another --dir`,
@@ -74,15 +98,36 @@ export function createDirectory(directory: string, files: Files): void {
   try {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     for (const [name, text] of Object.entries(files)) {
-      createFile(join(directory, name), text, name === fileNames.ca ? 0o644 : 0o600);
+      createFile(join(directory, name), text, modeOf(name));
       created.push(name);
+    }
+    for (const [name, inner] of Object.entries(subdirectories)) {
+      created.push(name);
+      createDirectory(join(directory, name), inner);
     }
     // The metadata log holds the key that signs tokens.
     mkdirSync(join(directory, fileNames.data), { mode: 0o700 });
   } catch (error) {
-    for (const name of created) rmSync(join(directory, name));
+    for (const name of created) rmSync(join(directory, name), { recursive: true, force: true });
     throw new UsageError(`cannot write to ${directory}: ${(error as Error).message}`);
   }
+}
+
+/** The authorities in the directory's ca.pem that have this authority's key, whatever their name constraints, as PEM texts. */
+export function trustedVersions(directory: string, { certificate }: CertificateAuthority): readonly string[] {
+  const blocks = readFileIn(directory, fileNames.ca).match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
+  try {
+    return blocks.filter((block) => new X509Certificate(block).publicKey.equals(certificate.publicKey));
+  } catch {
+    throw new UsageError(`${join(directory, fileNames.ca)} has a damaged certificate`);
+  }
+}
+
+/** The directory, and the first node's copy in it if that is still there. */
+export function withServerCopy(directory: string): readonly string[] {
+  const config = join(directory, fileNames.config);
+  const copy = existsSync(config) ? join(directory, serverDirectoryName(settingsInFile(config)['node-id'])) : undefined;
+  return copy !== undefined && existsSync(join(copy, fileNames.node)) ? [directory, copy] : [directory];
 }
 
 /** Replaces each file in one step, so that a running node never reads half of one. */
@@ -91,13 +136,15 @@ export function replaceFiles(directory: string, files: Files): void {
     for (const [name, text] of Object.entries(files)) {
       const temporary = join(directory, `${name}.new`);
       rmSync(temporary, { force: true });
-      createFile(temporary, text, 0o600);
+      createFile(temporary, text, modeOf(name));
       renameSync(temporary, join(directory, name));
     }
   } catch (error) {
     throw new UsageError(`cannot write to ${directory}: ${(error as Error).message}`);
   }
 }
+
+const modeOf = (name: string) => (name === fileNames.ca ? 0o644 : 0o600);
 
 function createFile(path: string, text: string, mode: number): void {
   writeFileSync(path, text, { mode, flag: 'wx', flush: true });

@@ -61,14 +61,14 @@ function changedUser(before: User | undefined, change: UserChange, freshId: stri
     const { [mechanism]: deleted, ...credentials } = before?.credentials ?? {};
     if (before === undefined || deleted === undefined)
       return failed({ error: 'unknown-user', message: 'Attempt to delete a user credential that does not exist' });
-    return ok(Object.keys(credentials).length === 0 ? undefined : { ...before, credentials });
+    return ok(Object.keys(credentials).length === 0 ? undefined : { id: freshId, credentials });
   }
   const failure = userFailure(change.name, change.credentials);
   if (failure !== undefined) return failed(failure);
   if (change.kind === 'create' && before !== undefined) return failed({ error: 'user-exists' });
   if (change.kind === 'replace' && before === undefined) return failed({ error: 'unknown-user' });
   const kept = change.kind === 'merge' ? before?.credentials : {};
-  return ok({ id: before?.id ?? freshId, credentials: { ...kept, ...change.credentials } });
+  return ok({ id: freshId, credentials: { ...kept, ...change.credentials } });
 }
 
 /**

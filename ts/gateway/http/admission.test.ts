@@ -49,3 +49,8 @@ test('on a TLS connection, only the https page of the same host is its own', () 
   expect(local.check('node-1.example', 'https://node-1.example', true)).toEqual({ isAdmitted: true });
   expect(local.check('node-1.example', 'http://node-1.example', true)).toMatchObject({ isAdmitted: false, by: 'origin' });
 });
+
+test('the reason for a rejection, which is logged, quotes only a part of a long header', () => {
+  for (const result of [local.check(`${':'.repeat(3900)}x`, ''), local.check('localhost', 'x'.repeat(3900))])
+    expect(!result.isAdmitted && result.reason.length).toBeLessThan(800);
+});

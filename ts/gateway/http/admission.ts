@@ -23,6 +23,9 @@ export type AdmissionResult =
 const admitted: AdmissionResult = { isAdmitted: true };
 const rejected = (by: 'host' | 'origin', reason: string): AdmissionResult => ({ isAdmitted: false, by, reason });
 
+/** Any client chooses these headers, and a rejection is logged. No valid one is longer. */
+const quoted = (header: string) => JSON.stringify(abbreviate(header, 300));
+
 const loopback = new Set(['localhost', '127.0.0.1', '::1']);
 
 export class Admission {
@@ -47,11 +50,11 @@ export class Admission {
     if (name === undefined || !this.#isOwnHost(name)) {
       return rejected(
         'host',
-        `Host ${JSON.stringify(abbreviate(host))} is not a known name of this node; if it should be, add it to --gateway-advertised`,
+        `Host ${quoted(host)} is not a known name of this node; if it should be, add it to --gateway-advertised`,
       );
     }
     if (origin === '' || this.#isOriginAllowed(origin, host, isTls)) return admitted;
-    const shown = JSON.stringify(abbreviate(origin));
+    const shown = quoted(origin);
     return rejected(
       'origin',
       `Origin ${shown} is not allowed to use this node; to allow it, start the node with --origins ${shown.slice(1, -1)}`,

@@ -52,7 +52,7 @@ const create: Route = {
 const setPassword: Route = {
   method: 'PUT',
   path: '/api/v1/users/{user}/password',
-  summary: "Change a user's password. Its connections and tokens stay valid",
+  summary: "Change a user's password, and end its connections and tokens",
   access: toAlterCluster,
   parameters: [userParameter],
   body: { 'application/json': { ...objectOf({ password }), required: ['password'] } },

@@ -14,6 +14,7 @@ import {
 import { networkOf } from '../../security/failure-limiter.js';
 import type { FairQueue } from '../../security/fair-queue.js';
 import { deriveCredentials, passwordError } from '../../security/scram-keys.js';
+import type { Sessions } from '../../security/sessions.js';
 
 export interface UsersPorts {
   readonly security: SecurityView;
@@ -21,6 +22,7 @@ export interface UsersPorts {
   /** The thread's queue for PBKDF2. */
   readonly hashing: FairQueue;
   readonly audit: AuditLog;
+  readonly sessions: Pick<Sessions, 'deferEnd'>;
 }
 
 type Done = Result<void, Failure>;
@@ -32,9 +34,11 @@ const auditNames = { create: 'create-user', replace: 'alter-user', merge: 'alter
  * `actions.describeCluster` to read, and `actions.alterCluster` to change.
  */
 export class Users {
+  readonly #passwordLengthMin: number;
   readonly #ports: UsersPorts;
 
-  constructor(ports: UsersPorts) {
+  constructor(passwordLengthMin: number, ports: UsersPorts) {
+    this.#passwordLengthMin = passwordLengthMin;
     this.#ports = ports;
   }
 
@@ -64,7 +68,7 @@ export class Users {
     return this.#storePassword(requester, 'create', name, password);
   }
 
-  /** The user's sessions and tokens stay valid. Fails with `unknown-user` or `unacceptable-credential`. */
+  /** Ends the user's sessions and tokens on every node, as every change of its credentials does. Fails with `unknown-user` or `unacceptable-credential`. */
   setPassword(requester: Requester, name: string, password: string): Promise<Done> {
     return this.#storePassword(requester, 'replace', name, password);
   }
@@ -86,7 +90,10 @@ export class Users {
     const results: Done[] = [];
     for (let start = 0; start < changes.length; start += userChangesMax) {
       const some = changes.slice(start, start + userChangesMax);
-      const altered = await this.#ports.commands.alterUsers(some);
+      const altering = this.#ports.commands.alterUsers(some);
+      const { principal } = requester;
+      if (some.some(({ name }) => `User:${name}` === principal.name)) this.#ports.sessions.deferEnd(principal, altering);
+      const altered = await altering;
       for (const [index, { kind, name }] of some.entries()) {
         const result = altered.ok ? (altered.value[index] ?? failed<Failure>({ error: 'internal' })) : altered;
         this.#audit(requester, auditNames[kind], { name }, result);
@@ -97,10 +104,16 @@ export class Users {
   }
 
   async #storePassword(requester: Requester, kind: 'create' | 'replace', name: string, password: string): Promise<Done> {
-    const message = passwordError(password);
+    const message = passwordError(password) ?? this.#lengthError(password);
     if (message !== undefined) return failed({ error: 'unacceptable-credential', message });
     const credentials = await this.#ports.hashing.run(networkOf(requester.principal.host), () => deriveCredentials(password));
     return credentials === undefined ? failed({ error: 'overloaded' }) : this.#alterOne(requester, { kind, name, credentials });
+  }
+
+  /** Only new passwords have a minimum, so raising it locks no user out. */
+  #lengthError(password: string): string | undefined {
+    if ([...password].length >= this.#passwordLengthMin) return undefined;
+    return `A password must have at least ${this.#passwordLengthMin} characters (password-length-min); choose a longer one`;
   }
 
   async #alterOne(requester: Requester, change: UserChange): Promise<Done> {

@@ -42,6 +42,14 @@ export const loginSettings = {
     max: 1_000_000,
     help: 'Wrong passwords per minute that this node accepts for one user name from one address. An address may use ten times as many over all names. Further attempts are rejected unchecked.',
   },
+  'password-length-min': {
+    kind: 'count',
+    value: 'N',
+    default: 8,
+    min: 1,
+    max: 128,
+    help: "Minimum number of characters in a new password. Kafka's tools send only a salted hash, so it does not apply to them.",
+  },
   'connection.failed.authentication.delay.ms': {
     kind: 'count',
     value: 'N',

@@ -14,13 +14,13 @@ export interface LoginClient {
   readonly protocol: Requester['protocol'];
   /** The client's IP address. Failed attempts are limited by it, so it must come from the socket. */
   readonly host: string;
-  /** Set if the credentials accompany every request, as in HTTP. Only failures are then counted and audited. */
+  /** Set if the credentials accompany every request, as in HTTP. Successes are then not counted, and audited only now and then. */
   readonly isPerRequest?: boolean;
   /** The login fails unless its principal has each of these names. A connection that logs in again passes its current one. */
   readonly expectedNames?: readonly string[];
 }
 
-/** A successful login. It lasts until its principal expires, its user is deleted or its token is revoked. */
+/** A successful login. It lasts until its principal expires, its user is deleted or gets another password, or its token is revoked. */
 export interface Login {
   readonly principal: Principal;
   readonly mechanism: LoginMechanism;
@@ -76,7 +76,7 @@ export interface Authenticator {
   watch(login: Login, onEnd: (failure: Failure) => void): () => void;
   /**
    * Issues a token for the login's own principal. It needs no ACL, because it can never do more than its issuer. A login with
-   * a scope cannot issue tokens. The token dies with the issuing user.
+   * a scope cannot issue tokens. The token ends when its user is deleted or gets another password.
    */
   issueToken(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>>;
 }

@@ -29,7 +29,9 @@ export interface ScramCredential {
 export type ScramCredentials = Readonly<Partial<Record<ScramMechanism, ScramCredential>>>;
 
 export interface User {
-  /** Chosen at random when the user is created, so that a later user of the same name inherits no session or token. */
+  /**
+   * Chosen at random whenever the credentials change. Logins and tokens carry it, so they outlive neither a password nor their user.
+   */
   readonly id: string;
   /** Never empty: removing the last credential deletes the user. */
   readonly credentials: ScramCredentials;

@@ -410,7 +410,7 @@ export class Admin {
     await this.#change({ createUser: passwordRequest('createUser', name, password) }, 'createUser');
   }
 
-  /** Changes a user's password. Its connections and tokens stay valid. */
+  /** Changes a user's password, and ends its connections and tokens. */
   async setUserPassword(name: string, password: string): Promise<void> {
     await this.#change({ setUserPassword: passwordRequest('setUserPassword', name, password) }, 'setUserPassword');
   }
