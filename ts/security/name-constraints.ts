@@ -17,7 +17,9 @@ export function permittedNamesFor(hosts: readonly string[], mayGrow: boolean): r
 
 /** Adds those of the names that are not covered yet. */
 export function withNames(permitted: readonly string[], names: readonly string[]): readonly string[] {
-  return names.reduce((all, name) => (isPermitted(all, name) ? all : [...all, name.toLowerCase()]), permitted);
+  const all = [...permitted];
+  for (const name of names) if (!isPermitted(all, name)) all.push(name.toLowerCase());
+  return all;
 }
 
 /** The host's parent domain, or the host itself if the parent looks public, as `com` and `co.uk` do. */

@@ -26,7 +26,7 @@ export const command = defineCommand({
     checkHosts(hosts.filter((each) => parseRange(each) === undefined));
     const before = readAuthority(dir);
     const names = before.permittedNames && withNames(before.permittedNames, hosts);
-    if (names === undefined || names === before.permittedNames) {
+    if (names === undefined || names.length === before.permittedNames?.length) {
       terminal.out(`The authority already covers ${host}.\n`);
       return 'done';
     }

@@ -30,8 +30,12 @@ export function topicSubscription(source: string): RegExp {
   return new RegExp(`^(?:${source})$`);
 }
 
-export function subscriptionField(description: string): Field<RegExp> {
-  return { ...field.string(description), default: undefined, parse: (text) => topicSubscription(parseRegex(text).pattern()) };
+export function subscriptionField(description: string): Field<NamePattern & { readonly subscription: RegExp }> {
+  const parse = (text: string) => {
+    const compiled = parseRegex(text);
+    return { test: (name: string) => compiled.testExact(name), subscription: topicSubscription(text) };
+  };
+  return { ...field.string(description), default: undefined, parse };
 }
 
 export function topicField(description: string): Field<string> {

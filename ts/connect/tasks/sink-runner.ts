@@ -51,7 +51,7 @@ export class SinkRunner implements TaskRunner {
   async #subscription(): Promise<readonly (string | RegExp)[]> {
     const { worker, config, context } = this.#attempt;
     const { topics, 'topics.regex': regex } = config.sink;
-    if (regex !== undefined) return [regex];
+    if (regex !== undefined) return [regex.subscription];
     const existing = (await worker.client.admin.listTopics(topics)).map(({ name }) => name);
     const missing = topics.filter((topic) => !existing.includes(topic));
     if (missing.length > 0)
