@@ -36,7 +36,8 @@ export class LoginFixture {
   readonly logged: object[] = [];
   readonly counted: string[] = [];
   readonly commands: Pick<ClusterCommands, 'alterUsers' | 'storeInitialUsers' | 'createTokenKey'> = {
-    alterUsers: async (changes) => this.#commit(alterUsers(this.image, { changes, fresh: fresh() })),
+    // As in a node, the change applies only after the call has returned.
+    alterUsers: (changes) => Promise.resolve().then(() => this.#commit(alterUsers(this.image, { changes, fresh: fresh() }))),
     storeInitialUsers: async (users) => this.#commit(storeInitialUsers(this.image, { users, fresh: fresh() })),
     createTokenKey: async (replacesExisting) => this.#commit(createTokenKey(this.image, { replacesExisting, fresh: fresh() })),
   };

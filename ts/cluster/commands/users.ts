@@ -55,20 +55,21 @@ function countFailure(count: number): Failure | undefined {
 
 /** Returns `undefined` if the change deletes the user. */
 function changedUser(before: User | undefined, change: UserChange, freshId: string): Result<User | undefined, Failure> {
+  const ids = { id: freshId, firstId: before?.firstId ?? before?.id };
   if (change.kind === 'delete') {
     const { mechanism } = change;
     if (mechanism === undefined) return before === undefined ? failed({ error: 'unknown-user' }) : ok(undefined);
     const { [mechanism]: deleted, ...credentials } = before?.credentials ?? {};
     if (before === undefined || deleted === undefined)
       return failed({ error: 'unknown-user', message: 'Attempt to delete a user credential that does not exist' });
-    return ok(Object.keys(credentials).length === 0 ? undefined : { id: freshId, credentials });
+    return ok(Object.keys(credentials).length === 0 ? undefined : { ...ids, credentials });
   }
   const failure = userFailure(change.name, change.credentials);
   if (failure !== undefined) return failed(failure);
   if (change.kind === 'create' && before !== undefined) return failed({ error: 'user-exists' });
   if (change.kind === 'replace' && before === undefined) return failed({ error: 'unknown-user' });
   const kept = change.kind === 'merge' ? before?.credentials : {};
-  return ok({ id: freshId, credentials: { ...kept, ...change.credentials } });
+  return ok({ ...ids, credentials: { ...kept, ...change.credentials } });
 }
 
 /**

@@ -33,6 +33,8 @@ export interface User {
    * Chosen at random whenever the credentials change. Logins and tokens carry it, so they outlive neither a password nor their user.
    */
   readonly id: string;
+  /** The `id` that the user was created with, for what must outlive a password but not the user. Absent while it is `id`. */
+  readonly firstId?: string | undefined;
   /** Never empty: removing the last credential deletes the user. */
   readonly credentials: ScramCredentials;
 }
@@ -78,13 +80,13 @@ export function findUser({ users }: SecurityTables, name: string): User | undefi
 }
 
 /** Writes only the known fields, in a fixed order. */
-export function encodeUser({ id, credentials }: User): string {
+export function encodeUser({ id, firstId, credentials }: User): string {
   const known = scramMechanisms.flatMap((mechanism) => {
     if (credentials[mechanism] === undefined) return [];
     const { salt, iterations, storedKey, serverKey } = credentials[mechanism];
     return [[mechanism, { salt, iterations, storedKey, serverKey }]];
   });
-  return JSON.stringify({ id, credentials: Object.fromEntries(known) });
+  return JSON.stringify({ id, firstId, credentials: Object.fromEntries(known) });
 }
 
 const nameLengthMax = 255;
