@@ -47,7 +47,7 @@ function useAdminVariables(): void {
 }
 
 test('the example in the --help of each user, acl and token command runs successfully', async () => {
-  const file = fileWith('alice.password', 'secret\n');
+  const file = fileWith('alice.password', 'alice-secret\n');
   const entries = registry.filter(({ commandName }) => /^(user|acl|token) /.test(commandName));
   expect(entries).toHaveLength(10);
   for (const { load } of entries) {
