@@ -204,7 +204,7 @@ export class GatewaySubsystem {
     for (const metricsBuffer of metricsBuffers)
       if (metricsBuffer.memory !== wiring.metricsBuffer.memory) registry.add(metricsBuffer);
     registry.collect(() => topicMetrics(this.watch.view, this.#health.usage));
-    registry.collect(() => clusterMetrics(this.watch.view));
+    registry.collect(() => clusterMetrics(this.watch.view, this.#health.controllerExceptionsCount));
     registry.collect(() => healthMetrics({ ...this.#health, isReady: this.#health.isReady && !this.#clientRejection() }));
     registry.collect(() => balanceMetrics(this.#health.balance));
     registry.collect(processMetrics);

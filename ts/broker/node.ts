@@ -292,8 +292,9 @@ export class Node {
     });
     const groupLags = new GroupLags(config['node-id'], (topic) => this.#controlPlane.image.byName.get(topic));
     const broadcast = (health: NodeHealth) => {
-      const balance = this.#controlPlane.balanceCounts;
-      for (const thread of this.#threads) thread.setHealth({ ...health, balance, leaseRemainingMs: this.#lease.remainingMs });
+      const { balanceCounts: balance, exceptionsCount: controllerExceptionsCount } = this.#controlPlane;
+      const leaseRemainingMs = this.#lease.remainingMs;
+      for (const thread of this.#threads) thread.setHealth({ ...health, balance, controllerExceptionsCount, leaseRemainingMs });
     };
     this.#lease = this.#createLease(config['security.max.isolation.ms'], clock);
     this.#health = new HealthMonitor({ log, threadsCount: workers.length, groupLags, broadcast }, config['log-level']);

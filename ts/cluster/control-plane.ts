@@ -199,7 +199,8 @@ export class ControlPlane {
       });
     this.#time = time;
     const reportsOf = (name: PartitionName) => this.#elections.reportsOf(name);
-    const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own, reportsOf });
+    const onException = (command: string, error: unknown) => this.#log.onException(command, error);
+    const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own, reportsOf, onException });
     const client = new ControllerClient(raft, links, controller, 2 * capacity, ticksIn(timeouts.controllerWaitMs));
     const publisher = new MetadataPublisher(
       { nodeId, shardsCount: description.shardsCount, clock },
@@ -265,6 +266,7 @@ export class ControlPlane {
       random,
       capacity,
       isServing,
+      onException,
     });
     this.damagedReplicas = new DamagedReplicas({
       replica,
@@ -295,6 +297,11 @@ export class ControlPlane {
   /** The index of the last metadata entry that has been sent to the gateways. */
   get appliedIndex(): number {
     return this.#replica.raft.appliedIndex;
+  }
+
+  /** The number of commands that have failed with an exception on this node. */
+  get exceptionsCount(): number {
+    return this.#log.exceptionsCount;
   }
 
   get balanceCounts(): BalanceCounts {

@@ -13,6 +13,7 @@ export class CoordinatorCounters {
   readonly rebalances: Counter;
   readonly loads: Counter;
   readonly failures: Counter;
+  readonly exceptions: Counter;
 
   constructor(metricsBuffer: MetricsBuffer) {
     const writer = new MetricsWriter(metricsBuffer);
@@ -26,6 +27,7 @@ export class CoordinatorCounters {
     this.rebalances = writer.counter('rebalances');
     this.loads = writer.counter('loads');
     this.failures = writer.counter('failures');
+    this.exceptions = writer.counter('exceptions');
   }
 
   setCounts(counts: GroupCounts): void {

@@ -16,4 +16,5 @@ export const coordinatorMetrics = {
   rebalances: counter('coordinator_rebalances', 'none', 'Group generations and group epochs started.'),
   loads: counter('coordinator_loads', 'none', 'Completed loads of a __consumer_offsets partition.'),
   failures: counter('coordinator_failures', 'none', 'Failures of a __consumer_offsets partition that caused a reload.'),
+  exceptions: counter('coordinator_internal_errors', 'none', 'Reloads that a bug caused. The node log has the stack trace.'),
 } as const;

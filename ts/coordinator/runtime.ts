@@ -18,7 +18,7 @@ import type { CoordinatorCounters, GroupCounts } from './counters.js';
 import type { RequestId } from './group/group.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { nameLengthMax } from './group/settings.js';
-import { Loader } from './log/loader.js';
+import { type GuardedPorts, Loader } from './log/loader.js';
 import { RequestTimeouts } from './log/request-timeouts.js';
 import { freshMemberId } from './member-id.js';
 import { Replay } from './replay.js';
@@ -81,7 +81,8 @@ export class GroupRuntime implements GroupCoordinator {
       clock,
       settings,
       newReplay: () => new Replay(),
-      serve: (replay) => this.#serve(replay),
+      serve: (replay, ports) => this.#serve(replay, ports),
+      onException: () => counters.exceptions.add(),
       onServing: () => this.#forgetTopics(),
       onStopped: (error) => {
         for (const requestId of [...this.#waiting.keys()]) this.#respond(requestId, failed({ error }));
@@ -123,7 +124,7 @@ export class GroupRuntime implements GroupCoordinator {
     else if (error !== undefined || serving === undefined) deliver(done, failed({ error: error ?? 'not-coordinator' }));
     else {
       const requestId = this.#register(operation, done as PendingRequest['done']);
-      serving.request(requestId, tagged, freshMemberId(tagged, this.#options.random));
+      this.#guard(requestId, tagged, () => serving.request(requestId, tagged, freshMemberId(tagged, this.#options.random)));
     }
   }
 
@@ -134,7 +135,15 @@ export class GroupRuntime implements GroupCoordinator {
       return;
     }
     const requestId = this.#register('list', done as PendingRequest['done']);
-    serving.list(request, (groups) => this.#respond(requestId, ok(groups)));
+    this.#loader.guard(() => serving.list(request, (groups) => this.#respond(requestId, ok(groups))));
+  }
+
+  /** The request that caused an exception gets a final error, because a retry would cause another reload. */
+  #guard(requestId: RequestId, request: GroupRequest, handle: () => void): void {
+    this.#loader.guard(handle, () => {
+      this.#respond(requestId, failed({ error: 'unknown-server-error' }));
+      return describeRequest(request);
+    });
   }
 
   #register(operation: PendingRequest['operation'], done: PendingRequest['done']): RequestId {
@@ -158,7 +167,7 @@ export class GroupRuntime implements GroupCoordinator {
   /** Removes a deleted topic's offsets, which would otherwise misposition consumers of a new topic with the same name. */
   forgetTopic(topic: string, topicId: TopicId): void {
     this.#deletedTopics.add({ topic, topicId, deletedAtMs: this.#options.clock.wallMs() });
-    this.#forgetTopics();
+    this.#loader.guard(() => this.#forgetTopics());
   }
 
   /** Prepares for shutdown. Requests that wait for other members fail from now on, but offset commits are still accepted. */
@@ -184,15 +193,14 @@ export class GroupRuntime implements GroupCoordinator {
     return this.#loader.unavailable ?? (this.#waiting.size >= settings.requestsMax ? 'coordinator-not-available' : undefined);
   }
 
-  #serve(replay: Replay): Serving {
-    const { log, isReplicated, cluster, clock, settings, counters, debug } = this.#options;
+  #serve(replay: Replay, ports: GuardedPorts): Serving {
+    const { isReplicated, cluster, settings, counters, debug } = this.#options;
     counters.loads.add();
     return new Serving(
       {
-        log,
+        ...ports,
         isReplicated,
         cluster,
-        clock,
         settings,
         counters,
         onNote: (group, note) => debug?.debug({ group }, note),
@@ -214,6 +222,12 @@ export class GroupRuntime implements GroupCoordinator {
     this.#timeouts.remove(requestId);
     if (waiting !== undefined) deliver(waiting.done, response);
   }
+}
+
+function describeRequest(request: GroupRequest): string {
+  const host = 'clientHost' in request ? ` from ${request.clientHost}` : '';
+  const principal = 'principal' in request && request.principal !== undefined ? ` as ${request.principal.name}` : '';
+  return `the request "${request.operation}" for group ${JSON.stringify(request.groupId.slice(0, 200))}${host}${principal}`;
 }
 
 /** Calls back asynchronously, so never before the requesting call has returned. */

@@ -1,13 +1,20 @@
 import { expiryTimeOf } from '../model/clocks.js';
 import type { Failure } from '../model/errors.js';
 import type { GroupCluster } from '../model/group-cluster.js';
-import type { CoordinatorLog, LogMarker } from '../model/group-ports.js';
-import type { CommittedOffset, GroupRequest, GroupResponse, ListedGroup, ListRequest } from '../model/group-requests.js';
-import type { Clock, ProducerIdentity } from '../model/ports.js';
+import type { LogMarker } from '../model/group-ports.js';
+import type {
+  CommittedOffset,
+  GroupOperation,
+  GroupRequest,
+  GroupResponse,
+  ListedGroup,
+  ListRequest,
+} from '../model/group-requests.js';
+import type { ProducerIdentity } from '../model/ports.js';
 import { failed } from '../model/result.js';
 import { PacedTask, sliceMs } from './cluster/paced-task.js';
 import type { CoordinatorCounters, GroupCounts } from './counters.js';
-import { matchesFilter, toListedGroup } from './group/describe.js';
+import { filterOf, toListedGroup } from './group/describe.js';
 import {
   canDiscard,
   type Group,
@@ -19,25 +26,24 @@ import {
   restoreGroup,
   typeOf,
 } from './group/group.js';
+import { addsToGroup, sizeOf } from './group/memory.js';
 import { responseForMissingGroup } from './group/missing.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { type GroupEvent, step } from './group/step.js';
 import type { Effects, Now } from './group/step-context.js';
 import { Appender, type AppendNumber } from './log/appender.js';
 import { ClockJumpDetector } from './log/clock-jumps.js';
-import { heartbeatAdds, joinAdds } from './modern/limits.js';
+import type { GuardedPorts } from './log/loader.js';
 import { matchesOf, subscriptionsOf } from './modern/subscriptions.js';
 import { encodeRecord, type GroupRecord, noOpRecord } from './records/record.js';
 import type { Replay } from './replay.js';
 import type { GroupTopic } from './series-selector.js';
 import type { CoordinatorSettings } from './settings.js';
 
-export interface ServingOptions {
-  readonly log: CoordinatorLog;
+export interface ServingOptions extends GuardedPorts {
   /** Whether the partition has other replicas, one of which may have taken over unnoticed. */
   readonly isReplicated: boolean;
   readonly cluster: GroupCluster;
-  readonly clock: Clock;
   readonly settings: CoordinatorSettings;
   readonly counters: CoordinatorCounters;
   /** Sends a response. Everything that it reflects is durable. */
@@ -68,6 +74,17 @@ const checkDelayMsMin = 20;
 const lateMsMax = 1000;
 const stallGraceMs = 200;
 
+/** The operations that can write large records again and again. A leader's sync cannot, because each needs a join. */
+const repeatableWrites: ReadonlySet<GroupOperation> = new Set([
+  'join',
+  'commit',
+  'consumerHeartbeat',
+  'shareHeartbeat',
+  'openShareState',
+  'writeShareState',
+  'alterShareOffsets',
+]);
+
 /**
  * Serves the groups of one partition, from one load of its log until the next. Groups change immediately, as if every
  * append had succeeded, so requests need not wait for each other. But no response is sent before the state that it depends
@@ -82,7 +99,10 @@ export class Serving {
   readonly #inTransactions = new Set<Entry>();
   /** The groups that have not seen the latest change of the cluster. */
   readonly #outdated = new Set<Entry>();
+  /** The groups that the current sweep has not reached. */
+  readonly #unswept = new Set<Entry>();
   readonly #reassignment: PacedTask;
+  readonly #sweep: PacedTask;
   /** Total memory used by all groups. */
   #size = 0;
   #nextCheckMs = Number.POSITIVE_INFINITY;
@@ -98,6 +118,7 @@ export class Serving {
     this.#options = options;
     this.#jumps = new ClockJumpDetector(this.#now());
     this.#reassignment = new PacedTask(clock, () => this.#reassign());
+    this.#sweep = new PacedTask(clock, () => this.#sweepSome());
     this.#appender = new Appender(log, encodeRecord, settings.appendSizeMax, options.onFailure);
     for (const stored of replay.groups) {
       const group = restoreGroup(stored, clock.monotonicMs());
@@ -106,7 +127,7 @@ export class Serving {
     }
     for (const entry of this.#groups.values()) this.#step(entry, { kind: 'restored' });
     this.#sweepLater();
-    this.#stopWatching = options.cluster.onChange(() => this.#onClusterChange());
+    this.#stopWatching = options.cluster.onChange(() => options.guard(() => this.#onClusterChange()));
   }
 
   get groupsCount(): number {
@@ -142,11 +163,12 @@ export class Serving {
   }
 
   request(requestId: RequestId, request: GroupRequest, freshId: string): void {
-    if (this.#size > this.#sizeMaxFor(request) && addsToGroup(request, this.#groups.get(request.groupId)?.group)) {
-      this.#options.onReply(requestId, failed({ error: 'policy-violation' }));
+    const existing = this.#groups.get(request.groupId);
+    const isFull = this.#size > this.#sizeMaxFor(request) && addsToGroup(request, existing?.group);
+    if (isFull || (repeatableWrites.has(request.operation) && this.#appender.isBacklogged(existing?.appended ?? 0))) {
+      this.#options.onReply(requestId, failed({ error: isFull ? 'policy-violation' : 'coordinator-load-in-progress' }));
       return;
     }
-    const existing = this.#groups.get(request.groupId);
     if (request.operation === 'fetchOffsets' && request.requiresStable === true) this.#confirmLeadership(existing);
     const entry = existing ?? this.#entryFor(requestId, request);
     if (entry !== undefined) this.#step(entry, { kind: 'request', requestId, request, freshId });
@@ -165,21 +187,21 @@ export class Serving {
   /**
    * Returns the memory limit for a request. New groups get the lowest limit, commits to existing groups a higher one, and
    * joins to groups with committed offsets the highest. A restarted service can therefore resume consuming, however much
-   * memory other groups use.
+   * memory other groups use. A rebalance of the members that a group already has can go on a little longer.
    */
-  #sizeMaxFor({ operation, groupId }: GroupRequest): number {
+  #sizeMaxFor(request: GroupRequest): number {
+    const { operation, groupId } = request;
     const { sizeMax } = this.#options.settings;
     const group = this.#groups.get(groupId)?.group;
     if (group === undefined) return sizeMax;
     if (operation === 'commit') return 2 * sizeMax;
+    if (operation === 'sync' || (operation === 'join' && group.members.get(request.memberId) !== undefined)) return 4 * sizeMax;
     return group.stored.offsetsCount + group.stored.shares.count > 0 ? 3 * sizeMax : sizeMax;
   }
 
   /** Calls back once the listed state is durable. */
   list(request: ListRequest, done: (groups: readonly ListedGroup[]) => void): void {
-    const groups = Array.from(this.#groups.values(), ({ group }) => toListedGroup(group)).filter((group) =>
-      matchesFilter(group, request),
-    );
+    const groups = Array.from(this.#groups.values(), ({ group }) => toListedGroup(group)).filter(filterOf(request));
     this.#appender.after(this.#appender.appended, () => done(groups));
   }
 
@@ -201,6 +223,8 @@ export class Serving {
     this.#stopWatching();
     this.#reassignment.cancel();
     this.#outdated.clear();
+    this.#sweep.cancel();
+    this.#unswept.clear();
     this.#appender.close();
     this.#cancelCheck?.();
     this.#cancelSweep?.();
@@ -220,12 +244,17 @@ export class Serving {
     this.#reassignment.runSoonest();
   }
 
+  /** Whether memory use is above the highest limit. */
+  get #isExhausted(): boolean {
+    return this.#size > 4 * this.#options.settings.sizeMax;
+  }
+
   /** Updates groups for one slice of time. Far above the memory limit, the rest wait for the next sweep. */
   #reassign(): void {
-    const { clock, settings } = this.#options;
+    const { clock } = this.#options;
     const endMs = clock.monotonicMs() + sliceMs;
     for (const entry of this.#outdated) {
-      if (this.#size > 4 * settings.sizeMax) return;
+      if (this.#isExhausted) return;
       this.#outdated.delete(entry);
       this.#step(entry, { kind: 'cluster-changed' });
       if (clock.monotonicMs() >= endMs) break;
@@ -256,7 +285,8 @@ export class Serving {
     const now = this.#now();
     const sizeBefore = sizeOf(group);
     const epochBefore = epochOf(group);
-    const effects = step(group, event, now, this.#options.settings.group, this.#options.cluster);
+    const effects = step(group, event, now, this.#options.settings.group, this.#options.cluster, !this.#isExhausted);
+    if (this.#isExhausted && group.stored.modern !== undefined) this.#outdated.add(entry);
     const { records, producer, notes } = effects;
     this.#size += sizeOf(group) - sizeBefore;
     this.#count(records, Math.max(epochOf(group) - epochBefore, 0));
@@ -291,6 +321,7 @@ export class Serving {
   #forget(entry: Entry): void {
     const { group } = entry;
     this.#outdated.delete(entry);
+    this.#unswept.delete(entry);
     this.#groups.delete(group.groupId);
     this.#size -= sizeOf(group);
   }
@@ -332,14 +363,28 @@ export class Serving {
     const { sweepIntervalMs } = settings;
     this.#cancelSweep = clock.after(sweepIntervalMs, () => {
       const jump = this.#jumps.detect(this.#now(), sweepIntervalMs);
-      const mayExpire = Number.isFinite(expiryTimeOf(clock));
       for (const entry of this.#groups.values()) {
+        this.#unswept.add(entry);
         if (jump !== undefined) this.#step(entry, { kind: 'clock-jumped', ...jump });
-        if (mayExpire) this.#step(entry, { kind: 'sweep' });
       }
+      this.#sweep.runSoonest();
       this.#reassignment.runSoonest();
       this.#sweepLater();
     });
+  }
+
+  /** Expires offsets for one slice of time. A sweep ends if the clock is in doubt or has jumped, and the next starts over. */
+  #sweepSome(): void {
+    const { clock } = this.#options;
+    const endMs = clock.monotonicMs() + sliceMs;
+    if (!Number.isFinite(expiryTimeOf(clock)) || this.#jumps.isPending(this.#now(), this.#options.settings.sweepIntervalMs))
+      this.#unswept.clear();
+    for (const entry of this.#unswept) {
+      this.#unswept.delete(entry);
+      this.#step(entry, { kind: 'sweep' });
+      if (clock.monotonicMs() >= endMs) break;
+    }
+    if (this.#unswept.size > 0) this.#sweep.request();
   }
 
   #now(): Now {
@@ -348,25 +393,6 @@ export class Serving {
   }
 }
 
-/** Approximate memory of a group without members or offsets. */
-const emptySize = 1_000;
-
-function sizeOf({ groupId, stored, members, pending }: Group): number {
-  return emptySize + groupId.length + stored.size + members.size + pending.size;
-}
-
 function epochOf({ stored, generationId }: Group): number {
   return stored.modern?.epoch ?? generationId;
-}
-
-function addsToGroup(request: GroupRequest, group: Group | undefined): boolean {
-  if (request.operation === 'openShareState') return group !== undefined && group.stored.shares.get(request) === undefined;
-  if (request.operation === 'writeShareState')
-    return request.state.unfinished.length > (group?.stored.shares.get(request)?.state?.unfinished.length ?? 0);
-  if (request.operation === 'alterShareOffsets')
-    return request.offsets.some((each) => group?.stored.shares.get(each) === undefined) || group === undefined;
-  const modern = group?.stored.modern;
-  if (request.operation === 'join') return request.memberId === '' || (modern !== undefined && joinAdds(modern, request));
-  if (request.operation === 'consumerHeartbeat' || request.operation === 'shareHeartbeat') return heartbeatAdds(modern, request);
-  return request.operation === 'commit';
 }

@@ -11,6 +11,7 @@ import type {
 } from '../model/group-requests.js';
 import type { TopicId } from '../model/ids.js';
 import { listGroups } from '../model/list-groups.js';
+import { PacedQueue } from '../model/paced-queue.js';
 import { partitionOfGroup } from '../model/partition-of-group.js';
 import type { Clock, DebugLog, Random } from '../model/ports.js';
 import { failed, type Result } from '../model/result.js';
@@ -38,16 +39,20 @@ export interface ShardGroupsOptions {
 /** The error for a partition whose files could not be opened, so that its committed offsets are unknown. */
 const notOpened: GroupRejection = { error: 'coordinator-not-available' };
 
+const busy = failed<GroupRejection>({ error: 'coordinator-not-available' });
+
 /** The coordinators of all `__consumer_offsets` partitions that one shard leads. Runs on the shard's thread. */
 export class ShardGroups implements GroupCoordinator {
   readonly #options: ShardGroupsOptions;
   readonly #counters: CoordinatorCounters;
   readonly #terms: Terms<GroupRuntime>;
+  readonly #requests: PacedQueue;
   readonly #seriesSelector = new SeriesSelector(groupCommitsMax);
 
   constructor(options: ShardGroupsOptions) {
     this.#options = options;
     this.#terms = new Terms(options.openLog);
+    this.#requests = new PacedQueue(options.clock, options.settings.requestsMax);
     this.#counters = new CoordinatorCounters(options.metricsBuffer);
   }
 
@@ -75,10 +80,13 @@ export class ShardGroups implements GroupCoordinator {
     request: GroupOperations[V]['request'],
     done: (response: GroupResponse<V>) => void,
   ): void {
-    const partition = partitionOfGroup(request.groupId, this.#terms.partitionsCount);
-    const runtime = this.#terms.runtimeOf(partition);
-    if (runtime !== undefined) runtime.send(operation, request, done);
-    else queueMicrotask(() => done(this.#responseWithoutCoordinator(operation, partition)));
+    const isAccepted = this.#requests.add(request.groupId, () => {
+      const partition = partitionOfGroup(request.groupId, this.#terms.partitionsCount);
+      const runtime = this.#terms.runtimeOf(partition);
+      if (runtime !== undefined) runtime.send(operation, request, done);
+      else queueMicrotask(() => done(this.#responseWithoutCoordinator(operation, partition)));
+    });
+    if (!isAccepted) queueMicrotask(() => done(busy));
   }
 
   #responseWithoutCoordinator<V extends GroupOperation>(operation: V, partition: number): GroupResponse<V> {
@@ -87,6 +95,10 @@ export class ShardGroups implements GroupCoordinator {
   }
 
   list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void {
+    if (!this.#requests.add('', () => this.#list(request, done))) queueMicrotask(() => done(busy));
+  }
+
+  #list(...[request, done]: Parameters<GroupCoordinator['list']>): void {
     const { partition } = request;
     if (partition !== undefined) {
       const runtime = this.#terms.runtimeOf(partition);
@@ -134,5 +146,6 @@ export class ShardGroups implements GroupCoordinator {
 
   close(): void {
     this.#terms.close();
+    this.#requests.flush();
   }
 }

@@ -1,7 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
 import type { MetricsRegistry } from '../metrics/registry.js';
-import { assert } from '../model/assert.js';
+import { assert, stackOfContained } from '../model/assert.js';
 import type { GroupCoordinator } from '../model/group-ports.js';
 import type {
   ClusterCommands,
@@ -210,8 +210,16 @@ export class Gateway implements Deadline {
       sizeMax: Math.min(fetchResponseSizeMax, settings.fetchMemoryMax / 4),
       waitingMax: settings.waitingFetchesMax,
     });
+    const onException = (fields: object, error: unknown) => {
+      log.error?.(
+        { ...fields, error: stackOfContained(error) },
+        'a share partition or a call from another node failed because of a bug',
+      );
+      this.#metrics.exceptions.add();
+    };
     this.sharePartitions = new SharePartitions({
       ...proxy,
+      onException,
       routing,
       shard: gateway,
       store: { forward: (operation, request, done) => this.operations.groupRouting.forward(operation, request, done) },
@@ -231,6 +239,7 @@ export class Gateway implements Deadline {
       ...proxy,
       routing,
       produce: operations.produce,
+      onException,
       coordinators: operations.transactions.coordinators,
       groupRouting: operations.groupRouting,
       groupOffsets: operations.groupOffsets,

@@ -239,6 +239,11 @@ export const gatewayMetricDefinitions = {
     'none',
     'Partitions that share groups are consuming from this thread, counted once per group.',
   ),
+  exceptions: counter(
+    'gateway_internal_errors',
+    'none',
+    'Share partitions and connections from other nodes that were closed because of a bug. The node log has the stack trace.',
+  ),
   shareRecords: counter(
     'gateway_share_records',
     'none',

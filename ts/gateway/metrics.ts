@@ -67,6 +67,7 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly proxy: ProxyCounts;
   readonly followerReads: FollowerReadCounts;
   readonly shareRecords: CountRecords;
+  readonly exceptions: Counter;
   /** Bytes of fast-path messages already added to the `received` counter. */
   #messagesSize = 0;
 
@@ -98,6 +99,7 @@ export class GatewayMetrics implements ConnectionCounts {
       redirected: labeledCounter(writer, 'fetchRedirects', redirectTargets),
       fetched: (size) => followerFetched.add(size),
     };
+    this.exceptions = writer.counter('exceptions');
     const shareRecords = recordEvents.map((_, index) => writer.counter('shareRecords', index));
     this.shareRecords = (event, count) => shareRecords[recordEvents.indexOf(event)]?.add(count);
   }

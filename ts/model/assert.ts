@@ -1,6 +1,6 @@
 /**
- * Thrown when an internal invariant is violated, which always means a bug in Millrace. Within a client's request it ends that
- * connection. Elsewhere, the thread's entry point catches it and exits the process with the matching exit code.
+ * Thrown when an internal invariant is violated, which always means a bug in Millrace. Code that can discard the affected
+ * state, such as a connection or a coordinator, catches it. Elsewhere, the thread's entry point exits the process.
  */
 export class BrokenInvariant extends Error {
   override readonly name = 'BrokenInvariant';
@@ -20,4 +20,10 @@ export class StorageFault extends BrokenInvariant {
  */
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new BrokenInvariant(typeof message === 'string' ? message : message());
+}
+
+/** Returns the stack trace of an exception that the caller contains, for the log. A `StorageFault` is thrown again. */
+export function stackOfContained(error: unknown): string {
+  if (error instanceof StorageFault) throw error;
+  return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }

@@ -43,3 +43,11 @@ test('a member that returns under its name gets its numbers back', () => {
   const after = regroup(['a', 'b', 'c'], regroup(['a', 'c'], before, [12]), [12]);
   expect(after.map(({ name }) => name)).toEqual(before.map(({ name }) => name));
 });
+
+test('a large group is divided evenly, and a new member takes only its share', () => {
+  const names = Array.from({ length: 600 }, (_, index) => `m${index}`);
+  const before = regroup(names.slice(1), [], [1_200]);
+  const after = regroup(names, before, [1_200]);
+  expect(new Set(names.map((name) => after.filter((owner) => owner.name === name).length))).toEqual(new Set([2]));
+  expect(after.filter((owner, number) => owner.name !== before[number]?.name)).toHaveLength(2);
+});

@@ -42,6 +42,10 @@ export function divideNumbers<Member extends NumberOwner>(
   return actual.owners.map((index) => ordered[index ?? 0] as Member);
 }
 
+/** These limits keep a division from taking time in proportion to members × numbers, or to the length of the names. */
+const candidatesMax = 256;
+const nameLengthMax = 256;
+
 /** An even division in progress. Members are indexes into `seeds`. */
 class Division {
   readonly owners: (number | undefined)[] = [];
@@ -72,12 +76,15 @@ class Division {
     this.owners[number] = member;
   }
 
-  /** Rendezvous hashing among the members that lack their share. */
+  /** Rendezvous hashing among the members that lack their share. In a large group, the number selects where the search starts. */
   giveToHighestScore(number: number): void {
     if (this.owners[number] !== undefined) return;
     let best = 0;
     let bestScore = -1;
-    for (let member = 0; member < this.#seeds.length; member++) {
+    const count = this.#seeds.length;
+    const start = count <= candidatesMax ? 0 : mix(number) % count;
+    for (let step = 0; step < count && (step < candidatesMax || bestScore < 0); step++) {
+      const member = (start + step) % count;
       const score = this.#hasSpace(member) ? mix((this.#seeds[member] ?? 0) + Math.imul(number, 0x9e3779b9)) : -1;
       if (score > bestScore) [best, bestScore] = [member, score];
     }
@@ -91,7 +98,7 @@ class Division {
 
 function seedOf(name: string): number {
   let seed = 0;
-  for (let index = 0; index < name.length; index++) seed = mix(seed + name.charCodeAt(index));
+  for (let index = 0; index < Math.min(name.length, nameLengthMax); index++) seed = mix(seed + name.charCodeAt(index));
   return seed;
 }
 

@@ -492,7 +492,7 @@ export function storedKey(name: string): TopicConfigKey | undefined {
 }
 
 export function unknownConfig(name: string): string {
-  return `Unknown topic config name: ${name}${suggestion(name, [...Object.keys(topicConfigs), durabilityAlias])}`;
+  return `Unknown topic config name: ${name.slice(0, 250)}${suggestion(name, [...Object.keys(topicConfigs), durabilityAlias])}`;
 }
 
 /** The broker-level default for a config that a topic does not set. */

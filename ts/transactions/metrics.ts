@@ -24,6 +24,11 @@ export const transactionMetrics = {
     'none',
     'Failures of a __transaction_state partition that caused a reload.',
   ),
+  exceptions: counter(
+    'transaction_coordinator_internal_errors',
+    'none',
+    'Reloads that a bug caused. The node log has the stack trace.',
+  ),
 } as const;
 
 /** Binds the metrics to their slots in the buffer. */
@@ -39,6 +44,7 @@ export function transactionCounters(metricsBuffer: MetricsBuffer) {
     timeouts: writer.counter('timeouts'),
     markerRetries: writer.counter('markerRetries'),
     failures: writer.counter('failures'),
+    exceptions: writer.counter('exceptions'),
   };
 }
 

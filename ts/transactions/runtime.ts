@@ -1,13 +1,15 @@
 import { Loader } from '../coordinator/log/loader.js';
 import { RequestTimeouts } from '../coordinator/log/request-timeouts.js';
 import type { Failure } from '../model/errors.js';
+import type { CoordinatorLog } from '../model/group-ports.js';
 import { failed, type Result } from '../model/result.js';
-import type { TransactionCall } from '../model/transactions.js';
+import type { TransactionCall, TransactionPartitions } from '../model/transactions.js';
 import { Replay } from './records.js';
 import { Serving, type ServingOptions } from './serving.js';
 import type { TransactionTable } from './table.js';
 
-export interface RuntimeOptions extends Omit<ServingOptions, 'onReply' | 'onFailure'> {
+export interface RuntimeOptions extends Omit<ServingOptions, 'onReply' | 'onFailure' | 'guard'> {
+  readonly log: CoordinatorLog;
   /** The partition of `__transaction_state` to coordinate. */
   readonly partition: number;
   /** Receives a message for the operator that says why the partition is currently unavailable. */
@@ -43,7 +45,15 @@ export class TransactionRuntime {
       clock,
       settings,
       newReplay: () => new Replay(),
-      serve: ({ transactions }) => new Serving({ ...options, ...events }, transactions),
+      serve: ({ transactions }, ports) => {
+        const partitions: TransactionPartitions = {
+          exists: (added) => options.partitions.exists(added),
+          writeMarker: (target, marker, done) =>
+            options.partitions.writeMarker(target, marker, (result) => ports.guard(() => done(result))),
+        };
+        return new Serving({ ...options, ...events, ...ports, partitions }, transactions);
+      },
+      onException: () => counters.exceptions.add(),
       onStopped: (error) => {
         for (const requestId of [...this.#pending.keys()]) this.#respond(requestId, failed({ error }));
       },
@@ -69,7 +79,16 @@ export class TransactionRuntime {
     const requestId = ++this.#lastRequestId;
     this.#pending.set(requestId, done);
     if (isReplicated) this.#timeouts.add(requestId);
-    serving.request(requestId, call);
+    this.#loader.guard(
+      () => serving.request(requestId, call),
+      () => {
+        // A final error, because a retry would cause another reload.
+        this.#respond(requestId, failed({ error: 'internal' }));
+        const id =
+          call.operation === 'list' ? '' : ` for transactional ID ${JSON.stringify(call.request.transactionalId.slice(0, 200))}`;
+        return `the request "${call.operation}"${id}`;
+      },
+    );
   }
 
   close(): void {

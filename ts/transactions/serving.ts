@@ -1,3 +1,4 @@
+import type { GuardedPorts } from '../coordinator/log/loader.js';
 import { RequestTimeouts } from '../coordinator/log/request-timeouts.js';
 import type { Failure } from '../model/errors.js';
 import type { ClusterCommands } from '../model/ports.js';
@@ -7,7 +8,7 @@ import { abort, add, end, init, type Outcome, type RuleContext, verify } from '.
 import { isPrepared, type Transaction } from './machine/transaction.js';
 import { type TableOptions, TransactionTable } from './table.js';
 
-export interface ServingOptions extends Omit<TableOptions, 'onCompleted'> {
+export interface ServingOptions extends Omit<TableOptions, 'onCompleted'>, Pick<GuardedPorts, 'guard'> {
   /** Whether another node can take over the partition. */
   readonly isReplicated: boolean;
   readonly allocateProducer: ClusterCommands['allocateProducer'];
@@ -39,7 +40,6 @@ export class Serving {
   /** The waiting requests of each transactional ID, in order of arrival. */
   readonly #queues = new Map<string, Set<number>>();
   readonly #waitTimeouts: RequestTimeouts;
-  #isClosed = false;
 
   constructor(options: ServingOptions, loaded: ReadonlyMap<string, Transaction>) {
     const { clock, settings } = options;
@@ -65,14 +65,15 @@ export class Serving {
   }
 
   close(): void {
-    this.#isClosed = true;
     this.#waitTimeouts.close();
     this.table.close();
   }
 
   #rejectionFor({ operation, request }: RuleCall): Failure | undefined {
-    if (operation === 'add') return this.#checkPartitions(request.partitions);
     if (operation === 'verify') return this.#checkPartitions([request]);
+    if (this.table.isBacklogged(request.transactionalId))
+      return { error: 'coordinator-load-in-progress', message: 'too many records of the coordinator are waiting to be stored' };
+    if (operation === 'add') return this.#checkPartitions(request.partitions);
     if (operation !== 'init') return undefined;
     const { timeoutMsMax, sizeMax } = this.#options.settings;
     const { transactionalId, timeoutMs } = request;
@@ -105,7 +106,8 @@ export class Serving {
     const context = { wallMs: clock.wallMs(), freshProducerId, partitionsSizeMax, producerIdsStart };
     const outcome = decide(this.table.get(id), call, context);
     if (outcome.kind === 'allocate') {
-      void this.#allocate(requestId, call);
+      const { allocateProducer, guard } = this.#options;
+      void allocateProducer().then((allocated) => guard(() => this.#onAllocated(requestId, call, allocated)));
       return;
     }
     if (outcome.next !== undefined) this.table.put(id, outcome.next);
@@ -116,9 +118,7 @@ export class Serving {
     }
   }
 
-  async #allocate(requestId: number, call: RuleCall): Promise<void> {
-    const allocated = await this.#options.allocateProducer();
-    if (this.#isClosed) return;
+  #onAllocated(requestId: number, call: RuleCall, allocated: Awaited<ReturnType<ServingOptions['allocateProducer']>>): void {
     // Other requests may have filled the table meanwhile.
     const rejection: Failure | undefined = allocated.ok
       ? this.#rejectionFor(call)

@@ -1,6 +1,7 @@
 import { type LedPartition, type OpenLog, Terms } from '../coordinator/log/terms.js';
 import type { MetricsBuffer } from '../metrics/buffer.js';
 import type { Failure } from '../model/errors.js';
+import { PacedQueue } from '../model/paced-queue.js';
 import { failed, type Result } from '../model/result.js';
 import { partitionOfCall, type TransactionCall, type TransactionCoordinator } from '../model/transactions.js';
 import { type TransactionCounters, transactionCounters } from './metrics.js';
@@ -16,11 +17,13 @@ export interface ShardTransactionsOptions
 export class ShardTransactions implements TransactionCoordinator {
   readonly #options: ShardTransactionsOptions;
   readonly #counters: TransactionCounters;
+  readonly #requests: PacedQueue;
   readonly #terms: Terms<TransactionRuntime>;
 
   constructor(options: ShardTransactionsOptions) {
     this.#options = options;
     this.#counters = transactionCounters(options.metricsBuffer);
+    this.#requests = new PacedQueue(options.clock, options.settings.requestsMax);
     this.#terms = new Terms(options.openLog);
   }
 
@@ -34,6 +37,12 @@ export class ShardTransactions implements TransactionCoordinator {
   }
 
   send(call: TransactionCall, done: (response: Result<unknown, Failure>) => void): void {
+    const key = call.operation === 'list' ? '' : call.request.transactionalId;
+    if (!this.#requests.add(key, () => this.#send(call, done)))
+      queueMicrotask(() => done(failed({ error: 'coordinator-not-available' })));
+  }
+
+  #send(...[call, done]: Parameters<TransactionCoordinator['send']>): void {
     const partition = partitionOfCall(call, this.#terms.partitionsCount);
     const runtime = this.#terms.runtimeOf(partition);
     if (runtime !== undefined) runtime.send(call, done);
@@ -52,5 +61,6 @@ export class ShardTransactions implements TransactionCoordinator {
 
   close(): void {
     this.#terms.close();
+    this.#requests.flush();
   }
 }

@@ -12,7 +12,7 @@ import { encodeRecord, type TransactionRecord } from './records.js';
 import type { TransactionSettings } from './settings.js';
 
 export interface TableOptions {
-  readonly log: CoordinatorLog;
+  readonly log: Pick<CoordinatorLog, 'append'>;
   /** The leader epoch of the coordinator's partition. Partitions reject markers of earlier ones. */
   readonly coordinatorEpoch: number;
   readonly partitions: TransactionPartitions;
@@ -79,6 +79,11 @@ export class TransactionTable {
 
   get(id: string): Transaction | undefined {
     return this.#entries.get(id)?.transaction;
+  }
+
+  /** See `Appender.isBacklogged`. */
+  isBacklogged(id: string): boolean {
+    return this.#appender.isBacklogged(this.#entries.get(id)?.appended ?? 0);
   }
 
   describe(id: string): TransactionDescription | undefined {

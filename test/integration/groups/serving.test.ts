@@ -35,6 +35,7 @@ function createHarness(isReplicated = false) {
       log,
       isReplicated,
       clock,
+      guard: (callback) => callback(),
       settings: { ...coordinatorDefaults, group: { ...coordinatorDefaults.group, initialRebalanceDelayMs: 0 } },
       counters: new CoordinatorCounters(createMetricsBuffer(coordinatorMetrics)),
       onReply: (_requestId, response) => responses.push(response),

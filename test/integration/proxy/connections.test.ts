@@ -335,6 +335,17 @@ test('a malformed share call closes its connection, and reaches no share partiti
   await poll(() => end.received[1]).toMatchObject({ failure: { error: 'invalid-record-state' } });
 });
 
+test('an exception in a call closes its connection and leaves the node serving', async () => {
+  nodes = await MemoryNodes.start([2]);
+  vi.spyOn(nodes.node(2).test.gateway.sharePartitions, 'send').mockImplementation(() => JSON.parse(''));
+  const [end, other] = [await dial(), await dial(8)];
+  end.send(call({ method: 'share', call: { operation: 'acquire', request: acquisition } }));
+  await end.closed;
+  expect(nodes.node(2).test.faults.splice(0)).toMatchObject([{ nodeId: 3, method: 'share' }]);
+  other.send(call({ method: 'describe' }));
+  await poll(() => other.received[1]).toMatchObject({ kind: 'result' });
+});
+
 const acquired = (first: number, batches: Uint8Array) =>
   ok({ ranges: [{ first: first as Offset, last: first as Offset, deliveryCount: 2 }], batches });
 

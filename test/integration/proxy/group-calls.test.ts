@@ -13,10 +13,10 @@ import { ManualClock } from '../../support/gateway/memory-cluster.js';
 // The limits on a gateway's calls to group coordinators. connections.test.ts has the malformed calls.
 
 const noBatches = new Uint8Array(0);
-const callOf = (operation: OperationCall['operation']): OperationCall => ({
+const callOf = (operation: OperationCall['operation'], groupId = 'g'): OperationCall => ({
   method: 'groupOperation',
   operation,
-  request: { groupId: 'g' },
+  request: { groupId, memberId: 'm', memberEpoch: 1, waitMs: 1, clientId: 'c', clientHost: '/h' },
 });
 
 function connectedShard() {
@@ -24,9 +24,9 @@ function connectedShard() {
   const window = { callsMax: 8, appendSizeMax: 1000, readSizeMax: 1000, batchSizeMax: 1000 };
   const connect = () => shard.onConnected({ window, send: () => undefined });
   /** Returns `sent`, or the error with which the call failed at once. */
-  const start = async (operation: OperationCall['operation']) => {
+  const start = async (...call: Parameters<typeof callOf>) => {
     let outcome = 'sent';
-    const status = shard.transactionCall(1, callOf(operation), (result) => {
+    const status = shard.transactionCall(1, callOf(...call), (result) => {
       if (!result.ok) outcome = result.error.error;
     });
     await Promise.resolve();
@@ -36,6 +36,10 @@ function connectedShard() {
   connect();
   return { shard, connect, start };
 }
+
+test('a call that would make the other node close the shared connection is not sent', async () => {
+  expect(await connectedShard().start('overview', '\ud800')).toBe('invalid-request');
+});
 
 test("long polls take at most a quarter of a connection's calls, so that heartbeats still pass", async () => {
   const { shard, connect, start } = connectedShard();

@@ -45,7 +45,7 @@ class Harness {
     this.coordinators = new ShardTransactions({
       openLog: () => log as CoordinatorLog,
       partitions: {
-        exists: ({ topic }) => topic === 't',
+        exists: ({ topic }) => (topic === 'bug' ? JSON.parse('') : topic === 't'),
         writeMarker: ({ partition }, marker, done) => void this.markers.push({ partition, marker, done }),
       },
       allocateProducer: async () => ok({ producerId: ++this.#lastProducerId, producerEpoch: 0 }),
@@ -298,4 +298,24 @@ test('an unreadable record takes the coordinator offline instead of losing its I
   await harness.elect();
   expect(await harness.send('init', init)).toBe('coordinator-not-available');
   expect(harness.problems).toEqual([expect.stringContaining('could not decode a record')]);
+});
+
+test('an exception fails its request and reloads the log, which still has the transaction', async () => {
+  const harness = await ongoing();
+  expect(await harness.send('add', { ...add(), partitions: [{ topic: 'bug', partition: 0 }] })).toBe('internal');
+  expect(harness.problems).toEqual([expect.stringContaining('the request "add" for transactional ID "id": SyntaxError')]);
+  expect(await harness.send('end', end(true))).toBe('coordinator-not-available');
+  await harness.advance(1000);
+  expect(await harness.send('end', end(true))).toEqual(as(1));
+  expect(harness.markers).toHaveLength(2);
+});
+
+test('an ID whose records pile up is told to retry, and another ID is not', async () => {
+  const harness = await ongoing();
+  await harness.send('add', add(as(0), [...Array(30_000).keys()]));
+  harness.heldAppends = [];
+  let count = 0;
+  while (count < 100 && (await harness.send('add', add())) === 'pending') count += 1;
+  expect(count).toBe(70);
+  expect(await harness.send('init', { ...init, transactionalId: 'other' })).toBe('pending');
 });

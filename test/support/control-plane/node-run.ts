@@ -178,7 +178,11 @@ export class NodeRun {
         world.trace(this.nodeId, 'ready');
       },
       onIsolated: () => undefined,
-      onLog: ({ text, fields }) => world.trace(this.nodeId, `${text} ${JSON.stringify(fields)}`),
+      onLog: ({ level, text, fields }) => {
+        const line = `${text} ${JSON.stringify(fields)}`;
+        if (level === 'error') throw new Error(line);
+        world.trace(this.nodeId, line);
+      },
       onRemoved: () => world.onRemoved(this),
       onFatal: (reason, message) => world.onFatal(this, `${reason}: ${message}`),
     };

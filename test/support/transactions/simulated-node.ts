@@ -8,6 +8,7 @@ import { transactionMetrics } from '../../../ts/transactions/metrics.js';
 import { transactionDefaults } from '../../../ts/transactions/settings.js';
 import { ShardTransactions } from '../../../ts/transactions/shard-transactions.js';
 import type { Process } from '../control-plane/scheduler.js';
+import { failOnInternalError } from '../internal-errors.js';
 import { type ModelPartition, routeTo } from './model-partition.js';
 import type { Done, Leaders, World } from './world.js';
 
@@ -46,7 +47,7 @@ export class SimulatedNode {
       settings: { ...transactionDefaults, reloadDelayMs: 20, completionWaitMs: 500 },
       metricsBuffer: createMetricsBuffer(transactionMetrics),
       logger: { debug: () => undefined, info: () => undefined },
-      onProblem: () => undefined,
+      onProblem: failOnInternalError,
     });
     this.#verifier = new Verifier((call, done) => {
       const leader = this.view.state[partitionOfCall(call, this.view.state.length)]?.leader ?? 0;

@@ -2,6 +2,7 @@ import { groupSizeMaxIn } from '../../coordinator/group/settings.js';
 import { type CoordinatorSettings, coordinatorDefaults } from '../../coordinator/settings.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
 import type { NewTopic } from '../../model/ports.js';
+import { coordinatorMemory } from './memory.js';
 
 /** Lower bound on the memory limit for the groups of one partition. */
 const sizeLimitFloor = 4 << 20;
@@ -25,7 +26,7 @@ export function coordinatorSettings(config: BrokerConfig, batchSizeMax = config[
       offsetsRetentionMs: config['offsets.retention.minutes'] * 60_000,
     },
     // Load can be uneven, so one coordinator may get more than an equal share. Not all of them are expected to use that much.
-    sizeMax: Math.max(coordinatorDefaults.sizeMax / config['offsets.topic.num.partitions'], sizeLimitFloor, groupSizeMax),
+    sizeMax: Math.max(coordinatorMemory() / config['offsets.topic.num.partitions'], sizeLimitFloor, groupSizeMax),
     sweepIntervalMs: config['offsets.retention.check.interval.ms'],
   };
 }

@@ -1,4 +1,5 @@
 import { totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
 
 // How `--memory` is divided. The process needs about 90 MiB on top of it for Node, the thread heaps and the program itself.
 // test/e2e/node/memory.test.ts checks this by flooding a node.
@@ -98,4 +99,12 @@ function capacity(share: number, { min, max }: { readonly min: number; readonly 
 /** One eighth of the machine's memory, but no less than a small node needs and no more than the rings can use. */
 export function defaultMemory(): number {
   return Math.min(Math.max(totalmem() / 8, 256 * MiB), 2048 * MiB);
+}
+
+/**
+ * The base of the memory limits for all groups, and likewise for all transactional IDs. They come on top of `--memory`. Groups
+ * may use four times as much and transactions twice, and one thread may coordinate all of them, so it must fit in a heap.
+ */
+export function coordinatorMemory(): number {
+  return Math.min(256 * MiB, Math.floor(getHeapStatistics().heap_size_limit / 16));
 }

@@ -1,6 +1,7 @@
 import type { BrokerConfig } from '../../model/broker-config.js';
 import type { NewTopic } from '../../model/ports.js';
 import { type TransactionSettings, transactionDefaults } from '../../transactions/settings.js';
+import { coordinatorMemory } from './memory.js';
 
 /** Lower bound on the memory limit for the transactional IDs of one partition. */
 const sizeLimitFloor = 4 << 20;
@@ -11,7 +12,7 @@ export function transactionSettings(config: BrokerConfig): TransactionSettings {
     timeoutMsMax: config['transaction.max.timeout.ms'],
     idExpiryMs: config['transactional.id.expiration.ms'],
     sweepIntervalMs: config['transaction.remove.expired.transaction.cleanup.interval.ms'],
-    sizeMax: Math.max(transactionDefaults.sizeMax / config['transaction.state.log.num.partitions'], sizeLimitFloor),
+    sizeMax: Math.max(coordinatorMemory() / config['transaction.state.log.num.partitions'], sizeLimitFloor),
   };
 }
 

@@ -1,4 +1,4 @@
-import { gauge, type Metric, valuesOf } from '../../metrics/definitions.js';
+import { counter, gauge, type Metric, valuesOf } from '../../metrics/definitions.js';
 import type { Collected } from '../../metrics/registry.js';
 import { noNode } from '../../model/cluster.js';
 import { countPartitions } from '../../model/cluster-status.js';
@@ -37,6 +37,11 @@ export const clusterMetricDefinitions = {
     'none',
     '1 if this node knows a controller. While it is 0, the other cluster metrics of this node may be out of date.',
   ),
+  exceptions: counter(
+    'controller_internal_errors',
+    'none',
+    'Commands that failed on this node because of a bug. The node log has the stack trace.',
+  ),
   leaders: gauge('leader_partitions', 'none', 'Partitions that this node leads.'),
   replicas: gauge('replicas', 'none', 'Partitions of which this node has a replica, including those that it leads.'),
   inSyncReplicas: gauge('in_sync_replicas', 'none', "This node's replicas that are in their partition's in-sync replica set."),
@@ -58,7 +63,7 @@ export const clusterMetricDefinitions = {
   ),
 } as const;
 
-export function clusterMetrics(view: ClusterView): readonly Collected[] {
+export function clusterMetrics(view: ClusterView, exceptionsCount = 0): readonly Collected[] {
   const { nodeId, nodes, controllerId } = view;
   const metrics = clusterMetricDefinitions;
   const all = countPartitions(view);
@@ -79,6 +84,7 @@ export function clusterMetrics(view: ClusterView): readonly Collected[] {
     single(metrics.metadataVersion, view.metadataVersion),
     single(metrics.isController, Number(controllerId === nodeId)),
     single(metrics.knowsController, Number(controllerId !== noNode)),
+    single(metrics.exceptions, exceptionsCount),
     single(metrics.leaders, led.partitions),
     single(metrics.replicas, countPartitions(view, ({ replicas }) => replicas.includes(nodeId)).partitions),
     single(metrics.inSyncReplicas, countPartitions(view, ({ isr }) => isr.includes(nodeId)).partitions),

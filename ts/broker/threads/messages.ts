@@ -35,6 +35,7 @@ export interface NodeHealth {
   readonly logLevel: LogLevel;
   readonly groups: GroupLagReport;
   readonly balance?: BalanceCounts;
+  readonly controllerExceptionsCount?: number;
   readonly clocks?: ClockStatus | undefined;
   /** Absent if the node has no certificate. */
   readonly tls?: TlsStatus;

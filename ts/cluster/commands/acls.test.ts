@@ -61,3 +61,11 @@ test('the number of ACLs, their total size and the size of a deletion are limite
   const heavy = imageWith([aclOn('x'.repeat(aclLimits.tableLengthMax))]);
   expect(createAcls(heavy, { acls: [a] })).toMatchObject({ error: { error: 'policy-violation' } });
 });
+
+test('a deletion may name many resources, but may not scan the whole table for each of many filters', () => {
+  const image = imageWith(Array.from({ length: 2_001 }, (_, index) => aclOn(`t${index}`)));
+  const filters = Array.from({ length: aclLimits.filtersMax }, (_, index) => ({ resourceName: `t${index}` }));
+  expect(deleteAcls(image, { filters })).toMatchObject({ value: { records: { length: 1_000 } } });
+  const scans = filters.map((filter) => ({ ...filter, patternType: 'match' as const }));
+  expect(deleteAcls(image, { filters: scans })).toMatchObject({ error: { message: expect.stringContaining('comparisons') } });
+});

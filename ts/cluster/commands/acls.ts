@@ -1,3 +1,4 @@
+import { groupBy } from '../../model/group-by.js';
 import { checkFeature } from '../../model/metadata-features.js';
 import { failed, ok } from '../../model/result.js';
 import type { Acl, AclFilter } from '../../model/security/acl.js';
@@ -16,6 +17,8 @@ import type { Decision } from './decision.js';
 import { securityEntry } from './security-entries.js';
 
 const { countMax, tableLengthMax, changesMax, filtersMax } = aclLimits;
+/** Enough for 40 filters that name no resource, in the largest table. */
+const comparisonsMax = 2_000_000;
 
 /** Creates all of the ACLs or none. Creating one that exists is not an error. */
 export function createAcls(image: Image, { acls }: { readonly acls: readonly Acl[] }): Decision<undefined> {
@@ -41,10 +44,18 @@ export function deleteAcls(
   const problem = filters.map(aclFilterProblem).find((each) => each !== undefined);
   if (problem !== undefined) return invalid(problem);
   const all = Array.from(image.security.acls.keys(), aclOfKey);
+  const byName = groupBy(all, ({ resourceName }) => resourceName);
+  const candidatesOf = ({ patternType, resourceName }: AclFilter) =>
+    patternType === 'match' || resourceName === undefined ? all : (byName.get(resourceName) ?? []);
+  const comparisons = filters.reduce((sum, filter) => sum + candidatesOf(filter).length, 0);
+  if (comparisons > comparisonsMax)
+    return invalid(
+      `the filters need ${comparisons} comparisons with ACLs, and at most ${comparisonsMax} are allowed; send fewer at a time`,
+    );
   const matches: (readonly Acl[])[] = [];
   let count = 0;
   for (const filter of filters) {
-    const matching = all.filter((acl) => matchesFilter(acl, filter));
+    const matching = candidatesOf(filter).filter((acl) => matchesFilter(acl, filter));
     count += matching.length;
     matches.push(matching);
     if (count > changesMax) break;

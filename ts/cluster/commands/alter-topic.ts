@@ -18,7 +18,7 @@ import type { Image, TopicImage } from '../metadata/image.js';
 import { areSameValues, type ClusterDefaults, type Decision } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
 import { checkTiering } from './tiering-rules.js';
-import { checkTopicFeatures } from './topic-features.js';
+import { checkConfigsSize, checkTopicFeatures } from './topic-features.js';
 import { topicOfName } from './topic-of-name.js';
 
 export interface AlterTopic extends ConfigChange {
@@ -51,7 +51,10 @@ export function changeConfigs(
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
   const configs = changed.value;
   if (areSameValues(configs, current)) return ok({ records: [], response: { topicId } });
-  const unsupported = checkTopicFeatures(image, { ...topic, configs }) ?? checkTiering(image, current, configs, node);
+  const unsupported =
+    checkTopicFeatures(image, { ...topic, configs }) ??
+    checkTiering(image, current, configs, node) ??
+    checkConfigsSize(image, current, configs);
   if (unsupported !== undefined) return failed(unsupported);
   const changes = new PartitionChanges(image);
   changes.reconsider({ ...topic, configs });
@@ -99,7 +102,8 @@ function changedLists(
       return failed(`Config value append or subtract is not allowed for config key: ${name}`);
     if (Object.hasOwn(set, name) || Object.hasOwn(changed, name)) return failed(`Duplicate config key in request: ${name}`);
     const now = listOf(effectiveConfig(current, key, topicDefaults));
-    const added = (append[name] ?? []).filter((part) => !now.includes(part));
+    const present = new Set(now);
+    const added = (append[name] ?? []).filter((part) => !present.has(part));
     const removed = new Set(subtract[name]);
     changed[name] = [...now.filter((part) => !removed.has(part)), ...added].join(',');
   }

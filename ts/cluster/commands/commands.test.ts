@@ -199,3 +199,14 @@ test('rejects changes to a topic that does not exist', () => {
     expect(decision).toMatchObject({ ok: false, error: { error: 'unknown-topic' } });
   }
 });
+
+test('the lists of throttled replicas of all topics are limited together, and can always shrink', () => {
+  const cluster = new TestCluster(1);
+  const key = 'leader.replication.throttled.replicas';
+  cluster.create('t', { configs: { [key]: '0:1,1:1' } });
+  const topic = cluster.image.byName.get('t');
+  const topics = new Map(cluster.image.topics);
+  if (topic !== undefined) topics.set('f'.repeat(32) as TopicId, { ...topic, configs: { [key]: 'x'.repeat(8 << 20) } });
+  const alter = (list: string) => alterTopic({ ...cluster.image, topics }, { name: 't', set: { [key]: list }, reset: [] });
+  expect([alter('0:1,1:1,2:1'), alter('0:1')]).toMatchObject([{ error: { error: 'policy-violation' } }, { ok: true }]);
+});

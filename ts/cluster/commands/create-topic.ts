@@ -10,7 +10,7 @@ import { collisionKey, type Image, stayingNodes } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { placePartitions } from './place.js';
 import { checkTiering } from './tiering-rules.js';
-import { checkTopicFeatures } from './topic-features.js';
+import { checkConfigsSize, checkTopicFeatures } from './topic-features.js';
 
 export interface CreateTopic {
   readonly name: string;
@@ -76,7 +76,10 @@ function decideCreateTopic(
   if (!configs.ok) return failed({ error: 'invalid-config', message: configs.error });
   const conflict = topicConfigsConflict(configs.value, image.topicDefaults);
   if (conflict !== undefined) return failed({ error: 'invalid-config', message: conflict });
-  const unsupported = checkTopicFeatures(image, topic) ?? checkTiering(image, {}, configs.value, defaults);
+  const unsupported =
+    checkTopicFeatures(image, topic) ??
+    checkTiering(image, {}, configs.value, defaults) ??
+    checkConfigsSize(image, {}, configs.value);
   if (unsupported !== undefined) return failed(unsupported);
   if (image.topics.has(topicId) || image.deleted.has(topicId))
     return failed({ error: 'internal', message: `topic ID ${topicId} is already in use` });

@@ -2,6 +2,7 @@ import type { Failure } from '../../model/errors.js';
 import { checkFeature } from '../../model/metadata-features.js';
 import { produceRulesOf } from '../../model/produce-rules.js';
 import { isReadOnlyTopic, leaderEpochFrom } from '../../model/read-only.js';
+import type { TopicConfigs } from '../../model/topic-config.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 import { epochMax } from '../metadata/partition-state.js';
 
@@ -20,4 +21,22 @@ function checkEpochsLeft({ name, partitions }: Topic): Failure | undefined {
     return undefined;
   const message = `Topic '${name}' has been made read-only too often, and has no leader epochs left for that. Use a new topic.`;
   return { error: 'invalid-config', message };
+}
+
+/** A snapshot of the metadata must fit in one message between nodes. Only the lists of throttled replicas can be long. */
+const replicaListsSizeMax = 8 << 20;
+
+function replicaListsSize(configs: TopicConfigs): number {
+  const sizeOf = (role: string) => configs[`${role}.replication.throttled.replicas`]?.length ?? 0;
+  return sizeOf('leader') + sizeOf('follower');
+}
+
+/** Checks a change of one topic's configs against the limit for all topics together. */
+export function checkConfigsSize({ topics }: Image, before: TopicConfigs, after: TopicConfigs): Failure | undefined {
+  let size = replicaListsSize(after) - replicaListsSize(before);
+  if (size <= 0) return undefined;
+  for (const { configs } of topics.values()) size += replicaListsSize(configs);
+  if (size <= replicaListsSizeMax) return undefined;
+  const message = `the lists of throttled replicas of all topics would have ${size} characters, and at most ${replicaListsSizeMax} are allowed; use * or remove unused ones`;
+  return { error: 'policy-violation', message };
 }

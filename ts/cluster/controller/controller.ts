@@ -17,7 +17,7 @@ import { duplicateNodeId, type RunIdentity, removedNode } from '../quorum/run-id
 import { isAvailable, nextVoterChange, type QuorumState, removalObstacle } from '../quorum/voters.js';
 import type { RaftHost } from '../raft/host.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
-import { CommandQueue } from './queue.js';
+import { CommandQueue, type QueuePorts } from './queue.js';
 import { type Admission, type ControllerRequest, type ControllerSettings, decide, type Joiner, type Offer } from './requests.js';
 
 /** A request's result, and the index in the metadata log up to which a node must apply entries to see it. */
@@ -26,7 +26,7 @@ export interface ControllerResponse<A = unknown> {
   readonly index: number;
 }
 
-export interface ControllerPorts {
+export interface ControllerPorts extends Pick<QueuePorts, 'onException'> {
   readonly replica: MetadataReplica;
   readonly links: ControlLinks;
   readonly clock: Clock;
@@ -41,6 +41,7 @@ type Respond<A> = (response: ControllerResponse<A>) => void;
 /** The request was not applied, and its sender may pass it to the next controller. */
 const notController: Failure = { error: 'no-controller' };
 const outcomeUnknown: Failure = { error: 'timed-out' };
+const pauseMsMax = 500;
 
 /**
  * The duties of the node that leads the metadata quorum: it decides requests in order and commits their records, fences
@@ -54,13 +55,15 @@ export class Controller {
   /** One entry is in flight at a time, so that each is decided on an image that contains all earlier ones. */
   #isInFlight = false;
   #isFencing = false;
+  /** A slow decision is followed by a pause, because ticks that are missed are not made up for. */
+  #pauseEndMs = Number.NEGATIVE_INFINITY;
   #activeSince = { quorumEpoch: 0, ticks: 0 };
   #cancelDrain: (() => void) | undefined;
 
   constructor(ports: ControllerPorts) {
     this.#ports = ports;
     this.#raft = ports.replica.raft;
-    this.#queue = new CommandQueue(ports.capacity);
+    this.#queue = new CommandQueue(ports);
   }
 
   handle(request: ControllerRequest, respond: Respond<unknown>): void {
@@ -74,12 +77,14 @@ export class Controller {
           this.#checkRemoval(image, request) ??
           decide(image, request, this.#ports.settings, this.#ports.reportsOf),
         respond,
+        request.name,
       );
   }
 
   /** Queues a decision, and responds once its records are committed. */
-  submit<A>(decide: (image: Image) => Decision<A>, respond: Respond<A>): void {
+  submit<A>(decide: (image: Image) => Decision<A>, respond: Respond<A>, name = 'maintenance'): void {
     const isQueued = this.#queue.add<A>({
+      name,
       decide,
       reject: (failure) => this.#respond(respond, failed(failure)),
       accept: (response) => this.#respond(respond, ok(response)),
@@ -159,7 +164,8 @@ export class Controller {
   // Deferred, so that all requests that have already arrived share one entry and one sync.
   #drainSoon(): void {
     if (this.#isInFlight || this.#queue.isEmpty) return;
-    this.#cancelDrain ??= this.#ports.clock.after(0, () => {
+    const { clock } = this.#ports;
+    this.#cancelDrain ??= clock.after(this.#isFencing ? 0 : Math.max(0, this.#pauseEndMs - clock.monotonicMs()), () => {
       this.#cancelDrain = undefined;
       this.#drain();
       this.#drainSoon();
@@ -171,7 +177,11 @@ export class Controller {
       this.#queue.rejectAll(notController);
       return;
     }
-    const batch = this.#queue.takeBatch(this.#ports.replica.image);
+    const { clock, replica } = this.#ports;
+    const startMs = clock.monotonicMs();
+    const batch = this.#queue.takeBatch(replica.image);
+    const endMs = clock.monotonicMs();
+    if (endMs - startMs > tickMs / 2) this.#pauseEndMs = endMs + Math.min(endMs - startMs, pauseMsMax);
     if (batch.content.length === 0) {
       batch.accept();
       return;
@@ -204,7 +214,14 @@ export class Controller {
     const done = () => {
       this.#isFencing = false;
     };
-    this.#queue.addFirst({ decide: (image) => fenceNodes(image, this.#lostNodes(image)), accept: done, reject: done });
+    this.#queue.addFirst({
+      name: 'fenceNodes',
+      decide: (image) => fenceNodes(image, this.#lostNodes(image)),
+      accept: done,
+      reject: done,
+    });
+    this.#cancelDrain?.();
+    this.#cancelDrain = undefined;
     this.#drainSoon();
   }
 

@@ -1,14 +1,18 @@
 import { assert } from '../../model/assert.js';
 import type { Failure } from '../../model/errors.js';
 import { checkMetadataVersion } from '../../model/metadata-features.js';
+import type { Clock } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Decision } from '../commands/decision.js';
 import type { Image } from '../metadata/image.js';
-import { encodeRecords, type MetadataRecord, metadataVersionOf } from '../metadata/records/record.js';
+import { decodeRecords, encodeRecords, type MetadataRecord, metadataVersionOf } from '../metadata/records/record.js';
 import { Draft } from '../metadata/reducer.js';
 
 /** A queued command: its decision function, and callbacks for the outcome. */
 export interface Command<A> {
+  /** For the log. */
+  readonly name: string;
+  /** Has no side effects, so an exception fails only this command. */
   decide(image: Image): Decision<A>;
   /** Exactly one of `reject` and `accept` is called, once. */
   reject(failure: Failure): void;
@@ -27,14 +31,22 @@ export interface Batch {
 /** An entry is a single write, so a larger one would delay the commands after it. */
 const batchCountMax = 256;
 const batchSizeMax = 2 ** 19;
+/** No further command is decided after this long, because the same thread sends the heartbeats. */
+const batchMsMax = 10;
+
+export interface QueuePorts {
+  readonly capacity: number;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  onException(command: string, error: unknown): void;
+}
 
 /** A FIFO queue of commands. Each is decided against the image that results from those before it. */
 export class CommandQueue {
-  readonly #capacity: number;
+  readonly #ports: QueuePorts;
   readonly #waiting: Command<unknown>[] = [];
 
-  constructor(capacity: number) {
-    this.#capacity = capacity;
+  constructor(ports: QueuePorts) {
+    this.#ports = ports;
   }
 
   get isEmpty(): boolean {
@@ -43,7 +55,7 @@ export class CommandQueue {
 
   /** Returns false if the queue is full. */
   add<A>(command: Command<A>): boolean {
-    if (this.#waiting.length >= this.#capacity) return false;
+    if (this.#waiting.length >= this.#ports.capacity) return false;
     this.#waiting.push(command as Command<unknown>);
     return true;
   }
@@ -60,12 +72,22 @@ export class CommandQueue {
   takeBatch(image: Image): Batch {
     const contents: Uint8Array[] = [];
     const accepted: { readonly command: Command<unknown>; readonly response: unknown }[] = [];
+    const { clock, onException } = this.#ports;
+    const endMs = clock.monotonicMs() + batchMsMax;
     const draft = new Draft(image);
     let size = 0;
-    while (accepted.length < batchCountMax && size < batchSizeMax) {
+    do {
       const command = this.#waiting.shift();
       if (command === undefined) break;
-      const decided = decideOn(draft, command);
+      let decided: Result<EncodedDecision, Failure>;
+      try {
+        decided = decideOn(draft, command);
+      } catch (error) {
+        onException(command.name, error);
+        command.reject({ error: 'internal' });
+        // The draft may be half changed, so the entry ends here.
+        break;
+      }
       if (!decided.ok) {
         command.reject(decided.error);
         continue;
@@ -73,7 +95,7 @@ export class CommandQueue {
       size += decided.value.content.length;
       contents.push(decided.value.content);
       accepted.push({ command, response: decided.value.response });
-    }
+    } while (accepted.length < batchCountMax && size < batchSizeMax && clock.monotonicMs() < endMs);
     return {
       content: concat(contents, size),
       accept: () => {
@@ -102,9 +124,12 @@ function decideOn(draft: Draft, command: Command<unknown>): Result<EncodedDecisi
   const { records, response } = decision.value;
   const unreadable = checkReadable(draft.image, records);
   if (unreadable !== undefined) return failed(unreadable);
-  const contradiction = draft.applyAll(records);
+  // Every node stops at a committed entry that it cannot apply, at each start. So the draft gets what the nodes will read.
+  const content = encodeRecords(records);
+  const decoded = decodeRecords(content);
+  const contradiction = decoded.ok ? draft.applyAll(decoded.value) : decoded.error.message;
   assert(contradiction === undefined, `a command produced records that the reducer rejects: ${contradiction ?? ''}`);
-  return ok({ content: encodeRecords(records), response });
+  return ok({ content, response });
 }
 
 /** A node that meets a record of an unknown kind must stop, so no command may write one before every node knows it. */

@@ -114,7 +114,7 @@ export interface Image {
   readonly byName: ReadonlyMap<string, TopicImage>;
   /** Topic names that contain "." or "_", keyed by the name with every "." replaced by "_". Names with the same key collide. */
   readonly collisions: ReadonlyMap<string, ReadonlySet<string>>;
-  /** The IDs of deleted topics, which are never reused, with their former names. */
+  /** The IDs of the most recently deleted topics, oldest first, with their former names. IDs are never reused. */
   readonly deleted: ReadonlyMap<TopicId, string>;
   /** Total number of partitions across all topics. */
   readonly partitionsCount: number;

@@ -324,3 +324,18 @@ test('a log from a release without registration survives a snapshot, and its nod
   );
   expect(after.loads.get(1)).toEqual({ replicas: [1, 1, 1], leaders: [1, 1, 1] });
 });
+
+test('only the 50,000 most recently deleted topics are remembered', () => {
+  const idOf = (number: number) => String(number).padStart(32, '0') as TopicId;
+  const deleted = new Map(Array.from({ length: 50_000 }, (_, index) => [idOf(index + 1), 't']));
+  const topicId = idOf(50_001);
+  const reduced = reduce({ ...emptyImage, deleted }, [
+    { type: 'topic-created', topicId, name: 't', partitions: 0, settings: logDefaults },
+    { type: 'topic-deleted', topicId },
+  ]);
+  expect([1, 2, 50_001].map((number) => reduced.ok && reduced.value.after.deleted.has(idOf(number)))).toEqual([
+    false,
+    true,
+    true,
+  ]);
+});

@@ -44,6 +44,9 @@ export interface Delta {
   readonly touched: ReadonlySet<TopicId>;
 }
 
+/** A node that has missed more deletions than this quarantines the directories of the forgotten topics instead of deleting them. */
+const deletedTopicsMax = 50_000;
+
 /** What is known about a node from a release without registration, apart from its ID and start count. */
 const unregistered: NodeImage = {
   nodeId: noNode,
@@ -252,6 +255,10 @@ export class Draft {
     this.#updateCollisions(topic.name, (names) => names.delete(topic.name));
     this.#deleted ??= new Map(this.#image.deleted);
     this.#deleted.set(topicId, topic.name);
+    for (const oldest of this.#deleted.keys()) {
+      if (this.#deleted.size <= deletedTopicsMax) break;
+      this.#deleted.delete(oldest);
+    }
     this.touched.add(topicId);
     this.#addPartitionsCount(-topic.partitions.length);
     const count = this.#loads.counterFor(topicId);

@@ -2,6 +2,7 @@ import { assert } from '../../model/assert.js';
 import type { DepartureRequest, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from '../../model/cluster.js';
 import type { Failure } from '../../model/errors.js';
 import { type TopicId, topicIdOf } from '../../model/ids.js';
+import { PacedQueue } from '../../model/paced-queue.js';
 import type { Assignments, Clock, ClusterCommands, ConfigChange, NewTopic, Random, TopicRoute } from '../../model/ports.js';
 import type { ReassignmentRequest, ReassignmentResult, ReplicationFactorChange } from '../../model/reassignment.js';
 import { failed, ok, type Result } from '../../model/result.js';
@@ -15,6 +16,7 @@ import { describeShards } from '../commands/move-to-shards.js';
 import type { FreshValues } from '../commands/users.js';
 import type { ControllerClient } from '../controller/client.js';
 import { type NewProducer, ProducerIdBlock } from '../controller/producer-ids.js';
+import type { QueuePorts } from '../controller/queue.js';
 import { type BodyOf, type ControllerSettings, type DecisionName, decide, type ResultOf } from '../controller/requests.js';
 import type { Image } from '../metadata/image.js';
 import { reduce } from '../metadata/reducer.js';
@@ -24,7 +26,7 @@ import type { MetadataReplica } from '../raft/metadata-replica.js';
 import { awaitOtherNodes } from './node-requests.js';
 import type { Publications } from './publications.js';
 
-export interface AdminCommandsPorts {
+export interface AdminCommandsPorts extends Pick<QueuePorts, 'onException'> {
   readonly nodeId: number;
   readonly replica: MetadataReplica;
   readonly client: ControllerClient;
@@ -51,14 +53,26 @@ type TopicRequestName =
 
 const shuttingDown: Failure = { error: 'shutting-down' };
 
+/**
+ * Commands share the link to the controller with Raft, and a link that falls behind is closed. Those above the small size
+ * therefore share a budget, in bytes of JSON.
+ */
+const smallCommandSizeMax = 8 << 10;
+const largeCommandsSizeMax = 16 << 20;
+
+type Validated<N extends DecisionName> = Result<{ readonly image: Image; readonly result: ResultOf<N> }, Failure>;
+
 /** The commands of this node's clients. Each goes to the controller, and resolves once the nodes have published its result. */
 export class AdminCommands implements ClusterCommands {
   readonly #ports: AdminCommandsPorts;
   readonly #producerIds: ProducerIdBlock;
+  readonly #validations: PacedQueue;
   #runningCount = 0;
+  #largeCommandsSize = 0;
 
   constructor(ports: AdminCommandsPorts) {
     this.#ports = ports;
+    this.#validations = new PacedQueue(ports.clock, ports.capacity);
     this.#producerIds = new ProducerIdBlock(ports.capacity, (done) =>
       ports.client.call('allocateProducerIds', { nodeId: ports.nodeId }, ({ result }) => done(result)),
     );
@@ -104,13 +118,15 @@ export class AdminCommands implements ClusterCommands {
   }
 
   async alterTopicDefaults(change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
-    const result = validateOnly ? this.#validate('alterTopicDefaults', change) : await this.#run('alterTopicDefaults', change);
+    const result = validateOnly
+      ? await this.#validate('alterTopicDefaults', change)
+      : await this.#run('alterTopicDefaults', change);
     return result.ok ? ok(undefined) : result;
   }
 
   async alterGroupConfigs(groupId: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
     const body = { groupId, ...change };
-    const result = validateOnly ? this.#validate('alterGroupConfigs', body) : await this.#run('alterGroupConfigs', body);
+    const result = validateOnly ? await this.#validate('alterGroupConfigs', body) : await this.#run('alterGroupConfigs', body);
     return result.ok ? ok(undefined) : result;
   }
 
@@ -136,7 +152,7 @@ export class AdminCommands implements ClusterCommands {
   }
 
   async alterQuotas(changes: readonly QuotaChange[], validateOnly: boolean): Promise<Result<void, Failure>> {
-    const result = validateOnly ? this.#validate('alterQuotas', { changes }) : await this.#run('alterQuotas', { changes });
+    const result = validateOnly ? await this.#validate('alterQuotas', { changes }) : await this.#run('alterQuotas', { changes });
     return result.ok ? ok(undefined) : result;
   }
 
@@ -152,10 +168,10 @@ export class AdminCommands implements ClusterCommands {
     return this.#run('setDeparture', request);
   }
 
-  changeReplicationFactor(change: ReplicationFactorChange, validateOnly: boolean): Promise<Result<number, Failure>> {
+  async changeReplicationFactor(change: ReplicationFactorChange, validateOnly: boolean): Promise<Result<number, Failure>> {
     if (!validateOnly) return this.#run('changeReplicationFactor', change);
-    const validated = this.#validate('changeReplicationFactor', change);
-    return Promise.resolve(validated.ok ? ok(validated.value.result) : validated);
+    const validated = await this.#validate('changeReplicationFactor', change);
+    return validated.ok ? ok(validated.value.result) : validated;
   }
 
   moveToShards(moves: readonly ShardMove[]): Promise<Result<void, Failure>> {
@@ -172,7 +188,7 @@ export class AdminCommands implements ClusterCommands {
 
   async alterNodeConfigs(nodeId: number, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
     const body = { nodeId, ...change };
-    const result = validateOnly ? this.#validate('alterNodeConfigs', body) : await this.#run('alterNodeConfigs', body);
+    const result = validateOnly ? await this.#validate('alterNodeConfigs', body) : await this.#run('alterNodeConfigs', body);
     return result.ok ? ok(undefined) : result;
   }
 
@@ -211,7 +227,7 @@ export class AdminCommands implements ClusterCommands {
   ): Promise<Result<TopicRoute, Failure>> {
     const topicIdOf = (result: unknown) => (result as ResultOf<TopicRequestName>).topicId;
     if (validateOnly) {
-      const validated = this.#validate(name, body);
+      const validated = await this.#validate(name, body);
       return validated.ok ? this.#routeIn(validated.value.image, topicIdOf(validated.value.result)) : validated;
     }
     const changed = await this.#run(name, body, topicIdOf);
@@ -219,10 +235,21 @@ export class AdminCommands implements ClusterCommands {
   }
 
   /** Decides a request on this node's own image, without committing it. */
-  #validate<N extends DecisionName>(
-    name: N,
-    body: BodyOf<N>,
-  ): Result<{ readonly image: Image; readonly result: ResultOf<N> }, Failure> {
+  #validate<N extends DecisionName>(name: N, body: BodyOf<N>): Promise<Validated<N>> {
+    return new Promise((resolve) => {
+      const isAccepted = this.#validations.add(name, () => {
+        try {
+          resolve(this.#decideHere(name, body));
+        } catch (error) {
+          this.#ports.onException(name, error);
+          resolve(failed({ error: 'internal' }));
+        }
+      });
+      if (!isAccepted) resolve(failed({ error: 'overloaded' }));
+    });
+  }
+
+  #decideHere<N extends DecisionName>(name: N, body: BodyOf<N>): Validated<N> {
     const { replica, settings, isServing } = this.#ports;
     if (!isServing()) return failed(shuttingDown);
     const decision = decide(replica.image, { name, body }, settings);
@@ -247,11 +274,20 @@ export class AdminCommands implements ClusterCommands {
   ): Promise<Result<ResultOf<N>, Failure>> {
     const { client, publications, links, clock, capacity, isServing } = this.#ports;
     if (!isServing()) return Promise.resolve(failed(shuttingDown));
-    if (this.#runningCount >= capacity) return Promise.resolve(failed({ error: 'overloaded' }));
+    const size = Buffer.byteLength(JSON.stringify(body));
+    const chargedSize = size > smallCommandSizeMax ? size : 0;
+    if (size > largeCommandsSizeMax) {
+      const message = `the change takes ${size} bytes, and at most ${largeCommandsSizeMax} are allowed; split it`;
+      return Promise.resolve(failed({ error: 'invalid-request', message }));
+    }
+    if (this.#runningCount >= capacity || this.#largeCommandsSize + chargedSize > largeCommandsSizeMax)
+      return Promise.resolve(failed({ error: 'overloaded' }));
     this.#runningCount += 1;
+    this.#largeCommandsSize += chargedSize;
     return new Promise((resolve) => {
       const finish = (result: Result<ResultOf<N>, Failure>) => {
         this.#runningCount -= 1;
+        this.#largeCommandsSize -= chargedSize;
         resolve(result);
       };
       client.call(name, body, ({ result, index }) => {

@@ -1,3 +1,4 @@
+import { stackOfContained } from '../../model/assert.js';
 import { noNode } from '../../model/cluster.js';
 import { policyDifferences } from '../../model/security/node-policies.js';
 import type { Image } from '../metadata/image.js';
@@ -6,7 +7,7 @@ import type { ControlLinks } from '../quorum/links.js';
 import { partitionChangeLines } from './partition-change-lines.js';
 
 export interface ClusterLogLine {
-  readonly level: 'info' | 'warn';
+  readonly level: 'info' | 'warn' | 'error';
   readonly fields: Readonly<Record<string, unknown>>;
   readonly text: string;
 }
@@ -30,11 +31,24 @@ export class ClusterLog {
   #ticks = 0;
   #policyDifferences: readonly string[] = [];
   #ticksWithoutController = 0;
+  #exceptionsCount = 0;
 
   /** The node counts as isolated after `isolatedTicks` without a controller, which must outlast an election. */
   constructor(events: ClusterLogEvents, isolatedTicks: number) {
     this.#isolatedTicks = isolatedTicks;
     this.#events = events;
+  }
+
+  get exceptionsCount(): number {
+    return this.#exceptionsCount;
+  }
+
+  /** A client can repeat the command, so only one in a thousand is logged after the first hundred. */
+  onException(command: string, error: unknown): void {
+    const count = ++this.#exceptionsCount;
+    if (count > 100 && count % 1000 !== 0) return;
+    const fields = { command, count, error: stackOfContained(error) };
+    this.#events.onLog({ level: 'error', fields, text: 'a command failed because of a bug, and changed nothing' });
   }
 
   onController(controllerId: number, quorumEpoch: number): void {

@@ -9,12 +9,13 @@ import { Targets } from './targets.js';
  */
 export const assignCopartitioned: Assignor = (members, partitionCounts) => {
   const targets = new Targets(members);
+  // A Streams instance appends its address, which may change with each start.
+  const names = new Map(members.map((member) => [member, member.clientId?.split('@', 1)[0]]));
   for (const { topics, partitions, subscribers } of poolsOf(members, partitionCounts)) {
     const candidates = Array.from(subscribers, ([member, indexes]) => ({
       member,
       memberId: member.memberId,
-      // A Streams instance appends its address, which may change with each start.
-      name: member.clientId?.split('@')[0] ?? '',
+      name: names.get(member) ?? '',
       numbers: indexes.flatMap((index) => partitions[index]?.partition ?? []),
     }));
     const owners = divideNumbers(candidates, [...topics.values()]);

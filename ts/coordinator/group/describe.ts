@@ -13,12 +13,14 @@ export function toListedGroup({ groupId, protocolType = '', state, stored: { mod
   return { groupId, protocolType, state: state.name, type: 'classic' };
 }
 
-export function matchesFilter(group: ListedGroup, { states, types }: ListRequest): boolean {
-  return isAmong(group.state, states) && isAmong(group.type, types);
+export function filterOf({ states, types }: ListRequest): (group: ListedGroup) => boolean {
+  const [hasState, hasType] = [matcherOf(states), matcherOf(types)];
+  return ({ state, type }) => hasState(state) && hasType(type);
 }
 
-function isAmong(name: string, names: readonly string[]): boolean {
-  return names.length === 0 || names.some((each) => each.toLowerCase() === name.toLowerCase());
+function matcherOf(names: readonly string[]): (name: string) => boolean {
+  const wanted = new Set(names.map((name) => name.toLowerCase()));
+  return (name) => wanted.size === 0 || wanted.has(name.toLowerCase());
 }
 
 /** Describes a classic group, and any other as missing. The protocol and the members' metadata are included only when the group is stable. */

@@ -3,7 +3,7 @@ import type { GroupProtocol, JoinRequest } from '../../model/group-requests.js';
 import type { Group, InitialDelay, RequestId } from './group.js';
 import { joinParametersOf, type Member, metadataSize } from './members.js';
 import { awaitRebalance, completeIfAllJoined, dropMember, joinResponseFor } from './rebalance.js';
-import { type GroupSettings, nameLengthMax } from './settings.js';
+import { type GroupSettings, nameLengthMax, protocolsMax } from './settings.js';
 import { replaceStatic } from './static-join.js';
 import type { StepContext } from './step-context.js';
 
@@ -28,11 +28,12 @@ function dropRejected(context: StepContext, { memberId, instanceId }: JoinReques
   if (isAwaited || pending.take(memberId)) completeIfAllJoined(context);
 }
 
-/** Validates a JoinGroup request's session timeout and name lengths, which needs no group state. */
+/** Validates a JoinGroup request's session timeout, number of protocols and name lengths, which needs no group state. */
 export function checkJoinParameters(settings: GroupSettings, request: JoinRequest): GroupError | undefined {
   const { sessionTimeoutMs } = request;
   if (sessionTimeoutMs < settings.sessionTimeoutMsMin || sessionTimeoutMs > settings.sessionTimeoutMsMax)
     return 'invalid-session-timeout';
+  if (request.protocols.length > protocolsMax) return 'group-max-size-reached';
   return namesOf(request).some((name) => name.length > nameLengthMax) ? 'policy-violation' : undefined;
 }
 
@@ -103,21 +104,17 @@ function joinKnownMember(context: StepContext, requestId: RequestId, request: Jo
 function changesGeneration({ state, leaderId }: Group, member: Member, { protocols }: JoinRequest): boolean {
   if (state.name === 'PreparingRebalance') return true;
   if (state.name === 'Stable' && leaderId === member.memberId) return true;
-  return !areSame(member.protocols, protocols);
+  return !areSameProtocols(member.protocols, protocols);
 }
 
-function areSame(some: readonly GroupProtocol[], others: readonly GroupProtocol[]): boolean {
+export function areSameProtocols(some: readonly GroupProtocol[], others: readonly GroupProtocol[]): boolean {
   return (
     some.length === others.length &&
     some.every(({ name, metadata }, index) => {
       const other = others[index];
-      return other !== undefined && other.name === name && areEqual(other.metadata, metadata);
+      return other !== undefined && other.name === name && Buffer.compare(other.metadata, metadata) === 0;
     })
   );
-}
-
-function areEqual(some: Uint8Array, others: Uint8Array): boolean {
-  return some.length === others.length && some.every((byte, index) => byte === others[index]);
 }
 
 function addMember(context: StepContext, requestId: RequestId, request: JoinRequest, memberId: string): void {

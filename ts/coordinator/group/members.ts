@@ -33,14 +33,20 @@ export class Members {
   /** The number of members that support each protocol. */
   readonly #supporters = new Map<string, number>();
   #size = 0;
+  #memory = 0;
 
   get count(): number {
     return this.#byId.size;
   }
 
-  /** Approximate size in bytes of the members' names, metadata and assignments. */
+  /** Approximate size in bytes of the members' names, metadata and assignments in the group's record. */
   get size(): number {
     return this.#size;
+  }
+
+  /** Approximate memory use in bytes. */
+  get memory(): number {
+    return this.#memory;
   }
 
   [Symbol.iterator](): IterableIterator<Member> {
@@ -97,6 +103,7 @@ export class Members {
 
   assign(member: Member, assignment: Uint8Array): void {
     this.#size += assignment.length - member.assignment.length;
+    this.#memory += assignment.length - member.assignment.length;
     member.assignment = assignment;
   }
 
@@ -138,10 +145,22 @@ export class Members {
       else this.#supporters.set(name, count);
     }
     this.#size += step * (namesSize(member) + metadataSize(member.protocols) + member.assignment.length);
+    this.#memory +=
+      step * (memberOverhead + 2 * namesSize(member) + protocolsMemory(member.protocols) + member.assignment.length);
   }
 }
 
-function namesSize({ memberId, instanceId = '', clientId, clientHost }: Member): number {
+const memberOverhead = 512;
+/** A byte array takes about 200 bytes of heap, even if it is empty. */
+const protocolOverhead = 320;
+
+export function protocolsMemory(protocols: readonly GroupProtocol[]): number {
+  return protocols.reduce((size, { name, metadata }) => size + protocolOverhead + 2 * name.length + metadata.length, 0);
+}
+
+type MemberNames = Pick<Member, 'memberId' | 'instanceId' | 'clientId' | 'clientHost'>;
+
+export function namesSize({ memberId, instanceId = '', clientId, clientHost }: MemberNames): number {
   return memberId.length + instanceId.length + clientId.length + clientHost.length;
 }
 

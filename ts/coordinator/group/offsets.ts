@@ -13,7 +13,7 @@ import { checkCommitter } from '../modern/commits.js';
 import { type Group, type RequestId, typeOf } from './group.js';
 import { addSaturating } from './later.js';
 import type { Member } from './members.js';
-import { topicLengthMax } from './settings.js';
+import { offsetsMaxOf, topicLengthMax } from './settings.js';
 import type { StepContext } from './step-context.js';
 import type { StoredGroup } from './stored-group.js';
 import { isConsumerGroup, isSubscribed } from './subscription.js';
@@ -28,31 +28,29 @@ export function commit(context: StepContext, requestId: RequestId, request: Comm
   // A commit keeps the session alive, as a heartbeat does.
   if (committer !== undefined) context.renewSession(committer);
   const { retentionMs, producer } = request;
-  const superseded = producer && supersededCommits(request);
+  const offsetsMax = offsetsMaxOf(context.settings, context.group.groupId);
+  // A partition that is listed twice gets one record, with its last offset, and both entries get its outcome.
+  const outcomes = new Map<string, Map<number, GroupError | undefined>>();
+  for (const [topic, { topicId, partitions }] of lastCommitsOf(request)) {
+    const options = { topicId, retentionMs, producer, offsetsMax };
+    outcomes.set(topic, new Map(Array.from(partitions, ([number, each]) => [number, commitOne(context, topic, each, options)])));
+  }
   const topics = request.topics.map(({ topic, topicId, partitions }) => ({
     topic,
     topicId,
-    partitions: partitions.map((each) => ({
-      partition: each.partition,
-      error: superseded?.has(each) ? undefined : commitOne(context, topic, each, { topicId, retentionMs, producer }),
-    })),
+    partitions: partitions.map(({ partition }) => ({ partition, error: outcomes.get(topic)?.get(partition) })),
   }));
   context.respond('commit', requestId, { topics });
 }
 
-/** The entries whose partition the request names again. Many pending offsets for one partition would take quadratic time. */
-function supersededCommits({ topics }: CommitRequest): ReadonlySet<PartitionCommit> {
-  const superseded = new Set<PartitionCommit>();
-  const latest = new Map<string, PartitionCommit>();
-  for (const { topic, partitions } of topics) {
-    for (const each of partitions) {
-      const key = `${each.partition}/${topic}`;
-      const earlier = latest.get(key);
-      if (earlier !== undefined) superseded.add(earlier);
-      latest.set(key, each);
-    }
+function lastCommitsOf({ topics }: CommitRequest) {
+  const last = new Map<string, { readonly topicId: TopicId | undefined; readonly partitions: Map<number, PartitionCommit> }>();
+  for (const { topic, topicId, partitions } of topics) {
+    const ofTopic = last.get(topic) ?? { topicId, partitions: new Map() };
+    last.set(topic, ofTopic);
+    for (const each of partitions) ofTopic.partitions.set(each.partition, each);
   }
-  return superseded;
+  return last;
 }
 
 /**
@@ -77,6 +75,7 @@ interface CommitOptions {
   readonly topicId: TopicId | undefined;
   readonly retentionMs: number | undefined;
   readonly producer: CommitRequest['producer'];
+  readonly offsetsMax: number;
 }
 
 function commitOne(
@@ -86,9 +85,9 @@ function commitOne(
   options: CommitOptions,
 ): GroupError | undefined {
   const { groupId, stored } = context.group;
-  const { offsetMetadataMax, offsetsMax } = context.settings;
+  const { offsetMetadataMax } = context.settings;
   const { partition, metadata, offset } = committed;
-  const { producer } = options;
+  const { producer, offsetsMax } = options;
   if (metadata.length > offsetMetadataMax) return 'offset-metadata-too-large';
   // A negative offset clears the commit. kafkajs resets a group this way, and every client treats a negative offset as none.
   if (offset < 0 && producer === undefined) {

@@ -18,6 +18,10 @@ export class PendingIds {
     return earliest;
   }
 
+  has(memberId: string): boolean {
+    return this.#deadlines.has(memberId);
+  }
+
   /** Adds an ID, which must be new. */
   add(memberId: string, deadlineMs: number): void {
     this.#deadlines.set(memberId, deadlineMs);
@@ -45,4 +49,4 @@ export class PendingIds {
 }
 
 const entrySize = 64;
-const sizeOf = (memberId: string) => memberId.length + entrySize;
+const sizeOf = (memberId: string) => 2 * memberId.length + entrySize;

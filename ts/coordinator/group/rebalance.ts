@@ -163,7 +163,8 @@ export function dropMember(context: StepContext, member: Member): void {
   const { group } = context;
   const { state } = group;
   group.members.remove(member);
-  if (group.leaderId === member.memberId) group.leaderId = [...group.members][0]?.memberId;
+  const [first] = group.members;
+  if (group.leaderId === member.memberId) group.leaderId = first?.memberId;
   if (state.name === 'PreparingRebalance') failPending(context, state.joining, member);
   if (state.name === 'CompletingRebalance') failPending(context, state.syncing, member);
   if (state.name === 'CompletingRebalance' || state.name === 'Stable') state.unsynced.delete(member.memberId);

@@ -55,5 +55,13 @@ export const groupSizeMaxIn = (batchSizeMax: number): number => batchSizeMax / 4
 /** Maximum length of any name. A stored string has a 16-bit byte length, and a member ID is a name plus a suffix. */
 export const nameLengthMax = 8_000;
 
+/** The most protocols that a classic member can offer. Real clients offer a few. */
+export const protocolsMax = 32;
+
+/** The key of every offset repeats the group ID, so a group with an ID of more than 167 bytes may have fewer offsets. */
+export function offsetsMaxOf({ offsetsMax }: GroupSettings, groupId: string): number {
+  return Math.min(offsetsMax, Math.floor((16 << 20) / Buffer.byteLength(groupId)));
+}
+
 /** Kafka's maximum topic name length. */
 export const topicLengthMax = 249;

@@ -44,12 +44,15 @@ export class StepContext implements Effects {
   readonly now: Now;
   readonly settings: GroupSettings;
   readonly cluster: GroupCluster;
+  /** The most partitions that a new target assignment may have. */
+  readonly partitionsMax: number;
   readonly records: GroupRecord[] = [];
   producer: Producer | undefined;
   readonly replies: Reply[] = [];
   readonly notes: string[] = [];
 
-  constructor(group: Group, now: Now, settings: GroupSettings, cluster: GroupCluster) {
+  constructor(group: Group, now: Now, settings: GroupSettings, cluster: GroupCluster, hasMemory: boolean) {
+    this.partitionsMax = hasMemory ? Number.POSITIVE_INFINITY : (group.stored.modern?.targetedCount ?? 0);
     this.group = group;
     this.now = now;
     this.settings = settings;

@@ -41,9 +41,19 @@ export type GroupEvent =
   /** Sent once, after a replay. */
   | { readonly kind: 'restored' };
 
-/** Applies one event to a group. Deterministic: the result depends only on the group, the event, the time and the cluster. */
-export function step(group: Group, event: GroupEvent, now: Now, settings: GroupSettings, cluster: GroupCluster): Effects {
-  const context = new StepContext(group, now, settings, cluster);
+/**
+ * Applies one event to a group. Deterministic: the result depends only on the arguments. Without `hasMemory`, the group's
+ * target assignment cannot grow.
+ */
+export function step(
+  group: Group,
+  event: GroupEvent,
+  now: Now,
+  settings: GroupSettings,
+  cluster: GroupCluster,
+  hasMemory = true,
+): Effects {
+  const context = new StepContext(group, now, settings, cluster, hasMemory);
   if (event.kind === 'request') handleRequest(context, event.requestId, event.request, event.freshId);
   else if (event.kind === 'tick') handleTick(context);
   else if (event.kind === 'sweep') sweep(context);

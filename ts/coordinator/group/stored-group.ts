@@ -4,6 +4,7 @@ import type { GroupMetadata } from '../records/group-metadata.js';
 import type { ModernRecord } from '../records/modern-record.js';
 import type { GroupRecord, OffsetRecord } from '../records/record.js';
 import { StoredShares } from '../share/stored-shares.js';
+import { namesSize } from './members.js';
 import { PendingOffsets } from './pending-offsets.js';
 
 /**
@@ -120,6 +121,7 @@ export class StoredGroup {
     if (partitions === undefined) {
       partitions = new Map();
       this.#offsets.set(topic, partitions);
+      this.#size += topicSize(topic);
     }
     const before = partitions.get(partition);
     if (before === undefined) this.#offsetsCount += 1;
@@ -134,11 +136,14 @@ export class StoredGroup {
     partitions.delete(partition);
     this.#size -= offsetSize(before);
     this.#offsetsCount -= 1;
-    if (partitions.size === 0) this.#offsets.delete(topic);
+    if (partitions.size > 0) return;
+    this.#offsets.delete(topic);
+    this.#size -= topicSize(topic);
   }
 }
 
 const entrySize = 128;
+const topicSize = (topic: string) => 256 + topic.length;
 
 function offsetSize(committed: CommittedOffset | undefined): number {
   return committed === undefined ? 0 : entrySize + committed.metadata.length;
@@ -147,7 +152,7 @@ function offsetSize(committed: CommittedOffset | undefined): number {
 function metadataSize(metadata: GroupMetadata | undefined): number {
   if (metadata === undefined) return 0;
   return metadata.members.reduce(
-    (size, { subscription, assignment }) => size + entrySize + subscription.length + assignment.length,
-    entrySize,
+    (size, member) => size + entrySize + 2 * namesSize(member) + member.subscription.length + member.assignment.length,
+    entrySize + 2 * (metadata.protocolType.length + (metadata.protocolName?.length ?? 0)),
   );
 }

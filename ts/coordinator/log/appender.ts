@@ -9,22 +9,28 @@ export type AppendNumber = number;
 /** Why the log rejected records of a transaction. Other appends are not affected. */
 type TransactionRejection = 'no-transaction' | 'producer-fenced' | 'coordinator-not-available';
 
+/** Bytes of records that are not durable yet. The first limit is for a writer that has some of them, the second for all. */
+const backlogSizeMax = { own: 8 << 20, all: 32 << 20 };
+
 /**
  * Appends a coordinator's records to the log, and defers actions until the records are durable. An instance lasts for one load of the
  * log. After a failure it is discarded together with its deferred actions.
  */
 export class Appender<R> {
   readonly #encode: (record: R, wallMs: number) => LogRecord;
-  readonly #log: CoordinatorLog;
+  readonly #log: Pick<CoordinatorLog, 'append'>;
   readonly #sizeMax: number;
   readonly #onFailure: (failure: Failure) => void;
   readonly #waiting = new Map<AppendNumber, (() => void)[]>();
   #appended: AppendNumber = 0;
   #durable: AppendNumber = 0;
+  /** The sizes of the appends that are not durable yet, oldest first, and their sum. */
+  readonly #sizes: number[] = [];
+  #backlogSize = 0;
   #isClosed = false;
 
   constructor(
-    log: CoordinatorLog,
+    log: Pick<CoordinatorLog, 'append'>,
     encode: (record: R, wallMs: number) => LogRecord,
     sizeMax: number,
     onFailure: (failure: Failure) => void,
@@ -40,10 +46,18 @@ export class Appender<R> {
     return this.#appended;
   }
 
+  /**
+   * Whether a group or transactional ID whose latest append has this number must not write for now. A small request can rewrite
+   * a large record, so the limit on pending requests does not bound their memory.
+   */
+  isBacklogged(number: AppendNumber): boolean {
+    return this.#backlogSize > (number > this.#durable ? backlogSizeMax.own : backlogSizeMax.all);
+  }
+
   /** Appends the records after all earlier ones. */
   append(records: readonly R[], wallMs: number): AppendNumber {
     for (const batch of this.#splitIntoBatches(records, wallMs)) {
-      const number = ++this.#appended;
+      const number = this.#register(batch);
       this.#log.append(batch, (result) => {
         if (this.#isClosed) return;
         if (result.ok) this.#markDurable(number);
@@ -65,7 +79,7 @@ export class Appender<R> {
   ): AppendNumber {
     let next = 0;
     for (const batch of this.#splitIntoBatches(records, wallMs)) {
-      const number = ++this.#appended;
+      const number = this.#register(batch);
       const own = records.slice(next, next + batch.length);
       next += batch.length;
       const settle = (rejection?: TransactionRejection) => {
@@ -105,10 +119,18 @@ export class Appender<R> {
     this.#waiting.clear();
   }
 
+  #register(batch: readonly LogRecord[]): AppendNumber {
+    const size = batch.reduce((sum, record) => sum + sizeOf(record), 0);
+    this.#sizes.push(size);
+    this.#backlogSize += size;
+    return ++this.#appended;
+  }
+
   /** The log completes appends in call order, so all earlier appends are already durable. */
   #markDurable(number: AppendNumber): void {
     assert(number === this.#durable + 1, 'the log completed appends out of order');
     this.#durable = number;
+    this.#backlogSize -= this.#sizes.shift() ?? 0;
     const waiting = this.#waiting.get(number) ?? [];
     this.#waiting.delete(number);
     for (const release of waiting) release();
@@ -119,7 +141,7 @@ export class Appender<R> {
     let remaining = 0;
     for (const each of records) {
       const record = this.#encode(each, wallMs);
-      const size = record.key.length + (record.value?.length ?? 0);
+      const size = sizeOf(record);
       if (size > remaining || batches.length === 0) {
         batches.push([]);
         remaining = this.#sizeMax;
@@ -130,3 +152,5 @@ export class Appender<R> {
     return batches;
   }
 }
+
+const sizeOf = ({ key, value }: LogRecord) => key.length + (value?.length ?? 0);

@@ -15,6 +15,11 @@ export class ClockJumpDetector {
     this.#fromMs = wallMs;
   }
 
+  /** Whether `detect` would now report a jump. */
+  isPending({ monotonicMs, wallMs }: Now, intervalMs: number): boolean {
+    return wallMs - Math.floor(monotonicMs + this.#aheadMs) > intervalMs;
+  }
+
   /**
    * Returns the forward jump since the last check, which was `intervalMs` ago. Smaller jumps are ignored, because
    * timestamps from before and after them cannot be told apart.

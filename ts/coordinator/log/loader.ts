@@ -1,3 +1,5 @@
+import { stackOfContained } from '../../model/assert.js';
+import { expiryTimeOf } from '../../model/clocks.js';
 import type { Failure } from '../../model/errors.js';
 import type { CoordinatorLog, LogMarker, LogRecord } from '../../model/group-ports.js';
 import type { Clock } from '../../model/ports.js';
@@ -17,19 +19,29 @@ export interface LogReplay extends MarkerListener {
   readonly problem: string | undefined;
 }
 
+/** The ports of one loaded state. Their callbacks run under `Loader.guard`, and not at all once the state has been dropped. */
+export interface GuardedPorts {
+  readonly log: Pick<CoordinatorLog, 'append'>;
+  readonly clock: Clock;
+  /** Runs a callback of any other port in the same way. */
+  guard(callback: () => void): void;
+}
+
 export interface LoaderOptions<R, S> {
   readonly log: CoordinatorLog;
   readonly clock: Clock;
   readonly settings: { readonly reloadDelayMs: number; readonly reloadDelayMsMax: number };
   newReplay(): R;
   /** Starts to serve the loaded state. */
-  serve(replay: R): S;
+  serve(replay: R, ports: GuardedPorts): S;
   /** Called once `serving` is set. */
   onServing?(): void;
   /** Called when the state has been dropped. All pending requests must fail with `error`. */
   onStopped(error: Unavailable): void;
   /** Called after a failure that the operator should know about, with the end of a sentence that describes it. */
   onFailure(description: string): void;
+  /** Called for each exception, before `onFailure`. */
+  onException(): void;
 }
 
 type Phase<S> =
@@ -54,6 +66,8 @@ const replicationErrors: ReadonlySet<Failure['error']> = new Set([
  * reloaded after a backoff. Nothing is rolled back in memory, because a failed append may still be in the log after the
  * next start, and only the log can tell. If the append failed because this node no longer leads the partition, the error
  * is `not-coordinator` instead.
+ *
+ * An exception may leave the state half changed, so it has the same effect. For the log, that is no different from a crash.
  */
 export class Loader<R extends LogReplay, S extends MarkerListener & { close(): void }> {
   readonly #options: LoaderOptions<R, S>;
@@ -61,6 +75,9 @@ export class Loader<R extends LogReplay, S extends MarkerListener & { close(): v
   /** The start time of the last backoff. The next field is its duration. */
   #backoffStartedMs = Number.NEGATIVE_INFINITY;
   #backoffMs = 0;
+  /** How often the state has been dropped. */
+  #stopsCount = 0;
+  #isGuarding = false;
 
   constructor(options: LoaderOptions<R, S>) {
     this.#options = options;
@@ -79,9 +96,32 @@ export class Loader<R extends LogReplay, S extends MarkerListener & { close(): v
     return phase.name === 'closed' ? 'not-coordinator' : undefined;
   }
 
+  /**
+   * Runs code that uses the state. If it throws, `onThrown` returns what was being done, for the log, and the state is reloaded.
+   * Only the outermost call catches, because the code between two calls would go on with the dropped state.
+   */
+  guard(action: () => void, onThrown = () => 'background work'): void {
+    if (this.#isGuarding) {
+      action();
+      return;
+    }
+    this.#isGuarding = true;
+    try {
+      action();
+    } catch (error) {
+      const stack = stackOfContained(error);
+      this.#options.onException();
+      this.backOff({ error: 'internal', message: `internal error in ${onThrown()}: ${stack}` });
+    } finally {
+      this.#isGuarding = false;
+    }
+  }
+
   /** Drops the state after a failed append or load, and schedules the next load. */
   backOff({ error, message = error }: Failure): void {
     const { clock, onFailure } = this.#options;
+    if (this.#phase.name === 'closed') return;
+    if (this.#phase.name === 'backoff') this.#phase.cancel();
     this.#backoffMs = this.#nextBackoffMs(clock.monotonicMs(), error);
     this.#backoffStartedMs = clock.monotonicMs();
     const cancel = clock.after(this.#backoffMs, () => this.#load());
@@ -102,19 +142,51 @@ export class Loader<R extends LogReplay, S extends MarkerListener & { close(): v
     this.#phase = phase;
     const replay = newReplay();
     const isCurrent = () => this.#phase === phase;
+    // A load cannot be cancelled, so an exception during the replay waits for its end.
+    let thrown: { readonly error: unknown } | undefined;
+    const replaying = (action: () => void) => {
+      try {
+        if (isCurrent() && thrown === undefined) action();
+      } catch (error) {
+        thrown = { error };
+      }
+    };
+    const startServing = () => {
+      if (thrown !== undefined) throw thrown.error;
+      this.#phase = { name: 'serving', serving: serve(replay, this.#guardedPorts()) };
+      onServing?.();
+    };
     log.load(
-      (records) => {
-        if (isCurrent()) replay.applyAll(records);
-      },
+      (records) => replaying(() => replay.applyAll(records)),
       (result) => {
         if (!isCurrent()) return;
         if (!result.ok) return this.backOff(result.error);
         if (replay.problem !== undefined) return this.backOff({ error: 'corrupt-log', message: replay.problem });
-        this.#phase = { name: 'serving', serving: serve(replay) };
-        onServing?.();
+        this.guard(startServing, () => 'the load');
       },
-      (marker) => (isCurrent() ? replay : this.serving)?.applyMarker?.(marker),
+      (marker) => {
+        if (isCurrent()) replaying(() => replay.applyMarker?.(marker));
+        else this.guard(() => this.serving?.applyMarker?.(marker));
+      },
     );
+  }
+
+  #guardedPorts(): GuardedPorts {
+    const { log, clock } = this.#options;
+    const stopsCount = this.#stopsCount;
+    const guard = (callback: () => void) => {
+      if (this.#stopsCount === stopsCount) this.guard(callback);
+    };
+    return {
+      guard,
+      log: { append: (records, done, transaction) => log.append(records, (result) => guard(() => done(result)), transaction) },
+      clock: {
+        monotonicMs: () => clock.monotonicMs(),
+        wallMs: () => clock.wallMs(),
+        expiryMs: () => expiryTimeOf(clock),
+        after: (delayMs, callback) => clock.after(delayMs, () => guard(callback)),
+      },
+    };
   }
 
   /** Backs off exponentially on repeated failures, because the disk may keep rejecting appends and each reload can be long. */
@@ -126,6 +198,7 @@ export class Loader<R extends LogReplay, S extends MarkerListener & { close(): v
   }
 
   #stop(phase: Phase<S>, error: Unavailable): void {
+    this.#stopsCount += 1;
     this.serving?.close();
     this.#phase = phase;
     this.#options.onStopped(error);

@@ -5,7 +5,7 @@ import { checkJoinParameters, join } from '../group/join.js';
 import { joinParametersOf } from '../group/members.js';
 import type { StepContext } from '../group/step-context.js';
 import { consumerProtocolType, decodeSubscription } from '../records/consumer-protocol.js';
-import { checkLimits, protocolsMax } from './limits.js';
+import { checkLimits } from './limits.js';
 import { advance, expectStep, identify, putMember, removeMembers, renewSession, sessionOf } from './membership.js';
 import { classicAssignmentOf, classicMemberOf, downgrade } from './migration.js';
 import { withIds } from './partitions.js';
@@ -41,7 +41,7 @@ function checkProtocols({ settings }: StepContext, modern: ModernState, request:
   const { protocolType, protocols } = request;
   if (modern.type === 'share' || protocolType === '' || protocols.length === 0) return 'inconsistent-group-protocol';
   if (modern.members.size === 0) return undefined;
-  if (protocols.length > protocolsMax || protocolsSize(protocols) > settings.groupSizeMax) return 'group-max-size-reached';
+  if (protocolsSize(protocols) > settings.groupSizeMax) return 'group-max-size-reached';
   let shared = new Set(protocols.map(({ name }) => name));
   for (const { classic } of modern.members.values())
     if (classic !== undefined) shared = new Set(classic.protocols.map(({ name }) => name).filter((name) => shared.has(name)));

@@ -2,11 +2,12 @@ import type { GroupCluster } from '../../model/group-cluster.js';
 import { type ConsumerHeartbeat, type ModernGroupType, memberEpochs } from '../../model/group-members.js';
 import type { GroupRejection, JoinRequest } from '../../model/group-requests.js';
 import { membersCountOf } from '../group/group.js';
-import { type GroupSettings, nameLengthMax, topicLengthMax } from '../group/settings.js';
+import { areSameProtocols } from '../group/join.js';
+import { type GroupSettings, nameLengthMax, protocolsMax, topicLengthMax } from '../group/settings.js';
 import type { StepContext } from '../group/step-context.js';
 import type { MemberMetadata } from '../records/modern-record.js';
 import type { Candidate } from './membership.js';
-import { type ModernState, memberSize, principalSize, protocolsSize, textSize } from './state.js';
+import { type ModernState, memberSize, principalSize, textSize } from './state.js';
 import {
   type AuthorizedSubscription,
   areSameSubscription,
@@ -22,8 +23,6 @@ import {
 
 /** The most topics that a member can subscribe to by name. */
 export const topicNamesMax = 20_000;
-/** The most protocols that a classic member of a consumer group can offer. Real clients offer a few. */
-export const protocolsMax = 32;
 /** Epochs have 32 bits. The margin is for the changes that cannot be rejected, such as a member that expires. */
 const epochMax = 2 ** 31 - 2 ** 24;
 
@@ -99,12 +98,14 @@ export function heartbeatAdds(modern: ModernState | undefined, request: Consumer
   const known = new Set(topics.length === 0 ? [] : member.topics);
   return (
     topics.some((name) => !known.has(name)) ||
+    // A shorter list is no longer shared with the other members.
+    (modern?.members.size !== 1 && new Set(topics).size < known.size) ||
     (Boolean(regex) && (regex !== member.regex || principalSize(request.principal) > principalSize(member.principal))) ||
     textSize([instanceId, rackId, clientId]) > textSize([member.instanceId ?? '', member.rackId ?? '', member.clientId])
   );
 }
 
-/** Whether a classic member's join adds a member to a consumer group or makes one use more memory. */
+/** Whether a classic member's join adds a member to a consumer group or may make one use more memory. */
 export function joinAdds({ members }: ModernState, { memberId, protocols }: JoinRequest): boolean {
-  return protocolsSize(protocols) > protocolsSize(members.get(memberId)?.classic?.protocols ?? []);
+  return !areSameProtocols(protocols, members.get(memberId)?.classic?.protocols ?? []);
 }

@@ -3,6 +3,7 @@ import type { GroupProtocol } from '../../model/group-requests.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Principal } from '../../model/security/principal.js';
 import type { Assignment } from '../assignors/assignor.js';
+import { protocolsMemory } from '../group/members.js';
 import type { CurrentAssignment, GroupEpoch, MemberMetadata, ModernChange, TargetEpoch } from '../records/modern-record.js';
 import { noPartitions } from './partitions.js';
 
@@ -40,7 +41,8 @@ export class ModernState {
   /** How many members hold each partition of a consumer group. It exceeds 1 only between the records of one change. */
   readonly #holders = new Map<TopicId, Map<number, number>>();
   #classicCount = 0;
-  #size = 0;
+  #targetedCount = 0;
+  readonly #sizes = { members: 0, targets: 0, current: 0 };
 
   constructor(type: ModernGroupType) {
     this.type = type;
@@ -78,9 +80,15 @@ export class ModernState {
     return this.#classicCount;
   }
 
-  /** Approximate memory use in bytes. */
+  /** The number of partitions in all targets. */
+  get targetedCount(): number {
+    return this.#targetedCount;
+  }
+
+  /** Approximate memory use in bytes, once the members have reached their targets. They cannot be kept from doing so. */
   get size(): number {
-    return this.#size;
+    const { members, targets, current } = this.#sizes;
+    return members + Math.max(targets, current);
   }
 
   /** Whether all of its keys have been deleted. */
@@ -125,15 +133,22 @@ export class ModernState {
   apply(change: ModernChange): void {
     if (change.part === 'epoch') this.#epoch = change.value;
     else if (change.part === 'targetEpoch') this.#targetEpoch = change.value;
-    else if (change.part === 'member')
-      replace(this.#members, change, (member, step) => this.#indexMember(change.memberId, member, step));
+    else if (change.part === 'member') this.#applyMember(change.memberId, change.value);
     else if (change.part === 'target') replace(this.#targets, change, (target, step) => this.#indexTarget(target, step));
     else replace(this.#current, change, (current, step) => this.#indexCurrent(current, step));
   }
 
-  #indexMember(memberId: string, member: MemberMetadata, step: Step): void {
+  /** Members with the same subscription share one array of topics. */
+  #applyMember(memberId: string, member: MemberMetadata | undefined): void {
+    const before = this.#members.get(memberId);
+    if (before !== undefined) this.#indexMember(memberId, before, -1);
+    if (member === undefined) this.#members.delete(memberId);
+    else this.#members.set(memberId, { ...member, topics: this.#indexMember(memberId, member, 1).topics });
+  }
+
+  #indexMember(memberId: string, member: MemberMetadata, step: Step): Subscription {
     const { instanceId, topics, regex } = member;
-    this.#size += step * (memberOverhead + memberSize(memberId, member));
+    this.#sizes.members += step * memberMemory(memberId, member);
     if (member.classic !== undefined) this.#classicCount += step;
     if (instanceId !== undefined && step > 0) this.#instances.set(instanceId, memberId);
     else if (instanceId !== undefined && this.#instances.get(instanceId) === memberId) this.#instances.delete(instanceId);
@@ -143,15 +158,20 @@ export class ModernState {
     else shared.memberIds.delete(memberId);
     if (shared.memberIds.size > 0) this.#subscriptions.set(key, shared);
     else this.#subscriptions.delete(key);
+    if (shared.memberIds.size === (step > 0 ? 1 : 0)) this.#sizes.members += step * (key.length + nameOverhead * topics.length);
+    return shared;
   }
 
   #indexTarget(target: Assignment, step: Step): void {
-    for (const partitions of target.values()) this.#size += step * (topicOverhead + 8 * partitions.length);
+    for (const { length } of target.values()) {
+      this.#sizes.targets += step * assignedMemory(length);
+      this.#targetedCount += step * length;
+    }
   }
 
   #indexCurrent({ assigned, revoking }: CurrentAssignment, step: Step): void {
     for (const [topicId, epochs] of [...assigned, ...revoking]) {
-      this.#size += step * (topicOverhead + 48 * epochs.size);
+      this.#sizes.current += step * assignedMemory(epochs.size);
       if (this.type === 'share') continue;
       const counts = this.#holders.get(topicId) ?? new Map<number, number>();
       for (const partition of epochs.keys()) {
@@ -183,7 +203,17 @@ function replace<T>(
 }
 
 const memberOverhead = 512;
-const topicOverhead = 96;
+const nameOverhead = 32;
+
+/** The memory of a member's partitions of one topic: in its target, its current assignment and the index of holders. */
+const assignedMemory = (partitionsCount: number) => 384 + 80 * partitionsCount;
+
+/** The member ID counts once for each of the three keys that it is part of. */
+function memberMemory(memberId: string, member: MemberMetadata): number {
+  const protocols = member.classic?.protocols ?? [];
+  const recordSize = memberSize(memberId, member) - protocolsSize(protocols);
+  return memberOverhead + 3 * Buffer.byteLength(memberId) + recordSize + protocolsMemory(protocols);
+}
 
 /** The approximate size of a member's record, counting a character as one byte. */
 export function memberSize(memberId: string, member: MemberMetadata): number {

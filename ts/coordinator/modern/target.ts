@@ -51,6 +51,11 @@ export function updateTarget(context: StepContext, modern: ModernState): void {
     subscriptions,
     topicsMaxOf(context, modern, cost),
   );
+  const partitionsCount = [...partitionCounts.values()].reduce((sum, count) => sum + count, 0);
+  if (partitionsCount > context.partitionsMax) {
+    context.notes.push(`the coordinator has no memory for an assignment of ${partitionsCount} partitions`);
+    return;
+  }
   if (topicsHash !== modern.topicsHash) {
     if (modern.epoch === modern.targetEpoch) bumpEpoch(context, modern, 'the subscribed topics changed');
     context.recordModern(modern.type, { part: 'epoch', value: { epoch: modern.epoch, topicsHash } });
@@ -60,7 +65,6 @@ export function updateTarget(context: StepContext, modern: ModernState): void {
   for (const [memberId, value] of assignor(members, partitionCounts))
     if (value !== modern.targetOf(memberId)) context.recordModern(modern.type, { part: 'target', memberId, value });
   context.recordModern(modern.type, { part: 'targetEpoch', value: { epoch: modern.epoch, assignedAtMs: now.wallMs } });
-  const partitionsCount = [...partitionCounts.values()].reduce((sum, count) => sum + count, 0);
   const steps = Math.min(cost, 2 * settings.assignmentCostMax) + partitionsCount + 8 * members.length;
   const pauseMs = Math.floor(steps / settings.assignmentStepsPerMs);
   if (pauseMs >= pauseMsMin) pause.endMs = now.monotonicMs + pauseMs;

@@ -7,6 +7,7 @@ import { failed, ok } from '../../model/result.js';
 import { countOf, partitionKeyOf, type SharedPartition } from '../../model/share-records.js';
 import { type DescribedShareOffset, type ShareOperations, startOffsetOf } from '../../model/share-requests.js';
 import { hasMembers, typeOf, wrongType } from '../group/group.js';
+import { offsetsMaxOf } from '../group/settings.js';
 import type { StepContext } from '../group/step-context.js';
 import { ensureModernGroup } from '../modern/creation.js';
 import { isStorableCount, isValidShareState, type StoredShare, storedRangeSize } from '../records/share-state.js';
@@ -37,7 +38,7 @@ export function handleShareRequest(context: StepContext, request: ShareRequest):
 /** Removes the state of these topics, and returns those that had any. */
 export function forgetShareTopics(context: StepContext, topicIds: readonly TopicId[]): readonly TopicId[] {
   const wanted = new Set(topicIds);
-  const tombstones = context.group.stored.shares.tombstones().filter(({ topicId }) => wanted.has(topicId));
+  const tombstones = context.group.stored.shares.tombstones(wanted);
   for (const tombstone of tombstones) context.record(tombstone);
   return [...new Set(tombstones.map(({ topicId }) => topicId))];
 }
@@ -106,7 +107,7 @@ function rejectionOfPartitions(
   if (partitions.some(({ topicId, partition }) => partition >= (cluster.topicById(topicId)?.partitionsCount ?? 0)))
     return { error: 'coordinator-not-available', message: 'The coordinator does not know the partition.' };
   const addedCount = new Set(partitions.filter((each) => shares.get(each) === undefined).map(partitionKeyOf)).size;
-  return addedCount > 0 && shares.count + addedCount > settings.offsetsMax ? tooManyPartitions : undefined;
+  return addedCount > 0 && shares.count + addedCount > offsetsMaxOf(settings, group.groupId) ? tooManyPartitions : undefined;
 }
 
 /** Follows the clock, so that a state that was deleted and created again does not repeat the epoch of a former writer. */

@@ -45,8 +45,11 @@ export class StoredShares {
     else this.#records.set(partitionKeyOf(record), record);
   }
 
-  tombstones(): readonly ShareStateRecord[] {
-    return this.records.map((record) => ({ ...record, stored: undefined }));
+  /** The tombstones of these topics, or of all. */
+  tombstones(topicIds?: ReadonlySet<TopicId>): readonly ShareStateRecord[] {
+    return this.records
+      .filter(({ topicId }) => topicIds?.has(topicId) ?? true)
+      .map((record) => ({ ...record, stored: undefined }));
   }
 }
 

@@ -26,6 +26,7 @@ export interface GroupsOptions {
 }
 
 const verificationsMax = 64;
+const listingsMax = 1024;
 const notAvailable: GroupRejection = { error: 'coordinator-not-available' };
 const notCoordinator: GroupRejection = { error: 'not-coordinator' };
 
@@ -36,6 +37,8 @@ const notCoordinator: GroupRejection = { error: 'not-coordinator' };
 export class Groups implements GroupCoordinator {
   /** Verifies one producer's commits for a group in turn. A slow verification would otherwise let its offset replace a later one. */
   readonly verifications = new SerialTasks(verificationsMax);
+  /** One listing runs at a time, because each holds the groups of all shards until the slowest has responded. */
+  readonly #listings = new SerialTasks(listingsMax);
   readonly #routing: Routing;
   readonly #topic: InternalTopic;
   readonly #coordinators: readonly GroupCoordinator[];
@@ -79,7 +82,14 @@ export class Groups implements GroupCoordinator {
   /** Lists only the groups that this node coordinates. Kafka's admin clients ask every broker. */
   list(request: ListRequest, done: (response: Result<readonly ListedGroup[], GroupRejection>) => void): void {
     if (request.partition === undefined) {
-      listGroups(this.#topic.route === undefined ? [] : this.#coordinators, request, inRequest(done));
+      const respond = inRequest(done);
+      const isQueued = this.#listings.add('', (next) =>
+        listGroups(this.#topic.route === undefined ? [] : this.#coordinators, request, (listed) => {
+          next();
+          respond(listed);
+        }),
+      );
+      if (!isQueued) queueMicrotask(() => respond(failed(notAvailable)));
       return;
     }
     const coordinator = this.#coordinatorOf(this.#topic.route?.partitions[request.partition]);

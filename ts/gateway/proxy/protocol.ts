@@ -89,7 +89,7 @@ function isTarget(value: unknown): boolean {
   return hasCounts(value, 'partition', 'leaderEpoch') && isText(value['topicId']) && isTopicId(value['topicId']);
 }
 
-function isMethod(header: Header): boolean {
+export function isMethod(header: Header): boolean {
   const { method, sizeMax, to, isolation = 'read_uncommitted' } = header;
   if (isolation !== 'read_uncommitted' && isolation !== 'read_committed') return false;
   switch (method) {

@@ -22,6 +22,8 @@ import { offsetsOf } from '../isolation.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
 import type { RemoteShardPort, RemoteTransactionCall } from '../remote-calls.js';
 import {
+  headerSizeMax,
+  isMethod,
   isResultOf,
   type Method,
   type ReadHeader,
@@ -65,6 +67,11 @@ export const formerLeaderWaitMs = 250;
 const moved: Failure = { error: 'not-leader', message: 'the leader of the partition has changed' };
 const disconnected: Failure = { error: 'leader-not-available', message: 'this node has no connection to the leader' };
 const tooManyPolls: Failure = { error: 'limit-exceeded', message: 'too many group members are waiting for this shard' };
+const malformed: Failure = { error: 'invalid-request', message: 'a number is out of range, or a name is not valid Unicode' };
+const tooManyPartitions: Failure = {
+  error: 'limit-exceeded',
+  message: 'the request names too many partitions; add fewer at a time',
+};
 const unknownOutcome: Failure = { error: 'leader-changed' };
 
 /**
@@ -201,6 +208,11 @@ export class RemoteShard implements RemoteShardPort {
   }
 
   transactionCall<T>(handle: number, call: RemoteTransactionCall, done: Done<T>): SubmitStatus {
+    // The other node closes the connection, which all clients share, if it receives a malformed or oversized call.
+    if (!isMethod({ ...call })) return reject(done, malformed);
+    const isAdd = call.method === 'coordinate' && call.call.operation === 'add';
+    if (isAdd && Buffer.byteLength(JSON.stringify(call)) > (this.#connection?.window.batchSizeMax ?? 0) + headerSizeMax / 2)
+      return reject(done, tooManyPartitions);
     // Long polls may take only a quarter of the calls, so that they never hold up the heartbeats that end them.
     if (isLongPoll(call) && this.#longPollsCount >= (this.#connection?.window.callsMax ?? Number.POSITIVE_INFINITY) / 4)
       return reject(done, tooManyPolls);

@@ -26,6 +26,7 @@ export interface ServedGatewayPorts extends ChannelPorts {
   /** Calls for a leader epoch that this node has not reached yet. */
   readonly waits: LeaderWaits;
   isDraining(): boolean;
+  onException(fields: Readonly<Record<string, unknown>>, error: unknown): void;
   onStarted(connection: ServedGateway): void;
   onClosed(connection: ServedGateway): void;
 }
@@ -41,7 +42,7 @@ const stopping: Failure = { error: 'leader-not-available', message: 'the leader 
 const unread: Failure = { error: 'overloaded', message: 'the connection to the leader has too much unread data' };
 const tooLarge: Failure = {
   error: 'limit-exceeded',
-  message: "the response is too large to pass between nodes; send the request to the group's coordinator",
+  message: "the response is too large to pass between nodes; send the request to the coordinator's node",
 };
 
 let connectionsCount = 0;
@@ -69,7 +70,7 @@ export class ServedGateway {
     // Batches are held back well below this limit, so only a gateway that ignores its responses reaches it.
     const unsentSizeMax = 4 * window.readSizeMax + frameSizeMax;
     this.#channel = new Channel(socket, { frameSizeMax, unsentSizeMax }, ports, {
-      onMessage: (header, batch) => this.#onMessage(header, batch),
+      onMessage: (header, batch) => this.#guard(header, () => this.#onMessage(header, batch)),
       onDrain: () => this.#watches.sendPostponed(),
       onClose: (reason) => this.#onClosed(reason),
     });
@@ -82,6 +83,17 @@ export class ServedGateway {
 
   close(reason: string): void {
     this.#channel.close(reason);
+  }
+
+  /** After an exception it is unknown whether the call will get a response, so the connection closes and fails it. */
+  #guard({ method }: { readonly method?: unknown }, handle: () => boolean): boolean {
+    try {
+      return handle();
+    } catch (error) {
+      this.#ports.onException({ nodeId: this.nodeId, method }, error);
+      this.close('a call failed with an exception');
+      return true;
+    }
   }
 
   #onMessage(header: Header, batch: Uint8Array): boolean {
@@ -117,7 +129,7 @@ export class ServedGateway {
 
   #wait(call: Call, batch: Uint8Array): void {
     const onExpired = () => this.#respond(call, batch.length, failed(notLeaderYet));
-    const resume = () => this.#isClosed || this.#tryStart(call, batch);
+    const resume = () => this.#isClosed || this.#guard(call, () => this.#tryStart(call, batch));
     this.#ports.waits.add(this.#keyOf(call.target), { resume, limit: { waitMs: roleWaitMs, size: batch.length, onExpired } });
   }
 
@@ -156,17 +168,18 @@ export class ServedGateway {
   #start(call: Call, routed: RoutedPartition): void {
     const { handle } = routed.route;
     const respond = (result: Result<unknown, Failure>) => this.#respond(call, 0, result);
-    const respondForGroup = (result: Result<unknown, Failure>) => respond(this.#ifSendable(result));
+    const respondIfSendable = (result: Result<unknown, Failure>) => respond(this.#ifSendable(result));
     const forward = (start: (port: ShardPort, done: typeof respond) => SubmitStatus) => routed.calls.call(start, respond);
     if (call.method === 'watch') this.#watches.add(call.id, routed, respond);
     else if (call.method === 'writeMarker') writeMarker(routed, call.marker, respond);
-    else if (call.method === 'coordinate') this.#ports.coordinators.send(call.call, respond);
+    else if (call.method === 'coordinate')
+      this.#ports.coordinators.send(call.call, call.call.operation === 'list' ? respondIfSendable : respond);
     else if (call.method === 'share') this.#share(call, call.call);
     else if (call.method === 'openTransactions') listOpenHere(this.#ports.routing, respond);
     else if (call.method === 'groupOperation' || call.method === 'listGroups')
-      this.#ports.groupRouting.serve(call, respondForGroup);
+      this.#ports.groupRouting.serve(call, respondIfSendable);
     else if (call.method === 'commitOffsets' || call.method === 'fetchOffsets')
-      this.#ports.groupOffsets.serve(call, respondForGroup);
+      this.#ports.groupOffsets.serve(call, respondIfSendable);
     else if (call.method === 'find') forward((port, done) => port.find(handle, call.timestampMs, done, call.isolation));
     else if (call.method === 'epochEnd') forward((port, done) => port.epochEnd(handle, call.epoch, done));
     else if (call.method === 'describe') forward((port, done) => port.describe(handle, done));

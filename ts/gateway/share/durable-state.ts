@@ -34,6 +34,7 @@ export class DurableState {
   #stateEpoch = 0;
   #storedVersion = 0;
   #isWriting = false;
+  #abandonedFor: Failure | undefined;
   /** The callbacks of the next write. */
   #waiting: Done<undefined>[] = [];
 
@@ -69,6 +70,11 @@ export class DurableState {
     if (!this.#isWriting) this.#start(window);
   }
 
+  /** Fails the writes that have not started, because the window can no longer be trusted. */
+  abandon(failure: Failure): void {
+    this.#abandonedFor = failure;
+  }
+
   #start(window: InFlightWindow): void {
     const waiting = this.#waiting;
     this.#waiting = [];
@@ -80,7 +86,8 @@ export class DurableState {
       const result = written.ok ? written : failed(writeFailureOf(written.error, this.#key));
       for (const done of waiting) done(result);
       this.#isWriting = false;
-      if (this.#waiting.length > 0) this.#start(window);
+      if (this.#abandonedFor !== undefined) for (const done of this.#waiting.splice(0)) done(failed(this.#abandonedFor));
+      else if (this.#waiting.length > 0) this.#start(window);
     });
   }
 }

@@ -19,6 +19,8 @@ export interface LogRead {
   readonly rules: WindowRules;
   /** Called once the batches have been read, because a lock starts when its records are delivered. */
   claim(): Claim;
+  /** Runs the change of the window, and turns an exception into a failure. */
+  guard<T>(change: () => Result<T, Failure>): Result<T, Failure>;
 }
 
 interface Batch extends BatchSpan {
@@ -49,7 +51,7 @@ export class LogReader {
       (port, onRead) => port.read(route.handle, read.from, sizeMax, onRead, false, read.isolation),
       (result) => {
         const visible = result.ok ? withoutAborted(result.value) : result;
-        if (visible.ok) done(this.#acquireFrom(read, visible.value));
+        if (visible.ok) done(read.guard(() => this.#acquireFrom(read, visible.value)));
         else if (visible.error.error === 'offset-out-of-range') this.#skipDeleted(read, done);
         else done(visible);
       },
@@ -71,15 +73,14 @@ export class LogReader {
   }
 
   /** Continues at the log start offset, after retention or DeleteRecords has passed the group. */
-  #skipDeleted({ window, from }: LogRead, done: Done): void {
+  #skipDeleted({ window, from, guard }: LogRead, done: Done): void {
     const { calls, route } = this.#routed;
     calls.call<PartitionDescription>(
       (port, onDescribed) => port.describe(route.handle, onDescribed),
       (described) => {
         if (!described.ok) return done(described);
         if (described.value.logStart <= from) return done(failed({ error: 'offset-not-available' }));
-        window.skip(from, described.value.logStart - 1);
-        done(ok(undefined));
+        done(guard(() => ok(void window.skip(from, described.value.logStart - 1))));
       },
     );
   }

@@ -22,6 +22,7 @@ export interface SharePartitionPorts {
   readonly copy: CopyInto;
   readonly count: CountRecords;
   configOf(groupId: string): GroupConfig;
+  onException(fields: Readonly<Record<string, unknown>>, error: unknown): void;
 }
 
 type Done<T> = (result: Result<T, Failure>) => void;
@@ -35,6 +36,7 @@ interface Acquirer {
 /** How often a share partition confirms its state epoch, or closes if no member has used it. */
 export const reviewIntervalMs = 10_000;
 const retryDelayMs = 500;
+const internal: Failure = { error: 'internal' };
 
 export function notHeld(offset: number): Failure {
   const message = `the member does not hold offset ${offset}: its lock has expired, or the partition has a new leader`;
@@ -131,8 +133,11 @@ export class SharePartition implements TailFollower {
     const window = this.#window;
     const version = window?.version;
     const lock = this.#newLock(memberId);
-    const offset = window === undefined ? acknowledgements[0]?.first : window.acknowledge(acknowledgements, lock, this.#config);
-    if (offset !== undefined) done(failed(notHeld(offset)));
+    const applied = this.#guard('acknowledge', () => {
+      const offset = window === undefined ? acknowledgements[0]?.first : window.acknowledge(acknowledgements, lock, this.#config);
+      return offset === undefined ? ok(undefined) : failed(notHeld(offset));
+    });
+    if (!applied.ok) done(applied);
     else if (window?.version !== version) this.#onChanged(done);
     else done(ok(undefined));
     this.#watchLock(lock.endMs);
@@ -142,9 +147,9 @@ export class SharePartition implements TailFollower {
   release(memberId: string, done: Done<undefined>): void {
     this.#members.remove(memberId);
     const version = this.#window?.version;
-    this.#window?.release(memberId, this.#config);
-    if (this.#window?.version !== version) this.#onChanged(done);
-    else done(ok(undefined));
+    const released = this.#guard('release', () => ok(void this.#window?.release(memberId, this.#config)));
+    if (released.ok && this.#window?.version !== version) this.#onChanged(done);
+    else done(released);
   }
 
   close(failure: Failure | undefined): void {
@@ -159,6 +164,19 @@ export class SharePartition implements TailFollower {
     this.#onClosed();
     this.#serveAcquirers();
     this.waiters.close();
+  }
+
+  /** An exception may leave the window half changed. The next share partition starts from the last state that was stored. */
+  #guard<T>(operation: string, change: () => Result<T, Failure>): Result<T, Failure> {
+    try {
+      return change();
+    } catch (error) {
+      const { topic, route } = this.#routed;
+      this.#ports.onException({ operation, group: this.#groupId, topic: topic.name, partition: route.partition }, error);
+      this.#durable.abandon(internal);
+      this.close(internal);
+      return failed(internal);
+    }
   }
 
   get #config(): GroupConfig {
@@ -212,7 +230,7 @@ export class SharePartition implements TailFollower {
       return { ...limits, lock };
     };
     const read = { ...limits, window, from, end: this.#visibleEnd(config), isolation: config.shareIsolationLevel };
-    this.#reader.acquire({ ...read, rules: config, claim }, (result) => {
+    this.#reader.acquire({ ...read, rules: config, claim, guard: (change) => this.#guard('acquire', change) }, (result) => {
       // The shard's reply holds a lease until this callback returns, and the next read takes one of its own.
       queueMicrotask(() => {
         this.#isReading = false;
@@ -260,7 +278,7 @@ export class SharePartition implements TailFollower {
     const window = this.#window;
     if (window === undefined) return;
     const { version } = window;
-    window.expire(this.#ports.clock.monotonicMs(), this.#config);
+    if (!this.#guard('expire', () => ok(window.expire(this.#ports.clock.monotonicMs(), this.#config))).ok) return;
     this.#lockAlarmMs = Number.POSITIVE_INFINITY;
     this.#watchLock(window.nextLockEndMs);
     if (window.version !== version) this.#onChanged(() => undefined);

@@ -117,7 +117,7 @@ test('a new topic is assigned in slices when that takes long', async () => {
 
 test('a new topic is not assigned to more groups than fit in memory', async () => {
   const { harness, reassignedCount } = await tenGroups(20_000);
-  harness.cluster.setTopic('orders', 5_000);
+  harness.cluster.setTopic('orders', 500);
   harness.clock.advance(1_000);
   expect(reassignedCount()).toBe(2);
 });

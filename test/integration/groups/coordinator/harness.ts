@@ -6,6 +6,7 @@ import { createMetricsBuffer } from '../../../../ts/metrics/buffer.js';
 import type { GroupOperation, GroupOperations, JoinRequest } from '../../../../ts/model/group-requests.js';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
+import { failOnInternalError } from '../../../support/internal-errors.js';
 import { MemoryLog } from './memory-log.js';
 import { expectOk, type PendingResponse } from './scenario.js';
 
@@ -25,6 +26,7 @@ export class Harness {
   readonly notes: string[] = [];
   readonly settings: CoordinatorSettings;
   runtime: GroupRuntime;
+  expectsExceptions = false;
   #seed = 0;
 
   constructor(settings: Partial<CoordinatorSettings> = {}, prepare: (log: MemoryLog) => void = () => undefined) {
@@ -44,7 +46,10 @@ export class Harness {
     const { log, cluster, clock, settings } = this;
     const note = (fields: object, text: string) => void this.notes.push(`${JSON.stringify(fields)} ${text}`);
     const debug = { debug: note, info: note };
-    const onProblem = (problem: string) => this.problems.push(problem);
+    const onProblem = (problem: string) => {
+      if (!this.expectsExceptions) failOnInternalError(problem);
+      this.problems.push(problem);
+    };
     const options = { log, cluster, clock, random, settings, counters: newCounters(), onProblem, debug };
     return new GroupRuntime({ partition: 0, partitionsCount: 1, isReplicated: false, ...options });
   }

@@ -292,12 +292,6 @@ test('counts only one of several large protocols toward the group size', () => {
   expect(errorOf(scenario.member({ protocols: [...offered, ...many] }).join())).toBe('group-max-size-reached');
 });
 
-test('applies the normal size limit to a member with very many protocols', () => {
-  const protocols = Array.from({ length: 200_000 }, (_, index) => ({ name: `p${index}`, metadata: bytes('') }));
-  expect(errorOf(new Scenario().member({ protocols }).join())).toBe('none');
-  expect(errorOf(new Scenario({ groupSizeMax: 1 << 18 }).member({ protocols }).join())).toBe('group-max-size-reached');
-});
-
 test('a group above a lowered size limit drops the members that rejoin last', () => {
   const before = new Scenario({ initialRebalanceDelayMs: 1_000 });
   const members = [before.member(), before.member(), before.member()];

@@ -4,6 +4,7 @@ import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
 import type { GroupOperation, GroupOperations, GroupResponse, JoinResult } from '../../../../ts/model/group-requests.js';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
+import { failOnInternalError } from '../../../support/internal-errors.js';
 import { flushMicrotasks, newCounters } from './harness.js';
 import { MemoryLog, toPlainState } from './memory-log.js';
 import { bytes, text } from './scenario.js';
@@ -104,7 +105,7 @@ export class RandomMembers {
       random,
       settings,
       counters: newCounters(),
-      onProblem: () => undefined,
+      onProblem: failOnInternalError,
     });
   }
 

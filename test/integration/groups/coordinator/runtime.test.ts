@@ -353,7 +353,7 @@ test('rejects commits above the memory limit until memory is freed', async () =>
   const again = harness.commit('g', 2, 11);
   harness.log.settle();
   await flushMicrotasks();
-  expect(pending.filter((each) => errorOf(each) === 'policy-violation')).toHaveLength(4);
+  expect(pending.filter((each) => errorOf(each) === 'policy-violation')).toHaveLength(6);
   expect([errorOf(newcomer), errorOf(removed), errorOf(again)]).toEqual(['policy-violation', 'none', 'none']);
 });
 

@@ -288,3 +288,15 @@ describe('limits', () => {
     expect(await world.acknowledge('one', 0, 0, 'accept')).toBe('ok');
   });
 });
+
+test('an exception closes only its share partition, which starts again from the stored state', async () => {
+  const world = await worldWith(['ab']);
+  const logged: object[] = [];
+  world.onException = (fields) => logged.push(fields);
+  world.onRecords = (event) => event === 'accepted' && JSON.parse('');
+  await world.fetch('one');
+  expect(await world.acknowledge('one', 0, 0, 'accept')).toBe('internal');
+  expect(logged).toEqual([{ operation: 'acknowledge', group: groupId, topic: 't', partition: 0 }]);
+  await world.advance(1_000);
+  expect(await world.fetch('one')).toEqual(['a/1', 'b/1']);
+});

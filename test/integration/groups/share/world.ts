@@ -57,7 +57,8 @@ export class Leader {
       deadlines,
       clock,
       copy: (target, at, source) => target.set(source, at),
-      count: () => undefined,
+      count: (event) => world.onRecords(event),
+      onException: (fields, error) => world.onException(fields, error),
       configOf: () => world.config,
       ...(limits && { limits }),
     });
@@ -84,6 +85,10 @@ export class World {
   readonly calls: StateCall[] = [];
   /** While this is set, `settle` leaves the coordinator's appends in flight. */
   isDiskHeld = false;
+  onRecords = (_event: string): void => undefined;
+  onException = (_fields: object, error: unknown): void => {
+    throw error;
+  };
 
   readonly store: StateStore = {
     forward: (operation, request, done) => {
