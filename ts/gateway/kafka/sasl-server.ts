@@ -15,6 +15,7 @@ import type { SaslMechanism } from '../../model/security/login-config.js';
 import { parseBearer, parsePlain } from '../../security/sasl-messages.js';
 import type { LoginSettings } from '../../security/settings.js';
 import { clientName } from '../client-name.js';
+import { watchRequest } from '../requests/queue.js';
 
 export interface SaslPorts {
   readonly authenticator: Authenticator;
@@ -98,7 +99,8 @@ export class SaslServer {
     this.#state = { step: 'checking' };
     // No mechanism accepts an empty message, so the authenticator rejects and reports unreadable ones too.
     const isReadable = bytes.length <= this.#ports.settings.requestSizeMax && isUtf8(bytes);
-    void this.#check(state, isReadable ? Buffer.from(bytes).toString() : '').then((result) => done(this.#advance(state, result)));
+    const checked = this.#check(state, isReadable ? Buffer.from(bytes).toString() : '');
+    watchRequest(checked.then((result) => done(this.#advance(state, result))));
   }
 
   /** Ends the exchange in progress without a login, and accepts no other. */

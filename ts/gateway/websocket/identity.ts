@@ -12,6 +12,7 @@ import {
   callerWithoutCredentials,
 } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
+import { watchRequest } from '../requests/queue.js';
 
 type IdentityPorts = Pick<Operations, 'authorizer' | 'authenticator' | 'node' | 'clock'>;
 
@@ -66,7 +67,7 @@ export class ConnectionIdentity {
     const client = { protocol: 'websocket', host } as const;
     const finish = (result: CallerResult) => done(result.ok ? this.#adopt(result.value) : result.error);
     if (wire === null) finish(callerWithoutCredentials(this.#ports, client, this.#transport));
-    else void callerWithCredentials(this.#ports, client, credentialsOf(wire)).then(finish);
+    else watchRequest(callerWithCredentials(this.#ports, client, credentialsOf(wire)).then(finish));
   }
 
   /** Replaces the login with that of a newer token. */
