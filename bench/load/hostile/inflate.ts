@@ -23,6 +23,8 @@ export interface Scene {
   readonly prefix: string;
   /** The node's `request.elements.max`. */
   readonly elementsMax: number;
+  /** How much of that limit a list fills. It is less if a protocol counts more, or has a lower limit on bytes. */
+  readonly share?: number;
 }
 
 export const inflations = [
@@ -96,18 +98,13 @@ class Builder {
     this.#scene = scene;
     this.#target = target;
     this.#inflation = inflation;
-    // Any field may count as an element in some protocol, so this stays below the limit in all of them.
-    const itemSize = [...fieldsOf(root, '')].filter(
-      ([path, { kind }]) => path.startsWith(`${target}[]`) && kind !== 'number',
-    ).length;
-    const fitting = (0.9 * scene.elementsMax) / (itemSize + 0.25) / (inflation === 'nested' ? 2 : 1);
+    // Any field but a number may count as an element. A map's entry has a key too.
+    const fields = new Map(fieldsOf(root, ''));
+    const inItem = [...fields].filter(([path, { kind }]) => path.startsWith(`${target}[]`) && kind !== 'number');
+    const itemSize = Math.max(1, inItem.length) + (fields.get(target)?.kind === 'map' ? 2 : 0);
     const depth = inflation === 'nested' ? target.split('[]').length : 1;
-    this.#count =
-      inflation === 'huge'
-        ? scene.elementsMax + 1
-        : inflation === 'empty'
-          ? 0
-          : Math.floor(Math.min(fitting, 0.9 * scene.elementsMax) ** (1 / depth));
+    const fitting = Math.floor((((scene.share ?? 0.85) * scene.elementsMax) / itemSize) ** (1 / depth));
+    this.#count = inflation === 'huge' ? scene.elementsMax + 1 : inflation === 'empty' ? 0 : fitting;
   }
 
   /** `index` is set within a list whose items differ. */

@@ -79,7 +79,7 @@ export function loadClientMessage(protoDirectory: string): protobuf.Type {
 export function webSocketRequests(message: protobuf.Type, scene: Scene): readonly HostileRequest[] {
   const bodies = message.fieldsArray.filter(({ partOf }) => partOf?.name === 'body');
   const inflated = bodies.flatMap((field) =>
-    requestsOf('websocket', field.name, protoField(field), { ...scene, idEncoding: 'base64' }, (value) => {
+    requestsOf('websocket', field.name, protoField(field), { ...scene, idEncoding: 'base64', share: 0.35 }, (value) => {
       return { bytes: message.encode({ requestId: field.name === 'credit' ? 0 : 1, [field.name]: value }).finish() };
     }),
   );
@@ -149,7 +149,7 @@ function routeRequests(route: string, { parameters, requestBody }: Operation, sc
     );
     return { target: `${target}?${new URLSearchParams(query)}`, bytes: Buffer.from(JSON.stringify(value.body) ?? '') };
   };
-  const inflated = requestsOf('http', route, { kind: 'struct', fields }, scene, encode);
+  const inflated = requestsOf('http', route, { kind: 'struct', fields }, { ...scene, share: 0.4 }, encode);
   if (content === undefined) return inflated;
   // In place of each string, and of the whole body.
   const deep = inflated.filter(
