@@ -164,6 +164,7 @@ export class GatewaySubsystem {
         options.metricsBuffers,
       ),
       clock,
+      nextTurn: setImmediate,
       copy: options.copy,
       recordWork,
       connectionLimiter,

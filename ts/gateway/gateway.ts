@@ -95,6 +95,8 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   readonly cluster: ClusterWatch;
   readonly node: NodeView;
   readonly clock: SystemClock;
+  /** Runs a callback after the event loop's pending events. */
+  readonly nextTurn: (callback: () => void) => void;
   readonly copy: CopyInto;
   readonly recordWork: RecordProcessor;
   readonly connectionLimiter: ConnectionLimiter;
@@ -232,7 +234,6 @@ export class Gateway implements Deadline {
     this.#scheduler = new RequestScheduler(settings.requests, {
       ...ports,
       authorizer: operations.authorizer,
-      nextTurn: setImmediate,
       count: this.#metrics.requestCosts,
     });
     this.#proxyServer = new ProxyServer(settings, {

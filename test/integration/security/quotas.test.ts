@@ -41,7 +41,7 @@ function newNode(values: QuotaValues) {
     const events: (number | 'writable')[] = [];
     const ports = {
       start: (bytes: Uint8Array) => events.push(bytes[0] ?? 0),
-      run: (work) => work(),
+      run: (work: () => void) => work(),
       onWritable: () => events.push('writable'),
     };
     const throttle = new MessageThrottle(connect().quota, { clock, count, budget, ...ports });

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { mapBounded, mapInSteps } from '../../../ts/gateway/operations/map-bounded.js';
 import { inRequest, RequestQueue } from '../../../ts/gateway/requests/queue.js';
-import { quietScheduler } from '../../../ts/gateway/requests/scheduler.fixture.js';
 import type { RequestSettings } from '../../../ts/gateway/requests/scheduler.js';
 import { BrokenInvariant, StorageFault } from '../../../ts/model/assert.js';
 import type { ClusterView } from '../../../ts/model/ports.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
+import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
 
 /** A thread whose turns and clock the test drives. Its cluster has 1,000 partitions. */
 function newThread(settings: Partial<RequestSettings> = {}) {

@@ -9,7 +9,6 @@ import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import { Transactions } from '../../../ts/gateway/operations/transactions.js';
-import { quietScheduler } from '../../../ts/gateway/requests/scheduler.fixture.js';
 import { Routing } from '../../../ts/gateway/routing.js';
 import { defaultLimits } from '../../../ts/gateway/settings.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
@@ -32,6 +31,7 @@ import { quietLoginOperations } from '../../support/gateway/login.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { newProduce } from '../../support/gateway/produce-operation.js';
+import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';
 
 // Fuzzes a WebSocket connection with arbitrary messages. Nothing may throw, all output must be valid messages, each request

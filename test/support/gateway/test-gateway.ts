@@ -188,6 +188,7 @@ export class TestGateway {
         cluster: this.cluster,
         clock: this.clock,
         copy: (target, at, source) => target.set(source, at),
+        nextTurn: setImmediate,
         recordWork,
         connectionLimiter,
         ...(this.#sockets === undefined ? {} : { webSockets: this.#sockets }),

@@ -3,11 +3,11 @@ import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
 import { KafkaFastPath } from '../../../ts/gateway/kafka/fast-path.js';
 import { KafkaServer as Server } from '../../../ts/gateway/kafka/server.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
-import { quietScheduler } from '../../../ts/gateway/requests/scheduler.fixture.js';
 import { parseAddress } from '../../../ts/model/quantities.js';
 import { anonymous } from '../../../ts/model/security/principal.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
+import { quietScheduler } from '../gateway/quiet-scheduler.js';
 import { KafkaHarness } from './harness.js';
 
 const none = () => undefined;

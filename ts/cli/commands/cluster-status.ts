@@ -11,7 +11,7 @@ import { requestScrub } from '../cluster/scrub-page.js';
 import { quorumCells, type StatusReport, stateOf, statusPage } from '../cluster/status-page.js';
 import { defineCommand } from '../command.js';
 
-const reachTimeoutMs = 1_000;
+const reachTimeoutMs = 3_000;
 
 export const command = defineCommand({
   summary: "Show the cluster's nodes, controller and unhealthy partitions, and the status of the node at --bootstrap",

@@ -68,7 +68,7 @@ function callerFromLogin(result: LoginResult): CallerResult {
 const anyResource = undefined;
 
 /** Whether the principal may perform at least one operation on at least one resource. */
-export function hasAnyPermission(authorizer: Authorizer, principal: Principal): boolean {
+function hasAnyPermission(authorizer: Authorizer, principal: Principal): boolean {
   return resourceTypes.some((resourceType) =>
     aclOperations.some(
       (operation) => operation !== 'all' && authorizer.allows(principal, { operation, resourceType, resourceName: anyResource }),

@@ -49,6 +49,9 @@ if (isMainThread) {
     serve: () => ({ status: 200, headers: {}, body: '' }),
     rejected: () => undefined,
     countRejection: () => undefined,
+    onException: (error) => {
+      throw error;
+    },
     onFault: (error) => {
       throw error;
     },

@@ -1,6 +1,6 @@
-import type { Authorizer } from '../../model/security/authorizer.js';
-import { defaultSettings } from '../settings.js';
-import { RequestScheduler, type RequestSettings, type SchedulerPorts } from './scheduler.js';
+import { RequestScheduler, type RequestSettings, type SchedulerPorts } from '../../../ts/gateway/requests/scheduler.js';
+import { defaultSettings } from '../../../ts/gateway/settings.js';
+import type { Authorizer } from '../../../ts/model/security/authorizer.js';
 
 const noop = () => undefined;
 const raise = (error: unknown) => {
