@@ -199,8 +199,10 @@ export class ControlPlane {
       });
     this.#time = time;
     const reportsOf = (name: PartitionName) => this.#elections.reportsOf(name);
+    const pendingElections = () => this.#elections.pending();
     const onException = (command: string, error: unknown) => this.#log.onException(command, error);
-    const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, own, reportsOf, onException });
+    const hooks = { own, reportsOf, pendingElections, onException };
+    const controller = new Controller({ replica, links, clock, settings, capacity: 2 * capacity, ...hooks });
     const client = new ControllerClient(raft, links, controller, 2 * capacity, ticksIn(timeouts.controllerWaitMs));
     const publisher = new MetadataPublisher(
       { nodeId, shardsCount: description.shardsCount, clock },

@@ -1,8 +1,9 @@
 // The cluster's health as operators see it. REST, the WebSocket protocol, the CLI, the console and /metrics all use these rules.
 
 import type { ClockStatus } from './clocks.js';
-import { type Departure, type NodeState, noNode, type QuorumDescription } from './cluster.js';
+import { type Departure, type NodeState, noNode, type PendingElection, type QuorumDescription } from './cluster.js';
 import type { ClusterView, PartitionRoute, TopicRoute } from './ports.js';
+import { durationText } from './quantities.js';
 import { replicationFactorOf, requiredIsrCount } from './reassignment.js';
 
 /**
@@ -80,13 +81,13 @@ export interface ClusterStatus {
   /** Undefined if there is no controller, or if it did not respond in time. */
   readonly quorum: QuorumStatus | undefined;
   readonly counts: PartitionCounts & { readonly topics: number };
-  /** At most 100 of the partitions that are not healthy, worst first. */
-  readonly unhealthy: readonly (PartitionStatus & { readonly topic: string })[];
+  /** At most 100 of the partitions that are not healthy, worst first. Only REST gives the `reason` why one is offline. */
+  readonly unhealthy: readonly (PartitionStatus & { readonly topic: string; readonly reason?: string | undefined })[];
   /** Only REST reports the clocks. */
   readonly clocks?: ClockStatus | undefined;
 }
 
-const unhealthyMax = 100;
+export const unhealthyMax = 100;
 
 function healthOf({ minInSyncReplicas }: TopicRoute, route: PartitionRoute): PartitionHealth {
   const { leader, replicas, isr, offlineReason } = route;
@@ -135,8 +136,20 @@ export function clusterStatus(view: ClusterView, quorum: QuorumDescription | und
     nodes: nodeStatuses(view),
     quorum: quorum && quorumStatus(quorum),
     counts: { topics: topics.length, ...countPartitions(view) },
-    unhealthy: worstPartitions(topics),
+    unhealthy: worstPartitions(topics).map((status) =>
+      status.leaderId === noNode && quorum?.elections ? { ...status, reason: whyLeaderless(status, quorum.elections) } : status,
+    ),
   };
+}
+
+function whyLeaderless({ topic, partition }: ClusterStatus['unhealthy'][number], elections: readonly PendingElection[]): string {
+  const election = elections.find((each) => each.topic === topic && each.partition === partition);
+  if (election === undefined) return 'no running node has reported a copy of it';
+  const { absent, remainingMs } = election;
+  const awaited = absent.length === 0 ? 'its other replicas' : `node ${absent.join(' and ')}`;
+  if (remainingMs !== undefined)
+    return `its running replicas have crashed; waits ${durationText(remainingMs)} more for ${awaited}`;
+  return `its running replicas lack records; waits for ${absent.length === 0 ? '' : `${awaited} or `}an unclean election`;
 }
 
 function nodeStatuses(view: ClusterView): readonly NodeStatus[] {

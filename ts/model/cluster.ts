@@ -66,6 +66,18 @@ export interface QuorumDescription {
   readonly quorumEpoch: number;
   readonly commitIndex: number;
   readonly members: readonly QuorumMember[];
+  /** The first 100, by topic name. A controller of an older release does not say. */
+  readonly elections?: readonly PendingElection[] | undefined;
+}
+
+/** An offline partition that has a running replica, but waits for others before it elects a leader. */
+export interface PendingElection {
+  readonly topic: string;
+  readonly partition: number;
+  /** The nodes that may have committed records, and have not reported their logs. */
+  readonly absent: readonly number[];
+  /** Undefined if only those nodes or an operator can end the wait. */
+  readonly remainingMs: number | undefined;
 }
 
 export interface LeaderElectionRequest {

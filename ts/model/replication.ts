@@ -87,4 +87,6 @@ export interface ReplicaLogEnd extends PartitionName {
   readonly end: number;
   /** Where the last few epochs before `leaderEpoch` end in this log. Older releases do not say. */
   readonly earlierEpochs?: readonly { readonly leaderEpoch: number; readonly end: number }[] | undefined;
+  /** The replica's last start found bytes of its log missing. */
+  readonly hadHoles?: boolean | undefined;
 }

@@ -28,6 +28,7 @@ function setUp(...handles: readonly number[]) {
       lastBatchEpoch: 1,
       durability: 'fsync',
       isDamaged: false,
+      hadHoles: false,
       ...counts,
     } as const;
   };

@@ -136,8 +136,8 @@ export class Roles {
       const handle = this.#byName.get(keyOf({ topicId, partition }))?.handle;
       const state = handle === undefined ? undefined : this.#ports.store.partition(handle);
       if (handle === undefined || state === undefined) return { topicId, partition, leaderEpoch: -1, end: 0 };
-      const leaderEpoch = state.lastBatchEpoch;
-      return { topicId, partition, leaderEpoch, end: state.end, earlierEpochs: this.#epochsBefore(handle, leaderEpoch) };
+      const { lastBatchEpoch: leaderEpoch, end, hadHoles } = state;
+      return { topicId, partition, leaderEpoch, end, hadHoles, earlierEpochs: this.#epochsBefore(handle, leaderEpoch) };
     });
   }
 

@@ -35,6 +35,8 @@ pub struct BindingPartition {
     #[napi(ts_type = "'fsync' | 'buffered'")]
     pub durability: String,
     pub is_damaged: bool,
+    /// Recovery found bytes of the log missing, so `end` may include records that this replica does not have.
+    pub had_holes: bool,
     /// Total size of the segments, in bytes.
     pub size: f64,
     pub segments_count: u32,
@@ -62,6 +64,7 @@ pub fn describe(store: &Store, handle: u32) -> Option<BindingPartition> {
         local_durable_offset: exact(partition.local_durable_offset().0),
         durability: durability_name(partition.durability).to_owned(),
         is_damaged: partition.is_quarantined(),
+        had_holes: !partition.segments_with_holes.is_empty(),
         size: exact(partition.size()),
         segments_count: partition.segments.len() as u32,
         generation: exact(partition.generation().0),

@@ -1,7 +1,7 @@
 //! The topic catalog: the names, ids and settings of topics in the metadata log, as read by recovery, `log append` and
 //! inspection. A topic is durable in the log before any of its directories is created (durability.md rule 12), and a
-//! deletion is durable before any is renamed (rule 10). The cluster's reducer reads the same log; records that are not about
-//! topics are skipped here.
+//! deletion is durable before any is renamed (rule 10). The cluster's reducer reads the same log; of the records that are not
+//! about topics, only the metadata version is read here.
 
 mod record;
 #[cfg(test)]
@@ -15,6 +15,7 @@ use crate::storage::journal::metadata::{encode_records, Record};
 use crate::storage::journal::superblock::{SUPERBLOCK_MAGIC, SUPERBLOCK_NAME};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::DataPaths;
+use crate::storage::types::fields::FieldReader;
 use crate::storage::types::{PartitionId, TopicId};
 pub use record::TopicRecord;
 use record::TopicTable;
@@ -41,6 +42,11 @@ pub struct ReadTopics {
 /// cannot fill the disk.
 const JOURNAL_GROWTH_MAX: u64 = 1 << 20;
 
+/// The kind of the record that raises the cluster's metadata version. Its content is that version, as a u16.
+const METADATA_VERSION_SET: u16 = 15;
+/// From this metadata version on, every controller compares logs after a crash (ts/model/metadata-features.ts).
+const COMPARES_LOGS_FROM_VERSION: u16 = 5;
+
 pub struct Topics {
     /// `None` if the catalog is read-only or the log was handed to the control plane.
     consensus: Option<Consensus>,
@@ -53,6 +59,7 @@ struct CatalogState {
     topics: TopicTable,
     /// Topics deleted by an entry that may still be rolled back. Their directories are kept.
     uncertain: BTreeSet<TopicId>,
+    metadata_version: u16,
 }
 
 impl Topics {
@@ -142,14 +149,18 @@ impl Topics {
     /// The live partitions and deleted topics, as recovery needs them.
     #[must_use]
     pub fn catalog(&self) -> Catalog {
-        let CatalogState { topics, uncertain } = &self.state;
+        let CatalogState { topics, uncertain, metadata_version } = &self.state;
         let (deleted, live): (Vec<&Topic>, Vec<&Topic>) =
             topics.by_id.values().partition(|topic| topic.is_deleted && !uncertain.contains(&topic.id));
         let mut partitions = HashMap::new();
         for topic in live {
             partitions.extend((0..topic.partitions_count).map(|index| (PartitionId { topic: topic.id, index }, topic.config)));
         }
-        Catalog { live: partitions, deleted: deleted.into_iter().map(|topic| topic.id).collect() }
+        Catalog {
+            live: partitions,
+            deleted: deleted.into_iter().map(|topic| topic.id).collect(),
+            trusts_restarted_replicas: *metadata_version < COMPARES_LOGS_FROM_VERSION,
+        }
     }
 
     /// The live topic with this name.
@@ -230,6 +241,9 @@ fn reduce(stored: &StoredLog) -> Result<CatalogState, OpenError> {
     let mut state = CatalogState::default();
     let certain = stored.known_committed_index();
     for (index, record) in stored.records().map_err(OpenError::Corrupt)? {
+        if record.kind == METADATA_VERSION_SET {
+            state.metadata_version = FieldReader::new(&record.bytes).u16().unwrap_or(0);
+        }
         let Some(change) = TopicRecord::decode(&record).map_err(OpenError::Corrupt)? else {
             // Only topic records were ever written directly to the journal, outside Raft entries.
             if stored.is_legacy {

@@ -83,6 +83,8 @@ test('an offline partition is described, and an unclean election warns and bring
   await cluster.start(second);
   await expect.poll(partition, patience).toMatchObject({ health: 'offline', leaderId: 0 });
   expect(await cli.out(['topic', 'describe', 'pair'])).toMatch(/\n +0 +- .* offline\n/);
+  const reason = `its running replicas lack records; waits for node ${first} or an unclean election`;
+  await expect.poll(() => cli.out(['cluster', 'status']), patience).toContain(reason);
   const { status, stdout, stderr } = await cli.run(['cluster', 'elect-leaders', '--unclean', '--topic', 'pair']);
   expect({ status, stderr }).toEqual({ status: 0, stderr: expect.stringContaining('lost for good') });
   expect(stdout).toMatch(new RegExp(`\\npair +0 +${second} +elected\\n`));

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { ClusterStatus } from '../../../ts/model/cluster-status.js';
 import { connect } from '../../../ts/sdk/node/index.js';
+import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster, reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
@@ -90,3 +91,15 @@ test('a wiped node is ready only when its replicas are in sync, although a parti
   const behind = unhealthy.filter((each) => each.leaderId !== 0 && each.replicas.includes(3) && !each.inSyncReplicas.includes(3));
   expect([behind, counts.offline > 0, (await started).status]).toEqual([[], true, 200]);
 }, 180_000);
+
+test('the status says how long a partition still waits for its other replica', { timeout: 180_000 }, async () => {
+  const cluster = await ProcessCluster.start(await newDirectory(), { options: ['--journal', '8MiB', '--shards', '1'] });
+  const client = await connect(cluster.gateways);
+  const { partitions } = await client.admin.createTopic('t', { partitions: 1, replicationFactor: 2 });
+  const [first = 0, second = 0] = partitions[0]?.replicas ?? [];
+  await Promise.all([client.destroy(), ...[first, second].map((nodeId) => cluster.node(nodeId).kill('SIGKILL'))]);
+  await cluster.start(first);
+  await expect
+    .poll(() => commandsAt(cluster.node(first).gateway).out(['cluster', 'status']), patience)
+    .toMatch(new RegExp(`\\nt +0 +offline .* have crashed; waits \\d min \\d+ s more for node ${second}\\n`));
+});

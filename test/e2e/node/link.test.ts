@@ -407,7 +407,7 @@ test('a replica that is not led here only describes itself', async () => {
   const description = await request((done) => port.describe(handle, done));
   expect(description).toMatchObject({ value: { highWatermark: 1, isHighWatermarkKnown: false, segmentsCount: 1 } });
   expect(subsystem.shard.roles.logEnds([0, 9].map((partition) => ({ topicId, partition })))).toEqual([
-    { topicId, partition: 0, leaderEpoch: 1, end: 1, earlierEpochs: [{ leaderEpoch: 0, end: 0 }] },
+    { topicId, partition: 0, leaderEpoch: 1, end: 1, hadHoles: false, earlierEpochs: [{ leaderEpoch: 0, end: 0 }] },
     { topicId, partition: 9, leaderEpoch: -1, end: 0 },
   ]);
   expect(subsystem.shard.endsOf(new Set([topicId]))).toEqual([{ topicId, ends: [0, 1, 1, 0] }]);

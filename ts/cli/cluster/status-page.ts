@@ -62,7 +62,7 @@ function summary({ cluster, node }: StatusReport): string {
   ];
   if (offline > 0)
     lines.push(
-      "start the nodes that hold the offline partitions; the controller's log says which partitions get a leader without them",
+      'start the nodes that hold the offline partitions',
       'if their data is gone for good: millrace cluster elect-leaders --unclean --topic NAME --partition N',
     );
   if (notOnPreferredLeader > 0)
@@ -119,11 +119,17 @@ function nodeTable(report: StatusReport): string {
 
 function unhealthyTable({ unhealthy, counts }: ClusterStatus): string {
   if (unhealthy.length === 0) return '';
-  const rows = unhealthy.slice(0, unhealthyShownMax).map(({ topic, partition, health, leaderId, replicas, inSyncReplicas }) => {
-    return [topic, partition, health, nodeIdText(leaderId), replicas.join(','), inSyncReplicas.join(',') || '-'];
+  const shown = unhealthy.slice(0, unhealthyShownMax);
+  const hasReasons = shown.some(({ reason }) => reason !== undefined);
+  const rows = shown.map(({ topic, partition, health, leaderId, replicas, inSyncReplicas, reason = '-' }) => {
+    const cells = [topic, partition, health, nodeIdText(leaderId), replicas.join(','), inSyncReplicas.join(',') || '-'];
+    return hasReasons ? [...cells, reason] : cells;
   });
   const more = counts.underReplicated + counts.offline - rows.length;
-  const table = columns(['topic', 'partition', 'health', 'leader', 'replicas', 'isr'], rows);
+  const table = columns(
+    ['topic', 'partition', 'health', 'leader', 'replicas', 'isr', ...(hasReasons ? ['why offline'] : [])],
+    rows,
+  );
   return more > 0 ? `${table}and ${more} more; see millrace topic list\n` : table;
 }
 

@@ -94,11 +94,15 @@ export function compareLogs(image: Image, name: PartitionName, all: readonly Log
     return haveTwoAgreed || allowsUncleanElection(topic.configs, image.topicDefaults) ? 'short' : 'long';
   };
 
+  // Holes can be the records of a truncation whose journal entry was lost, and no other replica could restore those. They also show
+  // which disk is the faulty one, so a candidate without holes has every committed record.
+  const whole = (logs: readonly LogEndReport[]) =>
+    present.some(({ hadHoles }) => !hadHoles) ? logs.filter(({ hadHoles }) => !hadHoles) : logs;
   // A replica that is no candidate may hold an uncommitted batch of a higher epoch in the place of committed ones. It wins only
   // if its log continues the best candidate's.
-  const contenders = present.length > 0 ? withoutOutvoted(present) : reports;
+  const contenders = present.length > 0 ? withoutOutvoted(whole(present)) : reports;
   const best = latest(contenders);
-  const longer = reports.filter((report) => continues(report, best));
+  const longer = whole(reports).filter((report) => continues(report, best));
   const winner = longer.length > 0 ? latest(longer) : best;
   const tied = (longer.length > 0 ? longer : contenders).filter(
     ({ leaderEpoch, end }) => leaderEpoch === winner.leaderEpoch && end === winner.end,

@@ -243,6 +243,21 @@ describe('comparing logs', () => {
     expect(cluster.compare(rolledBack, cluster.report(2, 4, 10), cluster.report(3, 4, 9))).toMatchObject({ longest: [1] });
   });
 
+  test('a longer log with holes wins only if no candidate without holes has reported', () => {
+    const cluster = new OnePartition();
+    cluster.restartAfterPowerCut(1, 2, 3);
+    const withHoles = { ...cluster.report(1, 4, 12), hadHoles: true };
+    expect(cluster.compare(withHoles, cluster.report(2, 4, 8), cluster.report(3, 4, 8))).toMatchObject({ longest: [2, 3] });
+    expect(cluster.compare(withHoles)).toMatchObject({ longest: [1], wait: 'long' });
+  });
+
+  test('a replica whose metadata may have been lost keeps what it truncates, although the leader was elected cleanly', () => {
+    const cluster = new OnePartition();
+    cluster.fence(1);
+    cluster.start(1, { mayHaveLostMetadata: true });
+    expect(cluster.state).toMatchObject({ leader: 2, leaderEpoch: 1, uncleanEpoch: 1 });
+  });
+
   test('a report from an earlier run does not count', () => {
     const cluster = new OnePartition();
     cluster.restartAfterPowerCut(1, 2, 3);

@@ -56,6 +56,7 @@ export class PartitionDraft {
   readonly #next: { -readonly [K in keyof PartitionImage]: PartitionImage[K] };
   #hasLeaderProposed = false;
   #epochsSkipped = 0;
+  #doubting: number | undefined;
 
   constructor(before: PartitionImage, context: PartitionContext) {
     this.#before = before;
@@ -90,6 +91,14 @@ export class PartitionDraft {
     if (!mayHaveLostRecords || !this.#next.elr.includes(nodeId)) return;
     this.#remove('elr', nodeId);
     this.#add('lastKnownElr', nodeId);
+  }
+
+  /**
+   * The metadata may have lost the entry that dropped another candidate, so this replica may hold committed records that a cleanly
+   * elected leader lacks. Unless it leads, it must keep what it truncates, as after an unclean election.
+   */
+  doubtLeader(nodeId: number): void {
+    if (this.#next.replicas.length > 1) this.#doubting = nodeId;
   }
 
   /** The replica's node has started again with an empty disk. */
@@ -212,6 +221,10 @@ export class PartitionDraft {
     if (next.leader !== noNode) this.#handOver();
     if (next.leader === noNode) this.#electIfLeaderless();
     this.#relieveLeavingLeader();
+    if (this.#doubting !== undefined && this.#doubting !== next.leader) {
+      next.uncleanEpoch = next.leaderEpoch;
+      this.touch();
+    }
     const target = next.reassignment?.target;
     if (target !== undefined && next.leader !== noNode && this.#obstacleTo(target) === undefined) this.#endReassignment(target);
     const { minInSyncReplicas, leadersWaitForCandidates } = this.#context;

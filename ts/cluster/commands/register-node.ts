@@ -23,6 +23,8 @@ export interface NodeRegistration
   readonly freshClusterId: string;
   /** The run with the previous start count synced everything, and recovery found it so. */
   readonly hasStoppedCleanly?: boolean | undefined;
+  /** Since the node last ran, a controller was elected without waiting any longer for absent voters (decision 0138). */
+  readonly mayHaveLostMetadata?: boolean | undefined;
   /** The topic defaults in the node's own settings. */
   readonly topicDefaults: TopicDefaults;
   /** `off` removes the node's recorded policy. Without a value the record stays, and keeps unsecured nodes from starting. */
@@ -49,13 +51,7 @@ export function registerNode(image: Image, registration: NodeRegistration): Deci
   const topicDefaults = hasNewDefaults ? clusterTopicDefaults(staticSettings, dynamicSettings) : image.topicDefaults;
   const records: readonly MetadataRecord[] = [
     ...(image.clusterId === undefined ? [{ type: 'cluster-named', clusterId: registration.freshClusterId } as const] : []),
-    ...endPreviousRun(
-      { ...image, nodes, topicDefaults },
-      previous,
-      node,
-      hasNewDefaults,
-      registration.hasStoppedCleanly === true,
-    ),
+    ...endPreviousRun({ ...image, nodes, topicDefaults }, previous, node, hasNewDefaults, registration),
     { type: 'node-registered', node },
     ...raised,
     ...(hasNewDefaults ? [{ type: 'topic-defaults-set', staticSettings, dynamicSettings } as const] : []),
@@ -72,7 +68,8 @@ function recordPolicy(image: Image, { nodeId, security }: NodeRegistration): rea
 }
 
 function nodeImageOf(registration: NodeRegistration, brokerEpoch: number): NodeImage {
-  const { freshClusterId: _, security: __, hasStoppedCleanly: ___, topicDefaults, rack, peer, ...rest } = registration;
+  const { freshClusterId: _, security: __, hasStoppedCleanly: ___, mayHaveLostMetadata: ____, ...described } = registration;
+  const { topicDefaults, rack, peer, ...rest } = described;
   const given = Object.values(topicDefaults).flatMap((topicDefault) => topicDefault.given);
   const settings: SettingValues = Object.fromEntries(given.map(({ name, value }) => [name, value]));
   return { ...rest, rack: rack || undefined, peer: peer || undefined, brokerEpoch, state: 'active', settings };
@@ -130,7 +127,7 @@ function endPreviousRun(
   previous: NodeImage | undefined,
   node: NodeImage,
   hasNewDefaults: boolean,
-  hasStoppedCleanly: boolean,
+  { hasStoppedCleanly = false, mayHaveLostMetadata = false }: NodeRegistration,
 ): readonly MetadataRecord[] {
   const { nodeId, startCount } = node;
   const isWiped = previous !== undefined && !isSameDisk(previous, node);
@@ -145,6 +142,7 @@ function endPreviousRun(
     const wasBuffered = settings.durability === 'buffered' || previousEpoch <= bufferedUntilEpoch;
     if (isWiped) draft.wipe(nodeId);
     else draft.restart(nodeId, isIntact ? 'clean' : wasBuffered ? 'crashed unsynced' : 'crashed');
+    if (!isWiped && mayHaveLostMetadata) draft.doubtLeader(nodeId);
   });
   if (hasNewDefaults) for (const topic of image.topics.values()) changes.reconsider(topic);
   return changes.records;

@@ -1,4 +1,4 @@
-import type { QuorumDescription } from '../../model/cluster.js';
+import type { PendingElection, QuorumDescription } from '../../model/cluster.js';
 import type { Failure } from '../../model/errors.js';
 import { hasFeature } from '../../model/metadata-features.js';
 import type { Clock } from '../../model/ports.js';
@@ -33,6 +33,7 @@ export interface ControllerPorts extends Pick<QueuePorts, 'onException'> {
   readonly settings: ControllerSettings;
   readonly capacity: number;
   readonly reportsOf: ReportsOf;
+  pendingElections(): readonly PendingElection[];
   own(): RunIdentity;
 }
 
@@ -280,7 +281,8 @@ export class Controller {
           silentMs: silentTicks === undefined ? undefined : silentTicks * tickMs,
         };
       });
-    return { controllerId: nodeOf(ownMember), quorumEpoch, commitIndex, members: members.sort((a, b) => a.nodeId - b.nodeId) };
+    members.sort((a, b) => a.nodeId - b.nodeId);
+    return { controllerId: nodeOf(ownMember), quorumEpoch, commitIndex, members, elections: this.#ports.pendingElections() };
   }
 }
 

@@ -1,4 +1,6 @@
 import type { PartitionName } from '../../model/assignment.js';
+import type { PendingElection } from '../../model/cluster.js';
+import { unhealthyMax } from '../../model/cluster-status.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
 import type { NodeRun } from '../commands/decision.js';
 import {
@@ -46,6 +48,7 @@ const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}/${partition
 /** On the controller, collects the log ends of offline partitions and times the waits of `elect-longest-logs.ts`. */
 export class LongestLogElections {
   readonly #ports: LongestLogPorts;
+  readonly #waitsMs: Readonly<Record<ElectionWait, number>>;
   #elections = new Map<string, Election>();
   #reviewedImage: Image | undefined;
   /** The nodes that have not responded yet. None is asked twice at once, so a stalled one collects no requests. */
@@ -56,9 +59,24 @@ export class LongestLogElections {
 
   constructor(ports: LongestLogPorts) {
     this.#ports = ports;
+    const { longWaitMs } = ports;
+    this.#waitsMs = { none: 0, short: Math.min(shortWaitMs, longWaitMs), long: longWaitMs, operator: Number.POSITIVE_INFINITY };
   }
 
   readonly reportsOf = (name: PartitionName): readonly LogEndReport[] => this.#elections.get(keyOf(name))?.reports ?? [];
+
+  pending(): readonly PendingElection[] {
+    const { image } = this.#ports.replica;
+    const pending = [...this.#elections.values()].flatMap(({ partition: name, reports, timer }) => {
+      const topic = image.topics.get(name.topicId)?.name;
+      const absent = compareLogs(image, name, reports)?.absent;
+      if (topic === undefined || absent === undefined || timer === undefined) return [];
+      const leftMs = Math.max(0, this.#waitsMs[timer.wait] - (this.#ticks - timer.since) * tickMs);
+      return { topic, partition: name.partition, absent, remainingMs: timer.wait === 'operator' ? undefined : leftMs };
+    });
+    pending.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));
+    return pending.slice(0, unhealthyMax);
+  }
 
   review(): void {
     const { image, raft } = this.#ports.replica;
@@ -119,8 +137,7 @@ export class LongestLogElections {
   }
 
   #elect(): void {
-    const { replica, controller, longWaitMs } = this.#ports;
-    const waitsMs = { none: 0, short: Math.min(shortWaitMs, longWaitMs), long: longWaitMs, operator: Number.POSITIVE_INFINITY };
+    const { replica, controller } = this.#ports;
     const due: Compared[] = [];
     const waiting: Compared[] = [];
     for (const election of this.#elections.values()) {
@@ -131,7 +148,7 @@ export class LongestLogElections {
       if (comparison === undefined || timer === undefined) continue;
       if (timer.wait !== 'operator' || !timer.isLogged) this.#reviewWithin(waitTicks);
       const waitedMs = (this.#ticks - timer.since) * tickMs;
-      if (waitedMs >= waitsMs[timer.wait]) due.push({ ...partition, ...comparison });
+      if (waitedMs >= this.#waitsMs[timer.wait]) due.push({ ...partition, ...comparison });
       else if (waitedMs >= shortWaitMs && !timer.isLogged) {
         timer.isLogged = true;
         waiting.push({ ...partition, ...comparison });

@@ -233,6 +233,7 @@ const decisions = {
       startCount: isCount,
       freshClusterId: isText,
       hasStoppedCleanly: optional(isBoolean),
+      mayHaveLostMetadata: optional(isBoolean),
       rack: optional(isText),
       shardsCount: isCount,
       version: isText,

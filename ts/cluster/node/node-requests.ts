@@ -43,6 +43,7 @@ const isLogEnds = listOf(
     partition: isCount,
     ...epochEnd,
     earlierEpochs: optional(listOf(shape(epochEnd))),
+    hadHoles: optional((value) => typeof value === 'boolean'),
   }),
 );
 

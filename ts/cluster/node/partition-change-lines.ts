@@ -15,12 +15,12 @@ const changeKinds: readonly ChangeKind[] = [
   {
     level: 'warn',
     text: 'partitions are led by the longest log that was found, after a crash or a recovery',
-    matches: (before, after) => after.uncleanEpoch !== before.uncleanEpoch && before.lastKnownElr.length > 0,
+    matches: (before, after) => isUncleanElection(before, after) && before.lastKnownElr.length > 0,
   },
   {
     level: 'warn',
     text: 'partitions have a new leader that may lack committed records, because no replica is known to have all of them',
-    matches: (before, after) => after.uncleanEpoch !== before.uncleanEpoch,
+    matches: isUncleanElection,
   },
   {
     level: 'warn',
@@ -54,6 +54,10 @@ export function partitionChangeLines({ before, after, touched }: Delta) {
   return [...namesByKind]
     .filter(([, names]) => names.length > 0)
     .map(([{ level, text }, names]) => ({ level, text, fields: { count: names.length, partitions: names.slice(0, namesMax) } }));
+}
+
+function isUncleanElection(before: PartitionImage, after: PartitionImage): boolean {
+  return after.uncleanEpoch > before.leaderEpoch && after.leader !== noNode;
 }
 
 function hasNoCandidate({ isr, elr, lastKnownElr }: PartitionImage): boolean {

@@ -30,6 +30,8 @@ export interface RegistrationPorts {
 /** A clean stop waits this long for each of its two steps. Without them, the other nodes fail over as after a crash. */
 const handoverWaitMs = 3000;
 const transferWaitMs = 1000;
+/** Voters skip this many terms when they stop waiting for an absent one (native/src/consensus/lost_entries.rs). */
+const termsSkipped = 100;
 
 /**
  * Keeps this node's entry in the metadata true. It compares the image with what the node knows about itself, and sends the
@@ -38,12 +40,14 @@ const transferWaitMs = 1000;
 export class Registration {
   readonly failedReplicas = new FailedReplicas();
   readonly #ports: RegistrationPorts;
+  readonly #quorumEpochAtStart: number;
   #isRequesting = false;
   #isStopping = false;
   #onTransferred: (() => void) | undefined;
 
   constructor(ports: RegistrationPorts) {
     this.#ports = ports;
+    this.#quorumEpochAtStart = ports.replica.raft.state.quorumEpoch;
   }
 
   /** This run's entry, once the node has applied it. The image then contains everything that was committed before the run. */
@@ -112,10 +116,11 @@ export class Registration {
   }
 
   #register(): void {
-    const { client, own, description, freshClusterId, onRejected } = this.#ports;
+    const { client, replica, own, description, freshClusterId, onRejected } = this.#ports;
     const { clusterId: _, quorum: __, ...run } = own();
+    const mayHaveLostMetadata = replica.raft.state.quorumEpoch - this.#quorumEpochAtStart >= termsSkipped;
     const endRequest = this.#beginRequest();
-    client.call('registerNode', { ...description, ...run, freshClusterId }, ({ result }) => {
+    client.call('registerNode', { ...description, ...run, freshClusterId, mayHaveLostMetadata }, ({ result }) => {
       endRequest();
       const isFinal = !result.ok && !['no-controller', 'timed-out', 'overloaded', 'shutting-down'].includes(result.error.error);
       if (isFinal && own().memberId === run.memberId) onRejected(result.error.message ?? result.error.error);

@@ -124,6 +124,7 @@ function Facts({ status: { clusterId, controllerId, quorum, counts } }: StatusPr
 function Unhealthy({ status: { unhealthy, counts } }: StatusProps) {
   if (unhealthy.length === 0) return null;
   const total = counts.underReplicated + counts.offline;
+  const hasReasons = unhealthy.some(({ reason }) => reason !== undefined);
   return (
     <>
       <h2>Unhealthy partitions</h2>
@@ -134,6 +135,7 @@ function Unhealthy({ status: { unhealthy, counts } }: StatusProps) {
               <Headings names={['Topic']} />
               <Headings names={['Partition']} isNumber />
               <Headings names={replicationHeadings} />
+              {hasReasons && <Headings names={['Why offline']} />}
             </tr>
           </thead>
           <tbody>
@@ -144,6 +146,7 @@ function Unhealthy({ status: { unhealthy, counts } }: StatusProps) {
                 </th>
                 <td class="number">{row.partition}</td>
                 <ReplicationCells status={row} />
+                {hasReasons && <td>{row.reason}</td>}
               </tr>
             ))}
           </tbody>

@@ -43,7 +43,10 @@ export const getCluster: Route = {
         nodes: arrayOf(nodeSchema),
         quorum: { ...quorumSchema, description: 'Absent if there is no controller, or if it did not respond within a second' },
         counts: objectOf(integers('topics', 'partitions', 'underReplicated', 'underMinIsr', 'offline', 'notOnPreferredLeader')),
-        unhealthy: { ...arrayOf(objectOf({ topic: string, ...partitionStatusFields })), description: 'At most 100, worst first' },
+        unhealthy: {
+          ...arrayOf(objectOf({ topic: string, ...partitionStatusFields, reason: string })),
+          description: 'At most 100, worst first. `reason` says why a partition has no leader, if the controller has responded',
+        },
         clocks: objectOf({
           ...integers('nodeId', 'skewMs'),
           isConfirmed: {

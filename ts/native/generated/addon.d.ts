@@ -1187,6 +1187,8 @@ export interface PartitionState {
   readonly localDurableOffset: number
   readonly durability: 'fsync' | 'buffered'
   readonly isDamaged: boolean
+  /** Recovery found bytes of the log missing, so `end` may include records that this replica does not have. */
+  readonly hadHoles: boolean
   /** Total size of the segments, in bytes. */
   readonly size: number
   readonly segmentsCount: number

@@ -23,7 +23,7 @@ pub enum EntryKind {
     /// The partition is about to be truncated to end at `offset`, which is byte `size` of segment `value`. Replay truncates
     /// there without inspecting the files, because they may hold data written after this or a later truncation.
     Truncate,
-    /// The truncation to `offset` is complete and synced. Only `buffered` partitions write this entry.
+    /// The truncation to `offset` is complete and, in a `buffered` partition, synced.
     TruncateDone,
     /// The log start offset advances to `offset`.
     LogStart,

@@ -233,7 +233,7 @@ pub struct Partition {
     pub is_paused: bool,
     /// Set if the partition was found corrupt at startup and quarantined. Every access then returns a storage error.
     pub quarantined: Option<Box<PartitionRecord>>,
-    /// Segments whose missing bytes recovery replaced with zeros (rule 44). Opening the store reports and clears them.
+    /// Segments whose missing bytes recovery replaced with zeros (rule 44). Repair does not update this list.
     pub segments_with_holes: Vec<Offset>,
     /// Repair is about to delete this damaged replica, so that it is copied again (rule 45).
     pub is_being_replaced: bool,

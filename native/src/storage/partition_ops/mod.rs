@@ -5,8 +5,8 @@
 //!   pause appends ─► drain: all appended data is durable and written ─► [keep dropped records] ─► prepare
 //!     ─► entry durable ─► change files ─► [done entry] ─► resume
 //! ```
-//! `buffered` partitions need the second entry. Their appends are not journaled, so a replay that repeated the truncation
-//! would remove data appended after it.
+//! A truncation or reset has the second entry for two reasons. Appends to a `buffered` partition are not journaled, so a replay
+//! that repeated the truncation would remove them. And if the first entry is damaged, the second shows that the files have changed.
 
 pub mod create;
 mod keeping;
@@ -565,10 +565,6 @@ impl PartitionOps {
     fn files_changed(&mut self, cx: &mut Context<'_>, handle: u32) {
         if self.running(handle).partition_op == PartitionOp::Delete {
             return self.deleted(cx, handle);
-        }
-        let state = cx.partitions.live(handle);
-        if state.durability == Durability::Fsync {
-            return self.complete_op(cx, handle);
         }
         // Without the second entry, recovery repeats the truncation at the same position.
         if cx.env.offline.is_some() {

@@ -65,6 +65,8 @@ pub struct OpenOptions {
 pub struct Catalog {
     pub live: HashMap<PartitionId, LogConfig>,
     pub deleted: HashSet<TopicId>,
+    /// The controller may be of a release that elects a restarted `fsync` replica without comparing logs.
+    pub trusts_restarted_replicas: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

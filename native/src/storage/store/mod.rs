@@ -113,7 +113,7 @@ impl Store {
                 (partition.config.retention_ms, partition.config.retention_size) = (None, None);
             }
             roles::initialize(&store.env, &mut partition);
-            let holes = std::mem::take(&mut partition.segments_with_holes);
+            let holes = partition.segments_with_holes.clone();
             let handle = store.partitions.add(partition, now.monotonic_ms);
             store.env.repair.suspects.extend(holes.into_iter().map(|segment| (handle, segment)));
         }

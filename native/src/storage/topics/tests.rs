@@ -244,6 +244,16 @@ fn a_topic_that_changes_often_does_not_fill_the_disk() {
 }
 
 #[test]
+fn restarted_replicas_are_trusted_until_metadata_version_5() {
+    let disk = disk(1);
+    assert!(open(&disk, true).unwrap().catalog().trusts_restarted_replicas);
+    for (version, is_trusted) in [(4, true), (5, false)] {
+        append(&disk, &Record { kind: 15, bytes: vec![version, 0] }, true);
+        assert_eq!(open(&disk, false).unwrap().catalog().trusts_restarted_replicas, is_trusted);
+    }
+}
+
+#[test]
 fn a_failed_change_is_not_applied() {
     let disk = disk(3);
     let mut io = SimIo::new(&disk);

@@ -7,7 +7,7 @@ use super::world::World;
 use crate::io::disk::sim::Random;
 use crate::io::BLOCK_SIZE;
 use crate::protocol::records::batch::{split_batches, BatchHeader};
-use crate::storage::journal::header::{decode_block, Incarnation};
+use crate::storage::journal::header::{decode_block, HeaderBlock, Incarnation};
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::DataPaths;
 use crate::storage::replica::NodeId;
@@ -69,13 +69,18 @@ pub fn flip_bit(world: &mut World, id: NodeId) {
     on_fault(world, id, if depth > 0 { "damaged journals" } else { "damaged checkpoints" });
 }
 
-/// The incarnation and number of each write that has entries, and its bytes.
-fn journal_writes(journal: &[u8]) -> Vec<((u64, u64), Range<u64>)> {
-    let headers = journal.chunks_exact(BLOCK_SIZE).zip((0..).step_by(BLOCK_SIZE)).filter_map(|(block, position)| {
+/// The intact header blocks of a journal, of any incarnation.
+pub fn header_blocks(journal: &[u8]) -> impl Iterator<Item = HeaderBlock> + '_ {
+    journal.chunks_exact(BLOCK_SIZE).zip((0..).step_by(BLOCK_SIZE)).filter_map(|(block, position)| {
         let incarnation =
             Incarnation { number: u64::from_le_bytes(block[8..16].try_into().ok()?), nonce: block[16..32].try_into().ok()? };
-        Some(decode_block(block, position, &incarnation)?.header).filter(|header| header.entry_count > 0)
-    });
+        decode_block(block, position, &incarnation)
+    })
+}
+
+/// The incarnation and number of each write that has entries, and its bytes.
+fn journal_writes(journal: &[u8]) -> Vec<((u64, u64), Range<u64>)> {
+    let headers = header_blocks(journal).map(|block| block.header).filter(|header| header.entry_count > 0);
     headers.map(|header| ((header.incarnation.number, header.number), header.position..header.position + header.size)).collect()
 }
 

@@ -13,7 +13,7 @@ pub mod campaign;
 mod cleaners;
 mod comparison;
 mod controller;
-mod faulty_disks;
+pub mod faulty_disks;
 mod model;
 mod network;
 mod node;

@@ -5,10 +5,12 @@ use super::fixture::{buffered, contents_of, id, Fixture, Response};
 use super::replica_fixture::{leaders_batch, role};
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::io::IoError;
+use crate::storage::journal::entry::EntryKind;
 use crate::storage::log::config::LogConfig;
 use crate::storage::replica::RoleAssignment;
 use crate::storage::types::Offset;
 use crate::storage::{OpenError, PartitionOp, StoreError};
+use crate::testing::cluster::faulty_disks::header_blocks;
 use crate::testing::sim::harness::small_log;
 use std::path::PathBuf;
 
@@ -183,6 +185,57 @@ fn a_replica_that_was_truncated_after_the_damaged_write_is_quarantined() {
     damage_batch(&fixture, 13);
     fixture.open();
     assert!(fixture.partition(id(1)).is_quarantined());
+}
+
+#[test]
+fn a_replica_keeps_no_prefix_if_the_controller_may_take_it_for_the_whole_log() {
+    let mut fixture = with_journaled_batches(6, |_| {});
+    damage_batch(&fixture, 13);
+    fixture.harness.catalog.trusts_restarted_replicas = true;
+    fixture.open();
+    assert!(fixture.partition(id(1)).is_quarantined());
+}
+
+#[test]
+fn a_replica_whose_truncation_entry_is_unreadable_has_the_records_that_it_reports_or_knows_that_it_does_not() {
+    for point in 0.. {
+        let mut fixture = follower(point, small_log());
+        fixture.assign(&role(3, 2));
+        fixture.disk.crash_after(point);
+        fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(11) });
+        for offset in 11..13 {
+            fixture.run_until_idle_or_power_loss();
+            if fixture.disk.has_power() {
+                fixture.receive(offset, 2, SIZE);
+            }
+        }
+        fixture.run_until_idle_or_power_loss();
+        let is_complete = fixture.disk.has_power();
+        if is_complete {
+            fixture.kill();
+        } else {
+            fixture.lose_power(point);
+        }
+        let journal = fixture.disk.file(&fixture.journal_path()).unwrap();
+        for block in header_blocks(&journal).filter(|block| block.entries.iter().any(|entry| entry.kind == EntryKind::Truncate)) {
+            fixture.disk.flip_bit(&fixture.journal_path(), block.header.position + 20, 0);
+        }
+        fixture.open();
+        let (files, topics) = (fixture.disk.files(), fixture.paths().topics());
+        let log = fixture.partition(id(1));
+        let is_stored = |offset: u64| {
+            let batch = leaders_batch(offset, log.epochs.epoch_of(offset as i64).unwrap(), SIZE);
+            let mut segments = files.iter().filter(|(path, _)| path.starts_with(&topics));
+            segments.any(|(_, bytes)| bytes.chunks(batch.len()).any(|stored| stored == batch))
+        };
+        assert!(
+            log.is_quarantined() || !log.segments_with_holes.is_empty() || (0..log.end.0).all(is_stored),
+            "crash point {point}"
+        );
+        if is_complete {
+            break;
+        }
+    }
 }
 
 #[test]
