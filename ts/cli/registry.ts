@@ -43,6 +43,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'connector list', load: () => import('./commands/connector-list.js') },
   { commandName: 'connector describe', load: () => import('./commands/connector-describe.js') },
   { commandName: 'connector alter', load: () => import('./commands/connector-alter.js') },
+  { commandName: 'connector adopt', load: () => import('./commands/connector-adopt.js') },
   { commandName: 'connector pause', load: () => import('./commands/connector-pause.js') },
   { commandName: 'connector resume', load: () => import('./commands/connector-resume.js') },
   { commandName: 'connector restart', load: () => import('./commands/connector-restart.js') },

@@ -36,3 +36,6 @@ export class InvalidConfigError extends RequestError {
 
 /** A conversion failed for a reason other than its record, such as an unreachable registry. The record is never dead-lettered. */
 export class DependencyError extends Error {}
+
+/** A connector lacks a grant of the worker's operator, or its owner lacks a permission. */
+export class NotGrantedError extends DependencyError {}

@@ -82,11 +82,11 @@ export class NodeAuthenticator implements Authenticator {
   }
 
   password(client: LoginClient, name: string, password: string): Promise<LoginResult> {
-    return this.#attempt(client, 'password', () => this.#passwords.check(client.host, name, password));
+    return this.#attempt(client, 'password', () => this.#passwords.check(client.relay?.origin ?? client.host, name, password));
   }
 
   token(client: LoginClient, token: string): Promise<LoginResult> {
-    return this.#attempt(client, 'token', () => this.#tokens.verify(client.host, token));
+    return this.#attempt(client, 'token', () => this.#tokens.verify(client.relay?.origin ?? client.host, token));
   }
 
   async scram(client: LoginClient, mechanism: ScramMechanism, clientFirst: string): Promise<Result<ScramChallenge, Failure>> {
@@ -150,7 +150,7 @@ export class NodeAuthenticator implements Authenticator {
     if (!attempt.ok) return this.#reject(client, mechanism, attempt.error);
     const ended = this.#sessions.endReason(attempt.value);
     if (ended !== undefined) return this.#conclude(client, mechanism, invalid(sessionEndMessages[ended]));
-    const { protocol, host, isPerRequest, expectedNames = [] } = client;
+    const { protocol, host, relay, isPerRequest, expectedNames = [] } = client;
     if (expectedNames.some((name) => name !== attempt.value.principal.name))
       return this.#conclude(
         client,
@@ -160,17 +160,19 @@ export class NodeAuthenticator implements Authenticator {
     const { principal, user } = attempt.value;
     if (isPerRequest !== true) this.#ports.count.login(mechanism, 'succeeded');
     // The user's ID tells passwords apart, and the expiry tokens and certificates.
-    else if (!this.#auditedLogins.isNew([host, mechanism, user?.id, principal.expiresAtMs, principal.name].join(), ''))
+    else if (
+      !this.#auditedLogins.isNew([host, relay?.origin, mechanism, user?.id, principal.expiresAtMs, principal.name].join(), '')
+    )
       return attempt;
-    this.#ports.audit.record({ type: 'login', protocol, mechanism, host, principal: principal.name });
+    this.#ports.audit.record({ type: 'login', protocol, mechanism, host, principal: principal.name, via: relay?.via });
     return attempt;
   }
 
-  #reject({ protocol, host }: LoginClient, mechanism: LoginMechanism, { failure, reason, name }: Rejection): LoginResult {
+  #reject({ protocol, host, relay }: LoginClient, mechanism: LoginMechanism, { failure, reason, name }: Rejection): LoginResult {
     const { count, audit, log } = this.#ports;
     const principal = name === undefined ? undefined : `User:${name}`;
     count.login(mechanism, outcomeOf(failure));
-    audit.record({ type: 'login', protocol, mechanism, host, principal, failure: reason });
+    audit.record({ type: 'login', protocol, mechanism, host, principal, via: relay?.via, failure: reason });
     log.info({ client: host, protocol, mechanism, principal, reason }, 'login failed');
     return failed(failure);
   }

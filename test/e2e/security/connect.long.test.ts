@@ -83,7 +83,10 @@ test("with TLS, logins and ACLs, a worker runs with the documented permissions a
     status: 1,
     stderr: expect.stringContaining('millrace-connect-control'),
   });
-  await client.admin.createAcls([allow('bob', 'write', 'topic', 'millrace-connect-control')]);
+  await client.admin.createAcls([
+    allow('bob', 'write', 'topic', 'millrace-connect-control'),
+    allow('bob', 'read', 'topic', 'logs'),
+  ]);
   await out([...create, ...loginAs('bob')]);
 
   writeFileSync(at('in'), 'secured\n');

@@ -158,6 +158,10 @@ export function httpCases(resources: Resources): readonly WebCase[] {
   return [
     ...publicRoutes.map((request) => needing(request)),
     posting('POST /api/v1/tokens', {}),
+    posting('POST /api/v1/connect/workers/tickets', { request: '' }, aclOf('topic', 'workers-control', 'write')),
+    ...['key', 'logins', 'checks', 'changes'].map((step) =>
+      posting(`POST /api/v1/connect/workers/${step}`, {}, aclOf('topic', 'workers-control', 'alter')),
+    ),
     ...['/metrics', '/api/v1/node', '/api/v1/cluster', '/api/v1/connections'].map((each) =>
       needing(`GET ${each}`, onCluster('describe')),
     ),

@@ -33,11 +33,12 @@ export async function requestNode(address: GatewayAddress, restRequest: RestRequ
   throw new ServerError('unknown-error', `${formatAddress(address)} returned HTTP ${status}: ${detail}`);
 }
 
-/** Returns the error if the response body is a gateway's rejection of a login, or its denial of a request about the node. */
+/** Returns the error if the response body is a gateway's rejection of a login, or its denial of a request. */
 export function accessErrorIn(body: string): MillraceError | undefined {
   const { name, message } = Object(parseJsonObject(body)?.['error']);
   if (name === 'authentication-failed' || name === 'too-many-logins') return new AuthenticationError(name, String(message));
-  return name === 'cluster-authorization-failed' ? new AuthorizationError(name, String(message)) : undefined;
+  const isDenial = name === 'cluster-authorization-failed' || name === 'topic-authorization-failed';
+  return isDenial ? new AuthorizationError(name, String(message)) : undefined;
 }
 
 export function sendRequest(

@@ -3,6 +3,7 @@ import type { Logger } from '../../connect/api/connector.js';
 import { defaultGroup } from '../../connect/control/status.js';
 import { messageOf } from '../../connect/errors.js';
 import type { ListenOptions } from '../../connect/rest/server.js';
+import { checkLimits } from '../../connect/security/access.js';
 import type { WorkerOptions } from '../../connect/worker/worker.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { formatAddress, isLoopback, parseAddress } from '../../model/quantities.js';
@@ -27,20 +28,17 @@ const workerOptions = {
     value: 'PACKAGE',
     help: 'load connectors from a file, a folder, or an npm package installed in this directory',
   },
-  'allow-path': {
-    kind: 'list',
-    value: 'DIR',
-    help: 'let connectors use files only under this directory (default: none on a secured cluster, else all)',
-  },
-  'allow-env': {
-    kind: 'list',
-    value: 'NAME',
-    help: 'let settings refer only to these variables, such as DB_* (default: all but MILLRACE_*)',
-  },
   'allow-host': {
     kind: 'list',
     value: 'HOST',
-    help: 'let connectors reach only these hosts, such as *.example.com (default: all)',
+    help: 'let connectors reach this name, pattern, address or range, such as db:5432 or *.example.com',
+  },
+  'allow-env': { kind: 'list', value: 'NAME', help: 'let settings refer to these variables, such as DB_*' },
+  'allow-secrets': { kind: 'list', value: 'DIR', help: 'let settings refer to the files under this directory' },
+  'allow-path': {
+    kind: 'list',
+    value: 'DIR',
+    help: 'let connectors use the files under this directory. Limit any grant with CONNECTOR= or User:OWNER= before it; a secured cluster allows nothing else',
   },
   'advertised-host': { kind: 'text', value: 'NAME', help: 'host name under which clients reach the REST API' },
   'listen-cert': { kind: 'text', value: 'FILE', help: 'serve the REST API over TLS, with the certificate in this PEM file' },
@@ -59,6 +57,7 @@ export const command = defineCommand({
   options: workerOptions,
   async run({ options }, terminal) {
     const listen = listenOptionsOf(options);
+    const limits = limitsOf(options);
     const { loadPlugins } = await import('../../connect/worker/load-plugins.js');
     const plugins = await loadPlugins(options.plugin).catch((error: unknown) => {
       throw new UsageError(messageOf(error));
@@ -68,7 +67,7 @@ export const command = defineCommand({
       const log = loggerOf(terminal);
       if (!isLoopback(listen.host) && (listen.tls === undefined || address.auth === undefined))
         log.warn('other hosts can reach the REST API; it needs --listen-cert for encryption, and a secured cluster for logins');
-      return runWorker({ group: options.group, cluster, listen, plugins, limits: limitsOf(options), log }, terminal);
+      return runWorker({ group: options.group, cluster, listen, plugins, limits, log }, terminal);
     });
   },
 });
@@ -119,7 +118,14 @@ function limitsOf(options: Options): WorkerOptions['limits'] {
     options['listen-key'] ?? options['listen-cert'],
   ];
   const privateFiles = credentials.flatMap((path) => (path && existsSync(path) && statSync(path).isFile() ? [path] : []));
-  return { paths: options['allow-path'], variables: options['allow-env'], hosts: options['allow-host'], privateFiles };
+  const { 'allow-path': paths, 'allow-secrets': secretPaths, 'allow-env': variables, 'allow-host': hosts } = options;
+  const limits = { paths, secretPaths, variables, hosts, privateFiles };
+  try {
+    checkLimits(limits);
+  } catch (error) {
+    throw new UsageError(messageOf(error));
+  }
+  return limits;
 }
 
 /** Writes text to a terminal, and JSON lines to anything else. */

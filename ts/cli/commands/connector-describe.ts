@@ -1,4 +1,4 @@
-import { activityOf, type ConnectorOverview, overallState } from '../../connect/control/control-client.js';
+import { activityOf, type ConnectorOverview, describeAuthor, overallState } from '../../connect/control/control-client.js';
 import { ServerError } from '../../sdk/node/index.js';
 import { jsonOption } from '../client/bootstrap.js';
 import { columns, printable } from '../client/columns.js';
@@ -20,7 +20,9 @@ export const command = defineCommand({
 });
 
 function format(connector: ConnectorOverview): string {
-  const { name, type, tasks, topics, config } = connector;
+  const { name, type, tasks, topics, config, createdBy, changedBy } = connector;
+  const authors = createdBy &&
+    changedBy && [`created by ${describeAuthor(createdBy)}`, `last changed, and owned, by ${describeAuthor(changedBy)}`];
   const rows = tasks.map((task) => [
     task.id,
     task.state,
@@ -35,6 +37,7 @@ function format(connector: ConnectorOverview): string {
   );
   return [
     `${type} ${name} is ${overallState(connector)}; topics: ${topics.join(', ') || 'none yet'}\n`,
+    ...(authors ? [authors.map((line) => `${printable(line)}\n`).join('')] : []),
     ...(rows.length > 0 ? [columns(['task', 'state', 'worker', 'records', 'dead letters', 'failures', 'activity'], rows)] : []),
     ...errors,
     columns(['setting', 'value'], Object.entries(config)),

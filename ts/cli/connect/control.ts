@@ -3,13 +3,15 @@ import {
   ConnectorRequestError,
   ControlClient,
   type GroupOverview,
+  type PostToNode,
 } from '../../connect/control/control-client.js';
 import { defaultGroup } from '../../connect/control/status.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { UnknownTopicError } from '../../sdk/node/index.js';
-import { clientOptions } from '../client/bootstrap.js';
+import { clientOptions, type GatewayAddress } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { printable } from '../client/columns.js';
+import { requestNode } from '../client/rest.js';
 import { type Command, defineCommand, type Terminal } from '../command.js';
 import type { OptionTable, OptionValues } from '../options.js';
 
@@ -28,10 +30,11 @@ export function withControl(
   terminal: Terminal,
   use: (control: ControlClient) => Promise<string>,
 ): Promise<ExitReason> {
-  return withClient(options, terminal, async (client) => {
+  return withClient(options, terminal, async (client, [address]) => {
+    const post: PostToNode = (path, body) => requestNode(address as GatewayAddress, { method: 'POST', path, body });
     const notice = setTimeout(() => terminal.error('millrace: waiting for the workers…\n'), waitingNoticeMs);
     try {
-      terminal.out(await use(new ControlClient(client, options.group)));
+      terminal.out(await use(new ControlClient(client, options.group, post)));
       return 'done';
     } catch (error) {
       return report(error, terminal);

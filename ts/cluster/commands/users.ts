@@ -93,7 +93,7 @@ export function storeInitialUsers(
   return ok({ records: [...missingSecrets(image, fresh), ...records], response: undefined });
 }
 
-/** Replacing the key revokes every token that the cluster has issued. */
+/** Replacing the key revokes every token that the cluster has issued. The key for vouchers is created too, but never replaced. */
 export function createTokenKey(
   image: Image,
   { replacesExisting, fresh }: { readonly replacesExisting: boolean; readonly fresh: FreshValues },
@@ -101,7 +101,11 @@ export function createTokenKey(
   const failure = checkFeature(image, 'security');
   if (failure !== undefined) return failed(failure);
   const isKept = !replacesExisting && image.security.secrets.has(secretNames.tokenKey);
-  return ok({ records: isKept ? [] : [securityEntry('secrets', secretNames.tokenKey, fresh.tokenKey)], response: undefined });
+  const records = isKept ? [] : [securityEntry('secrets', secretNames.tokenKey, fresh.tokenKey)];
+  // Every node sends a random `decoyKey`, which this command has no other use for.
+  if (!replacesExisting && !image.security.secrets.has(secretNames.voucherKey))
+    records.push(securityEntry('secrets', secretNames.voucherKey, fresh.decoyKey));
+  return ok({ records, response: undefined });
 }
 
 function missingSecrets({ security }: Image, fresh: FreshValues): readonly MetadataRecord[] {

@@ -1,5 +1,6 @@
 // What source and sink connectors have in common.
 
+import type { LookupFunction } from 'node:net';
 import type { ConfigOf, ConfigProblems, Fields } from './config.js';
 
 /** The worker removes secrets from each message, and adds the names of the connector and the task. */
@@ -12,8 +13,11 @@ export interface Logger {
 export interface Access {
   /** Returns the absolute path with symbolic links resolved. Open that path. The file need not exist. */
   path(path: string): Promise<string>;
-  /** Checks a host name or address before the connector connects to it. */
-  host(host: string): void;
+  /**
+   * Checks a host name or address before the connector connects to it. Pass the result to the socket as its `lookup` option, which
+   * checks the addresses that a name resolves to.
+   */
+  host(host: string, port?: number): LookupFunction;
 }
 
 export interface ConnectorContext<Config> {

@@ -1,7 +1,7 @@
 // The settings that the worker interprets for every connector. They have Kafka Connect's names where it has them.
 
 import { topicNameError } from '../../model/topic-name.js';
-import { field } from '../api/config.js';
+import { type FieldOptions, field } from '../api/config.js';
 import { subscriptionField, topicField } from './patterns.js';
 
 const dayMs = 86_400_000;
@@ -12,11 +12,20 @@ export function connectorNameError(name: string): string | undefined {
     : 'must have 1 to 128 letters, digits, dots, dashes or underscores, and not start with a dot or dash';
 }
 
+const stepCountMax = 100;
+const stepNames: FieldOptions<readonly string[]> = {
+  default: [],
+  check: (names) =>
+    names.length > stepCountMax || names.some((name) => name.length > 128)
+      ? `must have at most ${stepCountMax} names, of up to 128 characters`
+      : undefined,
+};
+
 export const commonSettings = {
   name: field.string('The name of the connector.', { default: 'unnamed', check: connectorNameError }),
   'tasks.max': field.integer('The most tasks that share the work.', { default: 1, min: 1, max: 64 }),
-  transforms: field.list('Names for the transforms, in the order in which they apply.', { default: [] }),
-  predicates: field.list('Names for the predicates that transforms refer to.', { default: [] }),
+  transforms: field.list('Names for the transforms, in the order in which they apply.', stepNames),
+  predicates: field.list('Names for the predicates that transforms refer to.', stepNames),
   'errors.tolerance': field.optional(
     field.choice(
       'With none, a bad record fails its task. With all, it is dead-lettered. The default is all if a dead-letter topic is named.',

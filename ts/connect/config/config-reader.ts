@@ -9,6 +9,9 @@ export interface DeclaredSetting {
   readonly group: string;
 }
 
+/** Finding the nearest name is slow. */
+const advisedErrorCountMax = 10;
+
 /** Parses a configuration section by section, and collects every error instead of stopping at the first. */
 export class ConfigReader {
   readonly declared = new Map<string, DeclaredSetting>();
@@ -25,6 +28,10 @@ export class ConfigReader {
 
   get errors(): readonly FieldError[] {
     return [...this.#errors].map(([name, message]) => ({ name, message: this.secrets.redact(message) }));
+  }
+
+  hasErrorUnder(prefix: string): boolean {
+    return [...this.#errors.keys()].some((name) => name.startsWith(prefix));
   }
 
   /** The given settings without their secrets. An unknown setting may be a misspelled password. */
@@ -66,7 +73,8 @@ export class ConfigReader {
   rejectUndeclared(): void {
     for (const name of this.#given.keys()) {
       if (this.declared.has(name) || this.#ignoredPrefixes.some((prefix) => name.startsWith(prefix))) continue;
-      this.reject(name, `is not a setting of this connector${adviceFor(name, [...this.declared.keys()])}`);
+      const advice = this.#errors.size < advisedErrorCountMax ? adviceFor(name, [...this.declared.keys()]) : '';
+      this.reject(name, `is not a setting of this connector${advice}`);
     }
   }
 

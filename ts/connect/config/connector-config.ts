@@ -6,18 +6,21 @@ import type { SourceConnector } from '../api/source.js';
 import type { Predicate, Transform } from '../api/transform.js';
 import { isWorkerTopic } from '../control/status.js';
 import type { ClusterAddress, Converter } from '../converters/converter.js';
-import { messageOf } from '../errors.js';
+import { messageOf, NotGrantedError } from '../errors.js';
+import type { AccessPolicy } from '../security/access.js';
+import type { OwnerPermissions } from '../security/permissions.js';
 import { chainOf, type TransformStep } from '../transforms/chain.js';
-import type { AccessPolicy } from './access.js';
 import { commonSettings, sinkSettings, sourceSettings } from './common-settings.js';
 import { ConfigReader } from './config-reader.js';
 import type { PluginKind, PluginOf, Plugins } from './plugins.js';
 import { Secrets } from './secrets.js';
 
+/** What one connector's configuration is parsed and checked against. */
 export interface ConfigEnvironment {
   readonly group: string;
   readonly plugins: Plugins;
   readonly access: AccessPolicy;
+  readonly permissions: OwnerPermissions;
   readonly cluster: ClusterAddress;
 }
 
@@ -71,7 +74,8 @@ export class ConnectorConfigParser {
     const own = await reader.read(connector.config, 'Connector');
     const common = await reader.read(commonSettings, 'Common');
     const deadLetterTopic = deadLetterTopicOf(common);
-    if (deadLetterTopic !== undefined) this.#rejectWorkerTopic('errors.deadletterqueue.topic.name', deadLetterTopic);
+    if (deadLetterTopic !== undefined)
+      await this.#requireTopics('errors.deadletterqueue.topic.name', 'produce', [deadLetterTopic]);
     const part =
       connector.kind === 'source' ? await this.#sourcePart(connector) : await this.#sinkPart(connector, deadLetterTopic);
     const keyConverter = await this.#converter('key.converter');
@@ -93,12 +97,18 @@ export class ConnectorConfigParser {
     if (topics.length > 0 && regex !== undefined) this.reader.reject('topics', 'cannot be combined with topics.regex');
     if (deadLetterTopic !== undefined && (topics.includes(deadLetterTopic) || regex?.test(deadLetterTopic)))
       this.reader.reject('errors.deadletterqueue.topic.name', `the connector reads ${deadLetterTopic}; name another topic`);
-    for (const topic of topics) this.#rejectWorkerTopic('topics', topic);
+    await this.#requireTopics('topics', 'consume', topics);
     return { connector, sink };
   }
 
-  #rejectWorkerTopic(setting: string, topic: string): void {
-    if (isWorkerTopic(this.#environment.group, topic)) this.reader.reject(setting, `the topic ${topic} belongs to the workers`);
+  async #requireTopics(setting: string, action: 'consume' | 'produce', topics: readonly string[]): Promise<void> {
+    const { group, permissions } = this.#environment;
+    const internal = topics.find((topic) => isWorkerTopic(group, topic));
+    if (internal !== undefined) return this.reader.reject(setting, `the topic ${internal} belongs to the workers`);
+    await permissions.require(action, topics).catch((error: unknown) => {
+      if (!(error instanceof NotGrantedError)) throw error;
+      this.reader.reject(setting, error.message);
+    });
   }
 
   async #converter(setting: 'key.converter' | 'value.converter'): Promise<Converter | undefined> {
@@ -158,7 +168,7 @@ export class ConnectorConfigParser {
     create: (config: ConfigOf<Fields>) => Instance | Promise<Instance>,
   ): Promise<Instance | undefined> {
     const config = await this.reader.read(fields, prefix.slice(0, -1), prefix);
-    if (this.reader.errors.some(({ name }) => name.startsWith(prefix))) return undefined;
+    if (this.reader.hasErrorUnder(prefix)) return undefined;
     try {
       return await create(config);
     } catch (error) {

@@ -1,7 +1,7 @@
 // References to secrets in settings, and their removal from everything that the worker shows.
 
 import { readFile, stat } from 'node:fs/promises';
-import type { AccessPolicy } from './access.js';
+import type { AccessPolicy } from '../security/access.js';
 
 /** What Kafka shows in place of a password. */
 export const hiddenText = '[hidden]';
@@ -11,6 +11,11 @@ const referencePattern = /\$\{(env|file):([^{}]+)\}/g;
 const passwordAndHost = /(:\/\/[^\s/:@]*:)([^\s/]+)/g;
 const secretParameter = /([?&](?:password|token|secret|api_?key)=)([^&\s]+)/gi;
 const fileSizeMax = 1024 * 1024;
+/** These limit the references of one configuration, and the characters of all their values. */
+const referenceCountMax = 100;
+const referencedLengthMax = 64 * 1024;
+/** Redacting searches every message for each of these. */
+const formCountMax = 1_000;
 
 /** A setting as responses show it. References stay visible, because they say only where a secret is. */
 export function shownValue(text: string, isSecret: boolean): string {
@@ -27,10 +32,23 @@ function replaceUrlPasswords(text: string, replace: (password: string) => string
     .replace(secretParameter, (_, before: string, password: string) => before + replace(password));
 }
 
+/** Any other setting could copy a secret into records or names. A URL's host would show it in errors and DNS queries. */
+function checkPlacement(text: string, isSecret: boolean): void {
+  if (!isSecret)
+    throw new Error('on a secured cluster, only a secret setting such as a password can have a reference; write the value');
+  const [first, second] = ['1', '2'].map((value) => {
+    const url = text.replace(referencePattern, value);
+    return URL.canParse(url) && /^https?:/.test(new URL(url).protocol) ? new URL('/', url).href : '';
+  });
+  if (first !== second) throw new Error('on a secured cluster, a reference can be a whole URL, or part of its path or query');
+}
+
 /** The secrets of one configuration. */
 export class Secrets {
   readonly #access: AccessPolicy;
   readonly #values = new Set<string>();
+  #referenceCount = 0;
+  #referencedLength = 0;
 
   constructor(access: AccessPolicy) {
     this.#access = access;
@@ -40,7 +58,13 @@ export class Secrets {
   async resolve(text: string, isSecret: boolean): Promise<string> {
     const values: string[] = [];
     for (const [, provider, location = ''] of text.matchAll(referencePattern)) {
-      values.push(provider === 'env' ? this.#access.variable(location) : await this.#readFile(location));
+      if (++this.#referenceCount > referenceCountMax) throw new Error(`a configuration can have ${referenceCountMax} references`);
+      const value = provider === 'env' ? this.#access.variable(location) : await this.#readFile(location);
+      if (this.#access.isSecured) checkPlacement(text, isSecret);
+      this.#referencedLength += value.length;
+      if (this.#referencedLength > referencedLengthMax)
+        throw new Error(`the references of a configuration can stand for ${referencedLengthMax} characters`);
+      values.push(value);
     }
     for (const value of values) this.#add(value);
     const resolved = text.replace(referencePattern, () => values.shift() ?? '');
@@ -64,7 +88,8 @@ export class Secrets {
   #add(secret: string): void {
     const parts = secret.split(/[\s,:|?&=]+/).filter((part) => part.length >= 8);
     const escaped = [JSON.stringify(secret).slice(1, -1), encodeURIComponent(secret)];
-    for (const form of [secret, secret.trim(), ...escaped, ...parts]) {
+    for (const form of [secret, secret.trim(), ...escaped, ...parts, secret.toLowerCase()]) {
+      if (this.#values.size === formCountMax) throw new Error(`the secrets of a configuration can have ${formCountMax} parts`);
       if (form !== '') this.#values.add(form);
     }
   }
@@ -72,7 +97,7 @@ export class Secrets {
   /** `PATH` is a whole file, and `PATH:KEY` is the line `KEY=value` in it. */
   async #readFile(location: string): Promise<string> {
     const [path = '', key] = location.split(':');
-    const real = await this.#access.path(path);
+    const real = await this.#access.secretPath(path);
     const stats = await stat(real);
     if (!stats.isFile() || stats.size > fileSizeMax) throw new Error(`${path} must be a regular file of at most 1 MiB`);
     const content = await readFile(real, 'utf8');

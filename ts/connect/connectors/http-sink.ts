@@ -1,12 +1,21 @@
-import { request as httpRequest, type IncomingMessage, validateHeaderName, validateHeaderValue } from 'node:http';
-import { request as httpsRequest } from 'node:https';
+import {
+  Agent as HttpAgent,
+  request as httpRequest,
+  type IncomingMessage,
+  validateHeaderName,
+  validateHeaderValue,
+} from 'node:http';
+import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
+import type { LookupFunction } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs } from '../../sdk/core/backoff.js';
 import { type ConfigOf, field } from '../api/config.js';
+import type { Access } from '../api/connector.js';
 import type { SinkRecord } from '../api/records.js';
 import { defineSink, type SinkBatch, type SinkContext, type SinkTask } from '../api/sink.js';
 import { stringifyJson } from '../data/json.js';
-import { messageOf } from '../errors.js';
+import { messageOf, NotGrantedError } from '../errors.js';
+import { checkUrl } from '../security/hosts.js';
 import { contentField, contentOf } from './record-format.js';
 
 const settings = {
@@ -32,6 +41,7 @@ const settings = {
 /** The statuses that blame the records. Others, such as 401 and 404, would send every record to the dead-letter topic. */
 const badRecordStatuses = [400, 413, 422];
 const retryBackoff = { initialMs: 200, maxMs: 60_000 };
+const idleTimeoutMs = 5_000;
 const responseLengthMax = 16 * 1024;
 
 interface Outcome {
@@ -48,7 +58,7 @@ export const httpSink = defineSink({
   defaults: { 'key.converter': 'string' },
   validate({ config, access }) {
     try {
-      access.host(new URL(config.url).hostname);
+      checkDestination(access, config);
       return {};
     } catch (error) {
       return { url: messageOf(error) };
@@ -57,9 +67,19 @@ export const httpSink = defineSink({
   open: (context) => new HttpSinkTask(context),
 });
 
+/** A Host header selects another site behind the same address, so it needs a grant too. */
+function checkDestination(access: Access, config: ConfigOf<typeof settings>): LookupFunction {
+  const url = new URL(config.url);
+  const { host } = parseHeaders(config.headers);
+  if (host !== undefined) checkUrl(access, new URL(`${url.protocol}//${host}`));
+  return checkUrl(access, url);
+}
+
 class HttpSinkTask implements SinkTask {
   readonly #context: SinkContext<ConfigOf<typeof settings>>;
   readonly #url: URL;
+  /** A shared agent would reuse connections that were made under another connector's grants. */
+  readonly #agent: HttpAgent;
   readonly #headers: Readonly<Record<string, string>>;
 
   constructor(context: SinkContext<ConfigOf<typeof settings>>) {
@@ -70,7 +90,12 @@ class HttpSinkTask implements SinkTask {
       'content-type': format === 'ndjson' ? 'application/x-ndjson' : 'application/json',
       ...parseHeaders(headers),
     };
-    context.access.host(this.#url.hostname);
+    const options = { keepAlive: true, timeout: idleTimeoutMs, lookup: checkDestination(context.access, context.config) };
+    this.#agent = this.#url.protocol === 'https:' ? new HttpsAgent(options) : new HttpAgent(options);
+  }
+
+  async close(): Promise<void> {
+    this.#agent.destroy();
   }
 
   async write({ records }: SinkBatch): Promise<void> {
@@ -106,7 +131,12 @@ class HttpSinkTask implements SinkTask {
     const { config, signal } = this.#context;
     const { method, 'request.timeout.ms': timeoutMs } = config;
     const { protocol, host } = this.#url;
-    const request = (protocol === 'https:' ? httpsRequest : httpRequest)(this.#url, { method, headers: this.#headers, signal });
+    const request = (protocol === 'https:' ? httpsRequest : httpRequest)(this.#url, {
+      method,
+      headers: this.#headers,
+      signal,
+      agent: this.#agent,
+    });
     const timer = setTimeout(() => request.destroy(new Error(`no response within ${timeoutMs} ms`)), timeoutMs);
     try {
       const response = await new Promise<IncomingMessage>((resolve, reject) =>
@@ -116,6 +146,7 @@ class HttpSinkTask implements SinkTask {
       const retryAfterMs = Math.min(retryBackoff.maxMs, 1000 * Number(response.headers['retry-after']) || 0);
       return { status, retryAfterMs, description: `${host} responded with HTTP ${status}: ${await readStart(response)}` };
     } catch (error) {
+      if (error instanceof NotGrantedError) throw error;
       return { status: 0, retryAfterMs: 0, description: `the request to ${host} failed: ${messageOf(error)}` };
     } finally {
       clearTimeout(timer);

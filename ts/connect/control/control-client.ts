@@ -1,5 +1,6 @@
 // Manages connectors through the workers' topics, so that it needs only the cluster's address and login. It also runs in a browser.
 
+import { connectPath } from '../../model/connect.js';
 import {
   AuthorizationError,
   type Client,
@@ -15,6 +16,8 @@ import type { FieldError } from '../api/config.js';
 import {
   type ApiRequest,
   type ApiResponse,
+  type Author,
+  type Authors,
   type ConnectorSummary,
   namesUnder,
   type PluginSummary,
@@ -23,10 +26,11 @@ import {
   type TaskStatus,
   taskStates,
   taskStatusesOf,
+  ticketedText,
   topicsOf,
 } from './status.js';
 
-export interface ConnectorOverview extends Pick<ConnectorSummary, 'name' | 'type' | 'state' | 'config'> {
+export interface ConnectorOverview extends Pick<ConnectorSummary, 'name' | 'type' | 'state' | 'config' | keyof Authors> {
   readonly tasks: readonly TaskStatus[];
   readonly topics: readonly string[];
 }
@@ -58,18 +62,24 @@ const actions = {
   restart: ['POST', '/restart'],
   delete: ['DELETE', ''],
   alter: ['PATCH', '/config'],
+  adopt: ['PATCH', '/config'],
   reset: ['DELETE', '/offsets'],
 } as const;
 
 export type ConnectorAction = keyof typeof actions;
 
+/** Sends a POST request to a node with the client's credentials, and returns the JSON of a successful response. */
+export type PostToNode = (path: string, body: object) => Promise<unknown>;
+
 export class ControlClient {
+  readonly #post: PostToNode;
   readonly #client: Client;
   readonly #group: string;
   readonly #closing = new AbortController();
   #table: Table<string, unknown> | undefined;
 
-  constructor(client: Client, group: string) {
+  constructor(client: Client, group: string, post: PostToNode) {
+    this.#post = post;
     this.#client = client;
     this.#group = group;
   }
@@ -79,12 +89,13 @@ export class ControlClient {
     const workers = await this.#workers();
     const connectors = namesUnder(records, statusKeys.connector('')).map((name) => {
       const summary = records.get(statusKeys.connector(name)) as ConnectorSummary;
-      const { type, state, config } = summary;
+      const { type, state, config, createdBy, changedBy } = summary;
       return {
         name,
         type,
         state,
         config,
+        ...(createdBy && changedBy && { createdBy, changedBy }),
         tasks: taskStatusesOf(summary, records, workers),
         topics: namesUnder(records, statusKeys.topic(name, '')),
       };
@@ -98,7 +109,7 @@ export class ControlClient {
 
   perform(action: ConnectorAction, name: string, body?: object): Promise<void> {
     const [method, path] = actions[action];
-    return this.#request({ method, url: `/connectors/${encodeURIComponent(name)}${path}`, body });
+    return this.#request({ method, url: `/connectors/${encodeURIComponent(name)}${path}`, body: action === 'adopt' ? {} : body });
   }
 
   close(): void {
@@ -120,15 +131,21 @@ export class ControlClient {
 
   async #send(id: string, request: ApiRequest): Promise<void> {
     const topic = topicsOf(this.#group).control;
+    const value = JSON.stringify(request);
+    const headers = this.#client.principal === undefined ? {} : { ticket: await this.#ticketFor(ticketedText(id, value)) };
     const producer = this.#client.producer({ deliveryTimeoutMs: requestLifetimeMs });
     try {
-      await producer.send({ topic, partition: 0, key: id, value: JSON.stringify(request) });
+      await producer.send({ topic, partition: 0, key: id, value, headers });
     } catch (error) {
       if (!(error instanceof AuthorizationError)) throw error;
       throw new AuthorizationError(error.code, `changing connectors needs the write permission on the topic ${topic}`);
     } finally {
       producer.destroy();
     }
+  }
+
+  async #ticketFor(request: string): Promise<string> {
+    return String(Object(await this.#post(connectPath(this.#group, 'tickets'), { request })).ticket);
   }
 
   async #statusTable(): Promise<Table<string, unknown>> {
@@ -178,6 +195,10 @@ function responseIn(table: Table<string, unknown>, key: string): Promise<ApiResp
 export function overallState({ state, tasks }: ConnectorOverview): string {
   if (state !== 'RUNNING') return state;
   return taskStates.findLast((each) => each !== 'RUNNING' && tasks.some((task) => task.state === each)) ?? state;
+}
+
+export function describeAuthor({ principal, host, time }: Author): string {
+  return `${principal} from ${host} at ${time}`;
 }
 
 export function totalOf({ tasks }: ConnectorOverview, count: 'records' | 'dead_letters'): number {

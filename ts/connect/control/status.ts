@@ -1,5 +1,6 @@
 // The names and records that workers share with the CLI and the console. This file also runs in a browser.
 
+import { connectTopicsOf } from '../../model/connect.js';
 import type { GroupMemberStatus } from '../../sdk/core/index.js';
 
 export const defaultGroup = 'millrace-connect';
@@ -7,9 +8,7 @@ export const defaultGroup = 'millrace-connect';
 /** A request in the control topic that is older than this is not executed, because its sender may have given up. */
 export const requestLifetimeMs = 30_000;
 
-export function topicsOf(group: string) {
-  return { configs: `${group}-configs`, offsets: `${group}-offsets`, status: `${group}-status`, control: `${group}-control` };
-}
+export const topicsOf = connectTopicsOf;
 
 /** No connector may read or write these topics: they hold literal secrets, and commands for the workers. */
 export function isWorkerTopic(group: string, topic: string): boolean {
@@ -37,6 +36,11 @@ export interface ApiRequest {
   readonly body?: unknown;
 }
 
+/** On a secured cluster, a request in the control topic has a ticket for this text in its header `ticket`. */
+export function ticketedText(requestId: string, request: string): string {
+  return `${requestId}\n${request}`;
+}
+
 export interface ApiResponse {
   readonly status: number;
   readonly body?: unknown;
@@ -55,8 +59,21 @@ export interface PluginSummary {
   }[];
 }
 
+export interface Author {
+  readonly principal: string;
+  readonly host: string;
+  /** ISO 8601. */
+  readonly time: string;
+}
+
+/** Who saved a connector's first settings, and who its current ones. The latter is its owner. Both are unknown without security. */
+export interface Authors {
+  readonly createdBy?: Author;
+  readonly changedBy?: Author;
+}
+
 /** A connector without its secrets. */
-export interface ConnectorSummary {
+export interface ConnectorSummary extends Authors {
   readonly name: string;
   readonly type: 'source' | 'sink';
   readonly state: TargetState;

@@ -3,6 +3,7 @@ import type { ConfigOf, Fields } from '../api/config.js';
 import type { Access } from '../api/connector.js';
 import type { Schema } from '../api/records.js';
 import type { Data } from '../data/values.js';
+import type { OwnerPermissions } from '../security/permissions.js';
 
 /** Converts keys or values to and from bytes. It never sees null, and returns a promise only when it has to wait. */
 export interface Converter {
@@ -12,14 +13,17 @@ export interface Converter {
 }
 
 /** How the worker reaches its cluster. */
-export interface ClusterAddress extends Pick<ConnectOptions, 'ssl' | 'auth'> {
+export interface ClusterAddress extends Pick<ConnectOptions, 'ssl'> {
+  /** Each is HOST:PORT. */
   readonly gateways: readonly string[];
+  readonly auth?: { readonly username: string; readonly password: string } | { readonly token: string } | undefined;
 }
 
 export interface ConverterContext {
   readonly isKey: boolean;
   readonly cluster: ClusterAddress;
   readonly access: Access;
+  readonly permissions: OwnerPermissions;
 }
 
 export interface ConverterPlugin<Declared extends Fields = Fields> {

@@ -21,6 +21,7 @@ interface RegistryConverterOptions {
   readonly mapping: SchemaMapping;
   readonly usesLatestVersion: boolean;
   readonly serializer: SerializerOptions;
+  mayReadSchema(id: number): Promise<boolean>;
 }
 
 interface WriterSchema {
@@ -93,6 +94,11 @@ export class RegistryConverter implements Converter {
     const failTask = (error: unknown): never => {
       throw new DependencyError(`cannot fetch schema ${id}: ${messageOf(error)}`);
     };
+    // A GUID is a hash of its schema, so it cannot be guessed.
+    if (typeof id === 'number' && !(await this.#options.mayReadSchema(id).catch(failTask)))
+      throw new Error(
+        `schema ${id} does not exist, or the connector's owner may not describe the topic of any subject that has it`,
+      );
     await Promise.resolve(this.#deserialize.prepare([record], this.#part)).catch(failTask);
     this.#read(record);
     const { type, schema: text } = await this.#options.registry.getSchema(id).catch(failTask);

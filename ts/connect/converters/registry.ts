@@ -2,6 +2,8 @@
 
 import type { SchemaRegistry, SchemaType } from '../../sdk/registry/node.js';
 import { type ConfigOf, field } from '../api/config.js';
+import { checkUrl } from '../security/hosts.js';
+import type { OwnerPermissions } from '../security/permissions.js';
 import { type ConverterContext, defineConverter } from './converter.js';
 import type { SchemaMapping } from './schema-mapping.js';
 
@@ -28,15 +30,28 @@ const settings = {
 };
 
 /** The worker's credentials never go to a URL from a configuration. */
-async function registryOf(config: ConfigOf<typeof settings>, { cluster, access }: ConverterContext): Promise<SchemaRegistry> {
+async function registryOf(
+  config: ConfigOf<typeof settings>,
+  { cluster, access, permissions }: ConverterContext,
+): Promise<SchemaRegistry> {
   const { schemaRegistry } = await import('../../sdk/registry/node.js');
   const { gateways, ...security } = cluster;
   const urls = config['schema.registry.url'];
-  if (urls.length === 0) return schemaRegistry(gateways, security);
-  for (const url of urls) access.host(new URL(url).hostname);
+  if (urls.length === 0) return limitedToOwner(schemaRegistry(gateways, security), permissions);
+  const lookupFor = (url: URL) => checkUrl(access, url);
+  for (const url of urls) lookupFor(new URL(url));
   const [username, ...password] = config['basic.auth.user.info']?.split(':') ?? [];
   const login = username === undefined ? {} : { auth: { username, password: password.join(':') } };
-  return schemaRegistry(urls, { ...login, standalone: true });
+  return schemaRegistry(urls, { ...login, standalone: true, lookupFor });
+}
+
+/** A subject can be named after a record, which the connector's settings can name after any topic. */
+function limitedToOwner(registry: SchemaRegistry, permissions: OwnerPermissions): SchemaRegistry {
+  const [register, lookup] = [registry.register.bind(registry), registry.lookup.bind(registry)];
+  registry.register = (subject, ...rest) =>
+    permissions.require('registerSchema', [subject]).then(() => register(subject, ...rest));
+  registry.lookup = (subject, ...rest) => permissions.require('readSubject', [subject]).then(() => lookup(subject, ...rest));
+  return registry;
 }
 
 function registryConverter(
@@ -54,6 +69,7 @@ function registryConverter(
       return new RegistryConverter({
         registry: await registryOf(config, context),
         type,
+        mayReadSchema: async (id) => config['schema.registry.url'].length > 0 || context.permissions.mayReadSchema(id),
         mapping: (await load()).mapping,
         usesLatestVersion: config['use.latest.version'],
         serializer: {

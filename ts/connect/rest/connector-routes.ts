@@ -9,6 +9,7 @@ import {
   taskStatusesOf,
 } from '../control/status.js';
 import { RequestError } from '../errors.js';
+import type { StoredConnector } from '../storage/config-store.js';
 import type { WorkerContext } from '../tasks/context.js';
 import { Connectors } from './connectors.js';
 import { configIn, objectIn, ok, type Route, type RouteRequest, route } from './router.js';
@@ -17,32 +18,28 @@ const targetStates: readonly TargetState[] = ['RUNNING', 'PAUSED', 'STOPPED'];
 
 export function connectorRoutes(worker: WorkerContext): readonly Route[] {
   const handlers = new ConnectorHandlers(worker);
-  const read = (path: string, view: (connector: ConnectorSummary) => unknown) =>
+  const read = (path: string, view: (connector: StoredConnector) => unknown) =>
     route('GET', `/connectors/:name${path}`, async (request) => ok(await view(await handlers.get(request))));
   return [
     route('GET', '/', () => ok({ version, commit: 'millrace', kafka_cluster_id: worker.client.clusterId })),
     route('GET', '/connectors', (request) => handlers.list(request)),
-    route('POST', '/connectors', (request) => handlers.create(request)),
-    read('', infoOf),
+    route('POST', '/connectors', (request) => handlers.create(request), 'create-connector'),
+    read('', (connector) => handlers.info(connector)),
     read('/config', ({ config }) => config),
     read('/status', (connector) => handlers.status(connector)),
-    read('/tasks', (connector) => infoOf(connector).tasks.map((id) => ({ id, config: connector.config }))),
+    read('/tasks', (connector) => handlers.info(connector).tasks.map((id) => ({ id, config: connector.config }))),
     read('/topics', ({ name }) => ({ [name]: { topics: handlers.topics(name) } })),
-    route('DELETE', '/connectors/:name', (request) => handlers.delete(request)),
-    route('PUT', '/connectors/:name/config', (request) => handlers.put(request)),
-    route('PATCH', '/connectors/:name/config', (request) => handlers.patch(request)),
-    route('PUT', '/connectors/:name/pause', (request) => handlers.setState(request, 'PAUSED')),
-    route('PUT', '/connectors/:name/resume', (request) => handlers.setState(request, 'RUNNING')),
-    route('PUT', '/connectors/:name/stop', (request) => handlers.setState(request, 'STOPPED')),
-    route('POST', '/connectors/:name/restart', (request) => handlers.restart(request)),
+    route('DELETE', '/connectors/:name', (request) => handlers.delete(request), 'delete-connector'),
+    route('PUT', '/connectors/:name/config', (request) => handlers.put(request), 'alter-connector'),
+    route('PATCH', '/connectors/:name/config', (request) => handlers.patch(request), 'alter-connector'),
+    route('PUT', '/connectors/:name/pause', (request) => handlers.setState(request, 'PAUSED'), 'pause-connector'),
+    route('PUT', '/connectors/:name/resume', (request) => handlers.setState(request, 'RUNNING'), 'resume-connector'),
+    route('PUT', '/connectors/:name/stop', (request) => handlers.setState(request, 'STOPPED'), 'stop-connector'),
+    route('POST', '/connectors/:name/restart', (request) => handlers.restart(request), 'restart-connector'),
     route('GET', '/connectors/:name/tasks/:task/status', async (request) => ok(await handlers.task(request))),
-    route('POST', '/connectors/:name/tasks/:task/restart', (request) => handlers.restartTask(request)),
-    route('PUT', '/connectors/:name/topics/reset', (request) => handlers.resetTopics(request)),
+    route('POST', '/connectors/:name/tasks/:task/restart', (request) => handlers.restartTask(request), 'restart-connector'),
+    route('PUT', '/connectors/:name/topics/reset', (request) => handlers.resetTopics(request), 'reset-connector-topics'),
   ];
-}
-
-function infoOf({ name, config, tasks, type, state }: ConnectorSummary) {
-  return { name, config, tasks: state === 'STOPPED' ? [] : tasks.map((_placement, task) => ({ connector: name, task })), type };
 }
 
 class ConnectorHandlers {
@@ -54,7 +51,7 @@ class ConnectorHandlers {
     this.#connectors = new Connectors(worker);
   }
 
-  get({ name, signal }: RouteRequest): Promise<ConnectorSummary> {
+  get({ name, signal }: RouteRequest): Promise<StoredConnector> {
     return this.#connectors.get(name, signal);
   }
 
@@ -64,31 +61,46 @@ class ConnectorHandlers {
     const expand = query.getAll('expand');
     if (expand.length === 0) return ok(connectors.map(({ name }) => name));
     const members = await this.#members();
-    const expanded = (connector: ConnectorSummary) => ({
-      ...(expand.includes('info') && { info: infoOf(connector) }),
+    const expanded = (connector: StoredConnector) => ({
+      ...(expand.includes('info') && { info: this.info(connector) }),
       ...(expand.includes('status') && { status: this.#statusOf(connector, members) }),
     });
     return ok(Object.fromEntries(connectors.map((connector) => [connector.name, expanded(connector)])));
   }
 
-  async create({ body, signal }: RouteRequest): Promise<ApiResponse> {
-    const { name, config, initial_state: requested } = objectIn(body, 'the request');
+  async create(request: RouteRequest): Promise<ApiResponse> {
+    const { name, config, initial_state: requested } = objectIn(request.body, 'the request');
     if (typeof name !== 'string') throw new RequestError(400, 'the request needs a "name" and a "config"');
+    request.audit.connector = name;
     const state = targetStates.find((each) => each === String(requested ?? 'RUNNING').toUpperCase());
     if (state === undefined) throw new RequestError(400, `initial_state must be one of ${targetStates.join(', ')}`);
-    if (await this.#connectors.find(name, signal)) throw new RequestError(409, `Connector ${name} already exists`);
-    return { status: 201, body: infoOf(await this.#connectors.save(name, configIn(config), undefined, signal, state)) };
+    if (await this.#connectors.find(name, request.signal)) throw new RequestError(409, `Connector ${name} already exists`);
+    return {
+      status: 201,
+      body: this.info(await this.#connectors.save({ ...request, name }, configIn(config), undefined, state)),
+    };
   }
 
-  async put({ name, body, signal }: RouteRequest): Promise<ApiResponse> {
-    const current = await this.#connectors.find(name, signal);
-    return { status: current ? 200 : 201, body: infoOf(await this.#connectors.save(name, configIn(body), current, signal)) };
+  async put(request: RouteRequest): Promise<ApiResponse> {
+    const current = await this.#connectors.find(request.name, request.signal);
+    return {
+      status: current ? 200 : 201,
+      body: this.info(await this.#connectors.save(request, configIn(request.body), current)),
+    };
   }
 
-  async patch({ name, body, signal }: RouteRequest): Promise<ApiResponse> {
-    const current = await this.#connectors.get(name, signal);
-    const config = configIn({ ...current.rawConfig, ...objectIn(body, 'the request') });
-    return ok(infoOf(await this.#connectors.save(name, config, current, signal)));
+  /** It starts from the settings as they are shown, so that the rules for stored secrets apply. */
+  async patch(request: RouteRequest): Promise<ApiResponse> {
+    const current = await this.get(request);
+    const config = configIn({ ...current.config, ...objectIn(request.body, 'the request') });
+    return ok(this.info(await this.#connectors.save(request, config, current)));
+  }
+
+  info(stored: StoredConnector) {
+    const { name, config, type, state } = stored;
+    const tasks = state === 'STOPPED' ? [] : stored.tasks.map((_placement, task) => ({ connector: name, task }));
+    const { createdBy, changedBy } = this.#worker.owners.authorsOf(stored);
+    return { name, config, tasks, type, created_by: createdBy, changed_by: changedBy };
   }
 
   async delete({ name, signal }: RouteRequest): Promise<ApiResponse> {

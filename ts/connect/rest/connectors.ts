@@ -2,13 +2,15 @@ import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { RawConfig } from '../api/config.js';
 import { connectorNameError } from '../config/common-settings.js';
-import { validateConfig } from '../config/validation.js';
+import { shownValue } from '../config/secrets.js';
+import { type Validation, validateConfig } from '../config/validation.js';
 import { type TargetState, type TaskPlacement, topicsOf } from '../control/status.js';
 import { InvalidConfigError, RequestError } from '../errors.js';
 import type { StoredConnector } from '../storage/config-store.js';
 import { nextGeneration, placeTasks } from '../storage/generations.js';
-import type { WorkerContext } from '../tasks/context.js';
+import { environmentOf, type WorkerContext } from '../tasks/context.js';
 import { sleep } from '../waiting.js';
+import type { RouteRequest } from './router.js';
 
 const groupTaskCountMax = 1_024;
 
@@ -20,10 +22,42 @@ export function requireConnector(name: string, connector: StoredConnector | unde
   return connector;
 }
 
-/** A client may send back a configuration that it has read. The hidden values in it then stand for the stored ones. */
-export function withStoredSecrets(config: RawConfig, stored: StoredConnector | undefined): RawConfig {
-  const restore = (name: string, value: string) => (value === stored?.config[name] ? (stored.rawConfig[name] ?? value) : value);
+/**
+ * A client may send back a configuration that it has read. The hidden values in it then stand for the stored ones. On a secured
+ * cluster that is only for the owner and for administrators, because any other caller could send the secrets elsewhere.
+ */
+export function withStoredSecrets(
+  { owners }: WorkerContext,
+  { caller, audit }: RouteRequest,
+  config: RawConfig,
+  stored: StoredConnector | undefined,
+): RawConfig {
+  if (stored === undefined) return config;
+  const mayReuse = caller === undefined || caller.isAdministrator || caller.principal === owners.ownerOf(stored)?.principal;
+  const restore = (name: string, value: string) => {
+    const raw = stored.rawConfig[name];
+    // A forged record could otherwise show one value, and have an administrator adopt another.
+    const isHidden =
+      typeof raw === 'string' && raw !== value && [true, false].some((isSecret) => shownValue(raw, isSecret) === value);
+    if (!isHidden || value !== stored.config[name]) return value;
+    if (mayReuse) return raw;
+    audit.denied.add("another owner's secret");
+    throw new InvalidConfigError([{ name, message: "is a secret of the connector's previous owner; give its value again" }]);
+  };
   return Object.fromEntries(Object.entries(config).map(([name, value]) => [name, restore(name, value)]));
+}
+
+/** Validates a configuration with the grants that it would have if the caller saved it. */
+export function validateAs(
+  worker: WorkerContext,
+  { caller, audit }: RouteRequest,
+  name: string,
+  config: RawConfig,
+): Promise<Validation> {
+  return validateConfig(
+    config,
+    environmentOf(worker, name, caller, (grant) => audit.denied.add(grant)),
+  );
 }
 
 function changedMeanwhile(name: string): RequestError {
@@ -48,23 +82,28 @@ export class Connectors {
     return requireConnector(name, await this.find(name, signal));
   }
 
-  /** Validates and stores a configuration, provided that the stored one is still that of `expected`. */
+  /** Validates and stores a configuration, provided that the stored one is still that of `expected`. The caller becomes the owner. */
   async save(
-    name: string,
+    request: RouteRequest,
     given: RawConfig,
     expected: StoredConnector | undefined,
-    signal: AbortSignal,
     initialState: TargetState = 'RUNNING',
   ): Promise<StoredConnector> {
-    const { configs, group, log } = this.#worker;
-    const { taskCount, ...validated } = await this.#validate(name, withStoredSecrets(given, expected));
+    const { configs, group, log, owners } = this.#worker;
+    const { name, signal, caller, audit } = request;
+    audit.change = expected === undefined ? 'create-connector' : 'alter-connector';
+    const { taskCount, ...validated } = await this.#validate(request, withStoredSecrets(this.#worker, request, given, expected));
+    const names = Object.keys({ ...expected?.rawConfig, ...validated.rawConfig });
+    audit.settings = names.filter((setting) => validated.rawConfig[setting] !== expected?.rawConfig[setting]);
     const saved = await configs.update(name, signal, async (current): Promise<StoredConnector> => {
       if (!isDeepStrictEqual(current?.rawConfig, expected?.rawConfig)) throw changedMeanwhile(name);
-      if (current !== undefined && isDeepStrictEqual(current.rawConfig, validated.rawConfig)) return current;
+      const isSame = current !== undefined && isDeepStrictEqual(current.rawConfig, validated.rawConfig);
+      if (isSame && owners.ownerOf(current)?.voucher === caller?.voucher) return current;
       this.#rejectSharedResource(name, validated.exclusiveResource);
       const tasks = placeTasks(taskCount, current?.tasks ?? [], configs.all());
       await this.#addControlPartitions(tasks, signal);
-      return { name, state: current?.state ?? initialState, tasks, ...validated, ...nextGeneration(group, current) };
+      const ownership = caller && owners.assign({ name, ...validated }, caller, current);
+      return { name, state: current?.state ?? initialState, tasks, ...validated, ownership, ...nextGeneration(group, current) };
     });
     log.info(`${name}: ${expected === undefined ? 'created' : 'configured'}`);
     return saved;
@@ -102,12 +141,14 @@ export class Connectors {
     this.#worker.log.info(`${name}: deleted`);
   }
 
-  async #validate(name: string, given: RawConfig) {
+  async #validate(request: RouteRequest, given: RawConfig) {
+    const { name } = request;
     const nameError = (given['name'] ?? name) === name ? connectorNameError(name) : `must be ${name}, as in the request`;
     if (nameError !== undefined) throw new InvalidConfigError([{ name: 'name', message: nameError }]);
-    const rawConfig = { ...given, name };
-    const { config, reader } = await validateConfig(rawConfig, this.#worker);
+    const rawConfig: RawConfig = { ...given, name };
+    const { config, reader } = await validateAs(this.#worker, request, name, rawConfig);
     if (config === undefined) throw new InvalidConfigError(reader.errors);
+    request.audit.class = config.connector.name;
     const { kind, maxTasks = kind === 'source' ? 1 : Number.POSITIVE_INFINITY } = config.connector;
     const taskCount = Math.min(config.common['tasks.max'], maxTasks);
     const resource = config.connector.exclusiveResource?.(config.own);

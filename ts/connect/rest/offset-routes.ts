@@ -7,7 +7,7 @@ import type { SourceOffset } from '../api/source.js';
 import { RequestError } from '../errors.js';
 import type { StoredConnector } from '../storage/config-store.js';
 import { sinkGroupOf } from '../storage/generations.js';
-import type { WorkerContext } from '../tasks/context.js';
+import { environmentOf, type WorkerContext } from '../tasks/context.js';
 import { Connectors, requireConnector } from './connectors.js';
 import { objectIn, ok, type Route, type RouteRequest, route } from './router.js';
 
@@ -18,9 +18,13 @@ type OffsetChange = readonly SourceOffset[] | 'reset';
 
 export function offsetRoutes(worker: WorkerContext): readonly Route[] {
   const connectors = new Connectors(worker);
-  const apply = async ({ name, signal }: RouteRequest, change: OffsetChange) => {
+  const apply = async ({ name, signal, caller, audit }: RouteRequest, change: OffsetChange) => {
     const connector = await connectors.get(name, signal);
     if (connector.state !== 'STOPPED') throw notStopped(name);
+    if (connector.type === 'sink' && change !== 'reset') {
+      const { permissions } = environmentOf(worker, name, caller, (grant) => audit.denied.add(grant));
+      await permissions.require('consume', [...new Set(change.map((given) => sinkOffsetIn(given).topic))]);
+    }
     await (connector.type === 'source' ? changeSourceOffsets : changeSinkOffsets)(worker, connector, change, signal);
     const outcome = change === 'reset' ? 'reset' : 'altered';
     return ok({
@@ -29,11 +33,13 @@ export function offsetRoutes(worker: WorkerContext): readonly Route[] {
   };
   return [
     route('GET', offsetsPath, async ({ name, signal }) => {
-      const { type } = await connectors.get(name, signal);
-      return ok({ offsets: type === 'source' ? await worker.offsets.read(name, signal) : await readSinkOffsets(worker, name) });
+      const stored = await connectors.get(name, signal);
+      return ok({
+        offsets: await (stored.type === 'source' ? worker.offsets.read(name, signal) : readSinkOffsets(worker, stored)),
+      });
     }),
-    route('PATCH', offsetsPath, (request) => apply(request, offsetsIn(request.body))),
-    route('DELETE', offsetsPath, (request) => apply(request, 'reset')),
+    route('PATCH', offsetsPath, (request) => apply(request, offsetsIn(request.body)), 'alter-connector-offsets'),
+    route('DELETE', offsetsPath, (request) => apply(request, 'reset'), 'reset-connector-offsets'),
   ];
 }
 
@@ -76,14 +82,19 @@ async function changeSourceOffsets(
   });
 }
 
-async function readSinkOffsets({ client, group }: WorkerContext, name: string): Promise<readonly SourceOffset[]> {
-  const positions = await client.admin.fetchOffsets(sinkGroupOf(group, name));
-  return [...positions].flatMap(([topic, partitions]) =>
-    [...partitions].map(([partition, { offset }]) => ({
-      partition: { kafka_topic: topic, kafka_partition: partition },
-      offset: { kafka_offset: offset },
-    })),
-  );
+/** The group can have offsets from an earlier owner, or from a deleted connector of the same name. */
+async function readSinkOffsets(worker: WorkerContext, stored: StoredConnector): Promise<readonly SourceOffset[]> {
+  const positions = await worker.client.admin.fetchOffsets(sinkGroupOf(worker.group, stored.name));
+  const { permissions } = environmentOf(worker, stored.name, worker.owners.ownerOf(stored));
+  const readable = new Set(await permissions.filter('consume', [...positions.keys()]));
+  return [...positions]
+    .filter(([topic]) => readable.has(topic))
+    .flatMap(([topic, partitions]) =>
+      [...partitions].map(([partition, { offset }]) => ({
+        partition: { kafka_topic: topic, kafka_partition: partition },
+        offset: { kafka_offset: offset },
+      })),
+    );
 }
 
 async function changeSinkOffsets(
@@ -112,6 +123,7 @@ function sinkOffsetIn(given: SourceOffset): PartitionOffset {
 /** The tasks of a connector that has just been stopped may still be leaving their group. */
 async function onceGroupIsEmpty(change: () => Promise<unknown>, signal: AbortSignal): Promise<void> {
   for (;;) {
+    signal.throwIfAborted();
     try {
       await change();
       return;

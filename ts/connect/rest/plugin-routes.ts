@@ -3,11 +3,10 @@ import { type Field, field } from '../api/config.js';
 import { sinkSettings } from '../config/common-settings.js';
 import type { ConfigReader, DeclaredSetting } from '../config/config-reader.js';
 import type { Plugin, PluginOf, Plugins } from '../config/plugins.js';
-import { validateConfig } from '../config/validation.js';
 import type { PluginSummary } from '../control/status.js';
 import { RequestError } from '../errors.js';
 import type { WorkerContext } from '../tasks/context.js';
-import { withStoredSecrets } from './connectors.js';
+import { validateAs, withStoredSecrets } from './connectors.js';
 import { configIn, ok, type Route, route } from './router.js';
 
 const unknownSetting: DeclaredSetting = {
@@ -40,13 +39,21 @@ export function pluginRoutes(worker: WorkerContext): readonly Route[] {
         settings.map(([setting, declared], order) => definitionOf(setting, { field: declared, group: 'Connector' }, order)),
       );
     }),
-    route('PUT', '/connector-plugins/:name/config/validate', async ({ name, body }) => {
-      const given = configIn(body);
-      const config = { 'connector.class': name, ...withStoredSecrets(given, worker.configs.get(given['name'] ?? '')) };
-      if (plugins.find(config['connector.class']) !== requirePlugin(name))
-        throw new RequestError(400, `connector.class does not match the plugin ${name} in the path`);
-      return ok(validationOf(name, (await validateConfig(config, worker)).reader));
-    }),
+    route(
+      'PUT',
+      '/connector-plugins/:name/config/validate',
+      async (request) => {
+        const { name, body, audit } = request;
+        const given = configIn(body);
+        const connector = given['name'] ?? 'unnamed';
+        audit.connector = connector;
+        const config = { 'connector.class': name, ...withStoredSecrets(worker, request, given, worker.configs.get(connector)) };
+        if (plugins.find(config['connector.class']) !== requirePlugin(name))
+          throw new RequestError(400, `connector.class does not match the plugin ${name} in the path`);
+        return ok(validationOf(name, (await validateAs(worker, request, connector, config)).reader));
+      },
+      'validate-connector',
+    ),
   ];
 }
 

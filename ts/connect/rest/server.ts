@@ -3,11 +3,12 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from 'node:https';
 import { type AddressInfo, isIP } from 'node:net';
 import { hostname } from 'node:os';
+import { setTimeout } from 'node:timers/promises';
 import { type Address, formatAddress, isWildcard } from '../../model/quantities.js';
 import type { ApiResponse } from '../control/status.js';
 import { messageOf, RequestError } from '../errors.js';
-import type { Authorizer } from './authorizer.js';
-import { errorResponse, ok, type Router } from './router.js';
+import { CallerRejectedError } from '../security/node-api.js';
+import { bodySizeMax, bodyTooLarge, errorResponse, ok, parseBody, type Router } from './router.js';
 
 export interface ListenOptions extends Address {
   /** The host name under which clients reach the worker. */
@@ -18,15 +19,43 @@ export interface ListenOptions extends Address {
 
 interface Backend {
   readonly router: Router;
-  readonly authorizer: Authorizer;
+  isSecured(): boolean;
   hasJoined(): boolean;
   metrics(): string;
 }
 
-const bodySizeMax = 256 * 1024;
-const connectionCountMax = 512;
-const inFlightMax = 64;
-const receiveTimeoutMs = 30_000;
+const timeouts = { handshakeTimeout: 10_000, headersTimeout: 10_000, requestTimeout: 30_000, connectionsCheckingInterval: 5_000 };
+/** Closes a connection that does not read its responses. It is longer than any request takes. */
+const inactivityTimeoutMs = 120_000;
+/** With the limit on requests in flight, this keeps failed logins from using up the worker's quota. */
+const failedLoginDelayMs = 500;
+
+/** A limit on connections or requests, of which one address can take only a part. */
+class SharedLimit {
+  readonly #totalMax: number;
+  readonly #perAddressMax: number;
+  readonly #counts = new Map<string, number>();
+  #total = 0;
+
+  constructor(totalMax: number, perAddressMax: number) {
+    this.#totalMax = totalMax;
+    this.#perAddressMax = perAddressMax;
+  }
+
+  /** Returns the function that gives the unit back, or undefined at the limit. */
+  take(address: string): (() => void) | undefined {
+    if (this.#total >= this.#totalMax || (this.#counts.get(address) ?? 0) >= this.#perAddressMax) return undefined;
+    this.#add(address, 1);
+    return () => this.#add(address, -1);
+  }
+
+  #add(address: string, step: number): void {
+    const count = (this.#counts.get(address) ?? 0) + step;
+    this.#total += step;
+    if (count === 0) this.#counts.delete(address);
+    else this.#counts.set(address, count);
+  }
+}
 
 /** The worker's HTTP listener. */
 export class RestServer {
@@ -35,8 +64,9 @@ export class RestServer {
   readonly url: string;
   readonly #server: Server;
   readonly #hostNames: readonly string[];
+  readonly #connections = new SharedLimit(1_024, 128);
+  readonly #inFlight = new SharedLimit(256, 64);
   #backend: Backend | undefined;
-  #inFlightCount = 0;
 
   private constructor(server: Server, options: ListenOptions) {
     const host = options.advertisedHost ?? (isWildcard(options) ? hostname() : options.host);
@@ -44,13 +74,17 @@ export class RestServer {
     this.url = `${options.tls ? 'https' : 'http'}://${this.address}`;
     this.#server = server;
     this.#hostNames = ['localhost', host.toLowerCase(), options.host.toLowerCase()];
-    server.on('request', (request, response) => void this.#respond(request, response));
+    server.on('request', (request, response) => this.#respond(request, response).catch(() => response.destroy()));
+    server.on('connection', (socket) => {
+      const release = this.#connections.take(socket.remoteAddress ?? '');
+      if (release === undefined) socket.destroy();
+      else socket.once('close', release);
+    });
   }
 
   static async listen(options: ListenOptions): Promise<RestServer> {
-    const timeouts = { requestTimeout: receiveTimeoutMs, headersTimeout: receiveTimeoutMs };
     const server = options.tls ? createTlsServer({ ...options.tls, ...timeouts }) : createServer(timeouts);
-    server.maxConnections = connectionCountMax;
+    server.timeout = inactivityTimeoutMs;
     await once(server.listen(options.port, options.host), 'listening').catch((error: unknown) => {
       throw new Error(`cannot listen on ${formatAddress(options)}: ${messageOf(error)}; choose another address with --listen`);
     });
@@ -68,9 +102,8 @@ export class RestServer {
   }
 
   async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    this.#inFlightCount++;
-    const { status, body } = await this.#handle(request).catch(errorResponse);
-    this.#inFlightCount--;
+    const host = request.socket.remoteAddress ?? '';
+    const { status, body } = await this.#handle(request, host).catch(errorResponse);
     const isText = typeof body === 'string';
     response.writeHead(status, {
       ...(body !== undefined && { 'content-type': isText ? 'text/plain; version=0.0.4' : 'application/json' }),
@@ -81,19 +114,34 @@ export class RestServer {
     response.end(isText ? body : JSON.stringify(body));
   }
 
-  async #handle(request: IncomingMessage): Promise<ApiResponse> {
+  async #handle(request: IncomingMessage, host: string): Promise<ApiResponse> {
     const { method = 'GET', url = '/', headers } = request;
     const backend = this.#backend;
     if (backend === undefined) throw new RequestError(503, 'the worker is starting');
     if (method === 'GET' && url === '/health') return healthOf(backend.hasJoined());
-    if (this.#inFlightCount > inFlightMax) throw new RequestError(503, `${inFlightMax} requests are in flight; try again`);
     // The worker serves no pages, so a request from a page is always from another site.
     if (headers.origin !== undefined || (headers['sec-fetch-site'] ?? 'none') !== 'none')
       throw new RequestError(403, 'the worker does not accept requests from web pages');
-    if (!backend.authorizer.requiresLogin) this.#checkHost(headers.host ?? '');
-    await backend.authorizer.check(headers.authorization, method === 'GET' ? 'read' : 'write');
-    if (method === 'GET' && url === '/metrics') return ok(backend.metrics());
-    return backend.router.handle({ method, url, body: await readJson(request) });
+    if (!backend.isSecured()) this.#checkHost(headers.host ?? '');
+    const release = this.#inFlight.take(host);
+    if (release === undefined) throw new RequestError(503, 'too many requests are in flight; try again');
+    try {
+      const caller = await backend.router.identify(() => {
+        const { authorization } = headers;
+        if (authorization) return { authorization, host, isReadOnly: method === 'GET' };
+        throw new RequestError(
+          401,
+          'the cluster is secured; send a user and password (Basic) or a token (Bearer) in the Authorization header',
+        );
+      });
+      if (method === 'GET' && url === '/metrics') return ok(backend.metrics());
+      return await backend.router.handle({ method, url, body: await readJson(request) }, caller);
+    } catch (error) {
+      if (error instanceof CallerRejectedError && error.status !== 403) await setTimeout(failedLoginDelayMs);
+      throw error;
+    } finally {
+      release();
+    }
   }
 
   /** With DNS rebinding, a page reaches this address under its own site's name. */
@@ -119,11 +167,6 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
     size += chunk.length;
     if (size <= bodySizeMax) chunks.push(chunk);
   }
-  if (size > bodySizeMax) throw new RequestError(413, `the request has ${size} bytes, and the limit is ${bodySizeMax}`);
-  try {
-    return size === 0 ? undefined : JSON.parse(Buffer.concat(chunks).toString());
-  } catch {
-    // The parser's message quotes the body, which may hold a password.
-    throw new RequestError(400, 'the request body is not valid JSON');
-  }
+  if (size > bodySizeMax) throw bodyTooLarge(size);
+  return parseBody(Buffer.concat(chunks));
 }

@@ -7,17 +7,25 @@
 import { backoffMs } from '../../sdk/core/backoff.js';
 import { type Client, ProducerFencedError, type Transaction, TransactionAbortedError } from '../../sdk/node/index.js';
 import type { RawConfig } from '../api/config.js';
-import type { ConnectorSummary } from '../control/status.js';
+import type { Authors, ConnectorSummary } from '../control/status.js';
 import { Mutex, sleep, unlessAborted } from '../waiting.js';
 import type { CompactedTopic } from './compacted-topic.js';
 
-export interface StoredConnector extends ConnectorSummary {
+export interface StoredConnector extends Omit<ConnectorSummary, keyof Authors> {
+  /** Any writer of the topic can make this up. Read it through `Owners`. */
+  readonly ownership?: Ownership | undefined;
   /** The configuration as it was given. References to secrets are not resolved. */
   readonly rawConfig: RawConfig;
   /** The ID is hashed, because it may be made from secrets. */
   readonly exclusiveResource?: { readonly setting: string; readonly idHash: string } | undefined;
   /** The transactional ids of earlier generations that are not known to be fenced. */
   readonly unfencedIds: readonly string[];
+}
+
+/** The principal that last saved a connector's settings on a secured cluster, with the workers' signature. */
+export interface Ownership extends Required<Authors> {
+  readonly voucher: string;
+  readonly signature: string;
 }
 
 type Change<Result> = (current: StoredConnector | undefined, transaction: Transaction) => Result | Promise<Result>;

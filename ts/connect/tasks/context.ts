@@ -2,13 +2,20 @@ import type { Client } from '../../sdk/node/index.js';
 import type { ConfigOf, Fields } from '../api/config.js';
 import type { Logger, TaskContext } from '../api/connector.js';
 import type { ConfigEnvironment } from '../config/connector-config.js';
+import { type AccessLimits, AccessPolicy } from '../security/access.js';
+import type { NodeApi } from '../security/node-api.js';
+import type { Owner, Owners } from '../security/owners.js';
+import { OwnerPermissions } from '../security/permissions.js';
 import type { ConfigStore, StoredConnector } from '../storage/config-store.js';
 import type { OffsetStore } from '../storage/offset-store.js';
 import type { StatusStore } from '../storage/status-store.js';
 import type { TaskHealth } from './health.js';
 
 /** What the parts of one worker share. */
-export interface WorkerContext extends ConfigEnvironment {
+export interface WorkerContext extends Omit<ConfigEnvironment, 'access' | 'permissions'> {
+  readonly limits: AccessLimits;
+  readonly api: NodeApi;
+  readonly owners: Owners;
   readonly workerId: string;
   readonly client: Client;
   readonly configs: ConfigStore;
@@ -19,6 +26,24 @@ export interface WorkerContext extends ConfigEnvironment {
   isSecured(): boolean;
 }
 
+/** What one connector may use. `owner` is undefined only without security. */
+export function environmentOf(
+  { group, plugins, cluster, limits, api, log }: WorkerContext,
+  connector: string,
+  owner: Owner | undefined,
+  onDenied: (grant: string) => void = () => undefined,
+): ConfigEnvironment & { readonly log: Logger } {
+  const access = new AccessPolicy(limits, { connector, owner: owner?.principal, onDenied });
+  return {
+    group,
+    plugins,
+    cluster,
+    log,
+    access,
+    permissions: new OwnerPermissions(owner && { api, connector, owner, onDenied }),
+  };
+}
+
 /** One run of a task, from its start until it fails or stops. */
 export interface Attempt<Config> {
   readonly worker: WorkerContext;
@@ -26,10 +51,13 @@ export interface Attempt<Config> {
   readonly config: Config;
   readonly context: TaskContext<ConfigOf<Fields>>;
   readonly health: TaskHealth;
+  readonly permissions: OwnerPermissions;
   /** The size of a source's batches. It outlasts the attempt, and shrinks when the task meets a topic with a lower limit. */
   readonly batching: { sizeMax: number };
   /** Reports the first failure, and aborts `context.signal`. */
   fail(error: unknown): void;
+  /** Aborts `context.signal`, and starts the task again without counting a failure. */
+  restart(): void;
   /** Records that the task has read or written a topic. */
   useTopic(topic: string): void;
 }

@@ -28,14 +28,14 @@ export class DeadLetters {
 
   /** Returns the record to write to the dead-letter topic. Throws if the task must fail instead. */
   async letterFor(bad: BadRecord): Promise<EncodedRecord> {
-    const { config, context, worker } = this.#attempt;
+    const { config, context } = this.#attempt;
     const { deadLetterTopic: topic, common } = config;
     if (bad.error instanceof DependencyError) throw bad.error;
     if (topic === undefined) throw new Error(`${describe(bad)}; to dead-letter such records, set errors.tolerance=all`);
     const isFirst = this.#recordSizeMax === undefined;
     if (isFirst || common['errors.log.enable']) context.log.warn(`${describe(bad)}; such records go to the topic ${topic}`);
     const replicationFactor = common['errors.deadletterqueue.topic.replication.factor'];
-    this.#recordSizeMax ??= await prepareTopic(worker.client.admin, topic, { partitions: 1, replicationFactor });
+    this.#recordSizeMax ??= await prepareTopic(this.#attempt, topic, { partitions: 1, replicationFactor });
 
     const { key, value, headers = [] } = bad.record;
     const letter = { topic, key, value, headers: [...headers, ...this.#headers(bad)] };

@@ -1,4 +1,5 @@
-import { type Admin, AuthorizationError } from '../../sdk/node/index.js';
+import { AuthorizationError } from '../../sdk/node/index.js';
+import type { Attempt } from './context.js';
 
 const defaultBatchSizeMax = 1024 * 1024;
 /** The batch header and the record's own framing. */
@@ -13,10 +14,12 @@ export interface TopicSettings {
 
 /** Creates the topic if it does not exist, and returns the size of the largest record that it accepts. */
 export async function prepareTopic(
-  admin: Admin,
+  { worker, permissions }: Attempt<unknown>,
   topic: string,
   { partitions, replicationFactor, cleanupPolicy }: TopicSettings,
 ): Promise<number> {
+  const { admin } = worker.client;
+  if (permissions.isEnforced && (await admin.listTopics([topic])).length === 0) await permissions.require('createTopic', [topic]);
   await admin.ensureTopic(topic, {
     ...(partitions > 0 && { partitions }),
     ...(replicationFactor > 0 && { replicationFactor }),

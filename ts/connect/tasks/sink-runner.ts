@@ -3,7 +3,7 @@
 import type { TopicDescription } from '../../sdk/node/index.js';
 import type { SinkBatch, SinkTask } from '../api/sink.js';
 import type { SinkConfig } from '../config/connector-config.js';
-import { topicSubscription } from '../config/patterns.js';
+import { type NamePattern, topicSubscription } from '../config/patterns.js';
 import { isWorkerTopic } from '../control/status.js';
 import { Mutex, sleep, unlessAborted } from '../waiting.js';
 import type { Attempt, TaskRunner } from './context.js';
@@ -11,6 +11,8 @@ import { SinkDelivery } from './sink-delivery.js';
 import { type Assignment, type InputBatch, SinkInput } from './sink-input.js';
 
 const commitIntervalMs = 1_000;
+const topicPollMs = 5_000;
+const noTopic = /^$/;
 const unassignedActivity = 'has no partitions: its topics are missing or unreadable, or other tasks have them all';
 
 export class SinkRunner implements TaskRunner {
@@ -49,9 +51,9 @@ export class SinkRunner implements TaskRunner {
 
   /** A topic that does not exist yet is subscribed to by a pattern, so that a sink can be created before its source. */
   async #subscription(): Promise<readonly (string | RegExp)[]> {
-    const { worker, config, context } = this.#attempt;
+    const { worker, config, context, permissions } = this.#attempt;
     const { topics, 'topics.regex': regex } = config.sink;
-    if (regex !== undefined) return [regex.subscription];
+    if (regex !== undefined) return permissions.isEnforced ? this.#followReadableTopics(regex) : [regex.subscription];
     const existing = (await worker.client.admin.listTopics(topics)).map(({ name }) => name);
     const missing = topics.filter((topic) => !existing.includes(topic));
     if (missing.length > 0)
@@ -59,10 +61,31 @@ export class SinkRunner implements TaskRunner {
     return [...existing, ...missing.map((topic) => topicSubscription(topic.replaceAll('.', '\\.')))];
   }
 
+  /** The group would match an expression with the worker's permissions. So the task names its topics, and restarts to add one. */
+  async #followReadableTopics(regex: NamePattern): Promise<readonly (string | RegExp)[]> {
+    const { worker, context, permissions, fail, restart } = this.#attempt;
+    const { signal } = context;
+    const readableExcept = async (known: ReadonlySet<string>) => {
+      const names = (await worker.client.admin.listTopics()).map(({ name }) => name);
+      const isNew = (name: string) => !known.has(name) && !isWorkerTopic(worker.group, name) && regex.test(name);
+      return permissions.filter('consume', names.filter(isNew));
+    };
+    const topics = await readableExcept(new Set());
+    await permissions.require('consume', topics);
+    const watch = async () => {
+      do await sleep(topicPollMs, signal);
+      while (!signal.aborted && (await readableExcept(new Set(topics))).length === 0);
+      restart();
+    };
+    watch().catch(fail);
+    return topics.length > 0 ? topics : [noTopic];
+  }
+
   async #write({ queue }: SinkInput, task: SinkTask): Promise<void> {
     while (await queue.waitForBatches()) {
       this.#isWriting = true;
       const batches = queue.takeAll();
+      await this.#attempt.permissions.confirm();
       for (const assignment of new Set(batches.map((batch) => batch.assignment))) {
         const own = batches.filter((batch) => batch.assignment === assignment);
         await this.#calls.run(() => this.#writePartition(task, assignment, own));

@@ -44,6 +44,9 @@ export class SourceEncoder {
         if (record === null) continue;
         latest = record;
         const { topic, key = null, value = null } = record;
+        // The topic is checked first, because the converters use its subjects.
+        stage = 'KAFKA_PRODUCE';
+        const sizeMax = this.#recordSizeMaxByTopic.get(topic) ?? (await this.#prepareTopic(topic));
         stage = 'KEY_CONVERTER';
         let keyBytes = key === null ? null : keyConverter.encode(topic, key, record.keySchema);
         if (keyBytes instanceof Promise) keyBytes = await keyBytes;
@@ -51,7 +54,6 @@ export class SourceEncoder {
         let valueBytes = value === null ? null : valueConverter.encode(topic, value, record.valueSchema);
         if (valueBytes instanceof Promise) valueBytes = await valueBytes;
         stage = 'KAFKA_PRODUCE';
-        const sizeMax = this.#recordSizeMaxByTopic.get(topic) ?? (await this.#prepareTopic(topic));
         append(batch, encodedRecord(record, keyBytes, valueBytes), sizeMax);
         topics.add(topic);
       } catch (error) {
@@ -65,11 +67,14 @@ export class SourceEncoder {
   }
 
   async #prepareTopic(topic: string): Promise<number> {
-    const { worker, config, batching } = this.#attempt;
+    const { worker, config, batching, permissions } = this.#attempt;
     const problem = topicNameError(topic);
     if (problem !== undefined) throw new Error(problem);
     if (isWorkerTopic(worker.group, topic)) throw new Error(`the topic ${topic} belongs to the workers`);
-    const sizeMax = await prepareTopic(worker.client.admin, topic, {
+    await permissions.require('produce', [topic]).catch((error: unknown) => {
+      throw new DependencyError(messageOf(error));
+    });
+    const sizeMax = await prepareTopic(this.#attempt, topic, {
       partitions: config.source['topic.creation.default.partitions'],
       replicationFactor: config.source['topic.creation.default.replication.factor'],
       cleanupPolicy: config.source['topic.creation.default.cleanup.policy'],

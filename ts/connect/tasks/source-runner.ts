@@ -119,11 +119,13 @@ export class SourceRunner implements TaskRunner {
   }
 
   async #fill(transaction: Transaction): Promise<TransactionContents> {
-    const { worker, stored, config } = this.#attempt;
+    const { worker, stored, config, permissions } = this.#attempt;
     const contents: TransactionContents = { offsets: new Map(), recordCount: 0, deadLetterCount: 0 };
     const commitAtMs = performance.now() + config.source['transaction.boundary.interval.ms'];
     do {
-      for (const batch of this.#queue.takeAll()) await writeBatch(transaction, batch, contents);
+      const batches = this.#queue.takeAll();
+      await permissions.confirm();
+      for (const batch of batches) await writeBatch(transaction, batch, contents);
     } while (performance.now() < commitAtMs && (await this.#queue.waitForBatches(idleCommitMs)));
     await worker.offsets.write(transaction, stored.name, contents.offsets.values());
     return contents;

@@ -1,13 +1,17 @@
 import { setMaxListeners } from 'node:events';
 import { backoffMs } from '../../sdk/core/backoff.js';
 import type { Logger } from '../api/connector.js';
-import { type ConnectorConfig, ConnectorConfigParser } from '../config/connector-config.js';
+import { type ConfigEnvironment, type ConnectorConfig, ConnectorConfigParser } from '../config/connector-config.js';
+import { Secrets } from '../config/secrets.js';
 import { redactingLogger } from '../config/validation.js';
 import { statusKeys, type TaskStatus } from '../control/status.js';
-import { InvalidConfigError, messageOf, traceOf } from '../errors.js';
+import { InvalidConfigError, messageOf, NotGrantedError, traceOf } from '../errors.js';
+import { AccessPolicy } from '../security/access.js';
+import { adoptionAdvice, type Owner } from '../security/owners.js';
+import type { OwnerPermissions } from '../security/permissions.js';
 import type { StoredConnector } from '../storage/config-store.js';
 import { settlesWithin, sleep, unlessAborted } from '../waiting.js';
-import type { Attempt, TaskRunner, WorkerContext } from './context.js';
+import { type Attempt, environmentOf, type TaskRunner, type WorkerContext } from './context.js';
 import { TaskHealth } from './health.js';
 import { SinkRunner } from './sink-runner.js';
 import { SourceRunner } from './source-runner.js';
@@ -16,6 +20,7 @@ import { SourceRunner } from './source-runner.js';
 const stopTimeoutMs = 10_000;
 /** A task that has run for this long restarts with the shortest delay again. */
 const backoffResetMs = 60_000;
+const permissionPollMs = 3_000;
 
 /** Keeps one task running on this worker, and restarts it with backoff when it fails. */
 export class TaskSupervisor {
@@ -62,37 +67,64 @@ export class TaskSupervisor {
     const { signal } = this.#stopping;
     for (let failureCount = 0; !signal.aborted; failureCount++) {
       const startedAtMs = performance.now();
-      if (await this.#runOnce()) return this.#health.finished();
-      if (performance.now() - startedAtMs > backoffResetMs) failureCount = 0;
+      const outcome = await this.#runOnce();
+      if (outcome === 'finished') return this.#health.finished();
+      if (outcome === 'restarted' || performance.now() - startedAtMs > backoffResetMs) failureCount = 0;
       await sleep(backoffMs(this.#backoff, failureCount, Math.random), signal);
     }
   }
 
-  /** Returns whether the task has finished its work. Secrets are read again each time, so a restart picks up a new password. */
-  async #runOnce(): Promise<boolean> {
+  /** Secrets are read again each time, so a restart picks up a new password. */
+  async #runOnce(): Promise<'finished' | 'restarted' | 'failed'> {
     const controller = new AbortController();
     const { signal } = controller;
     setMaxListeners(100, signal);
     this.#currentAttempt = controller;
-    const parser = new ConnectorConfigParser(this.stored.rawConfig, this.#worker);
-    const { secrets } = parser.reader;
-    const log = redactingLogger(this.#worker.log, this.label, secrets);
+    let secrets = new Secrets(new AccessPolicy());
+    let hasFailed = false;
+    const log = () => redactingLogger(this.#worker.log, this.label, secrets);
     const fail = (error: unknown) => {
       if (signal.aborted) return;
-      log.warn(`failed and will restart: ${messageOf(error)}`);
+      hasFailed = true;
+      log().warn(`failed and will restart: ${messageOf(error)}`);
       this.#health.failed(secrets.redact(traceOf(error)));
       controller.abort();
     };
     try {
+      const environment = environmentOf(this.#worker, this.stored.name, await unlessAborted(this.#owner(), signal));
+      const parser = new ConnectorConfigParser(this.stored.rawConfig, environment);
+      secrets = parser.reader.secrets;
       const config = await unlessAborted(parser.parse(), signal);
       if (config === undefined) throw new InvalidConfigError(parser.reader.errors);
-      await this.#run(this.#attemptOf(config, signal, log, fail));
+      this.#watchPermissions(environment.permissions, signal).catch(fail);
+      await this.#run({ ...this.#attemptOf(config, environment, signal, log()), fail, restart: () => controller.abort() });
     } catch (error) {
       fail(error);
     }
     const hasFinished = !signal.aborted;
     controller.abort();
-    return hasFinished;
+    if (hasFinished) return 'finished';
+    return hasFailed ? 'failed' : 'restarted';
+  }
+
+  async #owner(): Promise<Owner | undefined> {
+    const { owners } = this.#worker;
+    if (!this.#worker.isSecured()) return undefined;
+    await owners.loadKey();
+    const owner = owners.ownerOf(this.stored);
+    if (owner !== undefined) return owner;
+    throw new NotGrantedError(
+      'the connector has no owner, because it was saved before an upgrade, without security or not by these workers; ' +
+        `its settings and offsets are kept: ${adoptionAdvice(this.stored.name)}`,
+    );
+  }
+
+  /** Ends a task that has lost a permission even while it is idle. */
+  async #watchPermissions(permissions: OwnerPermissions, signal: AbortSignal): Promise<void> {
+    for (await sleep(permissionPollMs, signal); !signal.aborted; await sleep(permissionPollMs, signal)) {
+      if (!permissions.isEnforced && this.#worker.isSecured()) throw new Error('security was turned on');
+      await permissions.confirm();
+    }
   }
 
   async #run(attempt: Attempt<ConnectorConfig>): Promise<void> {
@@ -110,10 +142,10 @@ export class TaskSupervisor {
 
   #attemptOf(
     config: ConnectorConfig,
+    { access, permissions }: ConfigEnvironment,
     signal: AbortSignal,
     log: Logger,
-    fail: (error: unknown) => void,
-  ): Attempt<ConnectorConfig> {
+  ): Omit<Attempt<ConnectorConfig>, 'fail' | 'restart'> {
     const { stored, taskId } = this;
     const [worker, health] = [this.#worker, this.#health];
     const context = {
@@ -123,7 +155,7 @@ export class TaskSupervisor {
       taskCount: stored.tasks.length,
       signal,
       log,
-      access: worker.access,
+      access,
       heartbeat(activity?: string) {
         if (signal.aborted) return;
         if (activity !== undefined) health.setActivity(config.secrets.redact(activity));
@@ -132,6 +164,6 @@ export class TaskSupervisor {
       gauge: (name: string, value: number) => health.setGauge(name, value),
     };
     const useTopic = (topic: string) => void worker.statuses.set(statusKeys.topic(stored.name, topic), true);
-    return { worker, stored, config, context, health, batching: this.#batching, fail, useTopic };
+    return { worker, stored, config, context, health, batching: this.#batching, permissions, useTopic };
   }
 }

@@ -2,10 +2,10 @@
 
 import type { ConfigOf, ConfigProblems, Fields, RawConfig } from '../api/config.js';
 import type { ConnectorDefinition, TaskContext } from '../api/connector.js';
-import { AccessPolicy } from '../config/access.js';
 import { ConfigReader } from '../config/config-reader.js';
 import { Secrets } from '../config/secrets.js';
 import { InvalidConfigError } from '../errors.js';
+import { AccessPolicy } from '../security/access.js';
 
 export interface TestOptions {
   /** The connector's name. Default: `test`. */

@@ -2,12 +2,19 @@ import { expect, test } from 'vitest';
 import type { RawConfig } from '../api/config.js';
 import { rawJson, type Schema } from '../api/records.js';
 import type { Transform } from '../api/transform.js';
-import { AccessPolicy } from '../config/access.js';
 import { ConnectorConfigParser } from '../config/connector-config.js';
 import { InvalidConfigError } from '../errors.js';
+import { AccessPolicy } from '../security/access.js';
+import { OwnerPermissions } from '../security/permissions.js';
 import { loadPlugins } from '../worker/load-plugins.js';
 
-const environment = { group: 'workers', plugins: await loadPlugins([]), access: new AccessPolicy(), cluster: { gateways: [] } };
+const environment = {
+  group: 'workers',
+  plugins: await loadPlugins([]),
+  access: new AccessPolicy(),
+  permissions: new OwnerPermissions(),
+  cluster: { gateways: [] },
+};
 
 async function transformOf(type: string, settings: RawConfig, others: RawConfig = {}): Promise<Transform> {
   const prefixed = Object.entries({ type, ...settings }).map(([name, value]) => [`transforms.t.${name}`, value]);

@@ -1,14 +1,16 @@
 // Serves the CLI and the console through topics. It is active on the worker that owns partition 0 of the control topic.
 
-import { type ConsumerRecord, json } from '../../sdk/node/index.js';
-import { type ApiResponse, type ConnectorSummary, requestLifetimeMs, statusKeys } from '../control/status.js';
+import { hash } from 'node:crypto';
+import { ticketLifetimeMs } from '../../model/connect.js';
+import type { ConsumerRecord } from '../../sdk/node/index.js';
+import { type ApiResponse, type ConnectorSummary, requestLifetimeMs, statusKeys, ticketedText } from '../control/status.js';
 import { bufferOf } from '../data/values.js';
 import { RequestError } from '../errors.js';
 import { pluginSummaries } from '../rest/plugin-routes.js';
-import { errorResponse, type Router } from '../rest/router.js';
+import { errorResponse, objectIn, parseBody, type Router } from '../rest/router.js';
 import type { WorkerContext } from '../tasks/context.js';
 
-const responseLifetimeMs = 60_000;
+const responseLifetimeMs = 2 * ticketLifetimeMs;
 
 export class ControlServer {
   readonly #worker: WorkerContext;
@@ -20,13 +22,14 @@ export class ControlServer {
   }
 
   /** Executes a request from the control topic, and writes the response to the status topic. */
-  async handle({ key, value, timestamp }: ConsumerRecord): Promise<void> {
-    // Records without a key are the REST API's permission checks.
-    if (key === null) return;
-    const response = await this.#execute(value, timestamp).catch(errorResponse);
+  async handle(record: ConsumerRecord): Promise<void> {
+    if (record.key === null) return;
+    const requestId = bufferOf(record.key).toString('utf8', 0, 64);
+    // A reader of the topic could send a copy of a request. Its ticket expires before the response does.
+    if (this.#worker.statuses.records.get(statusKeys.response(requestId)) !== undefined) return;
+    const response = await this.#execute(requestId, record).catch(errorResponse);
     // The sender then sees the change no later than the response.
     await this.publishSummaries();
-    const requestId = bufferOf(key).toString('utf8', 0, 64);
     await this.#worker.statuses.set(statusKeys.response(requestId), {
       ...response,
       expiresAtMs: Date.now() + responseLifetimeMs,
@@ -35,17 +38,11 @@ export class ControlServer {
 
   /** Publishes the plugins and the connectors without their secrets, and deletes the records that are no longer needed. */
   async publishSummaries(): Promise<void> {
-    const { configs, statuses, plugins } = this.#worker;
-    const summaries = configs.all().map(
-      ({ name, type, state, config, generation, tasks }): ConnectorSummary => ({
-        name,
-        type,
-        state,
-        config,
-        generation,
-        tasks,
-      }),
-    );
+    const { configs, statuses, plugins, owners } = this.#worker;
+    const summaries = configs.all().map((stored): ConnectorSummary => {
+      const { name, type, state, config, generation, tasks } = stored;
+      return { name, type, state, config, generation, tasks, ...owners.authorsOf(stored) };
+    });
     const obsolete = [...statuses.records.keys()].filter((key) => this.#isObsolete(key));
     await Promise.all([
       statuses.set(statusKeys.plugins, pluginSummaries(plugins)),
@@ -54,14 +51,20 @@ export class ControlServer {
     ]);
   }
 
-  async #execute(request: Uint8Array | null, sentAtMs: number): Promise<ApiResponse> {
-    if (Date.now() - sentAtMs > requestLifetimeMs)
+  async #execute(requestId: string, { value, headers, timestamp }: ConsumerRecord): Promise<ApiResponse> {
+    if (Date.now() - timestamp > requestLifetimeMs)
       throw new RequestError(
         408,
         "the request expired before a worker read it; if this repeats, compare the worker's clock with the cluster's",
       );
-    const { method, url, body } = Object(json.deserialize(request));
-    return this.#router.handle({ method: String(method), url: String(url), body });
+    const content = bufferOf(value ?? new Uint8Array());
+    const { method, url, body } = objectIn(parseBody(content), 'the request');
+    const caller = await this.#router.identify(() => {
+      const ticket = headers.find(({ name }) => name === 'ticket')?.value;
+      if (!ticket) throw new RequestError(401, 'the request has no ticket that names its sender; upgrade the CLI');
+      return { ticket: bufferOf(ticket).toString(), digest: hash('sha256', ticketedText(requestId, content.toString())) };
+    });
+    return this.#router.handle({ method: String(method), url: String(url), body }, caller);
   }
 
   #isObsolete(key: string): boolean {

@@ -2,16 +2,17 @@
 
 import { type Client, connect, type GroupConsumer, type TopicPartition } from '../../sdk/node/index.js';
 import type { Logger } from '../api/connector.js';
-import { type AccessLimits, AccessPolicy } from '../config/access.js';
 import type { Plugins } from '../config/plugins.js';
 import { topicsOf } from '../control/status.js';
 import type { ClusterAddress } from '../converters/converter.js';
-import { Authorizer } from '../rest/authorizer.js';
 import { connectorRoutes } from '../rest/connector-routes.js';
 import { offsetRoutes } from '../rest/offset-routes.js';
 import { pluginRoutes } from '../rest/plugin-routes.js';
 import { Router } from '../rest/router.js';
 import { type ListenOptions, RestServer } from '../rest/server.js';
+import type { AccessLimits } from '../security/access.js';
+import { NodeApi } from '../security/node-api.js';
+import { Owners } from '../security/owners.js';
 import { CompactedTopic } from '../storage/compacted-topic.js';
 import { ConfigStore } from '../storage/config-store.js';
 import { OffsetStore } from '../storage/offset-store.js';
@@ -53,7 +54,7 @@ export class ConnectWorker {
   #isClosing = false;
 
   private constructor(context: WorkerContext, server: RestServer, onFailure: (error: unknown) => void) {
-    const router = new Router([...connectorRoutes(context), ...offsetRoutes(context), ...pluginRoutes(context)]);
+    const router = new Router(context, [...connectorRoutes(context), ...offsetRoutes(context), ...pluginRoutes(context)]);
     this.#context = context;
     this.#server = server;
     this.#tasks = new LocalTasks(context);
@@ -65,7 +66,7 @@ export class ConnectWorker {
     const hasJoined = () => this.#member.memberId !== undefined;
     server.serve({
       router,
-      authorizer: new Authorizer(context),
+      isSecured: context.isSecured,
       hasJoined,
       metrics: () => metricsText(this.#tasks.all, hasJoined()),
     });
@@ -127,17 +128,19 @@ export class ConnectWorker {
 }
 
 async function openContext(client: Client, workerId: string, options: WorkerOptions): Promise<WorkerContext> {
-  const { group, cluster, plugins, log, onFailure } = options;
+  const { group, cluster, plugins, limits, log, onFailure } = options;
   const topics = topicsOf(group);
   const isSecured = securityCheckOf(client);
-  const access = new AccessPolicy(options.limits, isSecured);
-  if (!isSecured() && !options.limits.paths?.length)
+  const api = new NodeApi(cluster, group);
+  const owners = new Owners(api);
+  if (isSecured()) await owners.loadKey();
+  if (!isSecured() && !limits.paths?.length)
     log.warn("any client of the cluster can make connectors read and write this user's files; limit them with --allow-path");
   await client.admin.ensureTopic(topics.control, { partitions: 1, configs: controlTopicConfigs });
   const configs = new ConfigStore(client, await CompactedTopic.open(client, topics.configs, onFailure));
   const offsets = new OffsetStore(await CompactedTopic.open(client, topics.offsets, onFailure));
   const statuses = new StatusStore(client, await CompactedTopic.open(client, topics.status, onFailure), log);
-  return { group, workerId, client, cluster, plugins, access, isSecured, configs, offsets, statuses, log };
+  return { group, workerId, client, cluster, plugins, limits, api, owners, isSecured, configs, offsets, statuses, log };
 }
 
 /** Security can be turned on while a worker runs. Once the worker has seen that, it applies also while it is disconnected. */

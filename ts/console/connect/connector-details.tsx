@@ -1,5 +1,11 @@
 import { useSignal } from '@preact/signals';
-import { activityOf, type ConnectorAction, type ConnectorOverview, overallState } from '../../connect/control/control-client.js';
+import {
+  activityOf,
+  type ConnectorAction,
+  type ConnectorOverview,
+  describeAuthor,
+  overallState,
+} from '../../connect/control/control-client.js';
 import { count } from '../format/numbers.js';
 import { messageOf } from '../live/loaded.js';
 import { Fact } from '../parts/fact.js';
@@ -17,7 +23,7 @@ interface DetailsProps {
 
 export function ConnectorDetails({ monitor, connector }: DetailsProps) {
   const app = useConsole();
-  const { name, state, type, topics, tasks, config } = connector;
+  const { name, state, type, topics, tasks, config, createdBy, changedBy } = connector;
   const failure = useSignal('');
   const isBusy = useSignal(false);
   const perform = async (action: ConnectorAction) => {
@@ -57,6 +63,8 @@ export function ConnectorDetails({ monitor, connector }: DetailsProps) {
       <dl class="facts">
         <Fact name="Type" value={type} />
         <Fact name="Topics" value={topics.length > 0 ? topicLinks : '–'} />
+        {createdBy && <Fact name="Created by" value={describeAuthor(createdBy)} />}
+        {changedBy && <Fact name="Last changed and owned by" value={describeAuthor(changedBy)} />}
       </dl>
       {tasks.length > 0 && <Tasks tasks={tasks} />}
       <Settings config={config} />

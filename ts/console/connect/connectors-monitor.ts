@@ -2,6 +2,7 @@ import { signal } from '@preact/signals';
 import { ControlClient, type GroupOverview } from '../../connect/control/control-client.js';
 import { defaultGroup, topicsOf } from '../../connect/control/status.js';
 import type { Client } from '../../sdk/browser/index.js';
+import { jsonOf, request } from '../live/http.js';
 import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
 import { startPolling } from '../live/polling.js';
 
@@ -18,7 +19,7 @@ export class ConnectorsMonitor {
 
   constructor(client: Client, group = defaultGroup) {
     this.group = group;
-    this.control = new ControlClient(client, group);
+    this.control = new ControlClient(client, group, async (path, json) => jsonOf(await request(path, { method: 'POST', json })));
     this.#client = client;
   }
 

@@ -23,8 +23,12 @@ export function streamOf(event: AuditEvent): AuditStream {
 
 /** The client that caused the event. A failed login counts for its address alone, because it can claim any name. */
 export function sourceOf(event: AuditEvent): string {
-  if (event.type !== 'login') return `${event.requester.principal.host} ${event.requester.principal.name}`;
-  return event.failure === undefined ? `${event.host} ${event.principal}` : event.host;
+  // A Connect worker could make up addresses, so its own takes the place of its callers'.
+  const { via } = event.type === 'login' ? event : event.requester;
+  const { host } = event.type === 'login' ? event : event.requester.principal;
+  const address = via === undefined ? host : `via ${via.host}`;
+  if (event.type !== 'login') return `${address} ${event.requester.principal.name}`;
+  return event.failure === undefined ? `${address} ${event.principal}` : address;
 }
 
 export function auditRecord(stamp: AuditStamp, event: AuditEvent): string {
@@ -37,8 +41,8 @@ export function droppedRecord(stamp: AuditStamp, count: number): string {
 
 function fieldsOf(event: AuditEvent): object {
   if (event.type === 'login') {
-    const { principal, host, protocol, mechanism, failure } = event;
-    return { principal, host, protocol, mechanism, error: failure };
+    const { principal, host, protocol, mechanism, via, failure } = event;
+    return { principal, host, protocol, mechanism, via, error: failure };
   }
   const requester = requesterFields(event.requester);
   if (event.type === 'denial') {
@@ -51,8 +55,8 @@ function fieldsOf(event: AuditEvent): object {
   return { ...requester, change, details: kept, error };
 }
 
-function requesterFields({ principal: { name, host, scope }, protocol, request, clientId }: Requester): object {
-  return { principal: name, host, isScoped: scope && true, protocol, request, clientId: clientId ?? undefined };
+function requesterFields({ principal: { name, host, scope }, protocol, request, clientId, via }: Requester): object {
+  return { principal: name, host, isScoped: scope && true, protocol, request, clientId: clientId ?? undefined, via };
 }
 
 function shortened(_key: string, value: unknown): unknown {

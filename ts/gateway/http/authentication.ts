@@ -1,4 +1,5 @@
 import { failed } from '../../model/result.js';
+import type { LoginClient } from '../../model/security/login.js';
 import {
   type CallerPorts,
   type CallerResult,
@@ -18,6 +19,10 @@ export async function authenticate(ports: CallerPorts, { header, transport }: Om
   const client = { protocol: 'http', host: transport.host, isPerRequest: true } as const;
   const authorization = ports.authorizer.isEnforced ? header('authorization') : '';
   if (authorization === '') return callerWithoutCredentials(ports, client, transport);
+  return callerWithHeader(ports, client, authorization);
+}
+
+export async function callerWithHeader(ports: CallerPorts, client: LoginClient, authorization: string): Promise<CallerResult> {
   const credentials = credentialsIn(authorization);
   return credentials === undefined ? malformed : callerWithCredentials(ports, client, credentials);
 }

@@ -16,6 +16,7 @@ import { authenticate } from './authentication.js';
 import { backupStepRoutes } from './backup-steps.js';
 import { backupRoutes } from './backups.js';
 import { electLeaders, getCluster, getVersions } from './cluster.js';
+import { connectRoutes } from './connect.js';
 import { listConnections } from './connections.js';
 import { departureRoutes } from './departures.js';
 import { groupRoutes } from './groups.js';
@@ -105,6 +106,7 @@ export class HttpHandler {
       ...userRoutes,
       ...aclRoutes,
       ...quotaRoutes,
+      ...connectRoutes,
     ];
     this.#patterns = this.routes.map((route) => ({ route, segments: route.path.split('/') }));
     this.#ports = {

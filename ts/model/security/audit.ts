@@ -9,6 +9,8 @@ export interface Requester {
   readonly request: string;
   /** The name that the client chose for itself. It cannot be trusted. */
   readonly clientId?: string | null | undefined;
+  /** The Connect worker that acted for the principal. The host of a caller of its REST API is as that worker has reported it. */
+  readonly via?: { readonly principal: string; readonly host: string } | undefined;
 }
 
 /** An attempt to log in. */
@@ -19,6 +21,7 @@ interface LoginEvent {
   readonly host: string;
   /** The principal's name. After a failure it is the claimed name, if there was one. */
   readonly principal: string | undefined;
+  readonly via?: Requester['via'];
   /** Why the attempt failed. Absent if it succeeded. */
   readonly failure?: string | undefined;
 }

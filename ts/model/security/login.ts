@@ -18,6 +18,8 @@ export interface LoginClient {
   readonly isPerRequest?: boolean;
   /** The login fails unless its principal has each of these names. A connection that logs in again passes its current one. */
   readonly expectedNames?: readonly string[];
+  /** Set if a Connect worker passes the credentials on. Attempts are then limited by `origin`, and `host` is only reported. */
+  readonly relay?: { readonly via: Requester['via']; readonly origin: string };
 }
 
 /** A successful login. It lasts until its principal expires, its user is deleted or gets another password, or its token is revoked. */

@@ -3,6 +3,7 @@
 //   users     user name            a `User` as JSON
 //   secrets   token-key            the key that signs this cluster's tokens, in base64
 //             decoy-key            the key that derives SCRAM salts for users that do not exist, in base64
+//             voucher-key          the key that signs the vouchers of Connect workers, in base64
 //             initial-user:ID      the name of an initial user that has been stored once
 
 import type { Failure } from '../errors.js';
@@ -70,7 +71,7 @@ export const usersMax = 10_000;
 /** One command commits all its changes in one metadata entry, so their number is limited. */
 export const userChangesMax = 500;
 
-export const secretNames = { tokenKey: 'token-key', decoyKey: 'decoy-key' } as const;
+export const secretNames = { tokenKey: 'token-key', decoyKey: 'decoy-key', voucherKey: 'voucher-key' } as const;
 
 export const initialUserMarker = ({ id }: InitialUser): string => `initial-user:${id}`;
 

@@ -2,6 +2,7 @@
 
 import { Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
+import type { LookupFunction } from 'node:net';
 import type { GatewayAddresses } from '../core/client.js';
 import { checkSslOptions } from '../core/connection/ssl.js';
 import { adviceFor, tlsOptionsOf } from '../node/tls.js';
@@ -14,14 +15,22 @@ const responseSizeMax = 256 * 1024 * 1024;
 /** Lookups come in bursts, so a connection is kept only briefly. */
 const agentOptions = { keepAlive: true, timeout: 1_000, maxSockets: 8 };
 
-/** Returns a client of the cluster's schema registry. It takes the addresses, `ssl` and `auth` that `connect` takes. */
-export function schemaRegistry(addresses: GatewayAddresses = '127.0.0.1:9080', options: RegistryOptions = {}): SchemaRegistry {
-  const { ssl } = options;
-  if (typeof ssl === 'object') checkSslOptions(ssl);
-  return new SchemaRegistry(new RegistryHttp(addresses, options, senderWith(typeof ssl === 'object' ? tlsOptionsOf(ssl) : {})));
+export interface NodeRegistryOptions extends RegistryOptions {
+  /** Replaces `dns.lookup` for the connections to a URL. */
+  readonly lookupFor?: ((url: URL) => LookupFunction) | undefined;
 }
 
-function senderWith(tlsOptions: object): Send {
+/** Returns a client of the cluster's schema registry. It takes the addresses, `ssl` and `auth` that `connect` takes. */
+export function schemaRegistry(addresses: GatewayAddresses = '127.0.0.1:9080', given: NodeRegistryOptions = {}): SchemaRegistry {
+  const { lookupFor, ...options } = given;
+  const { ssl } = options;
+  if (typeof ssl === 'object') checkSslOptions(ssl);
+  return new SchemaRegistry(
+    new RegistryHttp(addresses, options, senderWith(typeof ssl === 'object' ? tlsOptionsOf(ssl) : {}, lookupFor)),
+  );
+}
+
+function senderWith(tlsOptions: object, lookupFor: NodeRegistryOptions['lookupFor']): Send {
   const plain = { request: httpRequest, agent: new HttpAgent(agentOptions) };
   const secure = { request: httpsRequest, agent: new HttpsAgent({ ...agentOptions, ...tlsOptions }) };
   return async (url, { body, ...options }) => {
@@ -29,7 +38,7 @@ function senderWith(tlsOptions: object): Send {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const onError = ({ message, code = '' }: NodeJS.ErrnoException) =>
         reject(new Error(options.signal.aborted ? 'the request timed out' : (message || code) + adviceFor(code)));
-      request(url, { ...options, agent }, resolve)
+      request(url, { ...options, agent, lookup: lookupFor?.(new URL(url)) }, resolve)
         .on('error', onError)
         .end(body);
     });

@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { type LookupFunction, Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import type pg from 'pg';
 import type { ConfigProblems } from '../../api/config.js';
@@ -35,8 +36,9 @@ export class Database {
 
   static async connect(context: Context, { isReplication = false } = {}): Promise<Database> {
     const { config, access, signal } = context;
-    access.host(config['database.hostname']);
+    const lookup = access.host(config['database.hostname'], config['database.port']);
     const options = {
+      stream: () => socketWith(lookup),
       host: config['database.hostname'],
       port: config['database.port'],
       user: config['database.user'],
@@ -119,6 +121,13 @@ export class Database {
       throw error;
     }
   }
+}
+
+/** The driver has no option for a resolver, but calls `connect(port, host)` on the socket that it is given. */
+function socketWith(lookup: LookupFunction): Socket {
+  const socket = new Socket();
+  const connect = socket.connect.bind(socket);
+  return Object.assign(socket, { connect: (port: number, host: string) => connect({ port, host, lookup }) });
 }
 
 async function tlsOptions({ config, access }: Context): Promise<ConnectionOptions | false> {

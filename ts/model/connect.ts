@@ -1,0 +1,50 @@
+// What Connect workers and their clients exchange with a secured node. ts/gateway/http/connect.ts explains the steps.
+
+export type ConnectStep = 'tickets' | 'key' | 'logins' | 'checks' | 'changes';
+
+export function connectPath(group: string, step: ConnectStep): string {
+  return `/api/v1/connect/${encodeURIComponent(group)}/${step}`;
+}
+
+export function connectTopicsOf(group: string) {
+  return { configs: `${group}-configs`, offsets: `${group}-offsets`, status: `${group}-status`, control: `${group}-control` };
+}
+
+export const ticketLifetimeMs = 45_000;
+
+/** The names, in `actions`, of what a worker may ask about a connector's owner. */
+export const ownerActions = ['consume', 'produce', 'createTopic', 'readSubject', 'registerSchema'] as const;
+export type OwnerAction = (typeof ownerActions)[number];
+
+/** The most topics and subjects in one check. */
+export const checkedNamesMax = 1_000;
+
+export const connectorChanges = [
+  'create-connector',
+  'alter-connector',
+  'delete-connector',
+  'pause-connector',
+  'resume-connector',
+  'stop-connector',
+  'restart-connector',
+  'alter-connector-offsets',
+  'reset-connector-offsets',
+  'reset-connector-topics',
+  'validate-connector',
+] as const;
+export type ConnectorChange = (typeof connectorChanges)[number];
+
+/** A worker's caller, as the node has identified it. */
+export interface ConnectCaller {
+  readonly principal: string;
+  readonly host: string;
+  /** Whether it has `alter` on the cluster. */
+  readonly isAdministrator: boolean;
+  /** Stands for the caller in later checks and audit events. Only the principal of the worker that received it can use it. */
+  readonly voucher: string;
+}
+
+/** The node has accepted the worker, but not its caller. */
+export interface CallerRejection {
+  readonly rejection: { readonly status: number; readonly message: string };
+}
