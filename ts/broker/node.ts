@@ -9,6 +9,7 @@ import { selectBusiest } from '../gateway/traffic.js';
 import { assert } from '../model/assert.js';
 import type { HostResult, PartitionName } from '../model/assignment.js';
 import type { BrokerConfig } from '../model/broker-config.js';
+import { adminListenersOf, trustedProxiesOf } from '../model/connection-config.js';
 import { retryOf } from '../model/errors.js';
 import { failureTimeoutsOf } from '../model/failure-timeouts.js';
 import { groupConfigSettingsOf } from '../model/group-config.js';
@@ -73,6 +74,8 @@ export interface NodeAddresses {
   readonly gateway: string;
   /** The URLs of all gateway listeners. Absent if there is only one. */
   readonly gateways?: readonly string[];
+  /** The URL of the admin listener. */
+  readonly admin?: string;
   readonly peer?: string;
 }
 
@@ -161,7 +164,11 @@ export class Node {
     const shardsCount = workers.length;
     const plan = planThreads(shardsCount);
     const memory = planMemory(memoryOf(config), plan.length, shardsCount);
-    const connectionLimiter = createConnectionLimiter(config['connections-max'], config['connections-per-address-max']);
+    const connectionLimiter = createConnectionLimiter(config['connections-max'], {
+      perAddressMax: config['connections-per-address-max'],
+      proxies: trustedProxiesOf(config),
+      hasAdminListener: config['admin-gateway'] !== undefined,
+    });
     if (connectionLimiter.countMax < config['connections-max'])
       log.warn(
         { connectionsMax: connectionLimiter.countMax },
@@ -390,7 +397,8 @@ export class Node {
     initialUsers: readonly InitialUser[],
     stopping: Promise<void>,
   ): Promise<Result<void, NodeExit>> {
-    const { peer, gateway: listeners } = config;
+    const { peer } = config;
+    const listeners = [...config.gateway, ...adminListenersOf(config)];
     const ready = new Promise<true>((resolve) => {
       this.#onReady = () => resolve(true);
     });
@@ -422,11 +430,13 @@ export class Node {
     if (isReady !== true) return ok(undefined);
     const gateway = await this.#listen('clients');
     if (!gateway.ok) return gateway;
-    const { kafka, gateways: urls } = gateway.value;
+    const { kafka, gateways } = gateway.value;
+    const [urls, admin] = [gateways.slice(0, config.gateway.length), gateways[config.gateway.length]];
     this.#addresses = {
       kafka,
       gateway: urls[0] ?? '',
       ...(urls.length > 1 && { gateways: urls }),
+      ...(admin && { admin }),
       ...(peer && { peer: formatAddress(peer) }),
     };
     this.#stallDetector.start();

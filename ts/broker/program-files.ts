@@ -2,13 +2,10 @@ import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { StaticFiles } from '../gateway/http/ports.js';
+import { type StaticFiles, sdkFiles } from '../gateway/http/ports.js';
 
 // This path works from both ts/broker and dist/broker, as each is two levels below the root.
 const dist = fileURLToPath(new URL('../../dist', import.meta.url));
-
-/** The browser SDK, and the codecs that it loads from its own directory on first use. */
-const sdkFiles = /^\/(sdk(-\w+)?\.js|zstd\.wasm)$/;
 
 type Found = ReturnType<StaticFiles['find']>;
 

@@ -21,6 +21,7 @@ export const startSections: readonly HelpSection[] = [
   common('Network', ['kafka', 'kafka-advertised', 'gateway', 'gateway-advertised', 'origins', 'insecure']),
   common('Cluster', ['peer', 'quorum', 'join']),
   common('Topics', ['num.partitions', 'auto.create.topics.enable', ...commonTopicDefaults]),
+  advanced('Public gateways', ['admin-gateway', 'trusted-proxies']),
   advanced('Logging', ['log-level']),
   advanced('Data directory', [
     'data-must-exist',

@@ -26,6 +26,7 @@ import type { TransactionCoordinator } from '../model/transactions.js';
 import { MemoryBudget } from '../ring/memory-budget.js';
 import { auditAppender } from './audit/audit-topic.js';
 import { AuditWriter } from './audit/audit-writer.js';
+import { administrationRefusal } from './authorization/administration.js';
 import { createAuthorization } from './authorization/authorization.js';
 import { type Deadline, Deadlines } from './deadlines.js';
 import { FollowerReads } from './follower-reads.js';
@@ -64,6 +65,7 @@ import type { GatewaySettings } from './settings.js';
 import { ShardCalls } from './shard-calls.js';
 import { SharePartitions } from './share/share-partitions.js';
 import { Shares } from './share/shares.js';
+import { ClientAddresses } from './sockets/client-addresses.js';
 import { SendBudget } from './subscriptions/backpressure.js';
 import { Framer } from './subscriptions/framer.js';
 import { Subscriptions } from './subscriptions/subscriptions.js';
@@ -168,6 +170,7 @@ export class Gateway implements Deadline {
   readonly #http: HttpHandler;
   readonly #admission: Admission;
   readonly #scheduler: RequestScheduler;
+  readonly #addresses: ClientAddresses;
   readonly #fetch: Fetch;
   readonly #fetchMemory: MemoryBudget;
   readonly kafkaServer: KafkaServer | undefined;
@@ -183,6 +186,7 @@ export class Gateway implements Deadline {
     const metricsBuffer = ports.metricsBuffer ?? createMetricsBuffer(gatewayMetricDefinitions);
     ports.metrics.add(metricsBuffer);
     this.#metrics = new GatewayMetrics(metricsBuffer);
+    this.#addresses = new ClientAddresses(ports.connectionLimiter);
     this.#inProcess = new InProcessSockets(ports.copy);
     this.#deadlines = new Deadlines(ports.clock);
     const calls = { sizeMax: settings.waitingSizeMax, countMax: settings.waitingCallsMax };
@@ -265,7 +269,10 @@ export class Gateway implements Deadline {
       count: this.#metrics,
       log: ports.log,
       onClosed: (connection) => {
-        if (this.#connections.delete(connection) && !connection.transport.isInProcess) ports.connectionLimiter.leave();
+        const { transport } = connection;
+        if (!this.#connections.delete(connection) || transport.isInProcess) return;
+        this.#addresses.limiterOf(transport).leave(transport.host);
+        this.#addresses.leaveForwarded(transport);
       },
     };
     this.#admission = new Admission(settings);
@@ -488,7 +495,7 @@ export class Gateway implements Deadline {
     const authorizationPorts = { security, commands, audit, log, countDenied: this.#metrics.denied };
     return {
       ...createAuthorization(this.#settings.authorization, authorizationPorts),
-      quotas: new Quotas(security, commands),
+      quotas: new Quotas(security, commands, this.#settings.quotas.defaults),
       quotaEnforcer: new QuotaEnforcer(this.#settings.quotas, { security, clock, count: this.#metrics.quotas }),
       routing,
       leaders,
@@ -517,6 +524,7 @@ export class Gateway implements Deadline {
       clock,
       limits: sessionLimitsOf(this.#settings),
       counts: () => this.#nodeCounts(),
+      administrationRefusal: administrationRefusal(this.#settings.listeners),
     };
   }
 
@@ -581,7 +589,6 @@ export class Gateway implements Deadline {
       oversizeMemoryMax: messagesSizeMax,
       allowsZeroCopy: sendsFiles,
       countRejected: this.#metrics.produce.rejected,
-      connectionLimiter: this.#ports.connectionLimiter,
       clock,
       log,
     });
@@ -598,13 +605,14 @@ export class Gateway implements Deadline {
       idleMsMax: limits.idleMsMax * 2,
       admit: (name, origin, isTls) => this.#admission.check(name, origin, isTls),
       open: (socket) => this.#open(socket),
-      hasCapacity: () => !this.#isDraining && this.#ports.connectionLimiter.hasCapacity(),
+      hasCapacity: (client) => !this.#isDraining && this.#addresses.limiterOf(client).hasCapacity(),
+      addresses: this.#addresses,
       serve: (request) => this.serve(request),
       screen: (head) => this.#http.screen(head),
       rejected: ({ by, reason, address }) => {
         this.#metrics.rejected(by);
-        // A page retries, and is also rejected for each file that it loads.
-        const onceKey = by === 'origin' ? reason : undefined;
+        // A page retries, and is also rejected for each file that it loads. An address at its limit retries too.
+        const onceKey = by === 'origin' ? reason : by === 'too-many-per-address' ? `${by} ${address}` : undefined;
         this.#ports.log.info({ address, reason }, 'connection or request rejected', onceKey);
       },
       countRejection: (by) => this.#metrics.rejected(by),
@@ -615,9 +623,12 @@ export class Gateway implements Deadline {
   }
 
   #open(socket: Socket): Connection | undefined {
-    if (!this.operations.quotaEnforcer.admitsAddress(socket.transport.host)) return undefined;
-    if (this.#isDraining || this.#isClosed || !this.#ports.connectionLimiter.enter()) return undefined;
-    return this.#addConnection(socket);
+    const { transport } = socket;
+    if (!this.operations.quotaEnforcer.admitsAddress(transport.host)) return undefined;
+    if (this.#isDraining || this.#isClosed || !this.#addresses.enterForwarded(transport)) return undefined;
+    if (this.#addresses.limiterOf(transport).enter(transport.host)) return this.#addConnection(socket);
+    this.#addresses.leaveForwarded(transport);
+    return undefined;
   }
 
   #addConnection(socket: Socket): Connection {

@@ -68,7 +68,7 @@ export const gatewayMetricDefinitions = {
   connectionsRejected: counter(
     'gateway_websocket_connections_rejected',
     'none',
-    'WebSocket connections and HTTP requests rejected, by reason: Host or Origin not allowed, unsupported protocol, connection limit reached, system out of resources, or TLS handshake failed or timed out. Rejections are logged.',
+    'WebSocket connections and HTTP requests rejected, by reason: Host or Origin not allowed, unsupported protocol, connection limit reached in total or for one address, system out of resources, or TLS handshake failed or timed out. Rejections are logged.',
     valuesOf('reason', rejectionKinds),
   ),
   connectionsClosed: counter(

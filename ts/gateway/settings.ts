@@ -23,6 +23,8 @@ export interface KafkaListenerSettings {
 export interface GatewayListenerSettings extends ListenerAddress<GatewayProtocol> {
   /** Set exactly if the protocol uses TLS. */
   readonly clientAuth: ClientAuth | undefined;
+  /** If one listener has this set, the others serve only applications. */
+  readonly isAdmin?: true;
 }
 
 /** Settings for native sockets that have a TLS listener. */

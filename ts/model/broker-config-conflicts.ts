@@ -1,6 +1,7 @@
 // Checks that individually valid broker settings are consistent with each other.
 
 import type { BrokerConfig, BrokerSettingName } from './broker-config.js';
+import { adminListenersOf, connectionConflict } from './connection-config.js';
 import { exposures } from './exposure.js';
 import { failureTimeoutsConflict } from './failure-timeouts.js';
 import { groupConfigSettingsConflict } from './group-config.js';
@@ -29,7 +30,8 @@ export function settingsConflict(config: BrokerConfig): string | undefined {
   if (exposure !== undefined) return `${exposure}: bind to 127.0.0.1, secure it (see millrace init --help), or pass --insecure`;
   return (
     protocolsConflict(config) ??
-    tlsConflict(config, [...config.kafka, ...config.gateway]) ??
+    tlsConflict(config, [...config.kafka, ...config.gateway, ...adminListenersOf(config)]) ??
+    connectionConflict(config) ??
     peerTlsConflict(config) ??
     failureTimeoutsConflict(config) ??
     loginConflict(config) ??

@@ -3,6 +3,7 @@
 // environment, options. docs/generated/broker-configs.md is generated from this table.
 
 import { balanceSettings } from './balance-config.js';
+import { connectionSettings } from './connection-config.js';
 import { failureTimeoutSettings } from './failure-timeouts.js';
 import { groupConfigSettings } from './group-config.js';
 import {
@@ -283,21 +284,7 @@ export const brokerSettings = {
     max: 1_000_000,
     help: 'Maximum number of partition replicas on each node.',
   },
-  'connections-max': {
-    kind: 'count',
-    value: 'N',
-    default: 10_000,
-    min: 1,
-    max: 1_000_000,
-    help: 'Maximum number of client connections across all listeners.',
-  },
-  'connections-per-address-max': {
-    kind: 'count',
-    value: 'N',
-    min: 1,
-    max: 1_000_000,
-    help: 'Maximum number of Kafka connections from one IP address. Defaults to connections-max.',
-  },
+  ...connectionSettings,
   'subscriptions-max': {
     kind: 'count',
     value: 'N',

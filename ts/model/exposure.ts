@@ -2,6 +2,7 @@
 // unauthenticated clients out.
 
 import type { BrokerConfig } from './broker-config.js';
+import { adminListenersOf } from './connection-config.js';
 import { formatListener, type ListenerAddress, usesTls } from './listeners.js';
 import { formatAddress, isLoopback } from './quantities.js';
 import { parseSuperUsers } from './security/principal.js';
@@ -10,7 +11,7 @@ import { clientAuthOf } from './tls-config.js';
 /** Describes each listener that is open to the network without full protection. */
 export function exposures(config: BrokerConfig): readonly string[] {
   const { kafka, gateway, peer } = config;
-  const found = [...kafka, ...gateway].flatMap((listener) => {
+  const found = [...kafka, ...gateway, ...adminListenersOf(config)].flatMap((listener) => {
     const weakness = isLoopback(listener.host) ? undefined : weaknessOf(listener, config);
     return weakness === undefined ? [] : [`${formatListener(listener)} is not a loopback address, and ${weakness}`];
   });

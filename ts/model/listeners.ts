@@ -52,16 +52,22 @@ export function addressesFor(protocol: ListenerProtocol, listeners: readonly str
   });
 }
 
+/** Marks the admin listener among a node's gateway addresses. Releases that do not know the mark skip that address. */
+export const adminMark = 'admin+';
+
 /**
  * Gives each node the one gateway address that suits a client, as HOST:PORT: the https address for a client that uses TLS, and
- * otherwise the http address. It is empty if the node has no such listener.
+ * otherwise the http address. It is empty if the node has no such listener. A client of an admin listener gets the other admin
+ * listeners.
  */
 export function withGatewaysFor<Node extends { readonly gateway: string }>(
-  { isTls }: ClientTransport,
+  { isTls, isAdmin }: ClientTransport,
   nodes: readonly Node[],
 ): readonly Node[] {
   return nodes.map((node) => {
-    const [address] = addressesFor(isTls ? 'https' : 'http', node.gateway.split(','));
+    const all = node.gateway.split(',');
+    const admin = isAdmin ? all.filter((text) => text.startsWith(adminMark)).map((text) => text.slice(adminMark.length)) : [];
+    const [address] = addressesFor(isTls ? 'https' : 'http', [...admin, ...all]);
     return { ...node, gateway: address === undefined ? '' : formatAddress(address) };
   });
 }
@@ -74,7 +80,7 @@ export interface ClientCertificate {
   readonly expiresAtMs: number;
 }
 
-/** How a client is connected. It comes from the socket and the TLS handshake, never from anything else that the client sends. */
+/** How a client is connected. It comes from the socket, the TLS handshake and trusted proxies, never from the client's word. */
 export interface ClientTransport {
   /** The client's IP address, without brackets or port. */
   readonly host: string;
@@ -83,6 +89,10 @@ export interface ClientTransport {
   readonly certificate: ClientCertificate | undefined;
   /** Set for the node's own services, which reach the gateway through a message port. */
   readonly isInProcess?: true;
+  /** Set on the admin listener. */
+  readonly isAdmin?: true;
+  /** Set if `host` comes from a trusted proxy, and is not the address of the socket's peer. */
+  readonly isForwarded?: true;
 }
 
 export const inProcessTransport: ClientTransport = { host: '127.0.0.1', isTls: false, certificate: undefined, isInProcess: true };

@@ -224,8 +224,14 @@ export interface RecordProcessor {
 /** Limits client connections across all gateways. Every successful `enter` must be matched by exactly one `leave`. */
 export interface ConnectionLimiter {
   hasCapacity(): boolean;
-  enter(): boolean;
-  leave(): void;
+  enter(host: string): boolean;
+  leave(host: string): void;
+  /** Counts a connection against connections-per-address-max, unless the native sockets do. Returns false if that is reached. */
+  enterAddress(host: string): boolean;
+  leaveAddress(host: string): void;
+  isProxy(host: string): boolean;
+  /** The limiter of the admin listener, if there is one. */
+  admin(): ConnectionLimiter | null;
   /** Reserves sockets from the file descriptors that the process does not need for files. Returns false if too few are left. */
   takeSockets(count: number): boolean;
   returnSockets(count: number): void;

@@ -1,9 +1,18 @@
-import type { BindingConnectionLimiter } from './generated/addon.js';
+import type { BindingConnectionLimiter, BindingSubnet } from './generated/addon.js';
 import { loadAddon } from './load.js';
 
+interface LimiterOptions {
+  readonly perAddressMax?: number | undefined;
+  readonly proxies?: readonly BindingSubnet[];
+  readonly hasAdminListener?: boolean;
+}
+
 /** Creates the limit on connected clients across all threads, in total and per address. Any thread can open it by `id`. */
-export function createConnectionLimiter(countMax: number, perAddressMax = countMax): BindingConnectionLimiter {
-  return loadAddon().createConnectionLimiter(countMax, perAddressMax);
+export function createConnectionLimiter(
+  countMax: number,
+  { perAddressMax, proxies = [], hasAdminListener = false }: LimiterOptions = {},
+): BindingConnectionLimiter {
+  return loadAddon().createConnectionLimiter(countMax, perAddressMax, [...proxies], hasAdminListener);
 }
 
 export function openConnectionLimiter(id: number): BindingConnectionLimiter {

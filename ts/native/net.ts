@@ -512,6 +512,11 @@ export class Net {
     this.#native.requireLogin(listener, frameSizeMax);
   }
 
+  /** Counts the listener's connections with the admin limiter. Call it before the listener exists. */
+  setAdminListener(listener: number): void {
+    this.#native.setAdminListener(listener);
+  }
+
   onLogin(connection: number): void {
     this.#native.onLogin(connection);
     this.#isTickDue = true;

@@ -53,6 +53,8 @@ const subjectLengthMax = 1024;
 /** A client that logs in with every request is audited once in this time, unless more than `perRequestLoginsMax` others come between. */
 const perRequestAuditMs = 600_000;
 const perRequestLoginsMax = 10_000;
+const gatewayOnly =
+  'a token with a scope works only on the gateway; for Kafka clients, issue it with allowKafka (millrace token create --allow-kafka)';
 
 /** One data thread's authenticator. It passes each attempt to its mechanism, and reports the outcome. */
 export class NodeAuthenticator implements Authenticator {
@@ -151,6 +153,7 @@ export class NodeAuthenticator implements Authenticator {
     const ended = this.#sessions.endReason(attempt.value);
     if (ended !== undefined) return this.#conclude(client, mechanism, invalid(sessionEndMessages[ended]));
     const { protocol, host, relay, isPerRequest, expectedNames = [] } = client;
+    if (protocol === 'kafka' && attempt.value.isGatewayOnly) return this.#conclude(client, mechanism, invalid(gatewayOnly));
     if (expectedNames.some((name) => name !== attempt.value.principal.name))
       return this.#conclude(
         client,

@@ -33,7 +33,9 @@ export class TokenIssuer {
 
   async issue(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>> {
     const issued = await this.#issue(login, request);
-    const details = issued.ok ? { expiresAtMs: issued.value.expiresAtMs, scope: parseScope(request.scope) } : {};
+    const details = issued.ok
+      ? { expiresAtMs: issued.value.expiresAtMs, scope: parseScope(request.scope), allowKafka: request.allowKafka || undefined }
+      : {};
     const requester = { ...origin, principal: login.principal };
     this.#ports.audit.record({
       type: 'change',
@@ -47,7 +49,7 @@ export class TokenIssuer {
 
   async #issue(
     login: Login,
-    { lifetimeMs = lifetimeMsDefault, scope: requested }: TokenRequest,
+    { lifetimeMs = lifetimeMsDefault, scope: requested, allowKafka }: TokenRequest,
   ): Promise<Result<IssuedToken, Failure>> {
     const { tokens, sessions, commands, clock } = this.#ports;
     const { scope: ownScope, expiresAtMs = Number.POSITIVE_INFINITY } = login.principal;
@@ -64,11 +66,11 @@ export class TokenIssuer {
     // JWTs count whole seconds.
     const requestedEnd = Math.ceil((clock.rawWallMs() + Math.min(lifetimeMs, this.#lifetimeMsMax)) / 1000);
     const end = Math.min(requestedEnd, Math.floor(expiresAtMs / 1000));
-    let token = await tokens.sign(login, end, scope);
+    let token = await tokens.sign(login, end, { scope, allowKafka });
     if (token === undefined) {
       const created = await commands.createTokenKey(false);
       if (!created.ok) return created;
-      token = await tokens.sign(login, end, scope);
+      token = await tokens.sign(login, end, { scope, allowKafka });
     }
     if (token === undefined) return failed({ error: 'timed-out', message: 'the token key has not reached this node yet' });
     if (token.length > issuedLengthMax)

@@ -1,7 +1,7 @@
 // Verifies and signs JWTs. There are two kinds, and neither kind's key is ever used for the other:
 //
 //   header typ      algorithm    key                        claims
-//   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope)
+//   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope), kafka
 //   anything else   public key   the provider's key set     iss, aud, exp and the claim with the name
 //
 // jose is loaded on first use, so a node without tokens does not pay for it at startup.
@@ -10,8 +10,8 @@ import { createHash } from 'node:crypto';
 import type { CryptoKey, JWSHeaderParameters, JWTPayload, JWTVerifyOptions } from 'jose';
 import type { ClusterView, SystemClock } from '../model/ports.js';
 import { ok } from '../model/result.js';
-import type { Login } from '../model/security/login.js';
-import { parseScope, type ScopeEntry } from '../model/security/principal.js';
+import type { Login, TokenRequest } from '../model/security/login.js';
+import { parseScope } from '../model/security/principal.js';
 import type { SecurityTables } from '../model/security/tables.js';
 import { principalNameError, secretNames } from '../model/security/users.js';
 import { networkOf } from './failure-limiter.js';
@@ -58,14 +58,22 @@ export class Tokens {
   async sign(
     { principal, user }: Login,
     expiresAtSeconds: number,
-    scope: readonly ScopeEntry[] | undefined,
+    { scope, allowKafka }: Omit<TokenRequest, 'lifetimeMs'>,
   ): Promise<string | undefined> {
     const key = this.#key();
     if (key === undefined) return undefined;
     const { SignJWT } = await import('jose');
     const sub = principal.name.slice('User:'.length);
     const iat = Math.floor(this.#ports.clock.rawWallMs() / 1000);
-    return new SignJWT({ iss: this.#issuer(), sub, iat, exp: expiresAtSeconds, uid: user?.id, limits: scope })
+    return new SignJWT({
+      iss: this.#issuer(),
+      sub,
+      iat,
+      exp: expiresAtSeconds,
+      uid: user?.id,
+      limits: scope,
+      kafka: allowKafka || undefined,
+    })
       .setProtectedHeader(own)
       .sign(key);
   }
@@ -75,12 +83,19 @@ export class Tokens {
     if (key === undefined) return invalid(signatureIsWrong);
     const claims = await this.#claimsOf(host, token, key, { algorithms: [own.alg], issuer: this.#issuer() });
     if (!claims.ok) return claims;
-    const { sub: name, uid, limits, expiresAtMs } = claims.value;
+    const { sub: name, uid, limits, kafka, expiresAtMs } = claims.value;
     const scope = limits === undefined ? undefined : parseScope(limits);
     // A later release may issue limits that this one cannot read. Ignoring them would lift them.
     if (typeof name !== 'string' || (limits !== undefined && scope === undefined)) return invalid('the token has invalid claims');
     const user = uid === undefined ? undefined : { name, id: String(uid) };
-    return ok({ principal: { name: `User:${name}`, host, expiresAtMs, scope }, mechanism: 'token', user, tokenKeyId });
+    const isGatewayOnly = (scope !== undefined && kafka !== true) || undefined;
+    return ok({
+      principal: { name: `User:${name}`, host, expiresAtMs, scope },
+      mechanism: 'token',
+      user,
+      tokenKeyId,
+      isGatewayOnly,
+    });
   }
 
   async #verifyProvided(host: string, token: string, header: JWSHeaderParameters): Promise<Attempt<Login>> {

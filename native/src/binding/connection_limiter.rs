@@ -3,8 +3,9 @@
 use super::guarded;
 use super::registry::Registry;
 use crate::io::descriptors_max;
-use crate::net::{ConnectionLimiter, ConnectionLimits};
+use crate::net::{ConnectionLimiter, ConnectionLimits, Subnet};
 use napi_derive::napi;
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, LazyLock};
 
 static LIMITERS: LazyLock<Registry<ConnectionLimiter>> = LazyLock::new(Registry::default);
@@ -40,16 +41,37 @@ impl BindingConnectionLimiter {
         guarded(|| self.limiter.has_capacity())
     }
 
-    /// Counts a client whose socket is counted elsewhere and whose address is not meaningful. Returns false if the limit is
-    /// reached.
+    /// The limiter of the admin listener, if there is one. It cannot be opened by its id.
     #[napi]
-    pub fn enter(&self) -> bool {
-        guarded(|| self.limiter.admit().is_ok())
+    pub fn admin(&self) -> Option<BindingConnectionLimiter> {
+        guarded(|| self.limiter.admin().map(|limiter| Self { id: self.id, limiter: Arc::clone(limiter) }))
     }
 
     #[napi]
-    pub fn leave(&self) {
-        guarded(|| self.limiter.release());
+    pub fn is_proxy(&self, host: String) -> bool {
+        guarded(|| self.limiter.is_proxy(address_of(&host)))
+    }
+
+    /// Counts a client whose socket and address are counted elsewhere. Returns false if the limit is reached.
+    #[napi]
+    pub fn enter(&self, host: String) -> bool {
+        guarded(|| self.limiter.admit(address_of(&host)).is_ok())
+    }
+
+    #[napi]
+    pub fn leave(&self, host: String) {
+        guarded(|| self.limiter.release(address_of(&host)));
+    }
+
+    /// Counts a connection that the native sockets do not count for this address. Returns false if the address has too many.
+    #[napi]
+    pub fn enter_address(&self, host: String) -> bool {
+        guarded(|| self.limiter.acquire_address(address_of(&host)).is_ok())
+    }
+
+    #[napi]
+    pub fn leave_address(&self, host: String) {
+        guarded(|| self.limiter.release_address(address_of(&host)));
     }
 
     /// Reserves descriptors for sockets that JavaScript opens or receives. Returns false if too few are left.
@@ -64,13 +86,35 @@ impl BindingConnectionLimiter {
     }
 }
 
+/// Ignores the zone of an IPv6 address. All text that is not an address counts as one address.
+fn address_of(host: &str) -> IpAddr {
+    host.split('%').next().and_then(|address| address.parse().ok()).unwrap_or(Ipv6Addr::UNSPECIFIED.into())
+}
+
+#[napi(object)]
+pub struct BindingSubnet {
+    pub address: String,
+    pub prefix_length: u32,
+}
+
 /// Creates a limiter that also caps sockets at three quarters of the file descriptor limit. The rest is reserved for files,
 /// which the log cannot work without.
 #[napi]
-pub fn create_connection_limiter(count_max: u32, per_address_max: u32) -> BindingConnectionLimiter {
+pub fn create_connection_limiter(
+    count_max: u32,
+    per_address_max: Option<u32>,
+    proxies: Vec<BindingSubnet>,
+    has_admin_listener: bool,
+) -> BindingConnectionLimiter {
     guarded(|| {
-        let sockets_max = descriptors_max() / 4 * 3;
-        let limits = ConnectionLimits { count_max: count_max as usize, per_address_max: per_address_max as usize, sockets_max };
+        let subnet = |each: BindingSubnet| Subnet { address: address_of(&each.address), prefix_length: each.prefix_length };
+        let limits = ConnectionLimits {
+            count_max: count_max as usize,
+            per_address_max: per_address_max.map(|count| count as usize),
+            sockets_max: descriptors_max() / 4 * 3,
+            proxies: proxies.into_iter().map(subnet).collect(),
+            has_admin_listener,
+        };
         let limiter = Arc::new(ConnectionLimiter::new(limits));
         BindingConnectionLimiter { id: LIMITERS.add(&limiter), limiter }
     })

@@ -406,6 +406,15 @@ impl BindingNet {
     }
 
     #[napi]
+    pub fn set_admin_listener(&mut self, listener: u32) {
+        guarded(|| {
+            if let Some(mut net) = self.enter() {
+                net.set_admin_listener(listener);
+            }
+        });
+    }
+
+    #[napi]
     pub fn require_login(&mut self, listener: u32, frame_size_max: u32) {
         guarded(|| {
             if let Some(mut net) = self.enter() {

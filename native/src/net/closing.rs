@@ -132,7 +132,7 @@ impl<S: Sockets> Net<S> {
     fn forget(&mut self, number: ConnectionNumber, connection: &Connection) {
         self.buffered_memory -= connection.buffered_memory();
         self.channels.leave_all(&connection.channels, number);
-        self.release_slot(connection.peer);
+        self.release_slot(connection.listener, connection.peer);
         self.counters.closed += 1;
     }
 

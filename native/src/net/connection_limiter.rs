@@ -3,40 +3,89 @@
 //! A socket counts from the moment it is accepted, even before it is known to be a client. The total is capped so that the
 //! log always has file descriptors left. One share of the total is reserved for clients. The other is for HTTP, including
 //! liveness probes, and for connections that have not sent anything yet.
+//!
+//! The connections of one address count together, whatever their protocol. An admin listener has a limiter of its own, so that
+//! it stays reachable when the other listeners are full.
 
 use super::connections::COUNT_MAX;
 use super::event::RejectReason;
 use std::collections::HashMap;
-use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+/// The most sockets of an admin listener. A quarter of them may be clients.
+const ADMIN_SOCKETS_MAX: usize = 2048;
+
+/// The addresses that start with the same `prefix_length` bits as `address`.
 #[derive(Clone, Copy, Debug)]
+pub struct Subnet {
+    pub address: IpAddr,
+    pub prefix_length: u32,
+}
+
+impl Subnet {
+    fn contains(self, address: IpAddr) -> bool {
+        match (self.address, address.to_canonical()) {
+            (IpAddr::V4(own), IpAddr::V4(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.prefix_length,
+            (IpAddr::V6(own), IpAddr::V6(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.prefix_length,
+            _ => false,
+        }
+    }
+}
+
+/// What counts as one address: an IPv4 address, or an IPv6 /64, because one host can use all addresses of its prefix.
+pub(super) fn network_of(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        address @ IpAddr::V4(_) => address,
+    }
+}
+
+#[derive(Clone, Debug)]
 pub struct ConnectionLimits {
     /// The most client connections. Capped by the number space and by three quarters of `sockets_max`, which leaves a
     /// quarter for other sockets.
     pub count_max: usize,
-    pub per_address_max: usize,
+    /// The most connections from one address, whether clients or not. Capped by three quarters of `count_max`.
+    pub per_address_max: Option<usize>,
     /// The most accepted sockets, whether clients or not.
     pub sockets_max: usize,
+    /// The proxies, to which `per_address_max` does not apply.
+    pub proxies: Vec<Subnet>,
+    /// Sets up to an eighth of `sockets_max` aside for an admin listener.
+    pub has_admin_listener: bool,
 }
 
 impl Default for ConnectionLimits {
     fn default() -> Self {
-        Self { count_max: COUNT_MAX, per_address_max: COUNT_MAX, sockets_max: COUNT_MAX }
+        Self {
+            count_max: COUNT_MAX,
+            per_address_max: None,
+            sockets_max: COUNT_MAX,
+            proxies: Vec::new(),
+            has_admin_listener: false,
+        }
     }
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct AddressCounts {
+    connections: usize,
+    clients: usize,
 }
 
 #[derive(Default)]
 struct Counts {
     count: usize,
     sockets_count: usize,
-    per_address: HashMap<IpAddr, usize>,
+    per_address: HashMap<IpAddr, AddressCounts>,
 }
 
 /// Counts connections against the limits. The lock is held briefly on each connect and disconnect.
 pub struct ConnectionLimiter {
     limits: ConnectionLimits,
     counts: Mutex<Counts>,
+    admin: Option<Arc<ConnectionLimiter>>,
 }
 
 impl Default for ConnectionLimiter {
@@ -49,8 +98,26 @@ impl ConnectionLimiter {
     #[must_use]
     pub fn new(mut limits: ConnectionLimits) -> Self {
         limits.sockets_max = limits.sockets_max.min(COUNT_MAX);
+        let admin = limits.has_admin_listener.then(|| {
+            let sockets_max = ADMIN_SOCKETS_MAX.min(limits.sockets_max / 8);
+            limits.sockets_max -= sockets_max;
+            let count_max = sockets_max / 4;
+            Arc::new(Self::new(ConnectionLimits { count_max, sockets_max, has_admin_listener: false, ..limits.clone() }))
+        });
         limits.count_max = limits.count_max.min(limits.sockets_max - limits.sockets_max / 4);
-        Self { limits, counts: Mutex::default() }
+        limits.per_address_max = limits.per_address_max.map(|count| count.min((limits.count_max * 3 / 4).max(1)));
+        Self { limits, counts: Mutex::default(), admin }
+    }
+
+    /// The limiter of the admin listener, if there is one.
+    #[must_use]
+    pub fn admin(&self) -> Option<&Arc<Self>> {
+        self.admin.as_ref()
+    }
+
+    #[must_use]
+    pub fn is_proxy(&self, address: IpAddr) -> bool {
+        self.limits.proxies.iter().any(|subnet| subnet.contains(address))
     }
 
     #[must_use]
@@ -61,12 +128,15 @@ impl ConnectionLimiter {
     /// Acquires sockets for connections that are not clients, or not yet. Acquires all or none.
     pub fn acquire_sockets(&self, count: usize) -> Result<(), RejectReason> {
         let mut counts = self.lock();
-        let others_max = self.limits.sockets_max - self.limits.count_max;
         // This underestimates the number of other sockets if some clients' sockets are not counted.
-        if counts.sockets_count.saturating_sub(counts.count) + count > others_max {
+        if counts.sockets_count.saturating_sub(counts.count) + count > self.others_max() {
             return Err(RejectReason::TooManyConnections);
         }
         self.take(&mut counts, count)
+    }
+
+    fn others_max(&self) -> usize {
+        self.limits.sockets_max - self.limits.count_max
     }
 
     fn take(&self, counts: &mut Counts, count: usize) -> Result<(), RejectReason> {
@@ -81,42 +151,80 @@ impl ConnectionLimiter {
         self.lock().sockets_count -= count;
     }
 
-    /// Admits a client whose socket is already acquired or is not counted. A client behind a proxy has no address of its
-    /// own, so only the total limit applies.
-    pub fn admit(&self) -> Result<(), RejectReason> {
+    /// Counts a connection that is not a client, or not yet, against its address. A relayed one takes up to three sockets, so
+    /// an address may have as many as a quarter of the sockets for such connections.
+    pub fn acquire_address(&self, address: IpAddr) -> Result<(), RejectReason> {
         let mut counts = self.lock();
-        self.check_capacity(&counts)?;
-        counts.count += 1;
+        let own = self.check_address(&counts, address)?;
+        if own.connections.saturating_sub(own.clients) >= (self.others_max() / 4).max(1) {
+            return Err(RejectReason::TooManyFromAddress);
+        }
+        self.change_address(&mut counts, address, |own| own.connections += 1);
         Ok(())
     }
 
-    pub fn release(&self) {
-        self.lock().count -= 1;
+    pub fn release_address(&self, address: IpAddr) {
+        self.change_address(&mut self.lock(), address, |own| own.connections -= 1);
     }
 
-    /// Admits a client and acquires its socket, subject to the per-address limit.
+    /// Admits a client whose socket and address are already acquired or are not counted.
+    pub fn admit(&self, address: IpAddr) -> Result<(), RejectReason> {
+        let mut counts = self.lock();
+        self.check_capacity(&counts)?;
+        counts.count += 1;
+        self.change_address(&mut counts, address, |own| own.clients += 1);
+        Ok(())
+    }
+
+    pub fn release(&self, address: IpAddr) {
+        let mut counts = self.lock();
+        counts.count -= 1;
+        self.change_address(&mut counts, address, |own| own.clients -= 1);
+    }
+
+    /// Admits a client, and acquires its socket and its address.
     pub fn admit_from(&self, address: IpAddr) -> Result<(), RejectReason> {
         let mut counts = self.lock();
         self.check_capacity(&counts)?;
-        let address_count = counts.per_address.get(&address).copied().unwrap_or_default();
-        if address_count >= self.limits.per_address_max {
-            return Err(RejectReason::TooManyFromAddress);
-        }
+        self.check_address(&counts, address)?;
         self.take(&mut counts, 1)?;
-        counts.per_address.insert(address, address_count + 1);
         counts.count += 1;
+        self.change_address(&mut counts, address, |own| {
+            own.connections += 1;
+            own.clients += 1;
+        });
         Ok(())
     }
 
-    /// Releases a client that was admitted from this address, and its socket.
+    /// Undoes `admit_from`.
     pub fn release_from(&self, address: IpAddr) {
-        let mut counts = self.lock();
-        counts.count -= 1;
-        counts.sockets_count -= 1;
-        let address_count = counts.per_address.get_mut(&address).expect("a client was admitted from this address");
-        *address_count -= 1;
-        if *address_count == 0 {
-            counts.per_address.remove(&address);
+        self.release_sockets(1);
+        self.release_address(address);
+        self.release(address);
+    }
+
+    fn is_limited(&self, address: IpAddr) -> bool {
+        self.limits.per_address_max.is_some() && !self.is_proxy(address)
+    }
+
+    /// Returns the counts of the address if it may open another connection. They are zero if it is not limited.
+    fn check_address(&self, counts: &Counts, address: IpAddr) -> Result<AddressCounts, RejectReason> {
+        let own = counts.per_address.get(&network_of(address)).filter(|_| self.is_limited(address)).copied().unwrap_or_default();
+        if self.limits.per_address_max.is_some_and(|count_max| own.connections >= count_max) {
+            return Err(RejectReason::TooManyFromAddress);
+        }
+        Ok(own)
+    }
+
+    fn change_address(&self, counts: &mut Counts, address: IpAddr, change: impl FnOnce(&mut AddressCounts)) {
+        if !self.is_limited(address) {
+            return;
+        }
+        let network = network_of(address);
+        let own = counts.per_address.entry(network).or_default();
+        change(own);
+        if *own == AddressCounts::default() {
+            counts.per_address.remove(&network);
         }
     }
 
@@ -135,5 +243,46 @@ impl ConnectionLimiter {
 
     fn lock(&self) -> MutexGuard<'_, Counts> {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ip(text: &str) -> IpAddr {
+        text.parse().unwrap()
+    }
+
+    fn one_per_address(proxies: Vec<Subnet>) -> ConnectionLimiter {
+        ConnectionLimiter::new(ConnectionLimits { per_address_max: Some(1), proxies, ..ConnectionLimits::default() })
+    }
+
+    #[test]
+    fn an_ipv6_prefix_and_both_spellings_of_an_ipv4_address_count_as_one_address() {
+        let limiter = one_per_address(Vec::new());
+        for (first, second) in [("2001:db8::1", "2001:db8::ffff:2"), ("10.0.0.1", "::ffff:10.0.0.1")] {
+            limiter.admit_from(ip(first)).unwrap();
+            assert_eq!(limiter.acquire_address(ip(second)), Err(RejectReason::TooManyFromAddress));
+        }
+        limiter.admit_from(ip("2001:db8:0:1::1")).unwrap();
+        limiter.admit_from(ip("::ffff:10.0.0.2")).unwrap();
+    }
+
+    #[test]
+    fn a_proxy_has_no_limit_of_its_own() {
+        let limiter = one_per_address(vec![Subnet { address: ip("10.1.0.0"), prefix_length: 16 }]);
+        let admitted = |from| (0..3).filter(|_| limiter.admit_from(ip(from)).is_ok()).count();
+        assert_eq!(["10.1.255.1", "::ffff:10.1.0.9", "10.2.0.1", "::1"].map(admitted), [3, 3, 1, 1]);
+    }
+
+    #[test]
+    fn a_limit_per_address_leaves_room_for_others_when_descriptors_are_few() {
+        let limits = ConnectionLimits { per_address_max: Some(2000), sockets_max: 64, ..ConnectionLimits::default() };
+        let limiter = ConnectionLimiter::new(limits);
+        assert_eq!((0..64).filter(|_| limiter.admit_from(ip("10.0.0.1")).is_ok()).count(), 36);
+        assert_eq!((0..64).filter(|_| limiter.acquire_address(ip("10.0.0.2")).is_ok()).count(), 4);
+        limiter.admit(ip("10.0.0.2")).unwrap();
+        limiter.acquire_address(ip("10.0.0.2")).expect("one of its connections has become a client");
     }
 }

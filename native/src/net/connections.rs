@@ -65,6 +65,8 @@ pub enum Phase {
 pub struct Connection {
     pub socket: SocketId,
     pub peer: SocketAddr,
+    /// The index of the listener that accepted it.
+    pub listener: u32,
     pub phase: Phase,
     pub last_active_ms: u64,
     pub traffic: Traffic,
@@ -111,10 +113,11 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub fn new(socket: SocketId, peer: SocketAddr, settings: &NetSettings, now_ms: u64) -> Self {
+    pub fn new(socket: SocketId, peer: SocketAddr, listener: u32, settings: &NetSettings, now_ms: u64) -> Self {
         Self {
             socket,
             peer,
+            listener,
             phase: Phase::Open,
             last_active_ms: now_ms,
             traffic: Traffic::since(now_ms),

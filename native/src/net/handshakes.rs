@@ -4,20 +4,25 @@
 //! Anyone who can reach the port can start a handshake, so everything about them is bounded: their number, their duration,
 //! their size (`HANDSHAKE_SIZE_MAX`) and how many of their signatures one tick computes.
 
+use super::connection_limiter::network_of;
 use super::event::{CloseReason, ConnectionNumber, NetEvent, RejectReason};
 use super::{Net, Phase};
 use crate::io::socket::tls::{ClientAuth, Handshake, TlsCredentials, TlsSession};
 use crate::io::socket::Sockets;
 use std::collections::VecDeque;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// The most connections in a handshake, including failed ones that linger. Further ones wait in the kernel's backlog.
-pub(super) const PENDING_MAX: usize = 512;
-/// While connections wait in the backlog, a handshake that has lasted this long is evicted. Otherwise `PENDING_MAX` silent
+pub(super) const PENDING_MAX: usize = 1024;
+/// The most of them from one address, so that it cannot make other addresses wait.
+pub(super) const PENDING_PER_ADDRESS_MAX: usize = PENDING_MAX / 2;
+/// While connections wait for its place, a handshake that has lasted this long is evicted. Otherwise `PENDING_MAX` silent
 /// connections would lock out all clients for a whole timeout.
 pub(super) const EVICTABLE_AFTER_MS: u64 = 1000;
 /// The most handshake steps in one tick. A step can include a key exchange and a signature, about a millisecond of CPU.
 pub(super) const STEPS_MAX: usize = 4;
+const TOO_SLOW: &str = "the handshake was too slow while other connections were waiting";
 
 /// How a listener secures its connections.
 #[derive(Clone)]
@@ -29,6 +34,7 @@ pub struct TlsListener {
 struct Pending {
     number: ConnectionNumber,
     listener: u32,
+    network: IpAddr,
     since_ms: u64,
 }
 
@@ -80,12 +86,13 @@ impl<S: Sockets> Net<S> {
 
     pub(super) fn start_handshake(&mut self, number: ConnectionNumber, listener: u32, session: TlsSession) {
         if self.handshakes.is_full() {
-            self.end_oldest_handshake(EVICTABLE_AFTER_MS, "the handshake was too slow while other connections were waiting");
+            self.end_handshake(0, EVICTABLE_AFTER_MS, TOO_SLOW);
         }
         let connection = self.connections.get_mut(number).expect("a live connection");
         connection.phase = Phase::Handshaking;
         self.sockets.tls().expect("a TLS listener has a TLS layer").start(connection.socket, number, session);
-        self.handshakes.pending.push_back(Pending { number, listener, since_ms: self.now_ms });
+        let network = network_of(connection.peer.ip());
+        self.handshakes.pending.push_back(Pending { number, listener, network, since_ms: self.now_ms });
     }
 
     pub(super) fn advance_handshakes(&mut self) {
@@ -108,7 +115,7 @@ impl<S: Sockets> Net<S> {
                 }
             }
         }
-        while self.end_oldest_handshake(self.settings.handshake_ms, "the handshake timed out") {}
+        while self.end_handshake(0, self.settings.handshake_ms, "the handshake timed out") {}
     }
 
     /// Whether another handshake may start, if necessary by evicting the oldest.
@@ -116,10 +123,17 @@ impl<S: Sockets> Net<S> {
         !self.handshakes.is_full() || self.handshakes.deadline_ms(EVICTABLE_AFTER_MS).is_some_and(|at_ms| at_ms <= self.now_ms)
     }
 
-    /// Closes the oldest pending connection if it has lasted for `age_ms`, and returns whether it has.
-    fn end_oldest_handshake(&mut self, age_ms: u64, reason: &str) -> bool {
-        let oldest = self.handshakes.pending.front().filter(|oldest| oldest.since_ms + age_ms <= self.now_ms);
-        let Some(number) = oldest.map(|oldest| oldest.number) else { return false };
+    /// Whether the address may start another handshake. If it has its share, this evicts its oldest if that is slow.
+    pub(super) fn make_room_for_handshake(&mut self, network: IpAddr) -> bool {
+        let mut own = self.handshakes.pending.iter().enumerate().filter(|(_, pending)| pending.network == network);
+        let Some((oldest, _)) = own.next() else { return true };
+        1 + own.count() < PENDING_PER_ADDRESS_MAX || self.end_handshake(oldest, EVICTABLE_AFTER_MS, TOO_SLOW)
+    }
+
+    /// Closes the pending connection at this index if it has lasted for `age_ms`, and returns whether it has.
+    fn end_handshake(&mut self, index: usize, age_ms: u64, reason: &str) -> bool {
+        let pending = self.handshakes.pending.get(index).filter(|pending| pending.since_ms + age_ms <= self.now_ms);
+        let Some(number) = pending.map(|pending| pending.number) else { return false };
         if self.connections.get(number).is_some_and(|connection| connection.phase == Phase::Handshaking) {
             self.report_failed_handshake(number, RejectReason::TlsTimeout, reason.to_owned());
         }

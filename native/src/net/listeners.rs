@@ -1,5 +1,6 @@
 //! Listening sockets: accepts connections and rejects those over the limits.
 
+use super::connection_limiter::{network_of, ConnectionLimiter};
 use super::connections::Connection;
 use super::event::{NetEvent, RejectReason};
 use super::frame::Framing;
@@ -7,7 +8,8 @@ use super::{Net, TlsListener};
 use crate::io::socket::tls::TlsSession;
 use crate::io::socket::{BufferSizes, SocketId, SocketNumber, Sockets};
 use crate::io::{IoError, IoResult};
-use std::net::SocketAddr;
+use std::collections::{HashMap, VecDeque};
+use std::net::{IpAddr, SocketAddr};
 
 /// Marks listener numbers. It is above all connection numbers.
 const LISTENER: SocketNumber = 1 << 53;
@@ -29,10 +31,23 @@ struct Listener {
     quiet_until_ms: u64,
 }
 
+/// A connection that has passed the connection limits, and is not read yet.
+struct Admitted {
+    listener: u32,
+    socket: SocketId,
+    peer: SocketAddr,
+}
+
 /// The listeners in creation order. Events identify them by this index.
 #[derive(Default)]
 pub(super) struct Listeners {
     listeners: Vec<Listener>,
+    /// The index of the admin listener, which need not exist yet.
+    admin: Option<u32>,
+    /// The connections of each address that has its share of the TLS handshakes in progress, oldest first. They wait here,
+    /// because in the kernel's backlog they would delay the connections of other addresses.
+    postponed: HashMap<IpAddr, VecDeque<Admitted>>,
+    postponed_until_ms: Option<u64>,
 }
 
 impl Listeners {
@@ -57,7 +72,8 @@ impl Listeners {
     }
 
     pub fn retry_at_ms(&self) -> Option<u64> {
-        self.listeners.iter().filter(|listener| listener.socket.is_some()).filter_map(|listener| listener.retry_at_ms).min()
+        let open = self.listeners.iter().filter(|listener| listener.socket.is_some());
+        open.filter_map(|listener| listener.retry_at_ms).chain(self.postponed_until_ms).min()
     }
 }
 
@@ -89,6 +105,12 @@ impl<S: Sockets> Net<S> {
         Ok((index as u32, bound))
     }
 
+    /// Counts the listener's connections with the admin limiter, and lets its handshakes start while others have to wait.
+    /// Call it before the listener exists.
+    pub fn set_admin_listener(&mut self, listener: u32) {
+        self.listeners.admin = Some(listener);
+    }
+
     /// Sets the kernel buffer sizes for connections accepted from now on.
     ///
     /// # Errors
@@ -105,16 +127,21 @@ impl<S: Sockets> Net<S> {
                 self.sockets.close(socket);
             }
         }
+        self.listeners.postponed_until_ms = None;
+        for admitted in std::mem::take(&mut self.listeners.postponed).into_values().flatten() {
+            self.close_admitted(&admitted);
+        }
     }
 
     pub(super) fn accept_waiting(&mut self) {
+        self.open_postponed();
         for index in 0..self.listeners.listeners.len() {
             let listener = &mut self.listeners.listeners[index];
             let Some(socket) = Listeners::may_accept(listener, self.now_ms) else { continue };
             listener.retry_at_ms = None;
-            let uses_tls = listener.tls.is_some();
+            let waits_for_room = listener.tls.is_some() && self.listeners.admin != Some(index as u32);
             for _ in 0..ACCEPTS_MAX {
-                if uses_tls && !self.has_room_for_handshake() {
+                if waits_for_room && !self.has_room_for_handshake() {
                     self.listeners.listeners[index].retry_at_ms = Some(self.now_ms + HANDSHAKES_PAUSE_MS);
                     break;
                 }
@@ -149,22 +176,53 @@ impl<S: Sockets> Net<S> {
     }
 
     fn admit(&mut self, listener: u32, socket: SocketId, peer: SocketAddr) {
-        let Ok(session) = self.new_session(listener) else {
-            self.sockets.close(socket);
-            return self.reject(listener, RejectReason::Io(IoError::INVALID));
-        };
-        if let Err(reason) = self.acquire_slot(peer) {
+        if let Err(reason) = self.acquire_slot(listener, peer) {
             self.sockets.close(socket);
             self.diagnostics.last_rejected = Some(peer.ip());
             return self.reject(listener, reason);
         }
-        let mut connection = Connection::new(socket, peer, &self.settings, self.now_ms);
+        let (admitted, network) = (Admitted { listener, socket, peer }, network_of(peer.ip()));
+        let may_wait = self.listeners.listeners[listener as usize].tls.is_some() && self.listeners.admin != Some(listener);
+        if may_wait && (self.listeners.postponed.contains_key(&network) || !self.make_room_for_handshake(network)) {
+            self.listeners.postponed.entry(network).or_default().push_back(admitted);
+            self.listeners.postponed_until_ms.get_or_insert(self.now_ms + HANDSHAKES_PAUSE_MS);
+        } else {
+            self.open(&admitted);
+        }
+    }
+
+    fn open_postponed(&mut self) {
+        if self.listeners.postponed_until_ms.is_none_or(|until_ms| until_ms > self.now_ms) {
+            return;
+        }
+        let mut postponed = std::mem::take(&mut self.listeners.postponed);
+        postponed.retain(|network, queue| {
+            while !queue.is_empty() && self.has_room_for_handshake() && self.make_room_for_handshake(*network) {
+                self.open(&queue.pop_front().expect("the queue is not empty"));
+            }
+            !queue.is_empty()
+        });
+        self.listeners.postponed_until_ms = (!postponed.is_empty()).then_some(self.now_ms + HANDSHAKES_PAUSE_MS);
+        self.listeners.postponed = postponed;
+    }
+
+    fn close_admitted(&mut self, admitted: &Admitted) {
+        self.release_slot(admitted.listener, admitted.peer);
+        self.sockets.close(admitted.socket);
+    }
+
+    fn open(&mut self, admitted: &Admitted) {
+        let Admitted { listener, socket, peer } = *admitted;
+        let Ok(session) = self.new_session(listener) else {
+            self.close_admitted(admitted);
+            return self.reject(listener, RejectReason::Io(IoError::INVALID));
+        };
+        let mut connection = Connection::new(socket, peer, listener, &self.settings, self.now_ms);
         connection.login_frame_size_max = self.login.frame_size_max(listener);
         let number = self.connections.insert(connection);
         if let Err(error) = self.sockets.watch(socket, number) {
             self.connections.remove(number);
-            self.release_slot(peer);
-            self.sockets.close(socket);
+            self.close_admitted(admitted);
             return self.reject(listener, RejectReason::Io(error));
         }
         self.counters.accepted += 1;
@@ -181,19 +239,31 @@ impl<S: Sockets> Net<S> {
         tls.map(|tls| tls.credentials.server_session(tls.client_auth)).transpose()
     }
 
-    /// Checks the connection limits. On the WebSocket listener only some connections become clients, so only the socket is
-    /// counted here and the handshake counts the client.
-    fn acquire_slot(&self, peer: SocketAddr) -> Result<(), RejectReason> {
+    fn limiter_of(&self, listener: u32) -> &ConnectionLimiter {
+        self.limiter.admin().filter(|_| self.listeners.admin == Some(listener)).unwrap_or(&self.limiter)
+    }
+
+    /// Checks the connection limits. On the WebSocket listener only some connections become clients, so only the socket and
+    /// the address are counted here, and the handshake counts the client.
+    fn acquire_slot(&self, listener: u32, peer: SocketAddr) -> Result<(), RejectReason> {
+        let limiter = self.limiter_of(listener);
         match self.settings.framing {
-            Framing::WebSocket => self.limiter.acquire_sockets(1),
-            Framing::Kafka => self.limiter.admit_from(peer.ip()),
+            Framing::WebSocket => {
+                limiter.acquire_address(peer.ip())?;
+                limiter.acquire_sockets(1).inspect_err(|_| limiter.release_address(peer.ip()))
+            }
+            Framing::Kafka => limiter.admit_from(peer.ip()),
         }
     }
 
-    pub(super) fn release_slot(&self, peer: SocketAddr) {
+    pub(super) fn release_slot(&self, listener: u32, peer: SocketAddr) {
+        let limiter = self.limiter_of(listener);
         match self.settings.framing {
-            Framing::WebSocket => self.limiter.release_sockets(1),
-            Framing::Kafka => self.limiter.release_from(peer.ip()),
+            Framing::WebSocket => {
+                limiter.release_sockets(1);
+                limiter.release_address(peer.ip());
+            }
+            Framing::Kafka => limiter.release_from(peer.ip()),
         }
     }
 }

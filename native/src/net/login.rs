@@ -3,13 +3,16 @@
 //!
 //! A connection keeps its receive buffer while the buffer has undelivered bytes, so a few hundred connections that each send one
 //! byte would take the whole pool from authenticated clients. Those that have not logged in may keep a quarter of it. Beyond
-//! that, the one that has kept its buffer longest is closed.
+//! that, the address with the most such connections loses its oldest. A connection that has not sent its HTTP request head counts
+//! among them even if its listener requires no login.
 
+use super::connection_limiter::network_of;
 use super::connections::Connection;
 use super::event::{CloseReason, ConnectionNumber};
 use super::Net;
 use crate::io::socket::Sockets;
 use std::collections::{HashMap, VecDeque};
+use std::net::IpAddr;
 
 /// Bounds the time that scanning the holders takes, however large the pool is.
 const HOLDERS_MAX: usize = 256;
@@ -64,10 +67,21 @@ impl<S: Sockets> Net<S> {
         let held_size_max = self.pool.memory().size() / 4;
         // One may always stay, so that the largest frame can arrive in a small pool.
         while self.login.holders.len() > 1 && (held_size > held_size_max || self.login.holders.len() > HOLDERS_MAX) {
-            let oldest = self.login.holders.pop_front().expect("there are several holders");
+            let oldest = self.login.holders.remove(self.holder_to_evict()).expect("there are several holders");
             held_size -= self.held_size(oldest);
             self.finish(oldest, CloseReason::SlowFrame);
         }
+    }
+
+    /// The index of the oldest holder among those of the addresses that have the most.
+    fn holder_to_evict(&self) -> usize {
+        let network = |number: &ConnectionNumber| self.connections.get(*number).map(|holder| network_of(holder.peer.ip()));
+        let mut counts: HashMap<Option<IpAddr>, usize> = HashMap::new();
+        for number in &self.login.holders {
+            *counts.entry(network(number)).or_default() += 1;
+        }
+        let most = counts.values().max();
+        self.login.holders.iter().position(|number| counts.get(&network(number)) == most).expect("there are holders")
     }
 
     fn held_size(&self, number: ConnectionNumber) -> usize {
@@ -77,5 +91,6 @@ impl<S: Sockets> Net<S> {
 }
 
 fn holds_buffer_before_login(connection: &Connection) -> bool {
-    connection.login_frame_size_max.is_some() && connection.cursor.is_some_and(|cursor| !cursor.is_empty())
+    (connection.login_frame_size_max.is_some() || !connection.is_handshake_done)
+        && connection.cursor.is_some_and(|cursor| !cursor.is_empty())
 }

@@ -40,7 +40,7 @@ mod traffic;
 mod unsent_buffer;
 mod wait_queue;
 
-pub use connection_limiter::{ConnectionLimiter, ConnectionLimits};
+pub use connection_limiter::{ConnectionLimiter, ConnectionLimits, Subnet};
 pub use event::{CloseReason, ConnectionNumber, NetEvent, PartialFrame, RejectReason};
 pub use frame::Framing;
 pub use handshakes::TlsListener;

@@ -176,7 +176,7 @@ const served = async (client: KafkaSocket) => (await client.request(metadata, 9,
 async function tokenFor(name: string, password: string, lifetimeMs: number, scope?: readonly ScopeEntry[]): Promise<string> {
   const { authenticator } = listener.operations;
   const login = await authenticator.password({ protocol: 'http', host: '127.0.0.1' }, name, password);
-  const issued = login.ok ? await authenticator.issueToken(login.value, origin, { lifetimeMs, scope }) : login;
+  const issued = login.ok ? await authenticator.issueToken(login.value, origin, { lifetimeMs, scope, allowKafka: true }) : login;
   return issued.ok ? issued.value.token : expect.fail(issued.error.error);
 }
 

@@ -29,7 +29,7 @@ function newNode(values: QuotaValues) {
       allowances[access] = size;
       return left;
     });
-    return { quota, allowances, isAdmitted: quota.identify(`User:${user}`, 'app') };
+    return { quota, allowances, isAdmitted: quota.identify({ name: `User:${user}`, host: '192.0.2.1' }, 'app') };
   };
   const kafka = (user?: string) => {
     const [connection, socket] = [connect(user), { isMuted: false }];
@@ -171,4 +171,26 @@ test('pushes pause until the debt is paid', () => {
   expect([throttle.mayPush(), throttle.mayPush()]).toEqual([false, false]);
   clock.advance(500);
   expect([events, throttle.mayPush()]).toEqual([['writable'], true]);
+});
+
+test("a node's default quotas skip super users, keep the fast path, and give strangers request time for each address", () => {
+  const [clock, security] = [new ManualClock(), new SecurityReplica()];
+  const defaults = { request_percentage: 10, max_connections: 5 };
+  const settings = { windowMs: 1000, windowsCount: 2, defaults, superUsers: ['User:root'] };
+  const enforcer = new QuotaEnforcer(settings, { security, clock, count });
+  const limitsOf = (user: string, host: string, scope?: []) => enforcer.limitsOf({ name: `User:${user}`, host, scope }, 'app');
+  const throttlesNeighbour = (user: string, scope?: []) => {
+    limitsOf(user, '192.0.2.1', scope).meter?.buckets.request_percentage?.charge(1000);
+    expect(limitsOf(user, '192.0.2.1', scope).meter?.throttle()).toBeDefined();
+    return limitsOf(user, '192.0.2.2', scope).meter?.throttle() !== undefined;
+  };
+  expect([throttlesNeighbour('ann'), throttlesNeighbour('ANONYMOUS'), throttlesNeighbour('root', [])]).toEqual([
+    true,
+    false,
+    false,
+  ]);
+  expect(limitsOf('root', '192.0.2.1')).toMatchObject({ meter: undefined, connections: undefined });
+  expect(limitsOf('ann', '192.0.2.1').needsSlowPath).toBe(false);
+  security.apply([{ table: 'quotas', key: quotaKey({ user: 'ann' }), value: '{"request_percentage":400}' }]);
+  expect(limitsOf('ann', '192.0.2.1').meter?.throttle()).toBeUndefined();
 });

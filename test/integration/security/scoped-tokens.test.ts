@@ -20,7 +20,9 @@ test("a token's scope limits even a super user, on the slow path and the fast pa
   const withToken = async (scope?: readonly ScopeEntry[]) => {
     const login = await authenticator.password({ protocol: 'http', host: '127.0.0.1' }, 'alice', 'secret');
     const origin = { protocol: 'http', request: 'test' } as const;
-    const issued = login.ok ? await authenticator.issueToken(login.value, origin, { lifetimeMs: 600_000, scope }) : login;
+    const issued = login.ok
+      ? await authenticator.issueToken(login.value, origin, { lifetimeMs: 600_000, scope, allowKafka: true })
+      : login;
     return { mechanism: 'OAUTHBEARER', secret: issued.ok ? issued.value.token : expect.fail(issued.error.error) } as const;
   };
   const unlimited = await connectWith(listener.address, await withToken());

@@ -1,13 +1,15 @@
 import { networkInterfaces } from 'node:os';
 import { assert } from '../../model/assert.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
+import { adminListenersOf } from '../../model/connection-config.js';
 import type { GatewayProtocol, ListenerAddress, ListenerProtocol } from '../../model/listeners.js';
 import { type Address, isWildcard } from '../../model/quantities.js';
 import type { PortClaim } from '../port-claim.js';
 
 /** The addresses to claim, in the order in which `boundConfig` expects the claims. */
-export function listenAddresses({ gateway, kafka, peer }: BrokerConfig): readonly Address[] {
-  return [...gateway, ...kafka, ...(peer === undefined ? [] : [peer])];
+export function listenAddresses(config: BrokerConfig): readonly Address[] {
+  const { gateway, kafka, peer } = config;
+  return [...gateway, ...adminListenersOf(config), ...kafka, ...(peer === undefined ? [] : [peer])];
 }
 
 /**
@@ -22,15 +24,17 @@ export function boundConfig(config: BrokerConfig, claims: readonly PortClaim[]):
     return claim;
   };
   const gateway = mapListeners(config.gateway, ({ host }, index) => ({ host, port: claimAt(index).port }));
-  const kafka = mapListeners(config.kafka, (_, index) => claimAt(gateway.length + index));
+  const admin = adminListenersOf(config).map((listener) => ({ ...listener, port: claimAt(gateway.length).port }));
+  const kafka = mapListeners(config.kafka, (_, index) => claimAt(gateway.length + admin.length + index));
   const kafkaAdvertised = config['kafka-advertised'] ?? config.kafka.map(({ host }) => ({ host, port: 0 }));
   return {
     ...config,
     gateway,
     'gateway-advertised': gateway.flatMap((listener) => gatewayNames(config, listener)),
+    ...(admin.length > 0 && { 'admin-gateway': admin }),
     kafka,
     'kafka-advertised': mapListeners(kafka, (bound, index) => withPort(kafkaAdvertised[index] ?? bound, bound.port)),
-    ...(config.peer && boundPeer(config, claimAt(gateway.length + kafka.length))),
+    ...(config.peer && boundPeer(config, claimAt(gateway.length + admin.length + kafka.length))),
   };
 }
 

@@ -1,10 +1,11 @@
 import type { ControlPlaneOptions } from '../../cluster/control-plane.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
 import { metadataVersions } from '../../model/cluster.js';
+import { adminListenersOf } from '../../model/connection-config.js';
 import { failureTimeoutsOf } from '../../model/failure-timeouts.js';
 import { groupConfigSettingsOf } from '../../model/group-config.js';
-import { formatListener } from '../../model/listeners.js';
-import { formatAddress } from '../../model/quantities.js';
+import { adminMark, formatListener } from '../../model/listeners.js';
+import { formatAddress, isWildcard } from '../../model/quantities.js';
 import { topicDefaultsOf } from '../../model/topic-defaults.js';
 import type { DataDirectory } from '../../native/log.js';
 import type { PeerTls } from '../../peer/transport.js';
@@ -27,6 +28,10 @@ export function controlPlaneOptions(
   const gateways = config.gateway.map(
     (bound) => config['gateway-advertised']?.find(({ protocol }) => protocol === bound.protocol) ?? bound,
   );
+  const admin = adminListenersOf(config).map(({ protocol, host, port }) => {
+    const advertised = isWildcard({ host }) ? (gateways[0]?.host ?? host) : host;
+    return `${adminMark}${protocol}://${formatAddress({ host: advertised, port })}`;
+  });
   const peer = config.peer && (config['peer-advertised'] ?? config.peer);
   const timeouts = failureTimeoutsOf(config);
   return {
@@ -43,7 +48,7 @@ export function controlPlaneOptions(
       hasStoppedCleanly,
       rack: config.rack,
       peer: peer && formatAddress(peer),
-      gateway: gateways.map(formatListener).join(','),
+      gateway: [...gateways.map(formatListener), ...admin].join(','),
       kafka: (config['kafka-advertised'] ?? config.kafka).map(formatListener),
       topicDefaults: topicDefaultsOf(config),
       security: config['security.turn.off'] ? 'off' : nodePolicyOf(config),

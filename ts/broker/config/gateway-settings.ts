@@ -1,5 +1,6 @@
 import { defaultSettings, type GatewaySettings } from '../../gateway/settings.js';
 import type { BrokerConfig } from '../../model/broker-config.js';
+import { adminListenersOf } from '../../model/connection-config.js';
 import { failureTimeoutsOf } from '../../model/failure-timeouts.js';
 import { type ListenerAddress, usesTls } from '../../model/listeners.js';
 import { formatAddress } from '../../model/quantities.js';
@@ -30,16 +31,21 @@ export function gatewaySettings(
       ? { credentialsId, handshakeMs: config['ssl-handshake-timeout-ms'] }
       : undefined;
   const relaysWebSockets = config['websocket-implementation'] === 'library';
-  // The library can neither end TLS nor limit what a client sends before its login.
+  const listeners = [...config.gateway, ...adminListenersOf(config).map((listener) => ({ ...listener, isAdmin: true as const }))];
+  // The library has one plain listener. It can limit neither connections nor what a client sends before its login.
   const usesNativeSockets =
-    !relaysWebSockets || config['security.enable'] || config.gateway.some(({ protocol }) => usesTls(protocol));
+    !relaysWebSockets ||
+    config['security.enable'] ||
+    config['connections-per-address-max'] !== undefined ||
+    listeners.length > 1 ||
+    listeners.some(({ protocol }) => usesTls(protocol));
   const socketBuffers = { receive: config['socket.receive.buffer.bytes'], send: config['socket.send.buffer.bytes'] };
   const webSockets = {
     poolSize: memory.messagesPoolSize,
     sharesPort: gatewaysCount > 1,
     socketBuffers,
     relaysWebSockets,
-    tls: tlsFor(config.gateway),
+    tls: tlsFor(listeners),
   };
   const inFlightMax = Math.min(config['in-flight-size-max'], memory.receiveSizeMax);
   return {
@@ -51,6 +57,11 @@ export function gatewaySettings(
     quotas: {
       windowMs: config['quota.window.size.seconds'] * 1000,
       windowsCount: config['quota.window.num'],
+      defaults: {
+        request_percentage: config['quota.default.request.percentage'],
+        max_connections: config['quota.default.max.connections'],
+      },
+      superUsers: nodePolicyOf(config)?.superUsers,
       memory: { buckets: createSharedTable(), connections: createSharedTable() },
     },
     requests: {
@@ -83,7 +94,7 @@ export function gatewaySettings(
       socketBuffers,
       hasFastPath: config['fast-path'],
     },
-    listeners: config.gateway.map(withClientAuth),
+    listeners: listeners.map(withClientAuth),
     advertised: (config['gateway-advertised'] ?? []).map(formatAddress),
     origins: config.origins ?? defaultSettings.origins,
     limits: {

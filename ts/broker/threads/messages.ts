@@ -72,7 +72,7 @@ export type ListenPurpose = 'status' | 'clients';
 
 /** The addresses that a gateway listens on. */
 export interface GatewayAddresses {
-  /** The URL of each gateway listener. */
+  /** The URL of each gateway listener, and then that of the admin listener. */
   readonly gateways: readonly string[];
   readonly kafka: readonly string[];
 }

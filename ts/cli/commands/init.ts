@@ -38,6 +38,10 @@ export const command = defineCommand({
     'node-id': { kind: 'count', value: 'N', default: 1, min: 1, max: nodeIdMax, help: 'ID of the node' },
     'kafka-port': { ...port, default: 9092, help: 'port for Kafka clients' },
     'gateway-port': { ...port, default: 9080, help: 'port for WebSocket and HTTP' },
+    'admin-port': {
+      ...port,
+      help: "separate port for metrics, the console and administration (default: the first node's, or none)",
+    },
     'peer-port': {
       ...port,
       help: `port for other nodes (default: its port in the quorum, ${defaultPeerPort} if it joins, and otherwise none)`,
@@ -63,6 +67,7 @@ export const command = defineCommand({
       hosts: parseHosts(options.host),
       kafkaPort: options['kafka-port'],
       gatewayPort: options['gateway-port'],
+      adminPort: options['admin-port'],
       peerPort: options['peer-port'],
       quorum: membership.quorum,
       join: membership.join,

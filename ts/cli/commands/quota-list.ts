@@ -21,7 +21,8 @@ export const command = defineCommand({
   },
 });
 
-function rowsOf({ entity: { user, clientId, ip }, values }: QuotaEntry) {
-  const names = [user, clientId, ip].map((name) => (name === null ? '<default>' : (name ?? '-')));
+function rowsOf({ entity: { user, clientId, ip }, values, isNodeDefault }: QuotaEntry) {
+  const defaultName = isNodeDefault ? '<node-default>' : '<default>';
+  const names = [user, clientId, ip].map((name) => (name === null ? defaultName : (name ?? '-')));
   return Object.entries(values).map((quota) => [...names, ...quota]);
 }

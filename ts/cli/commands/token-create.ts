@@ -7,6 +7,10 @@ export const command = defineCommand({
   example: 'millrace token create --read-topic orders --lifetime 600',
   options: {
     'read-topic': { kind: 'list', value: 'NAME', help: 'limit the token to reading this topic' },
+    'allow-kafka': {
+      kind: 'flag',
+      help: 'let Kafka clients log in with a limited token, which otherwise works only on the gateway',
+    },
     lifetime: {
       kind: 'count',
       value: 'SECONDS',
@@ -23,6 +27,7 @@ export const command = defineCommand({
     return withClient(options, terminal, async ({ admin }) => {
       const issued = await admin.issueToken({
         lifetimeMs: options.lifetime * 1000,
+        allowKafka: options['allow-kafka'],
         ...(readTopics.length > 0 && { readTopics }),
       });
       terminal.out(`${options.json ? JSON.stringify(issued) : issued.token}\n`);

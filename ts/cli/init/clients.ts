@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { type Address, formatAddress } from '../../model/quantities.js';
 import type { CertificateAuthority } from '../../security/certificate-authority.js';
 import { type Files, fileNames, serverDirectoryName } from './directory.js';
-import { adminName, defaultPeerPort, type NodePlan } from './node-plan.js';
+import { adminName, defaultPeerPort, type NodePlan, secureLimits } from './node-plan.js';
 
 const lines = (...texts: readonly string[]) => `${texts.join('\n')}\n`;
 const shellWord = (text: string) => (/^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
@@ -14,12 +14,12 @@ const javaValue = (text: string) =>
   text.replace(/[^ -[\]-~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
 /** `password` consists of letters and digits. */
-export function adminFiles(directory: string, { kafka, gateway, otherHosts }: NodePlan, password: string): Files {
+export function adminFiles(directory: string, { kafka, admin, otherHosts }: NodePlan, password: string): Files {
   const ca = resolve(directory, fileNames.ca);
   const onEveryHost = (prefix: string, { host, port }: Address) =>
     [host, ...otherHosts].map((each) => `${prefix}${formatAddress({ host: each, port })}`).join(',');
   const common = [`bootstrap.servers=${onEveryHost('', kafka)}`, 'security.protocol=SASL_SSL', 'sasl.mechanism=SCRAM-SHA-256'];
-  const variables = { BOOTSTRAP: onEveryHost('https://', gateway), SSL_CA: ca, USER: adminName, PASSWORD: password };
+  const variables = { BOOTSTRAP: onEveryHost('https://', admin), SSL_CA: ca, USER: adminName, PASSWORD: password };
   return {
     [fileNames.java]: lines(
       ...common,
@@ -35,7 +35,7 @@ export function adminFiles(directory: string, { kafka, gateway, otherHosts }: No
 export function firstNodeInstructions(
   directory: string,
   nodeId: number,
-  { kafka, gateway, settings }: NodePlan,
+  { kafka, gateway, admin, settings }: NodePlan,
   { permittedNames = [] }: CertificateAuthority,
 ): string {
   const path = (name: string) => shellWord(join(directory, name));
@@ -55,7 +55,11 @@ export function firstNodeInstructions(
     `             ssl: { ca: readFileSync(${JSON.stringify(join(directory, fileNames.ca))}) },`,
     `             auth: { username: '${adminName}', password: process.env.MILLRACE_PASSWORD },`,
     '           })',
-    `  Console  https://${formatAddress(gateway)}, in a browser that trusts ${path(fileNames.ca)}`,
+    `  Console  https://${formatAddress(admin)}, in a browser that trusts ${path(fileNames.ca)}`,
+    '',
+    `Limits on clients, which you can change in ${fileNames.config}. The quotas do not apply to ${adminName}.`,
+    ...Object.entries(secureLimits).map(([name, value]) => `  ${name} = ${value}`),
+    'Behind a load balancer, also set trusted-proxies, or all its clients count as one address.',
     '',
     `Give ${fileNames.ca} to clients, and keep every other file secret. The authority may certify only ${permittedNames.join(', ')}.`,
     'peer' in settings
@@ -64,13 +68,13 @@ export function firstNodeInstructions(
   );
 }
 
-export function furtherNodeInstructions(directory: string, nodeId: number, { kafka, gateway }: NodePlan): string {
+export function furtherNodeInstructions(directory: string, nodeId: number, { kafka, admin }: NodePlan): string {
   return lines(
     `Created node ${nodeId} in ${directory}. Its keys give full access to the cluster, so keep them secret.`,
     '',
     `Move the directory to ${kafka.host}, and start the node there:`,
     `  millrace start --config ${shellWord(join(directory, fileNames.config))}`,
     '',
-    `So that the CLI can use this node while others are down, MILLRACE_BOOTSTRAP in ${fileNames.shell} must list https://${formatAddress(gateway)}.`,
+    `So that the CLI can use this node while others are down, MILLRACE_BOOTSTRAP in ${fileNames.shell} must list https://${formatAddress(admin)}.`,
   );
 }

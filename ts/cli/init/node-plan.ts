@@ -10,12 +10,20 @@ import { fileNames } from './directory.js';
 export const adminName = 'admin';
 export const defaultPeerPort = 9192;
 
+/** They keep one address or user from taking a node, and leave room for a load test from one host. */
+export const secureLimits = {
+  'connections-per-address-max': 2000,
+  'quota.default.request.percentage': 50,
+  'quota.default.max.connections': 8000,
+} as const;
+
 export interface NodeRequest {
   readonly nodeId: number;
   /** Empty if none was given. */
   readonly hosts: readonly string[];
   readonly kafkaPort: number;
   readonly gatewayPort: number;
+  readonly adminPort: number | undefined;
   readonly peerPort: number | undefined;
   readonly quorum: BrokerConfig['quorum'];
   readonly join: Address | undefined;
@@ -29,6 +37,8 @@ export interface NodePlan {
   /** The addresses that clients connect to. */
   readonly kafka: Address;
   readonly gateway: Address;
+  /** The admin listener, or else the gateway. */
+  readonly admin: Address;
   /** The hosts where clients probably find the other voters, on the same ports as this node. */
   readonly otherHosts: readonly string[];
   /** The content of the config file. */
@@ -54,6 +64,7 @@ export function planNode(request: NodeRequest): NodePlan {
   const advertised = (hosts: readonly string[]) => hosts.map((each) => formatAddress({ host: each, port: 0 })).join(',');
   const peerHost = voter?.host ?? host;
   const peerPort = request.peerPort ?? voter?.port ?? (join && defaultPeerPort);
+  const adminPort = request.adminPort ?? first?.['admin-gateway']?.[0]?.port;
   const settings = {
     'node-id': nodeId,
     data: inDirectory(fileNames.data),
@@ -61,6 +72,7 @@ export function planNode(request: NodeRequest): NodePlan {
     ...(bindHost(names) !== host && { 'kafka-advertised': advertised([host]) }),
     gateway: listener('https://', request.gatewayPort, names),
     ...((bindHost(names) !== host || aliases.length > 0) && { 'gateway-advertised': advertised(names) }),
+    ...(adminPort !== undefined && { 'admin-gateway': listener('https://', adminPort, names) }),
     ...(peerPort !== undefined && { peer: listener('', peerPort, [peerHost]) }),
     ...(peerPort !== undefined && voter === undefined && { 'peer-advertised': advertised([peerHost]) }),
     ...(quorum && { quorum: quorum.map((each) => `${each.nodeId}@${formatAddress(each.address)}`).join(',') }),
@@ -71,11 +83,13 @@ export function planNode(request: NodeRequest): NodePlan {
     'ssl.certificate.location': inDirectory(fileNames.node),
     'peer.ssl.certificate.location': inDirectory(fileNames.peer),
     'peer.ssl.ca.location': inDirectory(fileNames.ca),
+    ...secureLimits,
   };
   return {
     hosts: [...new Set([...names, 'localhost', '127.0.0.1', '::1'])],
     kafka: { host, port: request.kafkaPort },
     gateway: { host, port: request.gatewayPort },
+    admin: { host, port: adminPort ?? request.gatewayPort },
     // If clients use another name for this node than the voters do, the quorum says nothing about the names of the others.
     otherHosts:
       voter?.host === host ? [...new Set(quorum?.map(({ address }) => address.host))].filter((each) => each !== host) : [],

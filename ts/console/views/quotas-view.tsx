@@ -11,6 +11,7 @@ interface Quota {
   readonly entity: QuotaEntity;
   readonly name: QuotaName;
   readonly value: number;
+  readonly isNodeDefault: boolean;
 }
 
 /** Stands for Kafka's default entity, as in Kafka's tools. */
@@ -31,13 +32,17 @@ export function QuotasView() {
       noun="quota"
       action="Set"
       headings={['User', 'Client id', 'IP address', 'Quota', 'Limit on each node']}
-      cellsOf={({ entity, name, value }) => [...namesOf(entity).map((each) => each ?? '–'), name, kinds[name].format(value)]}
+      cellsOf={({ entity, name, value, isNodeDefault }) => [
+        ...namesOf(isNodeDefault ? { user: '<node-default>' } : entity).map((each) => each ?? '–'),
+        name,
+        kinds[name].format(value),
+      ]}
       nameOf={sentenceOf}
       whenEmpty="Without a quota, one client can use all of a node's capacity."
       whenDeleted="This takes effect at once. A less specific quota, such as a default, may apply instead."
       load={loadQuotas}
       create={async (field) => setQuota(entityIn(field), field('quota'), limitIn(field('limit')))}
-      remove={({ entity, name }) => setQuota(entity, name, null)}
+      remove={removeQuota}
     >
       <QuotaFields />
     </SecurityList>
@@ -45,9 +50,15 @@ export function QuotasView() {
 }
 
 async function loadQuotas(): Promise<readonly Quota[]> {
-  return (await listQuotas()).flatMap(({ entity, values }) =>
-    Object.entries(values).map(([name, value]) => ({ entity, name: name as QuotaName, value })),
+  return (await listQuotas()).flatMap(({ entity, values, isNodeDefault = false }) =>
+    Object.entries(values).map(([name, value]) => ({ entity, name: name as QuotaName, value, isNodeDefault })),
   );
+}
+
+async function removeQuota({ entity, name, isNodeDefault }: Quota) {
+  if (isNodeDefault)
+    throw new Error("This is a quota.default setting. Remove it from the node's config file, or set a quota instead.");
+  return setQuota(entity, name, null);
 }
 
 function namesOf({ user, clientId, ip }: QuotaEntity): readonly (string | undefined)[] {

@@ -142,6 +142,7 @@ function connectRoute(
 ): Route {
   return {
     method: 'POST',
+    isForApplications: true,
     path: `/api/v1/connect/{group}/${step}`,
     summary,
     access: ({ group = '' }) => [step === 'tickets' ? toManage(group) : toRunWorker(group)],

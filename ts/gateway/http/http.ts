@@ -26,7 +26,7 @@ import type { HttpRequest, HttpResponse } from './message.js';
 import { mirrorRoutes } from './mirrors.js';
 import { healthz, metrics, node, readyz } from './node.js';
 import { openapiDocument, openapiRoute } from './openapi.js';
-import type { RecordViews, StaticFiles } from './ports.js';
+import { type RecordViews, type StaticFiles, sdkFiles } from './ports.js';
 import { RestProducer } from './producer.js';
 import { quotaRoutes, withinQuotas } from './quotas.js';
 import { reassignmentRoutes } from './reassignments.js';
@@ -169,14 +169,19 @@ export class HttpHandler {
     for (const { route, segments } of this.#patterns) {
       const path = match(segments, given);
       if (path === undefined) continue;
-      if (route.method === method) return this.#call(route, request, path);
+      if (route.method === method) return this.#refusal(request, route.isForApplications) ?? this.#call(route, request, path);
       allowed.push(route.method);
     }
     if (allowed.length > 0) return notAllowed(allowed, isRegistry);
     if (isRegistry) return registryError({ code: 404, message: 'HTTP 404 Not Found' });
     const file = staticFile(this.#files, request);
     if (file === undefined) return notFound(request.path);
-    return method === 'GET' ? file : notAllowed(['GET']);
+    return this.#refusal(request, sdkFiles.test(request.path)) ?? (method === 'GET' ? file : notAllowed(['GET']));
+  }
+
+  #refusal({ transport, path }: HttpRequest, isForApplications = false): HttpResponse | undefined {
+    const refusal = isForApplications ? undefined : this.#ports.operations.administrationRefusal(transport);
+    return refusal && { ...failureAt(path, refusal), status: 403 };
   }
 
   async #call(route: Route, request: HttpRequest, path: Readonly<Record<string, string>>): Promise<HttpResponse> {

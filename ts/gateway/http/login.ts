@@ -2,7 +2,7 @@ import { isIsolated } from '../../model/cluster-status.js';
 import { aclOperations, patternTypes, resourceTypes } from '../../model/security/acl.js';
 import type { ScopeEntry } from '../../model/security/principal.js';
 import { issueToken } from '../authorization/issue-token.js';
-import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
+import { isFlag, isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import { badRequest, failure, json } from './responses.js';
 import type { Route } from './route.js';
 import { arrayOf, integer, objectOf, string } from './schemas.js';
@@ -17,11 +17,12 @@ const scopeSchema = arrayOf({ ...objectOf(scopeEntryFields), required: Object.ke
 
 /** The SDK and the CLI have shorthands such as `readTopics`, which users also try here. */
 const tokenFieldsHint =
-  'the fields are lifetimeMs and scope, such as "scope": [{"resourceType": "topic", "patternType": "literal", "resourceName": "prices", "operation": "read"}]';
+  'the fields are lifetimeMs, allowKafka and scope, such as "scope": [{"resourceType": "topic", "patternType": "literal", "resourceName": "prices", "operation": "read"}]';
 
 const getIdentity: Route = {
   method: 'GET',
   path: '/api/v1/identity',
+  isForApplications: true,
   summary: 'Get the principal that the credentials of this request belong to',
   access: 'public',
   replies: {
@@ -51,6 +52,7 @@ const getIdentity: Route = {
 const createToken: Route = {
   method: 'POST',
   path: '/api/v1/tokens',
+  isForApplications: true,
   summary: "Issue a token for the caller's own principal. It can never do more than that principal",
   access: () => [],
   body: {
@@ -60,19 +62,22 @@ const createToken: Route = {
         description: "15 minutes by default. Cut to token.max.lifetime.ms and to the caller's own login",
       },
       scope: { ...scopeSchema, description: 'Limits the token to these operations. An empty list permits nothing' },
+      allowKafka: { type: 'boolean', description: 'Lets a token with a scope log in on Kafka listeners too' },
     }),
   },
   replies: { 201: { description: 'The token, a JWT', schema: objectOf({ token: string, expiresAtMs: integer }) } },
   handle: async ({ operations, caller, access }, request) => {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
-    const unknown = unknownField(body.value, ['lifetimeMs', 'scope']);
+    const unknown = unknownField(body.value, ['lifetimeMs', 'scope', 'allowKafka']);
     if (unknown !== undefined) return badRequest(`unknown field ${unknown}; ${tokenFieldsHint}`);
-    const { lifetimeMs, scope } = body.value;
+    const { lifetimeMs, scope, allowKafka } = body.value;
+    if (!isFlag(allowKafka)) return badRequest('allowKafka must be true or false');
     if (lifetimeMs !== undefined && !isNonNegativeInteger(lifetimeMs)) return badRequest('lifetimeMs must be a positive integer');
     // The issuer validates the scope.
     const issued = await issueToken(operations, caller, access, {
       lifetimeMs,
+      allowKafka,
       scope: scope as readonly ScopeEntry[] | undefined,
     });
     return issued.ok ? json(201, issued.value) : failure(issued.error);

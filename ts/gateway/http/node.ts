@@ -8,6 +8,7 @@ import type { Route } from './route.js';
 export const healthz: Route = {
   method: 'GET',
   path: '/healthz',
+  isForApplications: true,
   summary: 'Liveness check',
   access: 'public',
   replies: { 200: { description: 'The process is responding', type: 'text/plain' } },
@@ -17,6 +18,7 @@ export const healthz: Route = {
 export const readyz: Route = {
   method: 'GET',
   path: '/readyz',
+  isForApplications: true,
   summary: 'Readiness check',
   access: 'public',
   replies: {

@@ -46,6 +46,9 @@ export interface DecodedRecords {
   readonly next: Offset;
 }
 
+/** The browser SDK, and the codecs that it loads from its own directory on first use. */
+export const sdkFiles = /^\/(sdk(-\w+)?\.js|zstd\.wasm)$/;
+
 /** Static files shipped with the broker: the console with its assets, and the browser SDK. */
 export interface StaticFiles {
   /** Returns `undefined` if there is no such file. `path` never contains `.` or `..` segments. */

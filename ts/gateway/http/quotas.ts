@@ -29,7 +29,7 @@ const listQuotas: Route = {
     200: { description: 'The quotas', schema: { type: 'object', properties: { quotas: { type: 'array', items: schema } } } },
   },
   handle: ({ operations, access }) => {
-    const listed = operations.quotas.list(access);
+    const listed = operations.quotas.listWithDefaults(access);
     return listed.ok ? json(200, { quotas: listed.value }) : failure(listed.error);
   },
 };
@@ -64,7 +64,7 @@ export async function withinQuotas(
   serve: (meter: ClientMeter | undefined) => Promise<HttpResponse>,
 ): Promise<HttpResponse> {
   const isMetered = (path.startsWith('/api/') || isRegistryPath(path)) && !request.transport.isInProcess;
-  const meter = isMetered ? quotaEnforcer.limitsOf(caller.principal.name, '').meter : undefined;
+  const meter = isMetered ? quotaEnforcer.limitsOf(caller.principal, '').meter : undefined;
   if (meter === undefined) return serve(undefined);
   const throttle = meter.throttle(quota);
   if (throttle !== undefined) {

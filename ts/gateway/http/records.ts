@@ -35,6 +35,7 @@ export const recordSchema = {
 export const produceRecords: Route = {
   method: 'POST',
   path: '/api/v1/topics/{topic}/records',
+  isForApplications: true,
   quota: 'producer_byte_rate',
   summary: 'Produce records: a JSON array of records, or a binary body as the value of a single record',
   access: ({ topic = '' }) => [actions.produce(topic)],
@@ -183,6 +184,7 @@ const recordViewSchema = {
 export const readRecords: Route = {
   method: 'GET',
   path: '/api/v1/topics/{topic}/partitions/{partition}/records',
+  isForApplications: true,
   quota: 'consumer_byte_rate',
   summary: 'Read records from a partition, starting at an offset',
   access: ({ topic = '' }) => [actions.consume(topic)],

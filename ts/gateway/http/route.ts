@@ -55,6 +55,8 @@ export interface Route {
   readonly access: AccessRule;
   /** Served, like a public route, also while the node serves no clients. It must change nothing and show no records. */
   readonly isStatus?: true;
+  /** Served on every listener. Other routes are administration (../authorization/administration.ts). */
+  readonly isForApplications?: true;
   /** The quota that the request's body, or else the response's, counts against. */
   readonly quota?: ByteQuota;
   readonly parameters?: readonly Parameter[];

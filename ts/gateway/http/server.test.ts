@@ -1,5 +1,13 @@
 import { afterEach, expect, test, vi } from 'vitest';
+import type { ClientTransport } from '../../model/listeners.js';
 import { type EncodedResponse, HttpDispatcher } from './server.js';
+
+const addresses = {
+  clientOf: (transport: ClientTransport) => transport,
+  enterForwarded: () => true,
+  leaveForwarded: () => undefined,
+  limiterOf: () => expect.unreachable(),
+};
 
 afterEach(() => vi.unstubAllGlobals());
 
@@ -9,6 +17,7 @@ function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
     {
       bodySizeMax,
       bodiesSizeMax,
+      addresses,
       admit: () => ({ isAdmitted: true }),
       serve: async ({ body }) => ({ status: 200, headers: {}, body }),
       rejected: () => undefined,
@@ -16,7 +25,7 @@ function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
     },
     false,
   );
-  return () => {
+  return (host = '192.0.2.7') => {
     let send: (response: EncodedResponse) => void;
     const response = new Promise<EncodedResponse>((resolve) => {
       send = resolve;
@@ -28,7 +37,7 @@ function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
         path: '/',
         query: new URLSearchParams(),
         header: () => '',
-        transport: { host: '192.0.2.7', isTls: false, certificate: undefined },
+        transport: { host, isTls: false, certificate: undefined },
       },
       onFinished: () => undefined,
       onBody: (callback) => {
@@ -50,7 +59,7 @@ function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
 }
 
 test('a body sent in one-byte chunks arrives intact and takes a logarithmic number of allocations', async () => {
-  const request = serverWith(10_000, 10_000)();
+  const request = serverWith(10_000, 20_000)();
   const body = Buffer.from(Array.from({ length: 9000 }, (_, index) => index % 251));
   const construct = vi.fn(Reflect.construct);
   vi.stubGlobal('Uint8Array', new Proxy(Uint8Array, { construct: (target, values) => construct(target, values) as object }));
@@ -64,9 +73,16 @@ test('the capacity of a body buffer counts against the budget until the body is 
   const post = serverWith(1024, 1500);
   const stalled = post();
   stalled.writeByteByByte(Buffer.alloc(513));
-  expect((await post().end(Buffer.alloc(477))).status).toBe(503);
-  expect((await post().end(Buffer.alloc(476))).status).toBe(200);
+  expect((await post('192.0.2.8').end(Buffer.alloc(477))).status).toBe(503);
+  expect((await post('192.0.2.8').end(Buffer.alloc(476))).status).toBe(200);
   expect((await stalled.end()).status).toBe(200);
   post().writeByteByByte(Buffer.alloc(1024));
-  expect((await post().end(Buffer.alloc(476))).status).toBe(200);
+  expect((await post('192.0.2.8').end(Buffer.alloc(476))).status).toBe(200);
+});
+
+test('the unfinished bodies of one address, or of one IPv6 prefix, leave memory for other addresses', async () => {
+  const post = serverWith(1024, 1600);
+  for (let index = 0; index < 100; index++) post(`2001:db8::${index}`).writeByteByByte(Buffer.alloc(64));
+  expect((await post('2001:db8::ffff').end(Buffer.alloc(64))).status).toBe(503);
+  expect((await post().end(Buffer.alloc(400))).status).toBe(200);
 });

@@ -1,5 +1,5 @@
+import { AddressBudget, tooManyFromAddress } from '../sockets/client-addresses.js';
 import { isHandshake, type WebSocketListenerPorts } from '../websocket/listener.js';
-import { Budget } from '../websocket/message-assembler.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { failure, forbidden, text } from './responses.js';
 
@@ -29,7 +29,7 @@ export interface EncodedResponse extends Omit<HttpResponse, 'body'> {
 
 export type HttpServerPorts = Pick<
   WebSocketListenerPorts,
-  'bodySizeMax' | 'bodiesSizeMax' | 'admit' | 'serve' | 'screen' | 'rejected' | 'onException'
+  'bodySizeMax' | 'bodiesSizeMax' | 'addresses' | 'admit' | 'serve' | 'screen' | 'rejected' | 'onException'
 >;
 
 /** The limit that the native listener applies to the head of a connection's first request. */
@@ -40,6 +40,7 @@ export const socketErrorMessage = 'cannot create the Unix socket for the HTTP se
 const tooLarge = text(413, 'the request body is too large\n');
 const tooManyBodies = text(503, 'too many request bodies are being received; retry later\n');
 const tooManyUnread = text(503, 'too many responses are waiting to be read; retry later\n');
+const tooManyRequests = text(503, `${tooManyFromAddress.reason}\n`);
 const empty = new Uint8Array(0);
 
 /**
@@ -53,6 +54,10 @@ const unscreenedSizeMax = 32 * 1024;
 
 interface InFlightRequest {
   readonly exchange: HttpExchange;
+  /** The exchange's head, with the client's address in place of a trusted proxy's. */
+  readonly head: HttpExchange['head'];
+  /** False if the client behind a proxy has too many requests and connections. */
+  readonly isWithinLimit: boolean;
   /** Also set if the connection closed first. */
   hasResponded: boolean;
   /** Holds the `receivedSize` bytes of the body received so far. Its whole capacity counts against `bodiesSizeMax`. */
@@ -67,8 +72,8 @@ export class HttpDispatcher {
   readonly #ports: HttpServerPorts;
   readonly #isRelayed: boolean;
   /** Memory budget for responses that sockets do not accept at once. */
-  readonly #responseBudget: Budget;
-  #bodiesSize = 0;
+  readonly #responseBudget: AddressBudget;
+  readonly #bodyBudget: AddressBudget;
   #requestsInFlight = 0;
   /** The response to all new requests while the server is draining. */
   #shutdownResponse: HttpResponse | undefined;
@@ -77,7 +82,8 @@ export class HttpDispatcher {
   constructor(ports: HttpServerPorts, isRelayed: boolean) {
     this.#ports = ports;
     this.#isRelayed = isRelayed;
-    this.#responseBudget = new Budget(ports.bodiesSizeMax);
+    this.#responseBudget = new AddressBudget(ports.bodiesSizeMax);
+    this.#bodyBudget = new AddressBudget(ports.bodiesSizeMax);
   }
 
   get hasRequests(): boolean {
@@ -104,19 +110,22 @@ export class HttpDispatcher {
   }
 
   #fail(request: InFlightRequest, error: unknown): void {
-    this.#ports.onException(error, request.exchange.head.transport.host);
+    this.#ports.onException(error, request.head.transport.host);
     this.#respond(request, { ...failure({ error: 'internal' }), closesConnection: true });
   }
 
   #admit(request: InFlightRequest): void {
     const { exchange } = request;
-    const { method, path, header, transport } = exchange.head;
+    const { method, path, header, transport } = request.head;
     const admission = this.#ports.admit(header('host'), header('origin'), transport.isTls);
     if (!admission.isAdmitted) {
       this.#ports.rejected({ by: admission.by, reason: admission.reason, address: transport.host });
       this.#respond(request, forbidden(admission));
     } else if (this.#shutdownResponse !== undefined) {
       this.#respond(request, this.#shutdownResponse);
+    } else if (!request.isWithinLimit) {
+      this.#ports.rejected({ ...tooManyFromAddress, address: transport.host });
+      this.#respond(request, tooManyRequests);
     } else if (this.#isRelayed && isHandshake(method, path, header('upgrade'))) {
       // Only a connection's first request can upgrade it to a WebSocket. If a proxy reuses a connection for an upgrade,
       // closing it makes the proxy retry on another.
@@ -129,12 +138,25 @@ export class HttpDispatcher {
   }
 
   #track(exchange: HttpExchange): InFlightRequest {
-    const request: InFlightRequest = { exchange, hasResponded: false, buffer: empty, receivedSize: 0, reservedSize: 0 };
+    const { addresses } = this.#ports;
+    const transport = addresses.clientOf(exchange.head.transport, exchange.head.header);
+    const isWithinLimit = addresses.enterForwarded(transport);
+    const head = { ...exchange.head, transport };
+    const request: InFlightRequest = {
+      exchange,
+      head,
+      isWithinLimit,
+      hasResponded: false,
+      buffer: empty,
+      receivedSize: 0,
+      reservedSize: 0,
+    };
     this.#requestsInFlight += 1;
     exchange.onFinished(() => {
       request.hasResponded = true;
       this.#releaseBody(request);
-      this.#responseBudget.release(request.reservedSize);
+      this.#responseBudget.release(transport, request.reservedSize);
+      if (isWithinLimit) addresses.leaveForwarded(transport);
       this.#requestsInFlight -= 1;
     });
     return request;
@@ -159,7 +181,7 @@ export class HttpDispatcher {
   }
 
   #screen(request: InFlightRequest): void {
-    this.#ports.screen?.(request.exchange.head).then(
+    this.#ports.screen?.(request.head).then(
       (rejection) => {
         // A request that is already being served gets its response from there.
         if (rejection === undefined || request.receivedSize === 0) return;
@@ -175,27 +197,25 @@ export class HttpDispatcher {
    * can send one byte per chunk, and each array takes about 200 bytes of heap.
    */
   #growBuffer(request: InFlightRequest, size: number): HttpResponse | undefined {
-    const { bodySizeMax, bodiesSizeMax } = this.#ports;
+    const { bodySizeMax } = this.#ports;
     if (size > bodySizeMax) return tooLarge;
     const previous = request.buffer;
     const capacity = Math.min(bodySizeMax, Math.max(size, 2 * previous.length));
-    const bodiesSize = this.#bodiesSize + capacity - previous.length;
-    if (bodiesSize > bodiesSizeMax) return tooManyBodies;
-    this.#bodiesSize = bodiesSize;
+    if (!this.#bodyBudget.tryReserve(request.head.transport, capacity - previous.length)) return tooManyBodies;
     request.buffer = new Uint8Array(capacity);
     request.buffer.set(previous);
     return undefined;
   }
 
   #releaseBody(request: InFlightRequest): void {
-    this.#bodiesSize -= request.buffer.length;
+    this.#bodyBudget.release(request.head.transport, request.buffer.length);
     request.buffer = empty;
     request.receivedSize = 0;
   }
 
   async #serve(request: InFlightRequest, body: Uint8Array): Promise<void> {
     try {
-      this.#respond(request, await this.#ports.serve({ ...request.exchange.head, body }));
+      this.#respond(request, await this.#ports.serve({ ...request.head, body }));
     } catch (error) {
       this.#fail(request, error);
     }
@@ -206,9 +226,9 @@ export class HttpDispatcher {
     const { status, headers, body } = response;
     const size = typeof body === 'string' ? Buffer.byteLength(body) : body.length;
     const contentLength = status === 204 || status === 304 ? undefined : size;
-    const hasBody = request.exchange.head.method !== 'HEAD' && contentLength !== undefined;
+    const hasBody = request.head.method !== 'HEAD' && contentLength !== undefined;
     if (hasBody && size > smallSize) {
-      if (!this.#responseBudget.tryReserve(size)) {
+      if (!this.#responseBudget.tryReserve(request.head.transport, size)) {
         this.#respond(request, tooManyUnread);
         return;
       }

@@ -49,6 +49,7 @@ const summaryOf = (topic: TopicRoute) => ({
 export const listTopics: Route = {
   method: 'GET',
   path: '/api/v1/topics',
+  isForApplications: true,
   summary: 'List the topics',
   access: 'per-resource',
   replies: {
@@ -115,6 +116,7 @@ export const createTopic: Route = {
 export const getTopic: Route = {
   method: 'GET',
   path: '/api/v1/topics/{topic}',
+  isForApplications: true,
   summary: 'Describe a topic: its configs, and the leaders, replicas, offsets and sizes of its partitions',
   access: ({ topic = '' }) => [actions.describeTopic(topic)],
   parameters: [topicParameter],

@@ -3,6 +3,17 @@ import { STATUS_CODES } from 'node:http';
 import type { ClientTransport } from '../../model/listeners.js';
 import type { EncodedResponse, HttpExchange } from './server.js';
 
+/** Copies the headers, because the request object is valid only during the library's callback. */
+export function headersOf(request: uws.HttpRequest): (name: string) => string {
+  const headers = new Map<string, string>();
+  request.forEach((name, value) => {
+    // A proxy may add a line of its own after the client's.
+    const earlier = name === 'x-forwarded-for' ? headers.get(name) : undefined;
+    headers.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
+  });
+  return (name) => headers.get(name) ?? '';
+}
+
 /** One HTTP request on uWebSockets.js. The library forbids any use of its response object after it has ended or been aborted. */
 export class UwsExchange implements HttpExchange {
   readonly head: HttpExchange['head'];
@@ -10,14 +21,11 @@ export class UwsExchange implements HttpExchange {
   #onFinished: (() => void) | undefined;
 
   constructor(response: uws.HttpResponse, request: uws.HttpRequest, transport: ClientTransport) {
-    // The request object is valid only during the library's callback.
-    const headers = new Map<string, string>();
-    request.forEach((name, value) => void headers.set(name, value));
     this.head = {
       method: request.getCaseSensitiveMethod(),
       path: request.getUrl(),
       query: new URLSearchParams(request.getQuery()),
-      header: (name) => headers.get(name) ?? '',
+      header: headersOf(request),
       transport,
     };
     this.#response = response;

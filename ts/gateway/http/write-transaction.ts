@@ -30,6 +30,7 @@ interface Write {
 export const writeTransaction: Route = {
   method: 'POST',
   path: '/api/v1/transactions',
+  isForApplications: true,
   quota: 'producer_byte_rate',
   summary: 'Produce records to any topics in one transaction: committed readers see all of them or none',
   access: 'per-resource',

@@ -84,7 +84,7 @@ export function dispatch(
   if (handler === undefined || rule === undefined) return `unsupported API key ${key} (version ${version})`;
   const { api } = handler;
   if (principal === undefined && !preAuthApis.has(key)) return `unexpected ${api.name} request before authentication`;
-  if (principal !== undefined && throttle?.quota.identify(principal.name, clientId ?? '') === false)
+  if (principal !== undefined && throttle?.quota.identify(principal, clientId ?? '') === false)
     return void close(tooManyConnections.message);
   if (error !== undefined) return error.message;
   if (request === undefined) {

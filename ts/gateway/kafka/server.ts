@@ -299,7 +299,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
   #countLogin(number: number): void {
     const context = this.#connections.get(number)?.context;
     const { principal, clientId = '', sasl } = context?.identity ?? {};
-    if (principal !== undefined && sasl !== undefined && context?.throttle?.quota.identify(principal.name, clientId) === false)
+    if (principal !== undefined && sasl !== undefined && context?.throttle?.quota.identify(principal, clientId) === false)
       this.#abort(number, 'rejected', tooManyConnections.message);
   }
 
@@ -403,7 +403,11 @@ export class KafkaServer implements NetEvents, TrafficSource {
     count.rejected(code);
     if (code === 'io') log.info({ errno }, 'Kafka connection rejected: the system is out of resources');
     else if (code === 'tls-handshake' || code === 'tls-timeout') logHandshakeFailure(net, log, 'Kafka');
-    else log.info({ address: net.lastRejected }, `Kafka connection rejected: ${rejectionReasons[code]}`);
+    else {
+      const address = net.lastRejected;
+      const onceKey = code === 'too-many-per-address' ? `Kafka ${code} ${address}` : undefined;
+      log.info({ address }, `Kafka connection rejected: ${rejectionReasons[code]}`, onceKey);
+    }
   }
 
   #logClose(connection: KafkaConnection | undefined, reason: string): void {

@@ -3,6 +3,7 @@ import type { AuditLog } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Authenticator } from '../../model/security/login.js';
 import type { ServiceCaller } from '../../model/services.js';
+import type { AdministrationRefusal } from '../authorization/administration.js';
 import type { FollowerReads } from '../follower-reads.js';
 import type { Leaders } from '../leaders.js';
 import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';
@@ -27,6 +28,7 @@ export interface Operations {
   readonly audit: AuditLog;
   readonly acls: Acls;
   readonly quotas: Quotas;
+  readonly administrationRefusal: AdministrationRefusal;
   readonly quotaEnforcer: QuotaEnforcer;
   readonly routing: Routing;
   readonly leaders: Leaders;

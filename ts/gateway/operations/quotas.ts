@@ -3,6 +3,7 @@ import type { ClusterCommands } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { actions } from '../../model/security/actions.js';
 import {
+  type DefaultQuotas,
   type QuotaChange,
   type QuotaEntry,
   quotaChangeProblem,
@@ -18,8 +19,12 @@ import type { Access } from '../authorization/access.js';
 export class Quotas {
   readonly #security: SecurityView;
   readonly #commands: Pick<ClusterCommands, 'alterQuotas'>;
+  readonly #defaults: readonly QuotaEntry[];
 
-  constructor(security: SecurityView, commands: Pick<ClusterCommands, 'alterQuotas'>) {
+  constructor(security: SecurityView, commands: Pick<ClusterCommands, 'alterQuotas'>, defaults?: DefaultQuotas) {
+    const values = Object.entries(defaults ?? {}).filter(([, value]) => value !== undefined);
+    this.#defaults =
+      values.length === 0 ? [] : [{ entity: { user: null }, values: Object.fromEntries(values), isNodeDefault: true }];
     this.#security = security;
     this.#commands = commands;
   }
@@ -29,6 +34,12 @@ export class Quotas {
     const denial = access.check(actions.describeClusterConfigs);
     if (denial !== undefined) return failed(denial);
     return ok([...this.#security.tables.quotas].sort(([one], [other]) => (one < other ? -1 : 1)).map(quotaEntryOf));
+  }
+
+  /** Like `list`, followed by this node's defaults. */
+  listWithDefaults(access: Access): Result<readonly QuotaEntry[], Failure> {
+    const listed = this.list(access);
+    return listed.ok ? ok([...listed.value, ...this.#defaults]) : listed;
   }
 
   /** Returns the error of each change, or `undefined` if it was applied. The valid ones are applied together. */

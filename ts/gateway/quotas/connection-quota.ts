@@ -1,4 +1,5 @@
 import type { Failure } from '../../model/errors.js';
+import type { Principal } from '../../model/security/principal.js';
 import type { ByteQuota, ClientMeter } from './client-meter.js';
 import { type ClientLimits, noLimits, type QuotaEnforcer } from './quota-enforcer.js';
 
@@ -27,7 +28,7 @@ export const tooManyConnections = {
 export class ConnectionQuota {
   readonly #enforcer: QuotaEnforcer;
   readonly #replaceAllowance: ReplaceAllowance | undefined;
-  #client: { readonly principalName: string; readonly clientId: string } | undefined;
+  #client: { readonly principal: Principal; readonly clientId: string } | undefined;
   #limits = noLimits;
   #hasAllowances = false;
   #isClosed = false;
@@ -46,9 +47,9 @@ export class ConnectionQuota {
    * Names the connection's client. Returns false if it has too many connections, and this one must close. That never happens if
    * `isOpen`, which says that the connection is older than the quota.
    */
-  identify(principalName: string, clientId: string, isOpen = false): boolean {
-    if (this.#client?.clientId === clientId && this.#client.principalName === principalName) return true;
-    this.#client = { principalName, clientId };
+  identify(principal: Principal, clientId: string, isOpen = false): boolean {
+    if (this.#client?.clientId === clientId && this.#client.principal.name === principal.name) return true;
+    this.#client = { principal, clientId };
     return this.#resolve(isOpen);
   }
 
@@ -74,14 +75,13 @@ export class ConnectionQuota {
     this.#release();
   }
 
-  /** The fast path does not measure time. */
   get #mayUseFastPath(): boolean {
-    return this.#replaceAllowance !== undefined && this.meter?.buckets.request_percentage === undefined;
+    return this.#replaceAllowance !== undefined && this.#limits.needsSlowPath !== true;
   }
 
   #resolve(isOpen: boolean): boolean {
     if (this.#client === undefined || this.#isClosed) return true;
-    const limits = this.#enforcer.limitsOf(this.#client.principalName, this.#client.clientId, this.#limits);
+    const limits = this.#enforcer.limitsOf(this.#client.principal, this.#client.clientId, this.#limits);
     if (limits !== this.#limits && !this.#adopt(limits, isOpen)) return false;
     if (this.#hasAllowances || !this.#enforcer.isActive || !this.#mayUseFastPath) return true;
     this.#hasAllowances = true;

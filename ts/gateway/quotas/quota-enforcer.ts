@@ -1,13 +1,25 @@
 import type { Clock } from '../../model/ports.js';
-import { type AppliedQuota, type QuotaName, quotasOfAddress, quotasOfClient } from '../../model/security/quotas.js';
+import { anonymousName, type Principal } from '../../model/security/principal.js';
+import {
+  type AppliedQuota,
+  type AppliedQuotas,
+  type DefaultQuotas,
+  type QuotaName,
+  quotasOfAddress,
+  quotasOfClient,
+} from '../../model/security/quotas.js';
 import type { SecurityView } from '../../model/security/tables.js';
 import { createSharedTable, SharedTable, type SharedTableMemory } from '../../ring/shared-table.js';
+import { networkOf } from '../../security/failure-limiter.js';
 import { ClientMeter, type QuotaCounts, rateQuotas } from './client-meter.js';
 import { TokenBucket } from './token-bucket.js';
 
 export interface QuotaSettings {
   readonly windowMs: number;
   readonly windowsCount: number;
+  readonly defaults?: DefaultQuotas;
+  /** The principals to which `defaults` do not apply. */
+  readonly superUsers?: readonly string[] | undefined;
   /** The usage of all threads. If absent, this thread counts alone. */
   readonly memory?: { readonly buckets: SharedTableMemory; readonly connections: SharedTableMemory };
 }
@@ -25,6 +37,8 @@ export interface ClientLimits {
   /** `undefined` if no rate is limited. */
   readonly meter: ClientMeter | undefined;
   readonly connections: ConnectionCount | undefined;
+  /** The fast path does not measure time, so a `request_percentage` that is not the node's default keeps a client off it. */
+  readonly needsSlowPath?: boolean;
 }
 
 export interface ConnectionCount {
@@ -53,9 +67,10 @@ export class QuotaEnforcer {
     this.#connections = new SharedTable(settings.memory?.connections ?? createSharedTable());
   }
 
-  /** False while the cluster has no quotas. Nothing is measured then. */
+  /** False while there are no quotas. Nothing is measured then. */
   get isActive(): boolean {
-    return this.#table.size > 0;
+    const { defaults } = this.#settings;
+    return this.#table.size > 0 || (defaults?.request_percentage ?? defaults?.max_connections) !== undefined;
   }
 
   onChange(callback: () => void): void {
@@ -65,14 +80,29 @@ export class QuotaEnforcer {
   }
 
   /** `current` is returned if it still applies. */
-  limitsOf(principalName: string, clientId: string, current = noLimits): ClientLimits {
+  limitsOf(principal: Principal, clientId: string, current = noLimits): ClientLimits {
     if (!this.isActive) return noLimits;
-    const applied = quotasOfClient(this.#table, principalName.slice(principalName.indexOf(':') + 1), clientId);
+    const user = principal.name.slice(principal.name.indexOf(':') + 1);
+    const applied = { ...this.#defaultsOf(principal, user), ...quotasOfClient(this.#table, user, clientId) };
     const signature = JSON.stringify(applied);
     if (signature === current.signature) return current;
     const buckets = rateQuotas.flatMap((name) => (applied[name] ? [[name, this.#bucketOf(name, applied[name])]] : []));
     const meter = buckets.length === 0 ? undefined : new ClientMeter(Object.fromEntries(buckets));
-    return { signature, meter, connections: applied.max_connections && this.#countOf(applied.max_connections) };
+    const needsSlowPath = applied.request_percentage !== undefined && !applied.request_percentage.isNodeDefault;
+    return { signature, meter, connections: applied.max_connections && this.#countOf(applied.max_connections), needsSlowPath };
+  }
+
+  /** Strangers share the name of an anonymous client or a scoped token. With one bucket, any of them could throttle all others. */
+  #defaultsOf({ name, host, scope }: Principal, user: string): AppliedQuotas {
+    const { defaults, superUsers } = this.#settings;
+    const isStranger = scope !== undefined || name === anonymousName;
+    if (defaults === undefined || (scope === undefined && superUsers?.includes(name))) return {};
+    const { request_percentage: percentage, max_connections: countMax } = defaults;
+    const group = isStranger ? { user, ip: networkOf(host) } : { user };
+    return {
+      ...(percentage !== undefined && { request_percentage: { value: percentage, group, isNodeDefault: true } }),
+      ...(countMax !== undefined && { max_connections: { value: countMax, group: { user } } }),
+    };
   }
 
   /** Counts a new connection against `connection_creation_rate`. Returns false if it must be closed. */

@@ -14,6 +14,7 @@ import { actions } from '../../model/security/actions.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import { anonymousName, type Principal } from '../../model/security/principal.js';
 import { createSharedTable, SharedTable, type SharedTableMemory } from '../../ring/shared-table.js';
+import { networkOf } from '../../security/failure-limiter.js';
 import { TokenBucket } from '../quotas/token-bucket.js';
 
 export interface RequestSettings {
@@ -55,7 +56,7 @@ const responseSizePerElement = 512;
 
 /** Names the clients that share a turn and a debt. The holders of a user's scoped tokens cannot delay that user. */
 export function senderOf({ name, host, scope }: Principal): string {
-  if (name === anonymousName) return host;
+  if (name === anonymousName) return networkOf(host);
   return scope === undefined ? name : `tokens of ${name}`;
 }
 

@@ -9,10 +9,12 @@ import { describeCertificate } from '../../wire/certificate.js';
  * otherwise be served without the address and certificate that its ACLs depend on.
  */
 export function transportOf(net: Net, connection: number, isTls: boolean): ClientTransport | undefined {
+  // A dual-stack listener sees 10.0.0.1 as ::ffff:10.0.0.1, which would put all IPv4 clients into one /64.
   const host = net
     .peer(connection)
     ?.replace(/:\d+$/, '')
-    .replace(/^\[(.*)\]$/, '$1');
+    .replace(/^\[(.*)\]$/, '$1')
+    .replace(/^::ffff:(?=\d{1,3}\.)/, '');
   const der = isTls ? net.peerCertificate(connection) : undefined;
   const certificate = der && describeCertificate(der);
   return host === undefined || (der !== undefined && certificate === undefined) ? undefined : { host, isTls, certificate };

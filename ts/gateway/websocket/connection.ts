@@ -247,7 +247,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
       onWritable: () => this.onWritable(),
     });
     this.flow.quota = this.#throttle;
-    return quota.identify(this.identity.caller.principal.name, this.client ?? '', isOpen) ? undefined : tooManyConnections;
+    return quota.identify(this.identity.caller.principal, this.client ?? '', isOpen) ? undefined : tooManyConnections;
   }
 
   onQuotasChanged(): void {

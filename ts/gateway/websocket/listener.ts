@@ -1,10 +1,12 @@
-import { type Address, formatAddress } from '../../model/quantities.js';
+import type { ClientTransport } from '../../model/listeners.js';
+import { formatAddress } from '../../model/quantities.js';
 import type { Frame } from '../frame.js';
 import type { AdmissionResult } from '../http/admission.js';
 import type { HttpRequest, HttpResponse, HttpServer } from '../http/message.js';
 import type { NetCounters } from '../kafka/server.js';
 import type { ReceiveBuffer } from '../requests/queue.js';
 import type { GatewayListenerSettings } from '../settings.js';
+import { type ClientAddresses, tooManyFromAddress } from '../sockets/client-addresses.js';
 import type { Socket } from './connection.js';
 import type { AppendResult } from './messages/produce.js';
 
@@ -43,7 +45,8 @@ export interface WebSocketListenerPorts {
   admit(host: string, origin: string, isTls: boolean): AdmissionResult;
   /** Registers a new connection. Returns `undefined` if no more connections are accepted. */
   open(socket: Socket): SocketEvents | undefined;
-  hasCapacity(): boolean;
+  hasCapacity(client: ClientTransport): boolean;
+  readonly addresses: Pick<ClientAddresses, 'clientOf' | 'enterForwarded' | 'leaveForwarded' | 'limiterOf'>;
   serve(request: HttpRequest): HttpResponse | Promise<HttpResponse>;
   /** Called when a body has become large. Resolves with the response if the request will be rejected whatever its body is. */
   screen?(head: Omit<HttpRequest, 'body'>): Promise<HttpResponse | undefined>;
@@ -88,6 +91,7 @@ export const rejectionKinds = [
   'origin',
   'protocol',
   'too-many-connections',
+  'too-many-per-address',
   'io',
   'tls-handshake',
   'tls-timeout',
@@ -101,8 +105,8 @@ export interface Rejection {
 }
 
 /** The error message for a failure to listen. */
-export function listenErrorMessage(wanted: Address): string {
-  return `${formatAddress(wanted)} is in use or is not an address of this machine; choose another with --gateway`;
+export function listenErrorMessage(wanted: GatewayListenerSettings): string {
+  return `${formatAddress(wanted)} is in use or is not an address of this machine; choose another with --${wanted.isAdmin ? 'admin-' : ''}gateway`;
 }
 
 /** Whether a comma-separated header value contains the token `wanted`, ignoring case. */
@@ -122,15 +126,17 @@ export interface UpgradeRejection extends Omit<Rejection, 'address'> {
 /** Returns the reason to reject a WebSocket upgrade, if any. `header` returns an empty string for an absent header. */
 export function checkUpgrade(
   header: (name: string) => string,
-  isTls: boolean,
+  client: ClientTransport,
   ports: WebSocketListenerPorts,
 ): UpgradeRejection | undefined {
-  const verdict = ports.admit(header('host'), header('origin'), isTls);
+  const verdict = ports.admit(header('host'), header('origin'), client.isTls);
   if (!verdict.isAdmitted) return { status: '403 Forbidden', by: verdict.by, reason: verdict.reason };
   const offered = header('sec-websocket-protocol').split(',');
   if (!offered.some((name) => name.trim() === subprotocol)) {
     return { status: '400 Bad Request', by: 'protocol', reason: `the WebSocket subprotocol must be ${subprotocol}` };
   }
-  if (ports.hasCapacity()) return undefined;
+  if (!ports.addresses.enterForwarded(client)) return { status: '503 Service Unavailable', ...tooManyFromAddress };
+  ports.addresses.leaveForwarded(client);
+  if (ports.hasCapacity(client)) return undefined;
   return { status: '503 Service Unavailable', by: 'too-many-connections', reason: 'the node is not accepting more connections' };
 }

@@ -6,7 +6,7 @@ import { failed, ok, type Result } from '../../model/result.js';
 import { type Frame, frameOf } from '../frame.js';
 import type { RelayedClient, RelayedClients } from '../http/relayed-clients.js';
 import { HttpDispatcher, socketErrorMessage } from '../http/server.js';
-import { UwsExchange } from '../http/uws-exchange.js';
+import { headersOf, UwsExchange } from '../http/uws-exchange.js';
 import type { Socket } from './connection.js';
 import { Joiner } from './joiner.js';
 import {
@@ -257,13 +257,15 @@ export class UwsServer implements WebSocketListener {
     }
   }
 
-  #upgrade(response: uws.HttpResponse, request: uws.HttpRequest, context: uws.us_socket_context_t, client: Client): void {
-    const { transport } = client;
+  #upgrade(response: uws.HttpResponse, request: uws.HttpRequest, context: uws.us_socket_context_t, peer: Client): void {
     if (this.#http.isDraining) {
-      this.#http.dispatch(new UwsExchange(response, request, transport));
+      this.#http.dispatch(new UwsExchange(response, request, peer.transport));
       return;
     }
-    const rejection = checkUpgrade((name) => request.getHeader(name), transport.isTls, this.#ports);
+    const header = headersOf(request);
+    const transport = this.#ports.addresses.clientOf(peer.transport, header);
+    const client = { ...peer, transport };
+    const rejection = checkUpgrade(header, transport, this.#ports);
     if (rejection !== undefined) {
       this.#reject(response, rejection, transport.host);
       return;
@@ -280,7 +282,7 @@ export class UwsServer implements WebSocketListener {
   #reject(response: uws.HttpResponse, { status, by, reason }: UpgradeRejection, address: string): void {
     this.#ports.rejected({ by, reason, address });
     response.writeStatus(status).writeHeader('content-type', 'text/plain; charset=utf-8');
-    if (by === 'too-many-connections') response.writeHeader('retry-after', '1');
+    if (status.startsWith('503')) response.writeHeader('retry-after', '1');
     response.end(`${reason}\n`);
   }
 

@@ -30,6 +30,8 @@ export interface Login {
   readonly user?: { readonly name: string; readonly id: string } | undefined;
   /** Identifies the signing key, if the login used a token that this cluster issued. */
   readonly tokenKeyId?: string | undefined;
+  /** Set for a token with a scope that was issued without `allowKafka`. */
+  readonly isGatewayOnly?: true | undefined;
 }
 
 /**
@@ -53,6 +55,8 @@ export interface TokenRequest {
   readonly lifetimeMs?: number | undefined;
   /** Absent for a token that may do everything that its issuer may. */
   readonly scope?: readonly ScopeEntry[] | undefined;
+  /** Lets a token with a scope log in on Kafka listeners too. One without a scope always can. */
+  readonly allowKafka?: boolean | undefined;
 }
 
 export interface IssuedToken {

@@ -1,6 +1,20 @@
 // The broker settings for quotas and the audit log.
 
 export const quotaSettings = {
+  'quota.default.request.percentage': {
+    kind: 'count',
+    value: 'N',
+    min: 1,
+    max: 100_000,
+    help: 'The request_percentage of each user that has none, except super users. It does not count requests on the fast path. Anonymous clients and scoped tokens get it for each address.',
+  },
+  'quota.default.max.connections': {
+    kind: 'count',
+    value: 'N',
+    min: 1,
+    max: 1_000_000,
+    help: 'The max_connections of each user that has none, except super users.',
+  },
   'quota.window.num': {
     kind: 'count',
     value: 'N',

@@ -23,7 +23,12 @@ export type QuotaValues = Readonly<Partial<Record<QuotaName, number>>>;
 export interface QuotaEntry {
   readonly entity: QuotaEntity;
   readonly values: QuotaValues;
+  /** Marks the `quota.default` settings of the node that responds, which `setQuotas` cannot remove. */
+  readonly isNodeDefault?: true;
 }
+
+/** A node's `quota.default` settings. */
+export type DefaultQuotas = Readonly<Record<'request_percentage' | 'max_connections', number | undefined>>;
 
 export interface QuotaChange {
   readonly entity: QuotaEntity;
@@ -81,6 +86,7 @@ export interface AppliedQuota {
   readonly value: number;
   /** The clients that share it: those with the same value in each field that is present. */
   readonly group: QuotaEntity;
+  readonly isNodeDefault?: true;
 }
 
 export type AppliedQuotas = Partial<Record<QuotaName, AppliedQuota>>;

@@ -24,7 +24,7 @@ export interface Addon {
    * Creates a limiter that also caps sockets at three quarters of the file descriptor limit. The rest is reserved for files,
    * which the log cannot work without.
    */
-  createConnectionLimiter(countMax: number, perAddressMax: number): BindingConnectionLimiter
+  createConnectionLimiter(countMax: number, perAddressMax: number | undefined | null, proxies: ReadonlyArray<BindingSubnet>, hasAdminListener: boolean): BindingConnectionLimiter
   /** Creates a doorbell, or returns an error message. */
   createDoorbell(): BindingDoorbell | string
   /** Returns an error message if the files are unusable. */
@@ -132,12 +132,15 @@ export interface BindingConnectionLimiter {
   /** The requested limit, or the number of sockets this process may have if that is lower. */
   get countMax(): number
   hasCapacity(): boolean
-  /**
-   * Counts a client whose socket is counted elsewhere and whose address is not meaningful. Returns false if the limit is
-   * reached.
-   */
-  enter(): boolean
-  leave(): void
+  /** The limiter of the admin listener, if there is one. It cannot be opened by its id. */
+  admin(): BindingConnectionLimiter | null
+  isProxy(host: string): boolean
+  /** Counts a client whose socket and address are counted elsewhere. Returns false if the limit is reached. */
+  enter(host: string): boolean
+  leave(host: string): void
+  /** Counts a connection that the native sockets do not count for this address. Returns false if the address has too many. */
+  enterAddress(host: string): boolean
+  leaveAddress(host: string): void
   /** Reserves descriptors for sockets that JavaScript opens or receives. Returns false if too few are left. */
   takeSockets(count: number): boolean
   returnSockets(count: number): void
@@ -413,6 +416,7 @@ export interface BindingNet {
   peerCertificate(connection: number): Uint8Array | null
   /** Takes the details of the oldest failed TLS handshake. Only the first few of a burst are kept. */
   takeHandshakeFailure(): HandshakeFailure | null
+  setAdminListener(listener: number): void
   requireLogin(listener: number, frameSizeMax: number): void
   setMuted(connection: number, isMuted: boolean): void
   onLogin(connection: number): void
@@ -788,6 +792,11 @@ export interface BindingStore {
    * start time and the partition's high watermark of each. Imported transactions are left to their importer.
    */
   openTransactions(countMax: number): ReadonlyArray<number>
+}
+
+export interface BindingSubnet {
+  readonly address: string
+  readonly prefixLength: number
 }
 
 export interface BindingTlsCredentials {

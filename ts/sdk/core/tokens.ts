@@ -2,7 +2,19 @@ import { aclOperations, patternTypes, resourceTypes } from '../../model/security
 import type { ScopeEntry } from '../../model/security/principal.js';
 import type { IssueTokenRequest } from '../../wire/proto/generated/messages.js';
 import type { Draft } from '../../wire/proto/messages.js';
-import { aCount, anArray, arrayOf, aString, checkOptions, checkRange, oneOf, required, rule, type Shape } from './arguments.js';
+import {
+  aBoolean,
+  aCount,
+  anArray,
+  arrayOf,
+  aString,
+  checkOptions,
+  checkRange,
+  oneOf,
+  required,
+  rule,
+  type Shape,
+} from './arguments.js';
 
 /** With neither `readTopics` nor `scope`, the token can do everything that its issuer can. */
 export interface TokenOptions {
@@ -12,12 +24,19 @@ export interface TokenOptions {
   readonly readTopics?: readonly string[];
   /** Limits the token to these operations. */
   readonly scope?: readonly ScopeEntry[];
+  /** A limited token works only on the gateway, unless this also lets Kafka clients log in with it. Default: false. */
+  readonly allowKafka?: boolean;
 }
 
 /** A backend may pass on a name that a page has chosen, and `*` would match every topic. */
 const aTopicName = rule('a topic name', (value) => typeof value === 'string' && value !== '*');
 
-const tokenShape: Shape<TokenOptions> = { lifetimeMs: aCount, readTopics: arrayOf('topic names', aTopicName), scope: anArray };
+const tokenShape: Shape<TokenOptions> = {
+  lifetimeMs: aCount,
+  readTopics: arrayOf('topic names', aTopicName),
+  scope: anArray,
+  allowKafka: aBoolean,
+};
 
 const entryShape: Shape<ScopeEntry> = {
   resourceType: required(oneOf(...resourceTypes)),
@@ -28,7 +47,7 @@ const entryShape: Shape<ScopeEntry> = {
 
 export function tokenRequest(options: TokenOptions): Draft<IssueTokenRequest> {
   checkOptions('issueToken', options, tokenShape);
-  const { lifetimeMs, readTopics = [], scope = [] } = options;
+  const { lifetimeMs, allowKafka, readTopics = [], scope = [] } = options;
   if (lifetimeMs !== undefined) checkRange('lifetimeMs', lifetimeMs, 1, Number.MAX_SAFE_INTEGER);
   for (const entry of scope) checkOptions('issueToken: scope', entry, entryShape);
   const reads = readTopics.map((resourceName) => ({
@@ -39,5 +58,5 @@ export function tokenRequest(options: TokenOptions): Draft<IssueTokenRequest> {
   }));
   // A limit that is present but undefined, as after a failed lookup, must not give a token without limits.
   const isLimited = 'readTopics' in options || 'scope' in options;
-  return { lifetimeMs, scope: isLimited ? { entries: [...reads, ...scope] } : undefined };
+  return { lifetimeMs, allowKafka, scope: isLimited ? { entries: [...reads, ...scope] } : undefined };
 }

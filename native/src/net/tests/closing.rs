@@ -204,8 +204,11 @@ fn draining_closes_connections_once_their_frames_are_completed() {
 
 #[test]
 fn connections_over_the_limits_are_rejected_with_a_reason() {
-    let limiter =
-        Arc::new(ConnectionLimiter::new(ConnectionLimits { count_max: 3, per_address_max: 2, ..ConnectionLimits::default() }));
+    let limiter = Arc::new(ConnectionLimiter::new(ConnectionLimits {
+        count_max: 3,
+        per_address_max: Some(2),
+        ..ConnectionLimits::default()
+    }));
     let mut harness = Harness::with_limiter(1, settings(), 64, limiter);
     let here = Ipv4Addr::LOCALHOST;
     let there = Ipv4Addr::new(10, 0, 0, 1);
@@ -229,15 +232,18 @@ fn connections_over_the_limits_are_rejected_with_a_reason() {
 
 #[test]
 fn limits_count_the_connections_of_all_threads() {
-    let limiter =
-        Arc::new(ConnectionLimiter::new(ConnectionLimits { count_max: 2, per_address_max: 1, ..ConnectionLimits::default() }));
+    let limiter = Arc::new(ConnectionLimiter::new(ConnectionLimits {
+        count_max: 2,
+        per_address_max: Some(1),
+        ..ConnectionLimits::default()
+    }));
     let mut harnesses = [1, 2].map(|seed| Harness::with_limiter(seed, settings(), 64, Arc::clone(&limiter)));
     let (_peer, number) = harnesses[0].connected();
     let rejected = harnesses[1].connect();
     harnesses[1].tick_until(|_| rejected.has_ended());
     assert!(harnesses[1].events.contains(&NetEvent::Rejected { listener: 0, reason: RejectReason::TooManyFromAddress }));
     // A client admitted by JavaScript.
-    limiter.admit().expect("capacity for a second client");
+    limiter.admit(Ipv4Addr::new(10, 0, 0, 1).into()).expect("capacity for a second client");
     assert!(!limiter.has_capacity());
     harnesses[0].net.abort(number);
     harnesses[0].tick_until(|harness| harness.reason_of(number).is_some());
@@ -281,7 +287,7 @@ fn clients_cannot_use_the_sockets_reserved_for_others() {
     let (limiter, [mut kafka, mut web]) = both_protocols(8);
     // One client connects over WebSocket. Its socket counts as a client's from then on.
     web.connected();
-    limiter.admit().expect("capacity for the first client");
+    limiter.admit(Ipv4Addr::LOCALHOST.into()).expect("capacity for the first client");
     for _ in 0..5 {
         assert!(!rejects(&mut kafka));
     }
@@ -289,7 +295,7 @@ fn clients_cannot_use_the_sockets_reserved_for_others() {
     assert!(!rejects(&mut web) && !rejects(&mut web));
     assert!(rejects(&mut web));
     // The socket is no longer a client's, but still counts until it is closed.
-    limiter.release();
+    limiter.release(Ipv4Addr::LOCALHOST.into());
     assert!(rejects(&mut kafka) && rejects(&mut web));
 }
 

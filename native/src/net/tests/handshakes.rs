@@ -5,7 +5,7 @@ use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::io::socket::tls::test_client::{credentials, TlsClient};
 use crate::io::socket::tls::{ClientAuth, TlsSockets};
 use crate::io::AlignedBuffer;
-use crate::net::handshakes::{EVICTABLE_AFTER_MS, PENDING_MAX, STEPS_MAX};
+use crate::net::handshakes::{EVICTABLE_AFTER_MS, PENDING_MAX, PENDING_PER_ADDRESS_MAX, STEPS_MAX};
 use crate::net::{Framing, Net, NetEvent, NetSettings, RejectReason, TlsListener};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -128,7 +128,8 @@ fn a_handshake_times_out_even_if_bytes_keep_arriving() {
 #[test]
 fn silent_connections_are_bounded_and_give_way_to_a_waiting_client() {
     let mut fixture = Fixture::kafka();
-    let silent: Vec<_> = (0..PENDING_MAX).map(|_| fixture.connect()).collect();
+    let silent: Vec<_> =
+        (0..PENDING_MAX).map(|at| fixture.sim.connect(fixture.address, Ipv4Addr::from_bits(at as u32))).collect();
     let _waiting = fixture.connect();
     assert_eq!(fixture.settle(), []);
     assert_eq!(fixture.net.connections_count(), PENDING_MAX);
@@ -136,6 +137,25 @@ fn silent_connections_are_bounded_and_give_way_to_a_waiting_client() {
     assert_eq!(fixture.settle(), [rejected(RejectReason::TlsTimeout)]);
     assert_eq!(fixture.net.connections_count(), PENDING_MAX);
     assert!(silent[0].has_ended() && !silent[1].has_ended());
+}
+
+#[test]
+fn silent_connections_of_one_address_delay_only_that_address() {
+    let mut fixture = Fixture::kafka();
+    let silent: Vec<_> = (0..2 * PENDING_MAX).map(|_| fixture.connect()).collect();
+    let other = fixture.sim.connect(fixture.address, Ipv4Addr::new(10, 0, 0, 1));
+    for _ in 0..4 {
+        assert_eq!(fixture.settle(), []);
+    }
+    assert_eq!(fixture.net.connections_count(), PENDING_PER_ADDRESS_MAX + 1);
+    let mut client = fixture.greet(&other);
+    other.write(&client.records());
+    assert!(matches!(fixture.settle()[..], [NetEvent::Accepted { .. }]));
+    fixture.now_ms = EVICTABLE_AFTER_MS;
+    assert_eq!(fixture.settle().len(), PENDING_PER_ADDRESS_MAX);
+    assert_eq!(silent.iter().position(|peer| !peer.has_ended()), Some(PENDING_PER_ADDRESS_MAX));
+    fixture.net.drain();
+    assert!(silent.iter().all(SimPeer::has_ended));
 }
 
 #[test]

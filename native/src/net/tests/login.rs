@@ -1,8 +1,10 @@
 //! Tests of the limits on connections that have not logged in.
 
 use super::harness::{body, frame, settings, Harness, UNIT};
+use crate::io::socket::sim::SimPeer;
 use crate::net::frame::FrameError;
 use crate::net::CloseReason;
+use std::net::Ipv4Addr;
 
 const UNITS: usize = 64;
 const FRAME_SIZE_MAX: usize = 100;
@@ -66,6 +68,18 @@ fn partial_frames_before_the_login_keep_a_quarter_of_the_pool_and_the_oldest_are
         harness.run_until(|harness| harness.frames_of(member_number) == 1);
         assert_eq!(harness.net.counters.waits, 0);
     }
+}
+
+#[test]
+fn partial_frames_of_one_address_do_not_evict_an_older_one_of_another() {
+    let mut harness = requiring_login(1);
+    let other = harness.sim.connect(harness.address, Ipv4Addr::new(10, 0, 0, 1));
+    other.write(&[0]);
+    harness.ticks(100);
+    let strangers: Vec<_> = (0..UNITS).map(|_| harness.connected().0).collect();
+    strangers.iter().for_each(|peer| peer.write(&[0]));
+    harness.ticks(300);
+    assert!(strangers.iter().any(SimPeer::has_ended) && !other.has_ended());
 }
 
 #[test]

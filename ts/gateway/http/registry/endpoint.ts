@@ -26,6 +26,7 @@ export function endpoint(method: Method, path: string, { summary, needs, query =
   return {
     method,
     path: registryBase + path,
+    isForApplications: true,
     summary,
     access: needs === 'per-resource' ? needs : ({ subject = '' }) => (needs === 'login-only' ? [] : [needs(subject)]),
     parameters: [...inPath, ...query.map((name) => parameter(name, 'query'))],

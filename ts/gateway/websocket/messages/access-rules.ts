@@ -109,3 +109,17 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   deleteAcls: () => [actions.alterCluster],
   explainAccess: () => [actions.describeCluster],
 };
+
+/**
+ * The requests that are not administration (../../authorization/administration.ts). Streams and Connect are applications too. They
+ * create and trim their own topics, and manage their own groups and transactions.
+ */
+export const applicationRequests: ReadonlySet<RequestName> = new Set<RequestName>([
+  ...(['ping', 'refreshLogin', 'issueToken'] as const),
+  ...(['produce', 'allocateProducer', 'subscribe', 'unsubscribe', 'credit', 'fetch', 'listOffsets'] as const),
+  ...(['metadata', 'describeTopic', 'createTopic', 'addPartitions', 'deleteRecords'] as const),
+  ...(['initTransactions', 'sendOffsets', 'endTransaction', 'listTransactions', 'abortTransaction'] as const),
+  ...(['joinGroup', 'groupHeartbeat', 'leaveGroup', 'commitOffsets', 'fetchOffsets'] as const),
+  ...(['describeGroup', 'resetGroupOffsets', 'deleteGroup', 'describeGroupConfigs', 'alterGroupConfigs'] as const),
+  ...(['joinQueue', 'acquire', 'acknowledge', 'leaveQueue'] as const),
+]);

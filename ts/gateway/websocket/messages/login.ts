@@ -8,9 +8,9 @@ export const refreshLogin: MessageHandler<'refreshLogin'> = async (context, requ
   else context.fail(requestId, failure);
 };
 
-export const issueToken: MessageHandler<'issueToken'> = async (context, requestId, { lifetimeMs, scope }, access) => {
+export const issueToken: MessageHandler<'issueToken'> = async (context, requestId, { lifetimeMs, scope, allowKafka }, access) => {
   // The issuer validates the entries.
-  const request = { lifetimeMs: lifetimeMs || undefined, scope: scope?.entries as readonly ScopeEntry[] | undefined };
+  const request = { lifetimeMs: lifetimeMs || undefined, scope: scope?.entries as readonly ScopeEntry[] | undefined, allowKafka };
   const result = await issueTokenOperation(context.operations, context.identity.caller, access, request);
   if (result.ok) context.respond(requestId, { issueToken: result.value });
   else context.fail(requestId, result.error);

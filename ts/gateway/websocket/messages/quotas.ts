@@ -2,7 +2,7 @@ import { quotasOfWire, wireQuotas } from '../../../wire/proto/quotas.js';
 import type { MessageHandler } from './handler.js';
 
 export const listQuotas: MessageHandler<'listQuotas'> = (context, requestId, _body, access) => {
-  const listed = context.operations.quotas.list(access);
+  const listed = context.operations.quotas.listWithDefaults(access);
   if (listed.ok) context.respond(requestId, { listQuotas: { entities: listed.value.map(wireQuotas) } });
   else context.fail(requestId, listed.error);
 };

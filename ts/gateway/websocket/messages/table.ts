@@ -1,7 +1,7 @@
 import type { ClientMessage } from '../../../wire/proto/generated/messages.js';
 import type { Access } from '../../authorization/access.js';
 import { watchRequest } from '../../requests/queue.js';
-import { type AccessRule, accessRules } from './access-rules.js';
+import { type AccessRule, accessRules, applicationRequests } from './access-rules.js';
 import { addPartitions } from './add-partitions.js';
 import { allocateProducer } from './allocate-producer.js';
 import { alterTopic } from './alter-topic.js';
@@ -113,7 +113,8 @@ export function dispatchRequest(
 ): void {
   const body = (message as unknown as Readonly<Record<RequestName, unknown>>)[message.body];
   const rule = accessRules[message.body] as AccessRule<unknown>;
-  const denial = access.isEnforced && typeof rule === 'function' ? access.checkAll(rule(body, context)) : undefined;
+  const refusal = applicationRequests.has(message.body) ? undefined : context.operations.administrationRefusal(context.transport);
+  const denial = refusal ?? (access.isEnforced && typeof rule === 'function' ? access.checkAll(rule(body, context)) : undefined);
   const handler = handlers[message.body] as (
     context: MessageContext,
     requestId: number,

@@ -1,6 +1,8 @@
 import { createHash } from 'node:crypto';
+import type { ClientTransport } from '../../../model/listeners.js';
 import type { RequestHead } from '../../../native/generated/addon.js';
 import type { CloseCode } from '../../../native/net-abi.js';
+import { tooManyFromAddress } from '../../sockets/client-addresses.js';
 import { checkUpgrade, hasToken, isHandshake, type Rejection, subprotocol, type WebSocketListenerPorts } from '../listener.js';
 
 // The WebSocket opening handshake (RFC 6455, section 4.2). Decides from a connection's first request whether to upgrade it,
@@ -10,7 +12,7 @@ export type HandshakeOutcome =
   /** Not a WebSocket upgrade. Relay the connection to the HTTP server. */
   | { readonly do: 'forward' }
   /** Send this response to complete the upgrade. */
-  | { readonly do: 'accept'; readonly response: string }
+  | { readonly do: 'accept'; readonly response: string; readonly client: ClientTransport }
   | HandshakeRejection;
 
 /** A rejected handshake. Send the response and close the connection. */
@@ -18,6 +20,8 @@ export interface HandshakeRejection {
   readonly do: 'reject';
   readonly response: string;
   readonly rejection: Omit<Rejection, 'address'>;
+  /** Set if a proxy has named the client. */
+  readonly address?: string | undefined;
 }
 
 /** The GUID that is hashed with the client's key to compute Sec-WebSocket-Accept (section 1.3). */
@@ -28,7 +32,7 @@ const version = '13';
 
 export function evaluateHandshake(
   head: RequestHead | undefined,
-  isTls: boolean,
+  transport: ClientTransport,
   ports: WebSocketListenerPorts,
 ): HandshakeOutcome {
   if (head === undefined) return reject('400 Bad Request', 'not a valid HTTP/1.1 request');
@@ -45,9 +49,10 @@ export function evaluateHandshake(
   }
   const key = header('sec-websocket-key');
   if (!keyPattern.test(key)) return reject('400 Bad Request', 'Sec-WebSocket-Key is missing or invalid');
-  const rejection = checkUpgrade(header, isTls, ports);
-  if (rejection !== undefined) return reject(rejection.status, rejection.reason, '', rejection.by);
-  return { do: 'accept', response: upgradeResponse(key) };
+  const client = ports.addresses.clientOf(transport, header);
+  const rejection = checkUpgrade(header, client, ports);
+  if (rejection === undefined) return { do: 'accept', response: upgradeResponse(key), client };
+  return { ...reject(rejection.status, rejection.reason, '', rejection.by), address: client.isForwarded && client.host };
 }
 
 /** The rejection for data that is not an HTTP request head, or for a head that is too large. */
@@ -58,6 +63,7 @@ export function rejectMalformed(code: CloseCode): HandshakeRejection {
 
 /** The rejection for a plain HTTP connection when the connection limit has been reached. */
 export const tooManyHttpConnections = reject('503 Service Unavailable', 'too many HTTP connections', '', 'too-many-connections');
+export const tooManyHttpFromAddress = reject('503 Service Unavailable', tooManyFromAddress.reason, '', tooManyFromAddress.by);
 
 /** Returns a header's value. Repeated headers are joined into one comma-separated list. */
 function headerOf({ headers }: RequestHead, name: string): string {
@@ -80,7 +86,7 @@ function upgradeResponse(key: string): string {
 
 function reject(status: string, reason: string, headers = '', by: Rejection['by'] = 'protocol'): HandshakeRejection {
   const text = `${reason}\n`;
-  const retryAfter = by === 'too-many-connections' ? 'retry-after: 1\r\n' : '';
+  const retryAfter = status.startsWith('503') ? 'retry-after: 1\r\n' : '';
   const plain = `content-type: text/plain; charset=utf-8\r\ncontent-length: ${Buffer.byteLength(text)}\r\nconnection: close\r\n`;
   return {
     do: 'reject',

@@ -2,10 +2,11 @@ import { closeSync, openSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { ClientTransport } from '../../../model/listeners.js';
-import type { Clock, ConnectionLimiter } from '../../../model/ports.js';
+import type { Clock } from '../../../model/ports.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
-import type { Rejection } from '../listener.js';
-import { tooManyHttpConnections } from './handshake.js';
+import { AddressBudget } from '../../sockets/client-addresses.js';
+import type { Rejection, WebSocketListenerPorts } from '../listener.js';
+import { type HandshakeRejection, tooManyHttpConnections, tooManyHttpFromAddress } from './handshake.js';
 import { LimitedInput } from './limited-input.js';
 
 /** Linux's O_PATH, which Node does not export. It opens a file only as a reference, without read or write access. */
@@ -25,7 +26,7 @@ interface Pair {
 export interface RelayPorts {
   readonly clients: RelayedClients;
   readonly clock: Clock;
-  readonly connectionLimiter: ConnectionLimiter;
+  readonly addresses: WebSocketListenerPorts['addresses'];
   rejected(rejection: Rejection): void;
   /** How long a connection may go without traffic in either direction. */
   readonly idleMsMax: number;
@@ -43,6 +44,7 @@ export class Relay {
   /** An O_PATH descriptor for the server's Unix socket, which has been unlinked. */
   #socketFd = -1;
   readonly #pairs = new Set<Pair>();
+  readonly #budget = new AddressBudget(pairsMax);
   #onEmpty: (() => void) | undefined;
 
   constructor(socketPath: string, ports: RelayPorts) {
@@ -61,10 +63,9 @@ export class Relay {
 
   /** Starts relaying a connection. `received` is what has already been read from it. */
   add(client: Duplex, transport: ClientTransport, received: readonly Uint8Array[]): void {
-    // Both ends of the connection to the HTTP server, and the client's socket unless the native sockets still count it.
-    const pairSockets = transport.isTls ? 2 : 3;
-    if (this.#pairs.size >= pairsMax || !this.#ports.connectionLimiter.takeSockets(pairSockets)) {
-      this.#reject(client, transport);
+    const release = this.#reserve(transport);
+    if (typeof release !== 'function') {
+      this.#reject(client, transport, release);
       return;
     }
     const server = connect({ path: `/proc/self/fd/${this.#socketFd}`, allowHalfOpen: true });
@@ -79,7 +80,7 @@ export class Relay {
       server.destroy();
       this.#pairs.delete(pair);
       this.#ports.clients.remove(header);
-      this.#ports.connectionLimiter.returnSockets(pairSockets);
+      release();
       if (this.#pairs.size === 0) this.#onEmpty?.();
     });
     // An error on either side closes both, so that the other side does not keep waiting.
@@ -90,10 +91,29 @@ export class Relay {
     server.pipe(client);
   }
 
-  #reject(client: Duplex, { host }: ClientTransport): void {
-    this.#ports.rejected({ ...tooManyHttpConnections.rejection, address: host });
+  /** Counts a connection against every limit. Returns the function that undoes this, or the rejection. */
+  #reserve(transport: ClientTransport): (() => void) | HandshakeRejection {
+    const { host, isTls } = transport;
+    const limiter = this.#ports.addresses.limiterOf(transport);
+    // Both ends of the connection to the HTTP server, and the client's socket unless the native sockets still count it.
+    const socketsCount = isTls ? 2 : 3;
+    if (!isTls && !limiter.enterAddress(host)) return tooManyHttpFromAddress;
+    const hasPair = this.#budget.tryReserve(transport, 1, limiter.isProxy(host));
+    const hasSockets = hasPair && limiter.takeSockets(socketsCount);
+    const release = () => {
+      if (!isTls) limiter.leaveAddress(host);
+      if (hasPair) this.#budget.release(transport, 1);
+      if (hasSockets) limiter.returnSockets(socketsCount);
+    };
+    if (hasSockets) return release;
+    release();
+    return tooManyHttpConnections;
+  }
+
+  #reject(client: Duplex, { host }: ClientTransport, { rejection, response }: HandshakeRejection): void {
+    this.#ports.rejected({ ...rejection, address: host });
     client.on('error', () => client.destroy());
-    client.end(tooManyHttpConnections.response, () => client.destroy());
+    client.end(response, () => client.destroy());
   }
 
   /** Called periodically. Closes connections without traffic, using the shorter timeout once the server has closed its side. */

@@ -3,7 +3,7 @@ import { isIP, Socket } from 'node:net';
 import type { ErrorName } from '../../../model/errors.js';
 import { type ClientTransport, usesTls } from '../../../model/listeners.js';
 import { type Offset, offset } from '../../../model/offset.js';
-import type { Clock, ConnectionLimiter, ConnectionUsage, DebugLog } from '../../../model/ports.js';
+import type { Clock, ConnectionUsage, DebugLog } from '../../../model/ports.js';
 import { failed, ok, type Result } from '../../../model/result.js';
 import { type Net, type NetCounters, type NetEvents, parseRequestHead } from '../../../native/net.js';
 import { type CloseCode, handshakeHead, type PartialFrame, type RejectCode } from '../../../native/net-abi.js';
@@ -16,12 +16,13 @@ import { remoteShard } from '../../leaders.js';
 import type { ReceiveBuffer } from '../../requests/queue.js';
 import type { RoutedPartition } from '../../routing.js';
 import type { SocketBuffers } from '../../settings.js';
+import { tooManyFromAddress } from '../../sockets/client-addresses.js';
 import { logHandshakeFailure, transportOf } from '../../sockets/client-transport.js';
 import { type FastPathSockets, resultsOf } from '../../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../../sockets/oversize-buffers.js';
 import type { DelegationProgress, FeedIsolation } from '../../subscriptions/feed.js';
 import { busiestMax, type TrafficSource } from '../../traffic.js';
-import { listenErrorMessage, type Rejection, type WebSocketListener, type WebSocketListenerPorts } from '../listener.js';
+import { listenErrorMessage, type WebSocketListener, type WebSocketListenerPorts } from '../listener.js';
 import { Budget, FragmentMemory, MessageAssembler } from '../message-assembler.js';
 import { evaluateHandshake, type HandshakeRejection, rejectMalformed } from './handshake.js';
 import { PassthroughStream } from './passthrough.js';
@@ -56,7 +57,6 @@ export interface NativeWebSocketServerOptions extends WebSocketSockets {
   readonly allowsZeroCopy: boolean;
   /** Counts a batch that the fast path rejected. */
   readonly countRejected: (error: ErrorName) => void;
-  readonly connectionLimiter: ConnectionLimiter;
   readonly clock: Clock;
   readonly log: DebugLog;
 }
@@ -104,9 +104,9 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     this.#net = options.net;
     this.#oversizeBuffers = new OversizeBuffers(options.net, options.oversizeMemoryMax, () => this.#scheduleTick());
     this.#fragmentMemory = new FragmentMemory(options.oversizeMemoryMax);
-    const { clock, connectionLimiter, relayedClients: clients } = options;
-    const { idleMsMax, rejected } = ports;
-    this.#relay = new Relay(options.socketPath, { clients, clock, connectionLimiter, idleMsMax, lingerMsMax, rejected });
+    const { clock, relayedClients: clients } = options;
+    const { addresses, idleMsMax, rejected } = ports;
+    this.#relay = new Relay(options.socketPath, { clients, clock, addresses, idleMsMax, lingerMsMax, rejected });
     this.#sender = new Sender({
       net: options.net,
       onBuffered: (number, bufferedSize) => this.#onBuffered(number, bufferedSize),
@@ -150,6 +150,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     const ports: number[] = [];
     for (const wanted of this.#ports.listeners) {
       const { host, port, clientAuth } = wanted;
+      if (wanted.isAdmin) this.#net.setAdminListener(ports.length);
       const address = isIP(host) > 0 ? host : await lookup(host).then(({ address }) => address, noop);
       const listener = address === undefined ? undefined : this.#net.listen(address, port, { sharesPort, buffers, clientAuth });
       if (!listener?.ok) return failed(listenErrorMessage(wanted));
@@ -265,8 +266,9 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
 
   busiest(): readonly ConnectionUsage[] {
     return this.#net.heaviest(busiestMax).map(({ connection, ...use }) => {
-      const events = this.#sockets.get(connection)?.events;
-      return { ...use, protocol: 'websocket', principal: events?.principalName, client: events?.client };
+      const { events, transport } = this.#sockets.get(connection) ?? {};
+      const address = transport?.isForwarded ? transport.host : use.address;
+      return { ...use, address, protocol: 'websocket', principal: events?.principalName, client: events?.client };
     });
   }
 
@@ -277,10 +279,11 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   // Socket events.
 
   accepted(number: number, listener: number): void {
-    const isTls = usesTls(this.#ports.listeners[listener]?.protocol ?? 'http');
-    const transport = transportOf(this.#net, number, isTls);
+    const { protocol = 'http', isAdmin } = this.#ports.listeners[listener] ?? {};
+    const transport = transportOf(this.#net, number, usesTls(protocol));
     if (transport === undefined) this.#sender.abort(number);
-    else this.#awaitingHandshake.set(number, { sinceMs: this.#nowMs, transport });
+    else
+      this.#awaitingHandshake.set(number, { sinceMs: this.#nowMs, transport: isAdmin ? { ...transport, isAdmin } : transport });
   }
 
   frame(number: number, bufferId: number, memory: Uint8Array, position: number, size: number, head: number): void {
@@ -312,10 +315,10 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     const transport = this.#awaitingHandshake.get(number)?.transport;
     if (transport === undefined) return;
     this.#awaitingHandshake.delete(number);
-    const outcome = evaluateHandshake(parseRequestHead(bytes), transport.isTls, this.#ports);
+    const outcome = evaluateHandshake(parseRequestHead(bytes), transport, this.#ports);
     if (outcome.do === 'reject') this.#reject(number, outcome);
     else if (outcome.do === 'forward' || this.#options.webSocketBackend !== undefined) this.#forward(number, transport, bytes);
-    else this.#open(number, transport, Buffer.from(outcome.response));
+    else this.#open(number, outcome.client, Buffer.from(outcome.response));
   }
 
   #forward(number: number, transport: ClientTransport, head: Uint8Array): void {
@@ -332,8 +335,8 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     this.#relay.add(new Socket({ fd: detached.descriptor, allowHalfOpen: true }), transport, [head, detached.rest]);
   }
 
-  #reject(number: number, { response, rejection }: HandshakeRejection): void {
-    this.#ports.rejected({ ...rejection, address: this.#net.peer(number) });
+  #reject(number: number, { response, rejection, address }: HandshakeRejection): void {
+    this.#ports.rejected({ ...rejection, address: address ?? this.#net.peer(number) });
     this.#sender.send(number, [Buffer.from(response)]);
     this.#sender.closeConnection(number);
   }
@@ -425,11 +428,12 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
       logHandshakeFailure(this.#net, this.#options.log, 'gateway');
       return;
     }
-    const rejection: Rejection =
-      code === 'io'
-        ? { by: 'io', reason: `the system is out of resources (errno ${errno})`, address: undefined }
-        : { by: 'too-many-connections', reason: 'the open file limit has been reached', address: this.#net.lastRejected };
-    this.#ports.rejected(rejection);
+    if (code === 'io')
+      this.#ports.rejected({ by: code, reason: `the system is out of resources (errno ${errno})`, address: undefined });
+    else {
+      const reason = code === tooManyFromAddress.by ? tooManyFromAddress.reason : 'the open file limit has been reached';
+      this.#ports.rejected({ by: code, reason, address: this.#net.lastRejected });
+    }
   }
 
   oversizeBufferNeeded(_number: number, bufferId: number, size: number): void {

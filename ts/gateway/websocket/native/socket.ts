@@ -85,6 +85,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   }
 
   get address(): string | undefined {
+    if (this.transport.isForwarded) return this.transport.host;
     return this.#ports.addressOf(this.number);
   }
 

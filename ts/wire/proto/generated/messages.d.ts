@@ -1168,6 +1168,8 @@ export interface IssueTokenRequest {
   readonly lifetimeMs: number;
   /** If absent, the token can do everything that its issuer can. */
   readonly scope: TokenScope | null;
+  /** A token with a scope works only on the gateway, unless this also lets it log in on Kafka listeners. */
+  readonly allowKafka: boolean;
 }
 
 export interface TokenScope {
@@ -1280,6 +1282,8 @@ export interface Quotas {
   /** Cannot be combined with a user or client id. */
   readonly ip: string | null;
   readonly values: readonly Quota[];
+  /** In ListQuotasResponse, marks the quota.default settings of the node that responds. */
+  readonly isNodeDefault: boolean;
 }
 
 export interface Quota {

@@ -13687,6 +13687,7 @@ export const millrace = $root.millrace = (() => {
 
             IssueTokenRequest.prototype.lifetimeMs = 0;
             IssueTokenRequest.prototype.scope = null;
+            IssueTokenRequest.prototype.allowKafka = false;
 
             IssueTokenRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -13699,6 +13700,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(8).uint64(message.lifetimeMs);
                 if (message.scope != null && $Object.hasOwnProperty.call(message, "scope"))
                     $root.millrace.v1.TokenScope.encode(message.scope, writer.uint32(18).fork(), _depth + 1).ldelim();
+                if (message.allowKafka != null && $Object.hasOwnProperty.call(message, "allowKafka") && message.allowKafka !== false)
+                    writer.uint32(24).bool(message.allowKafka);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -13745,6 +13748,15 @@ export const millrace = $root.millrace = (() => {
                             if (wireType !== 2)
                                 break;
                             message.scope = $root.millrace.v1.TokenScope.decode(reader, reader.size(), $undefined, _depth + 1, message.scope);
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.allowKafka = value;
+                            else
+                                delete message.allowKafka;
                             continue;
                         }
                     }
@@ -15264,6 +15276,7 @@ export const millrace = $root.millrace = (() => {
             Quotas.prototype.clientId = null;
             Quotas.prototype.ip = null;
             Quotas.prototype.values = $util.emptyArray;
+            Quotas.prototype.isNodeDefault = false;
 
             // Virtual OneOf for proto3 optional field
             $Object.defineProperty(Quotas.prototype, "_user", {
@@ -15311,6 +15324,8 @@ export const millrace = $root.millrace = (() => {
                 if (message.values != null && message.values.length)
                     for (let i = 0; i < message.values.length; ++i)
                         $root.millrace.v1.Quota.encode(message.values[i], writer.uint32(34).fork(), _depth + 1).ldelim();
+                if (message.isNodeDefault != null && $Object.hasOwnProperty.call(message, "isNodeDefault") && message.isNodeDefault !== false)
+                    writer.uint32(40).bool(message.isNodeDefault);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -15324,7 +15339,7 @@ export const millrace = $root.millrace = (() => {
                     _depth = 0;
                 if (_depth > $Reader.recursionLimit)
                     throw $Error("max depth exceeded");
-                let end, message;
+                let end, message, value;
                 if (length === $undefined)
                     end = reader.len;
                 else {
@@ -15371,6 +15386,15 @@ export const millrace = $root.millrace = (() => {
                             if (!(message.values && message.values.length))
                                 message.values = [];
                             message.values.push($root.millrace.v1.Quota.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    case 5: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.isNodeDefault = value;
+                            else
+                                delete message.isNodeDefault;
                             continue;
                         }
                     }
