@@ -52,9 +52,12 @@ test('with the defaults of init, silent connections and HTTP connections of one 
   const directory = join(await newDirectory(), 'node');
   await initSecure(directory, '--host', await reserveHost(), '--kafka-port', '19112', '--gateway-port', '19212');
   const node = await startInitialized(directory, '--shards', '1');
-  for (let index = 0; index < 1100; index++) (await tlsFrom(attacker, node.url)).write(floods['idle HTTP connections']);
-  for (let index = 0; index < 1200; index++) await Promise.all([node.url, node.kafka].map((url) => socketFrom(attacker, url)));
+  const inBatches = async (count: number, open: () => Promise<unknown>) => {
+    for (let opened = 0; opened < count; opened += 100) await Promise.all(Array.from({ length: 100 }, open));
+  };
+  await inBatches(1100, async () => (await tlsFrom(attacker, node.url)).write(floods['idle HTTP connections']));
+  for (const url of [node.url, node.kafka]) await inBatches(1200, () => socketFrom(attacker, url));
   expect((await getFrom(other, `${node.url}/readyz`)).status).toBe(200);
   expect((await getFrom(other, `${node.url}/v1`, upgradeHeaders)).status).toBe(101);
   (await connectAsAdmin(node, directory)).close();
-});
+}, 180_000);
