@@ -280,7 +280,7 @@ export const gatewayMetricDefinitions = {
   requestsLimited: counter(
     'gateway_requests_limited',
     'none',
-    "Requests that exceeded request.elements.max, were delayed for their sender's earlier large requests, were rejected because too many such waited, or failed with an exception. The log names the client.",
+    "Requests that exceeded request.elements.max, were delayed for their sender's earlier large requests, were rejected because their sender held too much memory, or failed with an exception. The log names the client.",
     valuesOf('reason', requestOutcomes),
   ),
   auditEvents: counter('gateway_audit_events', 'none', 'Events stored in the audit topic.', valuesOf('stream', auditStreams)),

@@ -28,6 +28,9 @@ const timeMsMax = 8.64e15;
 
 const malformed = invalid('the token is not a signed JWT');
 const expired = invalid('the token has expired; get a new one');
+/** A node whose clock is ahead, and cannot compare it with a majority, would otherwise issue tokens that last that much longer. */
+const issuedAheadMsMax = 300_000;
+const issuedAhead = invalid("the token was issued in the future; check the nodes' clocks, and get a new one");
 
 export function tokenKeyIdOf({ secrets }: SecurityTables): string | undefined {
   const key = secrets.get(secretNames.tokenKey);
@@ -83,7 +86,8 @@ export class Tokens {
     if (key === undefined) return invalid(signatureIsWrong);
     const claims = await this.#claimsOf(host, token, key, { algorithms: [own.alg], issuer: this.#issuer() });
     if (!claims.ok) return claims;
-    const { sub: name, uid, limits, kafka, expiresAtMs } = claims.value;
+    const { sub: name, uid, limits, kafka, iat = 0, expiresAtMs } = claims.value;
+    if (iat * 1000 > this.#ports.clock.rawWallMs() + issuedAheadMsMax) return issuedAhead;
     const scope = limits === undefined ? undefined : parseScope(limits);
     // A later release may issue limits that this one cannot read. Ignoring them would lift them.
     if (typeof name !== 'string' || (limits !== undefined && scope === undefined)) return invalid('the token has invalid claims');

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { mapBounded, mapInSteps } from '../../../ts/gateway/operations/map-bounded.js';
+import { gatherBounded, mapBounded, mapInSteps } from '../../../ts/gateway/operations/map-bounded.js';
 import { inRequest, RequestQueue } from '../../../ts/gateway/requests/queue.js';
 import type { RequestSettings } from '../../../ts/gateway/requests/scheduler.js';
 import { BrokenInvariant, StorageFault } from '../../../ts/model/assert.js';
@@ -123,6 +123,24 @@ test('the requests that wait for a debt take bounded memory, and one sender at m
   const { connect, events } = newThread({ waitingSizeMax: 7000 });
   for (const user of ['ann', 'bob']) for (let count = 0; count < 4; count++) connect(user).send(user, 30_000);
   expect(events).toEqual(['ann', 'ann closed: overloaded', 'bob', 'bob closed: overloaded']);
+});
+
+test("the results that one sender's requests gather are bounded together, and released afterwards", () => {
+  const { connect, events } = newThread({ elementsMax: 2000 });
+  const pending: (() => void)[] = [];
+  const describe = (user: string, count: number) => {
+    const call = (_: unknown, done: (result: string) => void) => pending.push(() => done('x'.repeat(100_000)));
+    connect(user).send(user, 1, () => gatherBounded(new Array(count).fill(0), call, () => events.push(`${count} for ${user}`)));
+  };
+  const finishAll = () => {
+    for (let next = pending.pop(); next !== undefined; next = pending.pop()) next();
+  };
+  describe('ann', 1000);
+  describe('bob', 10);
+  finishAll();
+  describe('ann', 10);
+  finishAll();
+  expect(events).toEqual(['ann', 'bob', '10 for bob', 'ann closed: overloaded', 'ann', '10 for ann']);
 });
 
 const raise = (error: Error) => () => {

@@ -141,6 +141,14 @@ describe('tokens that the cluster issues', () => {
     expect(errorIn(await fixture.authenticator.issueToken(scoped, origin, { scope }))).toBe('cluster-authorization-failed');
   });
 
+  test('are rejected if the clock of the node that issued them was far ahead', async () => {
+    const { fixture, use } = await issued();
+    fixture.clock.behindMs = 60_000;
+    expect((await use()).ok).toBe(true);
+    fixture.clock.behindMs = 30 * 86_400_000;
+    expect(errorIn(await use())).toBe('authentication-failed');
+  });
+
   test.each<[string, unknown]>([
     ['no lifetime', { lifetimeMs: 0 }],
     ['a lifetime that is not a number', { lifetimeMs: Number.NaN }],

@@ -1,4 +1,4 @@
-import { continueLater, inRequest, mustYield, runInSteps } from '../requests/queue.js';
+import { continueLater, inRequest, mustYield, runInSteps, runningQueue } from '../requests/queue.js';
 
 /** Maximum concurrent calls per request, so that a request listing a huge number of items cannot crowd out others. */
 export const inFlightMax = 64;
@@ -38,6 +38,45 @@ export function mapBounded<Item, Output>(
     if (inFlight === 0) done(results);
   };
   startMore();
+}
+
+/**
+ * `mapBounded` for a request whose results can be far larger than its items, such as the descriptions of groups. If they take too
+ * much memory, the request's connection closes and `done` is not called.
+ */
+export function gatherBounded<Item, Output>(
+  items: readonly Item[],
+  call: (item: Item, done: (result: Output) => void) => void,
+  done: (results: readonly Output[]) => void,
+): void {
+  const queue = runningQueue();
+  const releases: (() => void)[] = [];
+  let isAborted = false;
+  const keep = (result: Output) => {
+    const release = isAborted ? undefined : queue?.reserveResult(sizeOf(result));
+    if (release !== undefined) releases.push(release);
+    else isAborted = queue !== undefined;
+    return isAborted ? undefined : result;
+  };
+  mapBounded<Item, Output | undefined>(
+    items,
+    (item, report) => (isAborted ? report(undefined) : call(item, (result) => report(keep(result)))),
+    (results) => {
+      if (!isAborted) inRequest(done)(results as readonly Output[]);
+      queue?.afterSteps(() => {
+        for (const release of releases) release();
+      });
+    },
+  );
+}
+
+/** Roughly the encoded size of a value. */
+function sizeOf(value: unknown): number {
+  if (typeof value === 'string' || value instanceof Uint8Array) return value.length;
+  if (typeof value !== 'object' || value === null) return 4;
+  let size = 16;
+  for (const each of Array.isArray(value) ? value : Object.values(value)) size += sizeOf(each);
+  return size;
 }
 
 /** `Array.map` for a list that may take several turns of the event loop. */

@@ -47,6 +47,11 @@ const overloaded: Failure = {
   error: 'overloaded',
   message: 'too many large requests of this client are waiting for their turn; send fewer or smaller ones',
 };
+const resultsTooLarge: Failure = {
+  error: 'overloaded',
+  message:
+    "the responses to this client's requests take too much memory; ask for fewer groups at a time, or raise request.elements.max",
+};
 const copyOverhead = 512;
 
 /** The queue whose work is on the stack, and the time up to which it has been charged. */
@@ -168,10 +173,9 @@ export class RequestQueue {
 
   #copy(request: QueuedRequest): void {
     if (request.isCopy || this.#state === 'closed') return;
-    const release = this.#scheduler.reserveWaiting(this.#sender, request.bytes.length + copyOverhead);
+    const release = this.#scheduler.waiting.reserve(this.#sender, request.bytes.length + copyOverhead);
     if (release === undefined) {
-      this.#scheduler.ports.count.limited('overloaded');
-      this.#abort(overloaded);
+      this.#abortOverloaded(overloaded);
       return;
     }
     request.bytes = new Uint8Array(request.bytes);
@@ -224,6 +228,24 @@ export class RequestQueue {
     this.#scheduler.add(this.#sender, () => this.run(work), 'first');
   }
 
+  /** Reserves memory for a part of a response. If there is not enough, it closes the connection and returns `undefined`. */
+  reserveResult(size: number): (() => void) | undefined {
+    const release = this.#scheduler.gathered.reserve(this.#sender, size);
+    if (release === undefined) this.#abortOverloaded(resultsTooLarge);
+    return release;
+  }
+
+  /** Calls back after the steps that continue the sender's requests, such as those that encode a response. */
+  afterSteps(callback: () => void): void {
+    if (this.#scheduler.mayRunNow(this.#sender)) callback();
+    else this.#scheduler.add(this.#sender, callback, 'last');
+  }
+
+  #abortOverloaded(failure: Failure): void {
+    this.#scheduler.ports.count.limited('overloaded');
+    this.#abort(failure);
+  }
+
   #onException(error: unknown): void {
     this.#scheduler.onException(error, this.#logFields);
     this.#abort({ error: 'internal' });
@@ -243,6 +265,10 @@ export class RequestQueue {
 function finish({ release, buffer }: QueuedRequest): void {
   release?.();
   buffer?.done?.();
+}
+
+export function runningQueue(): RequestQueue | undefined {
+  return running;
 }
 
 /** Makes a callback part of the request that is running, if there is one. See `RequestQueue.run`. */

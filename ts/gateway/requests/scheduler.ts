@@ -64,17 +64,21 @@ export function senderOf({ name, host, scope }: Principal): string {
 export class RequestScheduler {
   readonly settings: RequestSettings;
   readonly ports: SchedulerPorts;
+  /** For the requests that wait for their sender's debt. */
+  readonly waiting: SenderBudget;
+  /** For the results that requests have gathered for their responses. */
+  readonly gathered: SenderBudget;
   /** The steps that wait for a turn, by sender. The first sender is next. */
   readonly #steps = new Map<string, (() => void)[]>();
   readonly #debts: SharedTable;
-  readonly #waitingSizes = new Map<string, number>();
-  #waitingSize = 0;
   #usedMs = 0;
   #isTurnScheduled = false;
 
   constructor(settings: RequestSettings, ports: SchedulerPorts) {
     this.settings = settings;
     this.ports = ports;
+    this.waiting = new SenderBudget(settings.waitingSizeMax);
+    this.gathered = new SenderBudget(2 * this.responseSizeMax);
     this.#debts = new SharedTable(settings.debts ?? createSharedTable());
   }
 
@@ -155,20 +159,30 @@ export class RequestScheduler {
     const shape = { perSecond: this.settings.unusualPerSecond, burstMs: debtMsMax, debtMsMax };
     return new TokenBucket(this.#debts, `elements of ${sender}`, shape, this.ports.clock);
   }
+}
 
-  /** Returns the function that gives the memory back, or `undefined` if there is not enough. */
-  reserveWaiting(sender: string, size: number): (() => void) | undefined {
-    const { waitingSizeMax } = this.settings;
-    const ownSize = this.#waitingSizes.get(sender) ?? 0;
-    if (ownSize + size > waitingSizeMax / 2 || this.#waitingSize + size > waitingSizeMax) return undefined;
-    this.#addWaiting(sender, size);
-    return () => this.#addWaiting(sender, -size);
+/** Memory of which one sender may hold half. */
+class SenderBudget {
+  readonly #sizeMax: number;
+  readonly #bySender = new Map<string, number>();
+  #size = 0;
+
+  constructor(sizeMax: number) {
+    this.#sizeMax = sizeMax;
   }
 
-  #addWaiting(sender: string, size: number): void {
-    this.#waitingSize += size;
-    const ownSize = (this.#waitingSizes.get(sender) ?? 0) + size;
-    if (ownSize > 0) this.#waitingSizes.set(sender, ownSize);
-    else this.#waitingSizes.delete(sender);
+  /** Returns the function that gives the memory back, or `undefined` if there is not enough. */
+  reserve(sender: string, size: number): (() => void) | undefined {
+    const ownSize = this.#bySender.get(sender) ?? 0;
+    if (ownSize + size > this.#sizeMax / 2 || this.#size + size > this.#sizeMax) return undefined;
+    this.#add(sender, size);
+    return () => this.#add(sender, -size);
+  }
+
+  #add(sender: string, size: number): void {
+    this.#size += size;
+    const ownSize = (this.#bySender.get(sender) ?? 0) + size;
+    if (ownSize > 0) this.#bySender.set(sender, ownSize);
+    else this.#bySender.delete(sender);
   }
 }

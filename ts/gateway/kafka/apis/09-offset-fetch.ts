@@ -5,7 +5,7 @@ import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
 import { offsetFetch } from '../../../wire/kafka/schema/09-offset-fetch.js';
 import { type FetchedTopic, type FetchOffsets, fetchOffsets } from '../../operations/fetch-offsets.js';
-import { mapBounded } from '../../operations/map-bounded.js';
+import { gatherBounded } from '../../operations/map-bounded.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
 import { AuthorizedItems, topicDenial } from './authorized.js';
 import { distinct, distinctPartitions } from './distinct.js';
@@ -32,11 +32,15 @@ export const offsetFetchHandler = apiHandler(offsetFetch, (context, request, res
     topics: topicsIn(request.topics, version),
     requiresStable: request.requireStable,
   };
-  fetchAllowed(context, requested, (fetched) => {
-    const { topics, errorCode } = groupResponse(fetched);
-    const fitsGroupErrorCode = errorCode === 0 || version >= groupErrorFrom;
-    respond({ errorCode, topics: fitsGroupErrorCode ? topics : topicsWithError(requested.topics ?? [], errorCode) });
-  });
+  gatherBounded<FetchOffsets, Fetched>(
+    [requested],
+    (group, done) => fetchAllowed(context, group, done),
+    ([fetched]) => {
+      const { topics, errorCode } = groupResponse(fetched as Fetched);
+      const fitsGroupErrorCode = errorCode === 0 || version >= groupErrorFrom;
+      respond({ errorCode, topics: fitsGroupErrorCode ? topics : topicsWithError(requested.topics ?? [], errorCode) });
+    },
+  );
 });
 
 const duplicateGroup = { topics: [], errorCode: kafkaErrors.INVALID_REQUEST.code };
@@ -48,7 +52,7 @@ function fetchGroups(
   done: (groups: readonly GroupResponse[]) => void,
 ): void {
   const duplicates = findDuplicates(groups.map(({ groupId }) => groupId));
-  mapBounded<Request['groups'][number], GroupResponse>(
+  gatherBounded<Request['groups'][number], GroupResponse>(
     distinct(groups, ({ groupId }) => groupId),
     ({ groupId, memberId, memberEpoch, topics }, report) => {
       const member = memberId || memberEpoch >= 0 ? { memberId: memberId ?? '', memberEpoch } : undefined;

@@ -4,7 +4,7 @@ import { failed, type Result } from '../../../model/result.js';
 import { actions } from '../../../model/security/actions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { describeGroups } from '../../../wire/kafka/schema/15-describe-groups.js';
-import { mapBounded } from '../../operations/map-bounded.js';
+import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { withGroupOperations } from './group-access.js';
 import { groupCode } from './group-codes.js';
@@ -17,7 +17,7 @@ type Described = GroupResponse<'describe'> | Result<never, Failure>;
 export const describeGroupsHandler = apiHandler(describeGroups, ({ operations, access }, request, respond, version) => {
   const { includeAuthorizedOperations } = request;
   const groups = distinct(request.groups, (groupId) => groupId);
-  mapBounded<string, Described>(
+  gatherBounded<string, Described>(
     groups,
     (groupId, done) => {
       const denial = access.check(actions.describeGroup(groupId));

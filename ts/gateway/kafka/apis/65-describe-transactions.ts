@@ -3,7 +3,7 @@ import { actions } from '../../../model/security/actions.js';
 import type { TransactionResponse } from '../../../model/transactions.js';
 import type { Encodable } from '../../../wire/kafka/field.js';
 import { describeTransactions } from '../../../wire/kafka/schema/65-describe-transactions.js';
-import { mapBounded } from '../../operations/map-bounded.js';
+import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinctPartitions } from './distinct.js';
 import { apiHandler, codeOf } from './handler.js';
 
@@ -12,7 +12,7 @@ type Described = Encodable<typeof describeTransactions.response.fields>['transac
 export const describeTransactionsHandler = apiHandler(
   describeTransactions,
   ({ operations, access }, { transactionalIds }, respond) => {
-    mapBounded<string, Described>(
+    gatherBounded<string, Described>(
       [...new Set(transactionalIds)],
       (transactionalId, report) => {
         const denial = access.check(actions.describeTransaction(transactionalId));

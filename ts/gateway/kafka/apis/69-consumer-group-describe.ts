@@ -1,7 +1,7 @@
 import type { DescribedMember, DescribedModernGroup, NamedPartitions } from '../../../model/group-members.js';
 import type { Result } from '../../../model/result.js';
 import { consumerGroupDescribe } from '../../../wire/kafka/schema/69-consumer-group-describe.js';
-import { mapBounded } from '../../operations/map-bounded.js';
+import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { describeModernGroup, withGroupOperations } from './group-access.js';
 import { apiHandler } from './handler.js';
@@ -9,7 +9,7 @@ import type { Outcome } from './outcome.js';
 
 export const consumerGroupDescribeHandler = apiHandler(consumerGroupDescribe, (context, request, respond) => {
   const groupIds = distinct(request.groupIds, (groupId) => groupId);
-  mapBounded<string, Result<DescribedModernGroup, Outcome>>(
+  gatherBounded<string, Result<DescribedModernGroup, Outcome>>(
     groupIds,
     (groupId, done) => describeModernGroup(context, { groupId, type: 'consumer' }, done),
     (described) =>

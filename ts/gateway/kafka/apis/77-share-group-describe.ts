@@ -1,7 +1,7 @@
 import type { DescribedModernGroup } from '../../../model/group-members.js';
 import type { Result } from '../../../model/result.js';
 import { shareGroupDescribe } from '../../../wire/kafka/schema/77-share-group-describe.js';
-import { mapBounded } from '../../operations/map-bounded.js';
+import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { describeModernGroup, withGroupOperations } from './group-access.js';
 import { apiHandler } from './handler.js';
@@ -9,7 +9,7 @@ import type { Outcome } from './outcome.js';
 
 export const shareGroupDescribeHandler = apiHandler(shareGroupDescribe, (context, request, respond) => {
   const groupIds = distinct(request.groupIds, (groupId) => groupId);
-  mapBounded<string, ReturnType<typeof groupResponse>>(
+  gatherBounded<string, ReturnType<typeof groupResponse>>(
     groupIds,
     (groupId, done) => describeModernGroup(context, { groupId, type: 'share' }, (each) => done(groupResponse(groupId, each))),
     (groups) =>

@@ -4,7 +4,7 @@ import type { DescribedShareOffset } from '../../../model/share-requests.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { describeShareGroupOffsets } from '../../../wire/kafka/schema/90-describe-share-group-offsets.js';
 import { listOffsets } from '../../operations/list-offsets.js';
-import { mapBounded } from '../../operations/map-bounded.js';
+import { gatherBounded, mapBounded } from '../../operations/map-bounded.js';
 import type { Operations } from '../../operations/operations.js';
 import { distinct, distinctPartitions, type RequestedPartitions } from './distinct.js';
 import { groupErrorOf } from './group-codes.js';
@@ -21,7 +21,7 @@ export const describeShareGroupOffsetsHandler = apiHandler(describeShareGroupOff
     groupId,
     requested: topics && distinctPartitions(topics.map(({ topicName: name, partitions }) => ({ name, partitions }))),
   }));
-  mapBounded<(typeof groups)[number], GroupResult>(
+  gatherBounded<(typeof groups)[number], GroupResult>(
     groups,
     ({ groupId, requested }, done) => describeGroup(context, groupId, requested, done),
     (described) => respond({ groups: described }),
