@@ -102,7 +102,7 @@ async function startVictim(home: string, isUser: boolean, ...options: readonly s
     ),
     ...(['group', 'transactional-id'] as const).map((resourceType) => ({ ...granted, resourceType, operation: 'all' }) as const),
   ]);
-  const { token } = await client.admin.issueToken({ scope: [] });
+  const { token } = await client.admin.issueToken({ scope: [], allowKafka: true });
   const kafka = await KafkaConnection.open(victim.kafka, undefined, login);
   const { topics } = await kafka.request(metadata, 12, { topics: [{ name: topic }] });
   kafka.close();

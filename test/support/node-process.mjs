@@ -18,6 +18,9 @@ const currentMain = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.
  * @property {(signal: NodeJS.Signals) => Promise<number | null>} kill
  */
 
+/** Matches the log line of an exception that a node has survived. */
+export const containedBug = /because of a bug|a bug in Millrace|internal error in /;
+
 /** @type {Set<import('node:child_process').ChildProcess>} */
 const running = new Set();
 
@@ -60,7 +63,11 @@ function spawnNode(data, options, { filesMax, choosesShards = false, main = curr
   });
   /** @type {string[]} */
   const log = [];
-  createInterface({ input: child.stderr }).on('line', (line) => log.push(line));
+  createInterface({ input: child.stderr }).on('line', (line) => {
+    log.push(line);
+    // The uncaught error fails the test run.
+    if (containedBug.test(line)) throw new Error(`a node has survived an exception: ${line}`);
+  });
   return { child, exited, log };
 }
 

@@ -54,7 +54,7 @@ export function testInflatedRequests({ elementsMax, isComplete }: Campaign): voi
       aclOf('topic', topic, 'read', { principal: 'User:ANONYMOUS' }),
     ];
     expect((await rest(node.url, admin, 'POST /api/v1/acls', { acls })).status).toBeLessThan(300);
-    token = await tokenFor(node.url, admin, { scope: [] });
+    token = await tokenFor(node.url, admin, { scope: [], allowKafka: true });
     const client = await connectAs(node.kafka, 'admin');
     const { topics } = await client.request(metadata, 12, { topics: [{ name: topic }] });
     client.close();

@@ -1,9 +1,10 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, closeSync, existsSync, openSync } from 'node:fs';
+import { appendFileSync, closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { FaultyClock } from '../../support/faulty-clock.mjs';
 import { FaultyDisk } from '../../support/faulty-disk.mjs';
+import { containedBug } from '../../support/node-process.mjs';
 import { eagerOptions } from '../../support/transactions/workload.mjs';
 import { Access } from './access.mjs';
 import { millrace } from './built.mjs';
@@ -105,6 +106,10 @@ export class Nodes {
       this.#running.delete(nodeId);
       if (code === damageExitCode && !node.isReady && onDamage !== undefined) onDamage();
       else if (!node.isExitExpected) this.#onViolation('node-exit', `node ${nodeId} exited by itself with ${code ?? signal}`);
+      const bug = readFileSync(this.#logOf(nodeId), 'utf8')
+        .split('\n')
+        .find((line) => containedBug.test(line));
+      if (bug !== undefined) this.#onViolation('node-exception', `node ${nodeId} survived an exception: ${bug}`);
       return code ?? signal;
     });
     /** @type {NodeProcess} */
