@@ -1,5 +1,15 @@
 import { StorageFault } from '../model/assert.js';
-import type { Acks, AppendContext, Appended, AppendSubmitStatus, Failure, ShardPort, SubmitStatus } from '../model/ports.js';
+import type {
+  Acks,
+  AppendContext,
+  Appended,
+  AppendSubmitStatus,
+  Failure,
+  FoundOffset,
+  Isolation,
+  ShardPort,
+  SubmitStatus,
+} from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
 import type { SequenceCheck } from './operations/sequence-guard.js';
@@ -9,15 +19,21 @@ const noBatch = new Uint8Array(0);
 const noPartition = -1;
 const closed: Failure = { error: 'shutting-down' };
 
+type Found = Result<FoundOffset | undefined, Failure>;
+
 /** Sends calls to one shard. Calls that cannot be sent yet wait in bounded FIFO queues. */
 export class ShardCalls {
   readonly port: ShardPort;
   readonly #appends: CallQueue;
   readonly #others: CallQueue;
+  /** The timestamp searches that wait, for each partition that has one in flight. */
+  readonly #searches = new Map<number, (() => void)[]>();
+  readonly #searchesMax: number;
   #sentSize = 0;
 
   constructor(port: ShardPort, limits: CallLimits) {
     this.port = port;
+    this.#searchesMax = limits.countMax;
     this.#appends = new CallQueue(port, limits);
     this.#others = new CallQueue(port, { sizeMax: Number.MAX_SAFE_INTEGER, countMax: limits.countMax });
   }
@@ -77,6 +93,27 @@ export class ShardCalls {
     const status = orStorageFault(() => this.port.append(handle, batch, done, acks, context));
     if (status === 'accepted' || status === 'unordered') this.#sentSize += batch.length;
     return status;
+  }
+
+  /**
+   * Finds the first record at or after a time. That can mean decompressing 64 MiB, so a partition's searches are sent one by
+   * one. However many there are, they then delay neither other partitions' searches nor other calls.
+   */
+  find(handle: number, timestampMs: number, isolation: Isolation | undefined, done: (result: Found) => void): void {
+    const onFound = (result: Found) => {
+      const next = this.#searches.get(handle)?.shift();
+      // A call can fail at once, so starting the next one directly would recurse as deep as the queue is long.
+      if (next === undefined) this.#searches.delete(handle);
+      else queueMicrotask(next);
+      done(result);
+    };
+    const start = () => this.call((port, respond) => port.find(handle, timestampMs, respond, isolation), onFound);
+    const waiting = this.#searches.get(handle);
+    if (waiting === undefined) {
+      this.#searches.set(handle, []);
+      start();
+    } else if (waiting.length < this.#searchesMax) waiting.push(start);
+    else done({ ok: false, error: { error: 'overloaded' } });
   }
 
   /** Makes a call other than an append. If the call is rejected, `done` receives the failure synchronously. */

@@ -213,6 +213,8 @@ export type FoundRecord = Result<number | undefined, { readonly message: string 
 
 /** Operations that decode the records of a whole batch. */
 export interface RecordProcessor {
+  /** The decompressed bytes plus 16 for each record and header, or `undefined` as soon as either exceeds its limit. */
+  scanCost(batch: Uint8Array, sizeMax: number, elementsMax: number): number | undefined;
   findWithoutKey(batch: Uint8Array): FoundRecord;
   /** Finds the first record older than the timestamp. Records without a timestamp never match. */
   findOlderThan(batch: Uint8Array, timestampMs: number): FoundRecord;

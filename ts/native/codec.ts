@@ -9,6 +9,10 @@ export function crc32c(bytes: Uint8Array): number {
 }
 
 export const recordWork: RecordProcessor = {
+  scanCost: (batch, sizeMax, elementsMax) => {
+    const cost = loadAddon().scanCost(batch, sizeMax, elementsMax);
+    return cost < 0 ? undefined : cost;
+  },
   findWithoutKey: (batch) => foundOf(loadAddon().firstRecordWithoutKey(batch)),
   findOlderThan: (batch, timestampMs) => foundOf(loadAddon().firstRecordOlderThan(batch, timestampMs)),
   findSchemaUses: (batch, { ofKeys, ofValues }, countMax) =>

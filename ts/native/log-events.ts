@@ -65,6 +65,7 @@ export const rejectionCodes = [
   'replication-timed-out',
   'read-only',
   'premature-sequence',
+  'decompression-backlog',
 ] as const;
 
 type RejectionCode = (typeof rejectionCodes)[number];

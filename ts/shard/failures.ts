@@ -42,6 +42,7 @@ const rejectionErrors: Readonly<Record<Rejection['code'], ErrorName>> = {
   'log-full': 'internal',
   unconfirmed: 'unconfirmed',
   'out-of-files': 'overloaded',
+  'decompression-backlog': 'overloaded',
   'records-missing': 'invalid-batch',
   'records-remaining': 'invalid-batch',
   'records-undecodable': 'invalid-batch',
@@ -104,6 +105,8 @@ const messages: Readonly<Partial<Record<Rejection['code'], (...details: Rejectio
   'unexpected-end': (end, expected) => `the log ends at offset ${end}, not at the expected ${expected}; nothing was imported`,
   'log-full': () => 'the log has reached the maximum offset',
   'out-of-files': () => 'the node has too many open files: the batch was not stored',
+  'decompression-backlog': () =>
+    'too many batches of this partition wait behind ones that expand more than 16 times: the batch was not stored; send it again',
   'replication-timed-out': () => 'the in-sync replicas did not confirm the batch in time; it may or may not be kept',
   // These start with the phrases of Kafka's own record validation.
   'records-missing': (count) =>

@@ -4,7 +4,7 @@ use super::failure::{BindingFailure, FailureCode};
 use super::guarded;
 use super::shared_memory::SharedMemory;
 use crate::protocol::records::batch::NO_TIMESTAMP;
-use crate::protocol::records::compression::{decompress, Compression, CompressionError, Decompressor};
+use crate::protocol::records::compression::{decompress, Compression, Decompressor};
 use crate::protocol::records::decode::{split_payload, RecordError};
 use crate::protocol::records::recompress::recompress;
 use crate::protocol::records::scan::{RecordScanner, RecordSummary, DECOMPRESSED_SIZE_MAX};
@@ -51,8 +51,28 @@ pub fn decompress_records_into(batch: &[u8], mut target: Uint8Array) -> Either<i
     let target = unsafe { target.as_mut() };
     guarded(|| match copy_records(batch, target) {
         Ok(size) => Either::A(size as i32),
-        Err(RecordError::Compression(CompressionError::TooLarge { .. })) => Either::A(-1),
+        Err(error) if error.is_too_large() => Either::A(-1),
         Err(error) => Either::B(BindingFailure::new(FailureCode::Corrupt, error.to_string())),
+    })
+}
+
+/// Returns what it costs to read a batch's records, in bytes, or -1 as soon as they exceed `size_max` bytes when decompressed or
+/// number more than `elements_max` with their headers.
+#[napi]
+pub fn scan_cost(batch: &[u8], size_max: u32, elements_max: u32) -> f64 {
+    guarded(|| {
+        let Ok(scanner) = RecordScanner::new(batch, (size_max as usize).min(DECOMPRESSED_SIZE_MAX)) else { return 0.0 };
+        let mut scanner = scanner.with_elements_max(elements_max as usize);
+        // Recompression does not parse records, so it would decompress what follows a malformed one.
+        let result = scanner.validate().or_else(|error| match error {
+            RecordError::Compression(_) | RecordError::TooManyElements => Err(error),
+            _ => scanner.skip_rest(),
+        });
+        if result.is_err_and(|error| error.is_too_large()) {
+            -1.0
+        } else {
+            scanner.cost() as f64
+        }
     })
 }
 

@@ -39,7 +39,7 @@ pub const HEADER_WORDS: usize = 4;
 pub const EVENT_WORDS: usize = 10;
 
 /// Reasons for rejecting an append. Events carry an index into this list.
-pub const REJECTION_CODES: [&str; 53] = [
+pub const REJECTION_CODES: [&str; 54] = [
     "too-short",
     "unsupported-magic",
     "invalid-length",
@@ -93,6 +93,7 @@ pub const REJECTION_CODES: [&str; 53] = [
     "replication-timed-out",
     "read-only",
     "premature-sequence",
+    "decompression-backlog",
 ];
 
 /// Reasons why a partition operation or a read failed. Index 0 means success.
@@ -253,6 +254,7 @@ pub(super) fn rejection(error: &AppendError) -> Details {
         AppendError::ReplicationTimedOut => ("replication-timed-out", [0.0; 3]),
         AppendError::NoSpace => ("no-space", [0.0; 3]),
         AppendError::OutOfFiles => ("out-of-files", [0.0; 3]),
+        AppendError::DecompressionBacklog => ("decompression-backlog", [0.0; 3]),
         AppendError::Offline => ("offline", [0.0; 3]),
         AppendError::Unconfirmed => ("unconfirmed", [0.0; 3]),
         AppendError::UnknownPartition => ("unknown-partition", [0.0; 3]),
@@ -306,6 +308,7 @@ fn records_rejection(error: &RecordError) -> Details {
             ("records-undecodable", one(compression as i32))
         }
         RecordError::Compression(CompressionError::TooLarge { size_max }) => ("records-too-large", pair(size_max as f64, 0.0)),
+        RecordError::TooManyElements => unreachable!("the store defers such a batch, and then validates it without that limit"),
         RecordError::Truncated { index } => ("record-truncated", one(index)),
         RecordError::NegativeSize { index } => ("record-negative-size", one(index)),
         RecordError::TrailingInRecord { index, count } => ("record-trailing-bytes", pair(f64::from(index), count as f64)),

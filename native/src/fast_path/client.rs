@@ -18,6 +18,9 @@ use super::response::Response;
 use crate::net::NetEvent;
 use std::collections::VecDeque;
 
+/// The most partitions in a connection's unanswered fetches behind which a further fetch may start.
+const PIPELINED_PARTITIONS_MAX: usize = 256;
+
 pub enum Request {
     Produce(Produce),
     Fetch(Fetch),
@@ -39,6 +42,8 @@ pub struct Client {
     pub is_unauthenticated: bool,
     /// JavaScript rejected one of the client's batches and must decide whether later ones may be stored.
     pub is_slow_path_forced: bool,
+    /// See `may_start_fetch`.
+    pipelines_fetches: bool,
     /// One element for each frame that JavaScript has not responded to yet, in order: true if the request is a quick one.
     pub js_in_flight: VecDeque<bool>,
     /// Requests started on the fast path, in frame order. `first` is the sequence number of the oldest.
@@ -62,6 +67,17 @@ impl Client {
     #[must_use]
     pub fn next(&self) -> u64 {
         self.first + self.requests.len() as u64
+    }
+
+    /// In a fetch session, 60 bytes ask for thousands of partitions, and one receive holds many such requests. Consumers wait for
+    /// each response. A connection that pipelines wide fetches stays on the slow path, which charges it for their time.
+    pub fn may_start_fetch(&mut self) -> bool {
+        let counts =
+            self.requests
+                .iter()
+                .map(|request| if let Request::Fetch(fetch) = request { fetch.collector.entries.len() } else { 0 });
+        self.pipelines_fetches |= counts.sum::<usize>() > PIPELINED_PARTITIONS_MAX;
+        !self.pipelines_fetches
     }
 
     #[must_use]

@@ -98,7 +98,7 @@ impl FastPath {
         let request = match api_of(frame) {
             Some((key, _)) if key == PRODUCE.key && is_slow_path_forced => None,
             Some((key, _)) if key == PRODUCE.key => self.start_produce(connection, number, frame),
-            Some((key, _)) if key == FETCH.key => self.start_fetch(connection, frame),
+            Some((key, _)) if key == FETCH.key && client.may_start_fetch() => self.start_fetch(connection, frame),
             _ => None,
         };
         let Some((request, reservation)) = request else { return false };

@@ -13,6 +13,7 @@ use super::collecting::{Collector, Entry, Progress, Records};
 use super::fetch_sessions::{PartitionReport, SessionRequest};
 use super::grants::Access;
 use super::pending_ops::PendingOp;
+use super::produce::{are_distinct, is_lean};
 use super::response::{RecordRange, Response};
 use super::routing::PartitionRoute;
 use super::tails::PartitionKey;
@@ -51,6 +52,7 @@ impl FastPath {
         let is_eligible = request.read(frame)
             && request.version >= VERSION_MIN
             && request.replica_id < 0
+            && is_lean(frame.len(), request.partitions.len() + request.forgotten_partitions.len())
             && (0..=READ_COMMITTED).contains(&request.isolation_level)
             && self.allowances.covers(connection, Access::Read, 1)
             && self.lookups.has_capacity();
@@ -95,7 +97,7 @@ impl FastPath {
                 entries.push(self.fetch_entry(policy.partition(requested.index)?, requested)?);
             }
         }
-        Some(entries)
+        are_distinct(entries.iter().map(|entry| entry.key)).then_some(entries)
     }
 
     /// Returns `None` if the client may need an error, a diverging epoch, or records from tiered storage.

@@ -377,7 +377,7 @@ impl FastPath {
             entry_of(route, rules, bytes.slice(entry.batch.clone()), self.now)
         });
         let entries: Vec<Entry> = entries.collect::<Option<_>>()?;
-        are_distinct(&entries).then_some(entries)
+        are_distinct(entries.iter().map(Entry::key)).then_some(entries)
     }
 
     pub(super) fn on_message_appended(&mut self, result: AppendResult) {

@@ -9,6 +9,7 @@ use super::pending_ops::{is_websocket_op, PendingOp};
 use super::rejection::{Outcome, Rejection};
 use super::response::Response;
 use super::routing::{PartitionRoute, ProducePolicy};
+use super::tails::PartitionKey;
 use super::FastPath;
 use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{write_produce_response, ProducePartitionResult, ProduceRequest};
@@ -24,6 +25,12 @@ use std::ops::Range;
 const VERSION_MIN: i16 = 7;
 /// Maximum partitions per request. Above this, TypeScript's bookkeeping is cheaper than the fast path's.
 const PARTITIONS_MAX: usize = 4096;
+
+/// Whether a request has no more bytes, apart from its records, than its partitions explain. Others have padding, such as tagged
+/// fields or topics without partitions. They take the slow path, which charges the sender for the time that they cost.
+pub(super) fn is_lean(size: usize, partitions_count: usize) -> bool {
+    size <= 1024 + partitions_count * 320
+}
 
 pub struct Produce {
     /// The request without its records. The response repeats its topics and partitions.
@@ -51,6 +58,10 @@ pub struct Entry {
 }
 
 impl Entry {
+    pub(super) fn key(&self) -> PartitionKey {
+        PartitionKey { shard: self.shard, handle: self.handle }
+    }
+
     /// Records the batch's append result. Returns false if the batch had already timed out.
     pub(super) fn apply_result(&mut self, AppendResult { outcome, log_start, .. }: AppendResult) -> bool {
         let is_first_outcome = self.outcome.is_none();
@@ -127,8 +138,7 @@ impl FastPath {
         request: &ProduceRequest,
     ) -> Option<(Produce, Reservation)> {
         let entries = self.entries_of(number, frame, request)?;
-        let records_size: usize = request.partitions.iter().filter_map(|one| one.records.as_ref().map(Range::len)).sum();
-        let outline_size = frame.len() - records_size;
+        let outline_size = outline_size(frame, request);
         let reservation = self.request_budget.reserve(outline_size + entries.len() * size_of::<Entry>())?;
         let batches = request
             .partitions
@@ -163,6 +173,7 @@ impl FastPath {
             || !self.routing.accepts_writes
             || request.partitions.is_empty()
             || request.partitions.len() > PARTITIONS_MAX
+            || !is_lean(outline_size(frame, request), request.partitions.len())
         {
             return None;
         }
@@ -178,7 +189,7 @@ impl FastPath {
                 entries.push(entry_of(route, rules, Masked::unmasked(&frame[partition.records.clone()?]), self.now)?);
             }
         }
-        are_distinct(&entries).then_some(entries)
+        are_distinct(entries.iter().map(Entry::key)).then_some(entries)
     }
 
     /// Publishes all batches to their shards' rings. Publishes none and returns `None` if any ring lacks space. `is_pipelined`
@@ -290,6 +301,11 @@ impl FastPath {
     }
 }
 
+/// The size of the request without its records.
+fn outline_size(frame: &[u8], request: &ProduceRequest) -> usize {
+    frame.len() - request.partitions.iter().filter_map(|one| one.records.as_ref().map(Range::len)).sum::<usize>()
+}
+
 /// Returns `None` if the batch needs slow-path validation.
 pub(super) fn entry_of(route: PartitionRoute, rules: ProducePolicy, batch: Masked, now: Now) -> Option<Entry> {
     let entry = Entry {
@@ -304,13 +320,13 @@ pub(super) fn entry_of(route: PartitionRoute, rules: ProducePolicy, batch: Maske
     rules.accepts(batch, now).then_some(entry)
 }
 
-/// Whether every batch of the request is for a different partition. Most requests have only one or a few batches.
-pub(super) fn are_distinct(entries: &[Entry]) -> bool {
-    if entries.len() < 2 {
+/// Whether a request names each partition only once. Most requests have only one or a few.
+pub(super) fn are_distinct(mut keys: impl ExactSizeIterator<Item = PartitionKey>) -> bool {
+    if keys.len() < 2 {
         return true;
     }
-    let mut seen = FxHashSet::with_capacity_and_hasher(entries.len(), FxBuildHasher);
-    entries.iter().all(|entry| seen.insert((entry.shard, entry.handle)))
+    let mut seen = FxHashSet::with_capacity_and_hasher(keys.len(), FxBuildHasher);
+    keys.all(|key| seen.insert(key))
 }
 
 fn rejection_of(connection: ConnectionNumber, request: u64, produce: &Produce) -> Rejection {

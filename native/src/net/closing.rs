@@ -11,6 +11,8 @@ use std::os::fd::OwnedFd;
 
 /// Minimum interval between timeout scans of all connections, however short their timeouts are.
 const EXPIRE_MIN_MS: u64 = 20;
+/// The rate at which a frame must arrive while other connections wait for its memory.
+const BYTES_PER_MS_MIN: usize = 32;
 
 impl<S: Sockets> Net<S> {
     /// Closes gracefully: accepts no more frames, sends the queued output, shuts down our side, and lingers briefly for the
@@ -59,7 +61,7 @@ impl<S: Sockets> Net<S> {
     fn cancel_memory_wait(&mut self, number: ConnectionNumber) {
         let connection = self.connections.get_mut(number).expect("a live connection");
         match std::mem::replace(&mut connection.memory_wait, MemoryWait::NotWaiting) {
-            MemoryWait::NotWaiting => {}
+            MemoryWait::NotWaiting | MemoryWait::OwnFrames => {}
             MemoryWait::Buffer => self.wait_queue.leave(number),
             MemoryWait::Oversize { oversize_id, .. } => drop(self.oversize_requests.remove(oversize_id)),
         }
@@ -176,7 +178,7 @@ impl<S: Sockets> Net<S> {
         // Check again later while memory is short: a waiting connection may get a buffer and then stall mid-frame while
         // others still wait.
         let is_memory_short = !self.wait_queue.is_empty() || !self.oversize_requests.is_empty();
-        let mut next_ms = if is_memory_short { self.now_ms + self.settings.slow_frame_ms } else { u64::MAX };
+        let mut next_ms = if is_memory_short { self.now_ms + self.settings.stalled_frame_ms() } else { u64::MAX };
         for (number, at_ms, reason) in self.deadlines() {
             if at_ms <= self.now_ms {
                 expired.push((number, reason));
@@ -200,6 +202,15 @@ impl<S: Sockets> Net<S> {
         }
     }
 
+    /// How long the connection's frame may take while others wait. A client that this node is not reading from is not to blame.
+    fn frame_ms_max(&self, connection: &Connection) -> u64 {
+        if connection.is_muted || connection.is_readable {
+            return self.settings.slow_frame_ms;
+        }
+        let received = connection.cursor.map_or(0, |cursor| cursor.end - cursor.start);
+        self.settings.slow_frame_ms.min(self.settings.stalled_frame_ms() + (received / BYTES_PER_MS_MIN) as u64)
+    }
+
     fn deadlines(&self) -> impl Iterator<Item = (ConnectionNumber, u64, CloseReason)> + '_ {
         let connections: &Connections = &self.connections;
         connections.iter().map(|(number, connection)| {
@@ -217,7 +228,7 @@ impl<S: Sockets> Net<S> {
             // A connection is not slow while it is waiting for memory or for our responses.
             let holds = connection.memory_wait == MemoryWait::NotWaiting && connection.in_flight < self.settings.in_flight_max;
             let slow = connection.partial_since_ms.filter(|_| holds && self.is_wanted_by_others(connection));
-            let slow = slow.map(|since_ms| (since_ms + self.settings.slow_frame_ms, CloseReason::SlowFrame));
+            let slow = slow.map(|since_ms| (since_ms + self.frame_ms_max(connection), CloseReason::SlowFrame));
             let (at_ms, reason) = slow.filter(|(at_ms, _)| *at_ms < idle.0).unwrap_or(idle);
             (number, at_ms, reason)
         })

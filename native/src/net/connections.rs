@@ -39,6 +39,8 @@ pub enum MemoryWait {
     NotWaiting,
     /// Waiting in the queue for a receive buffer.
     Buffer,
+    /// Memory is short, and the connection gets no further buffer until its earlier frames have been released.
+    OwnFrames,
     /// Waiting for JavaScript to grant or reject an oversize buffer.
     Oversize {
         oversize_id: u64,
@@ -91,6 +93,8 @@ pub struct Connection {
     /// No input is read or delivered (`Net::set_muted`).
     pub is_muted: bool,
     pub in_flight: u32,
+    /// Frames that are delivered and not yet released.
+    pub frames_held: u32,
     pub partial_since_ms: Option<u64>,
     /// `round_size` is the number of bytes received in round number `round`.
     pub round: u64,
@@ -134,6 +138,7 @@ impl Connection {
             is_passthrough: false,
             is_muted: false,
             in_flight: 0,
+            frames_held: 0,
             partial_since_ms: None,
             round: 0,
             round_size: 0,

@@ -131,6 +131,7 @@ impl<S: Sockets> Net<S> {
                     connection.partial_since_ms = None;
                     connection.has_had_frame = true;
                     connection.in_flight += 1;
+                    connection.frames_held += 1;
                     self.pool.hold_frame(buffer_id);
                     self.counters.frames += 1;
                     let size = total - prefix;
@@ -189,14 +190,26 @@ impl<S: Sockets> Net<S> {
         match cursor {
             Some(cursor) if !cursor.is_empty() => {
                 let total = self.total_of(number, cursor).lower_bound();
-                cursor.start + total <= self.pool.slice(cursor.buffer_id).size() || self.grow_buffer(number, total)
+                cursor.start + total <= self.pool.slice(cursor.buffer_id).size()
+                    || (self.may_take_buffer(number) && self.grow_buffer(number, total))
             }
             Some(cursor) if self.can_reuse_buffer(number, cursor) => true,
             _ => {
                 self.release_buffer(number);
-                self.acquire_buffer(number)
+                self.may_take_buffer(number) && self.acquire_buffer(number)
             }
         }
+    }
+
+    /// Requests can wait for a long time, such as behind a response that the client does not read. One connection must not
+    /// fill the pool with them.
+    fn may_take_buffer(&mut self, number: ConnectionNumber) -> bool {
+        let connection = self.connections.get_mut(number).expect("a live connection");
+        let may_take = connection.frames_held == 0 || self.pool.is_below_half();
+        if !may_take {
+            connection.memory_wait = MemoryWait::OwnFrames;
+        }
+        may_take
     }
 
     /// The total size of the incomplete frame, as far as it is known.
@@ -271,7 +284,7 @@ impl<S: Sockets> Net<S> {
         self.counters.waits += 1;
         self.connections.get_mut(number).expect("a live connection").memory_wait = MemoryWait::Buffer;
         self.wait_queue.join(number, size);
-        self.schedule_deadline(self.now_ms + self.settings.slow_frame_ms);
+        self.schedule_deadline(self.now_ms + self.settings.stalled_frame_ms());
         false
     }
 
@@ -279,7 +292,7 @@ impl<S: Sockets> Net<S> {
         let oversize_id = self.oversize_requests.add(number);
         self.connections.get_mut(number).expect("a live connection").memory_wait = MemoryWait::Oversize { oversize_id, size };
         self.events.push_back(NetEvent::OversizeRequested { connection: number, oversize_id, size });
-        self.schedule_deadline(self.now_ms + self.settings.slow_frame_ms);
+        self.schedule_deadline(self.now_ms + self.settings.stalled_frame_ms());
     }
 
     /// Switches to another buffer and copies the partial frame, if any, to its start.

@@ -233,9 +233,18 @@ impl<S: Sockets> Net<S> {
 
     /// Releases one frame's memory for reuse.
     pub fn release(&mut self, buffer_id: RecvBufferId) {
-        let Some(owner) = self.pool.release(buffer_id) else { return };
-        let connection = self.connections.get_mut(owner).expect("a buffer's owner is a live connection");
-        if connection.cursor.is_some_and(|current| current.is_empty()) {
+        let owner = self.pool.release(buffer_id);
+        let Some(connection) = self.connections.get_mut(owner) else { return };
+        connection.frames_held -= 1;
+        let is_unused =
+            |cursor: RecvCursor| cursor.buffer_id == buffer_id && cursor.is_empty() && !self.pool.has_held_frames(buffer_id);
+        let is_buffer_unused = connection.cursor.is_some_and(is_unused);
+        if connection.frames_held == 0 && connection.memory_wait == MemoryWait::OwnFrames {
+            connection.memory_wait = MemoryWait::NotWaiting;
+            connection.partial_since_ms = None;
+            self.enqueue(owner);
+        }
+        if is_buffer_unused {
             self.release_buffer(owner);
         }
     }

@@ -9,6 +9,9 @@
 //! that cycle: it fits the largest frame, goes only to the longest-waiting connection, and receives exactly one frame. That
 //! frame needs no further memory, so the reserve is always released and passes to the next waiter (`wait_queue.rs`).
 //!
+//! **Large frames cannot make small ones wait.** Announcing a frame takes five bytes and is enough to get its buffer. Large
+//! buffers therefore leave a quarter of the main area free.
+//!
 //! A buffer is freed when its connection has detached from it and JavaScript has released every frame in it, so it can
 //! outlive its connection. Frames larger than `buffer_size_max` get an oversize buffer from JavaScript.
 
@@ -18,6 +21,8 @@ use crate::io::RawSlice;
 pub struct RecvBufferId(pub u64);
 
 const INDEX_BITS: u32 = 20;
+/// About this many of the largest small buffers fit in the quarter that is kept for them.
+const SMALL_COUNT: usize = 64;
 /// Buffers are aligned to a CPU cache line, because the kernel's copy to an unaligned address takes up to a third longer.
 pub const CACHE_LINE_SIZE: usize = 64;
 
@@ -36,8 +41,9 @@ struct RecvBuffer {
     kind: Kind,
     slice: RawSlice,
     frames_held: u32,
-    /// The connection that is receiving into the buffer.
-    owner: Option<u64>,
+    /// The connection that the buffer was given to, and whether that still receives into it.
+    owner: u64,
+    is_attached: bool,
 }
 
 struct Slot {
@@ -110,6 +116,12 @@ impl Pool {
         self.buffer_size_max
     }
 
+    /// The largest buffer that may use the last quarter of the main area.
+    #[must_use]
+    pub fn small_size_max(&self) -> usize {
+        self.taken.len().div_ceil(SMALL_COUNT * 4) * self.unit
+    }
+
     /// Whether less than half of the main area is in use.
     #[must_use]
     pub fn is_below_half(&self) -> bool {
@@ -150,7 +162,8 @@ impl Pool {
     }
 
     fn find_run(&self, count: usize) -> Option<usize> {
-        if count > self.taken.len() - self.used_units {
+        let kept = if count * self.unit > self.small_size_max() { self.taken.len() / 4 } else { 0 };
+        if count + kept > self.taken.len() - self.used_units {
             return None;
         }
         let mut free = 0;
@@ -171,7 +184,7 @@ impl Pool {
         assert!(index >> INDEX_BITS == 0, "too many receive buffers for the id space");
         let slot = &mut self.slots[index as usize];
         slot.generation = (slot.generation + 1) & u64::from(u32::MAX);
-        slot.recv_buffer = Some(RecvBuffer { kind, slice, frames_held: 0, owner: Some(owner) });
+        slot.recv_buffer = Some(RecvBuffer { kind, slice, frames_held: 0, owner, is_attached: true });
         RecvBufferId(slot.generation << INDEX_BITS | u64::from(index))
     }
 
@@ -214,15 +227,11 @@ impl Pool {
         self.recv_buffer_mut(id).frames_held += 1;
     }
 
-    /// Releases one frame. If it was the buffer's last, returns the connection receiving into the buffer, which may now
-    /// detach from it.
-    pub fn release(&mut self, id: RecvBufferId) -> Option<u64> {
+    /// Releases one frame, and returns the connection that sent it.
+    pub fn release(&mut self, id: RecvBufferId) -> u64 {
         let recv_buffer = self.recv_buffer_mut(id);
         assert!(recv_buffer.frames_held > 0, "a frame is released only once");
         recv_buffer.frames_held -= 1;
-        if recv_buffer.frames_held > 0 {
-            return None;
-        }
         let owner = recv_buffer.owner;
         self.free_if_unused(id);
         owner
@@ -230,13 +239,13 @@ impl Pool {
 
     /// Records that the buffer's connection no longer receives into it.
     pub fn detach(&mut self, id: RecvBufferId) {
-        self.recv_buffer_mut(id).owner = None;
+        self.recv_buffer_mut(id).is_attached = false;
         self.free_if_unused(id);
     }
 
     fn free_if_unused(&mut self, id: RecvBufferId) {
         let recv_buffer = self.recv_buffer(id);
-        if recv_buffer.frames_held > 0 || recv_buffer.owner.is_some() {
+        if recv_buffer.frames_held > 0 || recv_buffer.is_attached {
             return;
         }
         match recv_buffer.kind {

@@ -61,6 +61,12 @@ impl NetSettings {
         Ok(())
     }
 
+    /// Like `slow_frame_ms`, for a frame of which next to nothing has arrived.
+    #[must_use]
+    pub fn stalled_frame_ms(&self) -> u64 {
+        self.slow_frame_ms.min(1000)
+    }
+
     /// Whether `more` bytes of memory may be used for unsent output, given the connection's usage (`own`) and the total (`all`).
     #[must_use]
     pub fn may_buffer(&self, own: usize, all: usize, more: usize) -> bool {

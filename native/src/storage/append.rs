@@ -30,6 +30,7 @@ use crate::storage::log::producer_state::SequenceCheck;
 use crate::storage::log::rejected_batches::Missing;
 use crate::storage::log::segment::Segment;
 use crate::storage::types::{Acks, BatchOffsets, Durability, FilePosition, Offset, RequestId};
+pub use record_validation::ValidatedBatch;
 use record_validation::{RecordValidator, Verdict};
 use reservations::Reservations;
 use responses::{ack_duplicates, reject, reject_from, reject_waiting};
@@ -38,6 +39,9 @@ use std::collections::VecDeque;
 /// How long an append waits for its segment while no file descriptors are available. It is short enough for the error to
 /// reach the client.
 const FILES_WAIT_MAX_MS: u64 = 5000;
+
+/// The most appends of one partition that may wait behind a decompression bomb.
+const BEHIND_BOMB_MAX: usize = 1024;
 
 /// Number of ring slots whose partitions are prefetched together. Each takes about 2 KiB, and all must fit in the L1 cache.
 const GROUP_MAX: usize = 16;
@@ -125,7 +129,32 @@ impl AppendPath {
         while let Some(partition) = self.validator.next_deferred() {
             self.retry_partition(cx, partition);
         }
-        self.read_rings(cx)
+        let has_more = self.read_rings(cx);
+        (0..cx.rings.count()).for_each(|ring| self.shed_bombs(cx, ring));
+        has_more
+    }
+
+    /// A waiting batch keeps its ring slot, and with it all later ones. Before bombs can fill a ring and so block the other
+    /// partitions, the appends of their partition are rejected, all together so that none overtakes another.
+    fn shed_bombs(&mut self, cx: &mut Context<'_>, ring: u32) {
+        while let Some((partition, oldest)) = cx.rings[ring].oldest_pinned() {
+            let is_delayed = self.validator.is_delayed_by_bombs(partition, cx.env.now.monotonic_ms);
+            let Some(Partition { waiting, .. }) = cx.partitions.get(partition).filter(|_| is_delayed) else { return };
+            let is_crowded =
+                cx.rings[ring].pinned_size() > cx.rings[ring].reader.capacity() / 2 || waiting.len() > BEHIND_BOMB_MAX;
+            let is_oldest = |append: &PendingAppend| matches!(append.memory, BatchMemory::Ring { ring: of, slot } if (of, slot) == (ring, oldest));
+            if !is_crowded || !waiting.iter().any(is_oldest) {
+                return;
+            }
+            reject_waiting(cx.env, cx.partitions, cx.rings, partition, &AppendError::DecompressionBacklog);
+        }
+    }
+
+    /// Continues with the partition whose batch was validated on another thread.
+    pub fn on_validated(&mut self, cx: &mut Context<'_>, validated: ValidatedBatch) {
+        let partition = validated.partition;
+        self.validator.on_validated(validated, cx.env.now.monotonic_ms);
+        self.retry_partition(cx, partition);
     }
 
     /// Schedules the partition's waiting appends to be retried.
@@ -137,12 +166,10 @@ impl AppendPath {
     pub fn advance(&mut self, cx: &mut Context<'_>) {
         self.reservations.start_queued(cx);
         self.retry_waiting(cx);
+        self.validator.start_thread(cx.env, cx.partitions);
     }
 
     /// Reads a bounded number of slots from each ring. Returns true if any ring may have more.
-    ///
-    /// Reading stops at the tick's decompression limit, but only after one group from each ring. So no ring starves, and
-    /// repeated calls drain the rings.
     pub fn read_rings(&mut self, cx: &mut Context<'_>) -> bool {
         let mut has_more = false;
         for index in 0..cx.rings.count() {
@@ -152,7 +179,7 @@ impl AppendPath {
                 if count == 0 {
                     break;
                 }
-                left = if self.validator.is_at_work_limit() { 0 } else { left - count };
+                left -= count;
             }
             has_more |= left == 0;
         }

@@ -47,6 +47,8 @@ pub struct StoreConfig {
     pub replica_lag_max_ms: u64,
     /// When a checkpoint moves aborted transactions from memory to a file.
     pub aborted_spill: SpillLimits,
+    /// A tick waits for computations on other threads. The simulator turns this on, so that its runs can be repeated.
+    pub awaits_computations: bool,
     /// Check all invariants after every tick. This is too slow for production; the simulator turns it on.
     pub checks_invariants: bool,
 }
@@ -57,7 +59,7 @@ impl Default for StoreConfig {
             journal: JournalConfig::default(),
             open_files_max: 4096,
             slots_per_tick: 4096,
-            decompression_size_per_tick: 16 << 20,
+            decompression_size_per_tick: 2 << 20,
             write_size: 1 << 20,
             split_size_min: 256 << 10,
             direct_append_size_min: 384 << 10,
@@ -73,6 +75,7 @@ impl Default for StoreConfig {
             held_acks_max: 1 << 18,
             replica_lag_max_ms: LAG_MAX_MS,
             aborted_spill: SpillLimits::default(),
+            awaits_computations: false,
             checks_invariants: false,
         }
     }

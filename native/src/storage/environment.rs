@@ -6,7 +6,9 @@ use super::{Event, Now, OfflineCause, StoreConfig, StoreCounters, TaskResult, TA
 use crate::io::disk::task::{Files, Tasks};
 use crate::io::{Io, IoError};
 use crate::storage::log::segment::DataPaths;
+use std::cell::Cell;
 use std::future::Future;
+use std::rc::Rc;
 
 pub struct Environment {
     pub config: StoreConfig,
@@ -17,6 +19,8 @@ pub struct Environment {
     pub unconfirmed_since: Option<Now>,
     pub io: Box<dyn Io>,
     pub tasks: Tasks<TaskResult>,
+    /// A timestamp search is decompressing a batch on another thread. Only one does at a time.
+    pub is_search_on_thread: Rc<Cell<bool>>,
     /// Events that the store's owner has not taken yet.
     pub events: Vec<Event>,
     pub replicas: SharedReplicaState,
@@ -40,7 +44,8 @@ impl Environment {
             now,
             unconfirmed_since: None,
             io,
-            tasks: Tasks::new(TASK),
+            tasks: Tasks::new(TASK).awaiting_computations(config.awaits_computations),
+            is_search_on_thread: Rc::default(),
             events: Vec::new(),
             replicas: SharedReplicaState::default(),
             repair: RepairNotices::default(),

@@ -161,6 +161,8 @@ pub enum AppendError {
     NoSpace,
     /// The segment could not be opened because too many files are open. This may be temporary.
     OutOfFiles,
+    /// Too many batches of the partition wait behind one that expands a lot. This is temporary.
+    DecompressionBacklog,
     Offline,
     /// The batch already had an offset when the log directory went offline. Only recovery can tell whether it was stored.
     Unconfirmed,

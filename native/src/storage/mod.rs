@@ -140,6 +140,7 @@ enum TaskResult {
         partitions: Vec<u32>,
         result: IoResult<()>,
     },
+    Validated(append::ValidatedBatch),
     Read(read::ReadTaskResult),
     Repair(repair::FinishedStep),
     AbortedSearched(read::aborted::AbortedSearched),

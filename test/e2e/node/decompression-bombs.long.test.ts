@@ -86,12 +86,21 @@ test('produce validation, the key check of a compacted topic and timestamp searc
   await Promise.all([createTopic('searched'), createTopic('keyed', { 'cleanup.policy': 'compact' })]);
   const bomb = headersBomb();
   await withinMemory(48 * MiB, async () => {
-    expect(await send('keyed', bomb)).toMatchObject({ errorMessage: expect.stringContaining('has no key') });
+    expect(await send('keyed', bomb)).toMatchObject({ errorMessage: expect.stringContaining('raise max.message.bytes') });
     expect(await send('searched', bomb)).toMatchObject({ errorCode: 0 });
     const topics = [{ name: 'searched', partitions: [{ partitionIndex: 0, timestamp: 1 }] }];
     const found = await kafka.request(listOffsets, 7, { replicaId: -1, topics });
     expect(found.topics[0]?.partitions).toMatchObject([{ errorCode: 0, offset: 0 }]);
   });
+});
+
+test('batches that pile up behind bombs get a retriable error instead of filling the ring', async () => {
+  await createTopic('flooded');
+  const [bomb, filler] = [headersBomb(), batchAround(encodedRecord({ valueSize: 200_000 }))];
+  const batches = [...Array<Buffer>(20).fill(bomb), ...Array<Buffer>(15).fill(filler)];
+  const responses = await Promise.all(batches.map((batch) => send('flooded', batch)));
+  expect(responses.map((response) => response?.errorMessage)).toContainEqual(expect.stringContaining('send it again'));
+  expect(await send('flooded', filler)).toMatchObject({ errorCode: 0 });
 });
 
 test('a batch beyond 64 MiB is rejected on produce, and a read explains how to skip one that a trusted producer stored', async () => {

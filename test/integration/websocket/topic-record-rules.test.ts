@@ -1,11 +1,13 @@
 import { expect, test } from 'vitest';
-import { validateRecords } from '../../../ts/gateway/operations/topic-record-rules.js';
+import { ExpansionBudget, validateRecords } from '../../../ts/gateway/operations/topic-record-rules.js';
 import type { RecordProcessor } from '../../../ts/model/ports.js';
 import { type ProduceRules, produceRulesOf } from '../../../ts/model/produce-rules.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import { BatchPlan } from '../../../ts/wire/records/build.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { layout } from '../../../ts/wire/records/layout.js';
+import { batchAround, encodedRecord } from '../../support/hostile-batches.js';
+import { routedTopic } from './routed-topic.js';
 
 // Tests record-level validation. test/conformance/kcat.test.ts covers it through a real client with every codec.
 
@@ -73,10 +75,35 @@ test('does not read records for topics that need no validation', () => {
     throw new Error('records were read');
   };
   const work = {
+    scanCost: mustNotBeCalled,
     findWithoutKey: mustNotBeCalled,
     findOlderThan: mustNotBeCalled,
     findSchemaUses: mustNotBeCalled,
     recompress: mustNotBeCalled,
   };
   expect(errorOf(batchOf(null), produceRulesOf({}, {}), work)).toBeUndefined();
+});
+
+function admitAll(batches: readonly Uint8Array[], rules: ProduceRules, batchSizeMax = 1 << 20) {
+  const budget = new ExpansionBudget();
+  return batches.map((batch) => budget.admit(batch, { ...routedTopic(0).topic, rules, batchSizeMax }, recordWork)?.error);
+}
+
+const zeros = (valueSize: number) => batchAround(encodedRecord({ valueSize }), 'zstd');
+
+test('a batch that the gateway has to read may expand by max.message.bytes beyond 16 times its size', () => {
+  const bomb = zeros(2 << 20);
+  const reading = [{ 'compression.type': 'gzip' }, { 'confluent.value.schema.validation': 'true' }];
+  for (const rules of [compacted, recent, ...reading.map((configs) => produceRulesOf(configs, {}))]) {
+    expect(admitAll([zeros(1_000_000), bomb], rules)).toEqual([undefined, 'batch-too-large']);
+    expect(admitAll([bomb], rules, 3 << 20)).toEqual([undefined]);
+  }
+  const headers = batchAround(encodedRecord({ headersCount: 1 << 19 }), 'gzip');
+  expect(admitAll([headers], compacted)).toEqual(['batch-too-large']);
+  expect(admitAll([bomb], produceRulesOf({ 'compression.type': 'zstd' }, {}))).toEqual([undefined]);
+});
+
+test('after the batches of one request have expanded by 8 MiB, its other compressed batches must be sent again', () => {
+  const errors = admitAll([...Array<Uint8Array>(10).fill(zeros(1_000_000)), batchOf(key)], compacted);
+  expect(errors).toEqual([...Array(9).fill(undefined), 'overloaded', undefined]);
 });

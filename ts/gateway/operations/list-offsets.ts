@@ -1,6 +1,6 @@
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, FoundOffset, Isolation, PartitionDescription } from '../../model/ports.js';
+import type { Failure, Isolation, PartitionDescription } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Leaders } from '../leaders.js';
 import { mapBounded } from './map-bounded.js';
@@ -89,12 +89,9 @@ function findByTimestamp(
   done: (result: Result<ListedOffset, Failure>) => void,
 ): void {
   const { calls, route } = lookup.routed;
-  calls.call<FoundOffset | undefined>(
-    (port, callback) => port.find(route.handle, timestampMs, callback, lookup.isolation),
-    (found) => {
-      if (!found.ok) done(found);
-      else if (found.value !== undefined) done(ok(found.value));
-      else findPosition({ ...lookup, start: { at: 'end' } }, log, done);
-    },
-  );
+  calls.find(route.handle, timestampMs, lookup.isolation, (found) => {
+    if (!found.ok) done(found);
+    else if (found.value !== undefined) done(ok(found.value));
+    else findPosition({ ...lookup, start: { at: 'end' } }, log, done);
+  });
 }

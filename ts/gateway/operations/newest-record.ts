@@ -15,16 +15,13 @@ export function newestRecord(routed: RoutedPartition, isolation: Isolation, done
       return;
     }
     const middle = best === undefined ? from : from + Math.floor((until - from) / 2);
-    routed.calls.call<FoundOffset | undefined>(
-      (port, callback) => port.find(routed.route.handle, middle, callback, isolation),
-      (found) => {
-        if (!found.ok) done(failed(found.error));
-        else if (found.value !== undefined) search(found.value, Math.max(found.value.timestampMs, middle) + 1, until);
-        // The log has no records.
-        else if (best === undefined) done(ok(undefined));
-        else search(best, from, middle);
-      },
-    );
+    routed.calls.find(routed.route.handle, middle, isolation, (found) => {
+      if (!found.ok) done(failed(found.error));
+      else if (found.value !== undefined) search(found.value, Math.max(found.value.timestampMs, middle) + 1, until);
+      // The log has no records.
+      else if (best === undefined) done(ok(undefined));
+      else search(best, from, middle);
+    });
   };
   search(undefined, 0, Number.MAX_SAFE_INTEGER);
 }

@@ -24,7 +24,7 @@ import { recompressed } from './recompressed.js';
 import type { SchemaValidator } from './schema-validator.js';
 import type { SequenceCheck } from './sequence-guard.js';
 import { validateTimestamp } from './timestamps.js';
-import { validateRecords } from './topic-record-rules.js';
+import { ExpansionBudget, validateRecords } from './topic-record-rules.js';
 import type { VerificationQueues } from './verification-queues.js';
 
 export type Acks = 'all' | 'leader' | 'none';
@@ -159,6 +159,7 @@ class PendingProduce implements Deadline {
   /** Whether to record this request's latency. Requests rejected outright take no time and would skew the histogram. */
   #recordsLatency = false;
   #tick: number | undefined;
+  readonly #expansion = new ExpansionBudget();
 
   constructor(operation: Produce, request: ProduceRequest, done: (results: readonly ProduceResult[]) => void) {
     this.#operation = operation;
@@ -359,7 +360,11 @@ class PendingProduce implements Deadline {
     if (blocked !== undefined || asImport !== undefined) return blocked;
     if (this.#request.minDurability === 'fsync' && topic.durability !== 'fsync') return durabilityUnavailable;
     const { clock, recordWork } = this.#operation;
-    return validateTimestamp(batch, topic.rules, clock) ?? validateRecords(batch, topic.rules, clock, recordWork);
+    return (
+      validateTimestamp(batch, topic.rules, clock) ??
+      this.#expansion.admit(batch, topic, recordWork) ??
+      validateRecords(batch, topic.rules, clock, recordWork)
+    );
   }
 
   #send(index: number, { topic, route, calls }: RoutedPartition, batch: Uint8Array): void {

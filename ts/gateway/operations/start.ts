@@ -1,6 +1,6 @@
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, FoundOffset, Isolation, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
+import type { Failure, Isolation, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { remoteReadPending } from '../../model/tiering.js';
 import { offsetsOf, visibleEndOf } from '../isolation.js';
@@ -131,13 +131,10 @@ export function findStartWithin(lookup: StartLookup, log: KnownLog, done: Done):
       return;
     }
     case 'timestamp': {
-      routed.calls.call<FoundOffset | undefined>(
-        (port, callback) => port.find(routed.route.handle, start.timestampMs, callback, isolation),
-        (found) => {
-          if (!found.ok) done(found);
-          else done(found.value === undefined ? atEnd : startAt(found.value.offset));
-        },
-      );
+      routed.calls.find(routed.route.handle, start.timestampMs, isolation, (found) => {
+        if (!found.ok) done(found);
+        else done(found.value === undefined ? atEnd : startAt(found.value.offset));
+      });
       return;
     }
     case 'position': {

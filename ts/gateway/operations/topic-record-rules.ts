@@ -1,9 +1,50 @@
-import type { Failure, FoundRecord, RecordProcessor, SystemClock } from '../../model/ports.js';
+import type { Failure, FoundRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
 import type { ProduceRules } from '../../model/produce-rules.js';
+import { compressionIdOf } from '../../wire/records/header.js';
 import { isIntact } from './intact-batch.js';
 
 // Record-level validation on the produce path. Only topics whose configs require it pay the cost, and the batch is never
 // modified.
+
+/** Bytes up to this multiple of a batch's size are paid for by sending it. The store uses the same ratio. */
+const freeRatio = 16;
+const batchExpansionMin = 1 << 20;
+const requestExpansionMax = 8 << 20;
+
+/**
+ * Limits what the batches of one produce request may expand to, on topics whose rules make the gateway decompress them. That
+ * work cannot be interrupted, and 100 bytes could otherwise cost as much as 64 MiB.
+ */
+export class ExpansionBudget {
+  #spent = 0;
+
+  /** Returns an error if the batch's records must not be read. */
+  admit(batch: Uint8Array, { name, rules, batchSizeMax }: TopicRoute, work: RecordProcessor): Failure | undefined {
+    const codec = compressionIdOf(batch);
+    if (codec === 0 || !readsRecords(rules, codec)) return undefined;
+    if (this.#spent >= requestExpansionMax) return requestExpandsTooMuch;
+    const freeSize = batch.length * freeRatio;
+    const uncompressedSizeMax = Math.max(batchSizeMax, batchExpansionMin);
+    const sizeMax = Math.min(freeSize + uncompressedSizeMax, 64 << 20);
+    // As many as fit in an uncompressed batch, where a header takes at least two bytes.
+    const elementsMax = Math.floor(uncompressedSizeMax / 2);
+    const cost = work.scanCost(batch, sizeMax, elementsMax);
+    this.#spent += cost === undefined ? requestExpansionMax : Math.max(0, cost - freeSize);
+    if (cost !== undefined) return undefined;
+    const message = `a batch of ${batch.length} bytes for ${name} may decompress to at most ${sizeMax} bytes, and hold at most ${elementsMax} records and headers; send smaller batches, or raise max.message.bytes`;
+    return { error: 'batch-too-large', message };
+  }
+}
+
+const requestExpandsTooMuch: Failure = {
+  error: 'overloaded',
+  message: `the request's earlier batches expanded by more than ${requestExpansionMax} bytes: this one was not stored; send it again`,
+};
+
+function readsRecords({ needsKeys, timestampBeforeMaxMs, schemaIds, compression }: ProduceRules, codec: number): boolean {
+  const recompresses = compression !== undefined && compression.id !== codec;
+  return needsKeys || timestampBeforeMaxMs !== Number.POSITIVE_INFINITY || schemaIds !== undefined || recompresses;
+}
 
 /** Returns an error if a record has no key on a compacted topic, or has too old a timestamp. */
 export function validateRecords(

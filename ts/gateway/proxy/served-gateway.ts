@@ -180,7 +180,7 @@ export class ServedGateway {
       this.#ports.groupRouting.serve(call, respondIfSendable);
     else if (call.method === 'commitOffsets' || call.method === 'fetchOffsets')
       this.#ports.groupOffsets.serve(call, respondIfSendable);
-    else if (call.method === 'find') forward((port, done) => port.find(handle, call.timestampMs, done, call.isolation));
+    else if (call.method === 'find') routed.calls.find(handle, call.timestampMs, call.isolation, respond);
     else if (call.method === 'epochEnd') forward((port, done) => port.epochEnd(handle, call.epoch, done));
     else if (call.method === 'describe') forward((port, done) => port.describe(handle, done));
     else if (call.method === 'raiseLogStart') forward((port, done) => port.raiseLogStart(handle, call.to, done));

@@ -117,6 +117,11 @@ export interface Addon {
   /** Cleans a plan and leaves the result for its swap. Blocks until then. `hash_key` must be 16 random bytes. */
   runCleaning(planId: number, limits: PassLimits, hashKey: Uint8Array): PassReport
   /**
+   * Returns what it costs to read a batch's records, in bytes, or -1 as soon as they exceed `size_max` bytes when decompressed or
+   * number more than `elements_max` with their headers.
+   */
+  scanCost(batch: Uint8Array, sizeMax: number, elementsMax: number): number
+  /**
    * Starts the client side of a session if `server_name` is given, and otherwise a server side that requires a certificate.
    * Returns an error message on failure.
    */

@@ -127,6 +127,11 @@ export function compressionOf(batch: Uint8Array): CompressionName | undefined {
   return compressions[(batch[layout.attributes + 1] ?? 7) & 7];
 }
 
+/** Reads the codec's ID from unvalidated bytes. It is 0 for an uncompressed batch. */
+export function compressionIdOf(batch: Uint8Array): number {
+  return (batch[layout.attributes + 1] ?? 0) & 7;
+}
+
 /** Reads the transactional flag from unvalidated bytes. */
 export function isTransactionalBatch(batch: Uint8Array): boolean {
   const isFlagSet = ((batch[layout.attributes + 1] ?? 0) & attributeBits.transactional) !== 0;

@@ -319,3 +319,31 @@ fn a_half_sent_response_ends_its_connection_once_the_replaced_files_are_deleted(
     }
     assert!(client.has_ended() && fixture.closed == 1);
 }
+
+#[test]
+fn requests_that_cost_more_than_their_partitions_explain_take_the_slow_path() {
+    let batch = batch_of(0, 100);
+    let head = Frame::request(0, 8, 1).i16(-1).i16(-1).i32(1000).i32(1001).text("t").i32(1).i32(0).bytes(&batch);
+    let empty_topics = (0..1000).fold(head, |frame, _| frame.text("t").i32(0)).0;
+    let mut long_rack = fetch(1, DEFAULT_FETCH, "t", &[(0, 0)]);
+    long_rack.truncate(long_rack.len() - 2);
+    let long_rack = Frame(long_rack).text(&"r".repeat(2000)).0;
+    for request in [empty_topics, long_rack, fetch(1, DEFAULT_FETCH, "t", &[(0, 0), (1, 0), (0, 0)])] {
+        let mut fixture = Fixture::standard(1);
+        let client = fixture.connect();
+        client.send(&request);
+        fixture.run_until(|fixture| fixture.js_frames.len() == 1);
+        assert_eq!(fixture.fast_path.counters.requests, 0);
+    }
+}
+
+#[test]
+fn connection_that_pipelines_wide_fetches_leaves_the_fast_path() {
+    let mut fixture = Fixture::seeded(1).with_topic(257, small_log());
+    let mut client = fixture.connect();
+    let offsets: Vec<(i32, i64)> = (0..257).map(|index| (index, 0)).collect();
+    (0..2).for_each(|id| client.send(&fetch(id, FetchOptions { wait_ms: 100_000, ..DEFAULT_FETCH }, "t", &offsets)));
+    fixture.await_response(&mut client);
+    fixture.run_until(|fixture| fixture.js_frames.len() == 1);
+    assert_eq!(fixture.fast_path.counters.requests, 1);
+}

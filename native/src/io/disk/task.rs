@@ -9,6 +9,7 @@
 //! Tasks are independent of each other. Within a task, `call` awaits one operation and `all` awaits many concurrently. There
 //! is no waker: the completion token identifies the task to resume.
 
+use crate::io::os::affinity::unpin_from_core;
 use crate::io::{AlignedBuffer, FileId, Io, IoError, IoResult, Op, OpenMode, RawSlice, SyncMethod, Token, IOV_MAX};
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -17,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
+use std::thread::JoinHandle;
 
 type TaskId = u64;
 
@@ -29,6 +31,9 @@ struct Shared {
     results: HashMap<u64, IoResult<u64>>,
     operation_next: u64,
     running: TaskId,
+    /// The tasks in `Files::pause`, oldest first.
+    paused: Vec<TaskId>,
+    awaits_computations: bool,
 }
 
 /// A task's handle for file operations. Cheap to clone and confined to one thread.
@@ -51,6 +56,13 @@ impl<T> Tasks<T> {
     pub fn new(token_base: Token) -> Self {
         let shared = Rc::new(RefCell::new(Shared::default()));
         Self { shared, tasks: HashMap::new(), task_next: 0, token_base, finished: Vec::new() }
+    }
+
+    /// If set, `Files::compute` pauses once and then blocks, so that its timing does not depend on the other thread.
+    #[must_use]
+    pub fn awaiting_computations(self, awaits_computations: bool) -> Self {
+        self.shared.borrow_mut().awaits_computations = awaits_computations;
+        self
     }
 
     #[must_use]
@@ -82,6 +94,17 @@ impl<T> Tasks<T> {
         if let Some(task) = task {
             self.run(io, task);
         }
+    }
+
+    /// Whether `resume_paused` must be called soon, even if no operation completes.
+    #[must_use]
+    pub fn has_paused(&self) -> bool {
+        !self.shared.borrow().paused.is_empty()
+    }
+
+    pub fn resume_paused(&mut self, io: &mut dyn Io) {
+        let paused = std::mem::take(&mut self.shared.borrow_mut().paused);
+        paused.into_iter().for_each(|task| self.run(io, task));
     }
 
     pub fn take_finished(&mut self) -> Vec<T> {
@@ -166,6 +189,15 @@ impl Future for Group {
     }
 }
 
+/// A thread that is joined when its task is dropped, so that it cannot outlive the library.
+struct Computation<T>(Option<JoinHandle<T>>);
+
+impl<T> Drop for Computation<T> {
+    fn drop(&mut self) {
+        drop(self.0.take().map(JoinHandle::join));
+    }
+}
+
 /// The largest write that is always issued as a single system call, whatever the write method.
 const PART_SIZE: usize = 64 << 10;
 
@@ -175,6 +207,33 @@ const GROUP_MAX: usize = 64;
 impl Files {
     pub async fn call(&self, op: Op) -> IoResult<u64> {
         self.group(vec![op]).await.pop().expect("one operation yields one result")
+    }
+
+    /// Waits for the next `Tasks::resume_paused`.
+    pub async fn pause(&self) {
+        let task = self.shared.borrow().running;
+        self.shared.borrow_mut().paused.push(task);
+        let mut is_resumed = false;
+        std::future::poll_fn(|_| if std::mem::replace(&mut is_resumed, true) { Poll::Ready(()) } else { Poll::Pending }).await;
+    }
+
+    /// Runs a long computation on a new thread, or on this one if the system has no thread to spare. The caller limits how many
+    /// run at once.
+    pub async fn compute<T: Send + 'static>(&self, job: impl FnOnce() -> T + Clone + Send + 'static) -> T {
+        let copy = job.clone();
+        let spawned = std::thread::Builder::new().name("compute".to_owned()).spawn(move || {
+            unpin_from_core();
+            copy()
+        });
+        let Ok(thread) = spawned else { return job() };
+        let mut computation = Computation(Some(thread));
+        loop {
+            self.pause().await;
+            if let Some(thread) = computation.0.take_if(|thread| self.shared.borrow().awaits_computations || thread.is_finished())
+            {
+                return thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            }
+        }
     }
 
     fn group(&self, ops: Vec<Op>) -> Group {

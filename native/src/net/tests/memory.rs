@@ -33,40 +33,65 @@ fn partial_frames_that_fill_the_pool_all_complete_eventually() {
 }
 
 #[test]
-fn the_head_of_the_wait_queue_is_overtaken_a_bounded_number_of_times() {
-    let mut harness = Harness::new(1, NetSettings { in_flight_max: 1000, ..settings() }, UNITS);
-    // Unreleased small frames fill the main area, so large frames have to wait.
-    let (small, small_number) = harness.connected();
-    let large: Vec<_> = (0..3).map(|_| harness.connected()).collect();
-    for index in 0..56 {
-        small.write(&frame(&body(index, UNIT - 10)));
-        harness.tick_until(|harness| harness.frames_of(small_number) == index + 1);
-    }
-    let size = 8 * UNIT - 4;
-    large.iter().for_each(|(peer, _)| peer.write(&frame(&body(7, size))));
-    harness.ticks(300);
-    // One large frame gets the reserve and keeps it. The others wait while a stream of small frames reuses the chunks that
-    // are freed.
-    let mut kept = Vec::new();
-    for round in 0.. {
-        let is_large = |connection: u64| large.iter().any(|(_, number)| *number == connection);
-        kept.extend(harness.held.extract_if(.., |(connection, _)| is_large(*connection)));
-        if kept.len() == large.len() {
-            break;
-        }
-        small.write(&frame(&body(round, UNIT - 10)));
-        harness.finish_one();
+fn small_frames_are_delivered_while_announced_large_frames_hold_all_that_they_can() {
+    let mut harness = Harness::new(1, settings(), UNITS);
+    let stalled: Vec<_> = (0..12).map(|_| harness.connected()).collect();
+    for (peer, _) in &stalled {
+        peer.write(&frame(&body(1, 8 * UNIT - 4))[..2 * UNIT]);
         harness.ticks(20);
-        assert!(round < 400, "small frames overtake the large ones indefinitely");
     }
-    harness.held.extend(kept);
+    let (peer, number) = harness.connected();
+    for index in 0..200 {
+        peer.write(&frame(&body(index, UNIT - 10)));
+        harness.run_until(|harness| harness.frames_of(number) == index + 1);
+    }
+    assert!(harness.closed.is_empty() && harness.net.waiting_count() > 0);
+}
+
+#[test]
+fn a_large_frame_is_not_overtaken_by_a_later_one_that_is_not_small() {
+    let mut harness = Harness::new(1, settings(), UNITS);
+    let holders: Vec<_> = (0..7).map(|_| harness.connected()).collect();
+    // Five fit in the main area, the sixth gets the reserve, and the last one waits. The later frame would still fit.
+    for ((peer, _), units) in holders.iter().zip([8, 8, 8, 8, 4, 8, 8]) {
+        peer.write(&frame(&body(1, units * UNIT - 4))[..2 * UNIT]);
+        harness.ticks(50);
+    }
+    assert_eq!(harness.net.waiting_count(), 1);
+    let (peer, number) = harness.connected();
+    peer.write(&frame(&body(2, 2 * UNIT - 4)));
+    harness.ticks(100);
+    assert_eq!((harness.frames_of(number), harness.net.waiting_count()), (0, 2));
+}
+
+#[test]
+fn unreleased_frames_of_one_connection_take_at_most_half_of_the_pool() {
+    let mut harness = Harness::new(1, NetSettings { in_flight_max: 1000, ..settings() }, UNITS);
+    let (peer, number) = harness.connected();
+    (0..100).for_each(|index| peer.write(&frame(&body(index, UNIT - 4))));
+    harness.ticks(1000);
+    assert!(harness.net.pool().used() <= (28 + 8) * UNIT, "{} bytes", harness.net.pool().used());
+    harness.run_until(|harness| harness.frames_of(number) == 100);
+}
+
+#[test]
+fn a_frame_that_was_only_announced_is_closed_after_a_second_if_others_wait() {
+    let mut harness = Harness::new(3, settings(), UNITS);
+    let stalled: Vec<_> = (0..8).map(|_| harness.connected()).collect();
+    stalled.iter().for_each(|(peer, _)| peer.write(&frame(&body(1, 8 * UNIT - 4))[..2 * UNIT]));
+    harness.ticks(300);
+    let (peer, number) = harness.connected();
+    peer.write(&frame(&body(9, 8 * UNIT - 4)));
+    harness.ticks(300);
+    harness.now_ms += 1100;
+    harness.run_until(|harness| harness.frames_of(number) == 1);
 }
 
 #[test]
 fn a_stalled_peer_is_closed_when_others_wait_for_its_memory() {
     let mut harness = Harness::new(3, NetSettings { slow_frame_ms: 1000, ..settings() }, UNITS);
     let size = 8 * UNIT - 4;
-    // Seven connections fill the main area and one the reserve, and then their peers stall.
+    // The connections fill the main area and the reserve, and then their peers stall.
     let stalled: Vec<_> = (0..8).map(|_| harness.connected()).collect();
     for (peer, _) in &stalled {
         peer.write(&frame(&body(1, size))[..2 * UNIT]);
@@ -96,9 +121,9 @@ fn successive_stalled_peers_each_time_out() {
     let (peer, number) = harness.connected();
     peer.write(&frame(&body(9, size)));
     harness.ticks(300);
-    // Seven have their buffers and all others have one chunk. No connection starts waiting later, which would schedule a new
+    // Six have their buffers and all others have one chunk. No connection starts waiting later, which would schedule a new
     // timeout check by itself.
-    assert_eq!(harness.net.waiting_count(), 8);
+    assert_eq!(harness.net.waiting_count(), 9);
     while harness.frames_of(number) == 0 {
         harness.now_ms = harness.net.deadline_ms().expect("a deadline is set while connections wait");
         assert!(harness.now_ms <= 4000, "{} closed, {} waiting", harness.closed.len(), harness.net.waiting_count());

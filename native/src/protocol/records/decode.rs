@@ -50,6 +50,16 @@ pub enum RecordError {
     TrailingBytes {
         count: usize,
     },
+    /// The batch has more records and headers than the caller's limit.
+    TooManyElements,
+}
+
+impl RecordError {
+    /// Whether decoding stopped at one of the caller's limits.
+    #[must_use]
+    pub fn is_too_large(&self) -> bool {
+        matches!(self, Self::TooManyElements | Self::Compression(CompressionError::TooLarge { .. }))
+    }
 }
 
 impl From<BatchError> for RecordError {
@@ -78,6 +88,7 @@ impl fmt::Display for RecordError {
             Self::OffsetDelta { index, delta } => write!(f, "record {index} has invalid offset delta {delta}"),
             Self::Timestamp { index } => write!(f, "timestamp of record {index} overflows"),
             Self::TrailingBytes { count } => write!(f, "batch has {count} trailing bytes after its last record"),
+            Self::TooManyElements => write!(f, "batch has too many records and headers"),
         }
     }
 }
@@ -248,11 +259,14 @@ pub(super) struct RecordParser {
     /// The index of the next record.
     pub index: i32,
     last_delta: i32,
+    /// The records and headers parsed so far, and the limit on their number.
+    pub elements_count: usize,
+    pub elements_max: usize,
 }
 
 impl RecordParser {
     pub fn new(header: BatchHeader) -> Self {
-        Self { header, index: 0, last_delta: -1 }
+        Self { header, index: 0, last_delta: -1, elements_count: 0, elements_max: usize::MAX }
     }
 
     pub fn expects_more(&self) -> bool {
@@ -271,7 +285,13 @@ impl RecordParser {
         let (timestamp_delta, delta) = (self.complete(body.varlong())?, self.complete(body.varint())?);
         let timestamp = self.timestamp(timestamp_delta)?;
         let (key, value) = (self.nullable(body)?, self.nullable(body)?);
-        for _ in 0..self.length(body)? {
+        let headers_count = self.length(body)?;
+        if headers_count >= self.elements_max - self.elements_count {
+            return Err(RecordError::TooManyElements);
+        }
+        self.elements_count += 1;
+        for _ in 0..headers_count {
+            self.elements_count += 1;
             let name_size = self.length(body)?;
             on_header(self.complete(body.bytes(name_size))?, self.nullable(body)?);
         }

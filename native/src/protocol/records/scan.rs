@@ -8,6 +8,10 @@ use super::varint::{take_varint, take_varlong};
 
 /// The broker does not decompress a batch's records beyond this size. It bounds the time that one batch can take.
 pub const DECOMPRESSED_SIZE_MAX: usize = 64 << 20;
+/// A shard's own thread does not decompress a batch beyond this size, which takes it a few milliseconds at worst.
+pub const INLINE_SIZE_MAX: usize = 1 << 20;
+/// Parsing a record or a header takes about as long as decompressing this many bytes. An empty header has only two.
+const ELEMENT_COST: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordSummary {
@@ -35,6 +39,22 @@ impl<'batch> RecordScanner<'batch> {
         Ok(Self { parser: RecordParser::new(header), stream })
     }
 
+    /// Like `new`, for a compressed batch that is scanned on a shard's own thread. `size_max` also limits the cost of its records
+    /// and headers.
+    ///
+    /// # Errors
+    /// As for `new`.
+    pub fn inline(batch: &'batch [u8], size_max: usize) -> Result<Self, RecordError> {
+        Self::new(batch, size_max).map(|scanner| scanner.with_elements_max(size_max / ELEMENT_COST))
+    }
+
+    /// Limits the number of records and headers.
+    #[must_use]
+    pub fn with_elements_max(mut self, elements_max: usize) -> Self {
+        self.parser.elements_max = elements_max;
+        self
+    }
+
     /// Checks that the batch holds exactly the records that its header declares, each well-formed and in offset order.
     ///
     /// # Errors
@@ -53,16 +73,19 @@ impl<'batch> RecordScanner<'batch> {
         self.stream.error.take().map_or(found, |error| Err(error.into()))
     }
 
-    /// Bytes of records decompressed so far.
-    #[must_use]
-    pub fn decompressed_size(&self) -> usize {
-        self.stream.chunks.size()
+    /// Decompresses the rest of the batch without parsing it.
+    ///
+    /// # Errors
+    /// The stream is corrupt or too large.
+    pub fn skip_rest(&mut self) -> Result<(), RecordError> {
+        self.stream.skip_to_end();
+        self.stream.error.take().map_or(Ok(()), |error| Err(error.into()))
     }
 
-    /// See `Decompressor::discarded_size`.
+    /// The work done so far, also by a scan that failed: the bytes decompressed, and `ELEMENT_COST` for each record and header.
     #[must_use]
-    pub fn discarded_size(&self) -> usize {
-        self.stream.chunks.discarded_size()
+    pub fn cost(&self) -> usize {
+        self.stream.chunks.size() + self.stream.chunks.discarded_size() + self.parser.elements_count * ELEMENT_COST
     }
 
     fn find_in_stream(&mut self, is_match: impl Fn(&RecordSummary) -> bool) -> Result<Option<RecordSummary>, RecordError> {
@@ -271,8 +294,15 @@ mod tests {
             let batch = records(1, 1 << 20).compression(*compression).finish();
             let mut scanner = RecordScanner::new(&batch, 200_000).unwrap();
             assert_eq!(scanner.validate(), Err(CompressionError::TooLarge { size_max: 200_000 }.into()));
-            assert!(scanner.decompressed_size() <= 200_000);
+            assert!(scanner.stream.chunks.size() <= 200_000);
         }
+    }
+
+    #[test]
+    fn counts_records_and_headers_and_stops_at_their_limit() {
+        let batch = records(10, 1).compression(Compression::Zstd).finish();
+        let validate = |elements_max| RecordScanner::new(&batch, 1000).unwrap().with_elements_max(elements_max).validate();
+        assert_eq!([20, 19, 0].map(validate), [Ok(()), Err(RecordError::TooManyElements), Err(RecordError::TooManyElements)]);
     }
 
     proptest! {

@@ -1,30 +1,67 @@
 //! Validates the records of producers' batches, and shares the shard thread's time between partitions while doing so
-//! (docs/decisions/0048-records-are-validated-on-produce.md).
+//! (docs/decisions/0139-bytes-and-records-are-bounded.md).
 //!
-//! A 2 KB batch can decompress to 64 MiB, and one request can carry thousands of them. Two limits apply to compressed batches:
+//! A 2 KB batch can decompress to 64 MiB, and one request can carry thousands of them. Three limits apply to compressed batches:
 //!
+//! - The shard thread decompresses at most `INLINE_SIZE_MAX` of a batch, and parses at most 65,536 records and headers.
+//!   Larger batches are validated on another thread, one at a time.
 //! - The expansion budget. A batch may expand to `FREE_RATIO` times its size, but bytes beyond that come out of a budget that
 //!   grows with each tick. It lets ordinary batches overtake decompression bombs.
 //! - The work limit, `StoreConfig::decompression_size_per_tick`. It counts all input and output bytes, because a full 64 MiB
 //!   ring can expand to 1 GiB without touching the budget.
 //!
-//! A batch that meets either limit waits at the front of its partition's queue, and the waiting partitions take turns. Appends
-//! to other partitions, reads and acknowledgements go on in between.
+//! A batch that meets a limit waits at the front of its partition's queue, and the waiting partitions take turns. Appends to
+//! other partitions, reads and acknowledgements go on in between.
 
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
-use crate::protocol::records::compression::{check_java_compatible, Compression, CompressionError};
-use crate::protocol::records::decode::RecordError;
-use crate::protocol::records::scan::{RecordScanner, DECOMPRESSED_SIZE_MAX};
+use crate::protocol::records::compression::{check_java_compatible, Compression};
+use crate::protocol::records::decode::{split_payload, RecordError};
+use crate::protocol::records::scan::{RecordScanner, DECOMPRESSED_SIZE_MAX, INLINE_SIZE_MAX};
+use crate::storage::environment::Environment;
+use crate::storage::partitions::Partitions;
+use crate::storage::TaskResult;
+use rustc_hash::FxHashSet;
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 const FREE_RATIO: usize = 16;
-const BUDGET_PER_TICK: i64 = 4 << 20;
+const BUDGET_PER_TICK: i64 = 1 << 20;
+/// How long after a bomb on the other thread the batches that wait for that thread are presumed to be bombs too.
+const SUSPICION_MS: u64 = 10_000;
 
 pub(super) enum Verdict {
     Valid,
     Invalid(RecordError),
-    /// A limit was reached. `next_deferred` returns the partition when it is its turn.
+    /// A limit was reached. The partition is retried when it is its turn.
     Deferred,
+}
+
+/// The result of validating a batch on the other thread.
+pub struct ValidatedBatch {
+    pub(super) partition: u32,
+    batch: Arc<[u8]>,
+    result: Result<(), RecordError>,
+    cost: usize,
+}
+
+/// Partitions that wait for something, oldest first, without duplicates.
+#[derive(Default)]
+struct PartitionQueue {
+    order: VecDeque<u32>,
+    members: FxHashSet<u32>,
+}
+
+impl PartitionQueue {
+    fn defer(&mut self, partition: u32) -> Verdict {
+        if self.members.insert(partition) {
+            self.order.push_back(partition);
+        }
+        Verdict::Deferred
+    }
+
+    fn pop(&mut self) -> Option<u32> {
+        self.order.pop_front().inspect(|partition| _ = self.members.remove(partition))
+    }
 }
 
 #[derive(Default)]
@@ -34,10 +71,15 @@ pub(super) struct RecordValidator {
     /// Input and output bytes of decompression since the tick began. The last batch can take it beyond `work_max`.
     work: usize,
     work_max: usize,
-    /// Partitions whose first waiting append needs the expansion budget, oldest first, without duplicates.
-    awaiting_budget: VecDeque<u32>,
-    /// The same for the work limit. The queues are separate so that ordinary batches do not wait until bombs are paid off.
-    awaiting_tick: VecDeque<u32>,
+    /// The queues are separate so that ordinary batches do not wait until bombs are paid off.
+    awaiting_budget: PartitionQueue,
+    awaiting_tick: PartitionQueue,
+    awaiting_thread: PartitionQueue,
+    /// The partition whose first waiting batch is being validated on the other thread.
+    on_thread: Option<u32>,
+    /// That thread's last result, until the partition is retried.
+    validated: Option<ValidatedBatch>,
+    suspects_until_ms: u64,
 }
 
 impl RecordValidator {
@@ -48,36 +90,35 @@ impl RecordValidator {
 
     /// Validates the records of a batch whose header and CRC are valid.
     pub fn validate(&mut self, partition: u32, header: &BatchHeader, batch: &[u8]) -> Verdict {
-        let result = match Compression::from_id(header.attributes.compression_id()) {
+        // The bytes are compared, because the partition's first waiting batch may have changed meanwhile.
+        let validated = self.validated.take_if(|validated| validated.partition == partition && *validated.batch == *batch);
+        let result = match (validated, Compression::from_id(header.attributes.compression_id())) {
+            (Some(validated), _) => validated.result,
             // The scanner rejects an unknown codec.
-            Some(Compression::None) | None => RecordScanner::new(batch, 0).and_then(|mut scanner| scanner.validate()),
-            Some(_) if self.is_at_work_limit() => return defer(&mut self.awaiting_tick, partition),
-            Some(compression) => {
-                let free_size = (batch.len() * FREE_RATIO).min(DECOMPRESSED_SIZE_MAX);
-                let size_max = if self.has_budget() { DECOMPRESSED_SIZE_MAX } else { free_size };
-                match self.validate_compressed(compression, batch, size_max) {
-                    Err(RecordError::Compression(CompressionError::TooLarge { .. })) if size_max < DECOMPRESSED_SIZE_MAX => {
-                        return defer(&mut self.awaiting_budget, partition);
-                    }
-                    result => result,
+            (None, Some(Compression::None) | None) => RecordScanner::new(batch, 0).and_then(|mut scanner| scanner.validate()),
+            _ if batch.len() > INLINE_SIZE_MAX => return self.awaiting_thread.defer(partition),
+            _ if self.is_at_work_limit() => return self.awaiting_tick.defer(partition),
+            _ => {
+                let free_size = batch.len() * FREE_RATIO;
+                let size_max = if self.has_budget() { INLINE_SIZE_MAX } else { free_size.min(INLINE_SIZE_MAX) };
+                let (result, cost) = validate_compressed(batch, RecordScanner::inline(batch, size_max));
+                self.spent += cost.saturating_sub(free_size) as i64;
+                self.work += batch.len() + cost;
+                let is_too_large = result.as_ref().is_err_and(RecordError::is_too_large);
+                if is_too_large && size_max == INLINE_SIZE_MAX {
+                    return self.awaiting_thread.defer(partition);
                 }
+                // A small batch can also fail after a whole zstd block, and then has to wait for the budget just the same.
+                if is_too_large || (size_max < INLINE_SIZE_MAX && result.is_err() && cost > free_size) {
+                    return self.awaiting_budget.defer(partition);
+                }
+                result
             }
         };
         match result {
             Ok(()) => Verdict::Valid,
             Err(error) => Verdict::Invalid(error),
         }
-    }
-
-    /// Charges the decompression to both limits, whether or not it succeeds.
-    fn validate_compressed(&mut self, compression: Compression, batch: &[u8], size_max: usize) -> Result<(), RecordError> {
-        check_java_compatible(compression, &batch[HEADER_SIZE..])?;
-        let mut scanner = RecordScanner::new(batch, size_max)?;
-        let result = scanner.validate();
-        let output_size = scanner.decompressed_size() + scanner.discarded_size();
-        self.spent += output_size.saturating_sub(batch.len() * FREE_RATIO) as i64;
-        self.work += batch.len() + output_size;
-        result
     }
 
     pub fn begin_tick(&mut self) {
@@ -91,15 +132,46 @@ impl RecordValidator {
         if self.is_at_work_limit() {
             return None;
         }
-        let within_budget = if self.has_budget() { self.awaiting_budget.pop_front() } else { None };
-        within_budget.or_else(|| self.awaiting_tick.pop_front())
+        let within_budget = if self.has_budget() { self.awaiting_budget.pop() } else { None };
+        within_budget.or_else(|| self.awaiting_tick.pop())
     }
 
+    /// Hands a copy of the next partition's first waiting batch to the other thread, unless that is busy.
+    pub fn start_thread(&mut self, env: &mut Environment, partitions: &Partitions) {
+        while self.on_thread.is_none() {
+            let Some(partition) = self.awaiting_thread.pop() else { return };
+            let Some(append) = partitions.get(partition).and_then(|state| state.waiting.front()) else { continue };
+            self.on_thread = Some(partition);
+            let batch: Arc<[u8]> = append.slice.bytes().into();
+            let validate = move || {
+                let (result, cost) = validate_compressed(&batch, RecordScanner::new(&batch, DECOMPRESSED_SIZE_MAX));
+                ValidatedBatch { partition, batch, result, cost }
+            };
+            let files = env.files();
+            env.spawn(async move { TaskResult::Validated(files.compute(validate).await) });
+        }
+    }
+
+    pub fn on_validated(&mut self, validated: ValidatedBatch, now_ms: u64) {
+        if validated.cost > validated.batch.len() * FREE_RATIO {
+            self.suspects_until_ms = now_ms + SUSPICION_MS;
+        }
+        (self.on_thread, self.validated) = (None, Some(validated));
+    }
+
+    /// Whether the partition waits because of batches that expand more than `FREE_RATIO` times.
+    pub fn is_delayed_by_bombs(&self, partition: u32, now_ms: u64) -> bool {
+        let needs_thread = self.on_thread == Some(partition) || self.awaiting_thread.members.contains(&partition);
+        self.awaiting_budget.members.contains(&partition) || (needs_thread && now_ms < self.suspects_until_ms)
+    }
+
+    /// Whether the next tick can make progress.
     pub fn has_deferred(&self) -> bool {
-        !self.awaiting_budget.is_empty() || !self.awaiting_tick.is_empty()
+        let can_start_thread = self.on_thread.is_none() && !self.awaiting_thread.order.is_empty();
+        can_start_thread || !self.awaiting_budget.order.is_empty() || !self.awaiting_tick.order.is_empty()
     }
 
-    pub fn is_at_work_limit(&self) -> bool {
+    fn is_at_work_limit(&self) -> bool {
         self.work >= self.work_max
     }
 
@@ -108,9 +180,14 @@ impl RecordValidator {
     }
 }
 
-fn defer(queue: &mut VecDeque<u32>, partition: u32) -> Verdict {
-    if !queue.contains(&partition) {
-        queue.push_back(partition);
-    }
-    Verdict::Deferred
+/// Also returns the cost of the scan, whether or not the batch is valid.
+fn validate_compressed(batch: &[u8], scanner: Result<RecordScanner, RecordError>) -> (Result<(), RecordError>, usize) {
+    let mut cost = 0;
+    let result = scanner.and_then(|mut scanner| {
+        check_java_compatible(split_payload(batch)?.1, &batch[HEADER_SIZE..])?;
+        let result = scanner.validate();
+        cost = scanner.cost();
+        result
+    });
+    (result, cost)
 }

@@ -67,7 +67,13 @@ fn record_rejection(env: &Environment, state: &mut Partition, append: &PendingAp
         return;
     };
     match error {
-        NoSpace | OutOfFiles | NotLeader | NotEnoughReplicas | TooManyTransactions | Damaged => {
+        NoSpace
+        | OutOfFiles
+        | NotLeader
+        | NotEnoughReplicas
+        | TooManyTransactions
+        | Damaged
+        | AppendError::DecompressionBacklog => {
             state.rejected_batches.record((producer_id, producer_epoch), base_sequence, env.now.monotonic_ms);
         }
         PrematureSequence { .. } => state.rejected_batches.count_premature(producer_id),

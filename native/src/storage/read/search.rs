@@ -7,7 +7,8 @@ use super::{Context, ReadTaskResult};
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId};
 use crate::protocol::records::batch::BatchHeader;
-use crate::protocol::records::scan::{RecordScanner, DECOMPRESSED_SIZE_MAX};
+use crate::protocol::records::decode::RecordError;
+use crate::protocol::records::scan::{RecordScanner, RecordSummary, DECOMPRESSED_SIZE_MAX, INLINE_SIZE_MAX};
 use crate::storage::environment::Environment;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
@@ -18,6 +19,9 @@ use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
 use crate::storage::segments::written_part;
 use crate::storage::types::{BatchOffsets, FilePosition, Generation, Offset, RequestId};
 use crate::storage::{Event, ReadError, TaskResult, TimestampMatch, Waiter};
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Search {
@@ -105,9 +109,9 @@ pub fn scan_segment(cx: &mut Context<'_>, search: Search, key: FileKey, file: Fi
         |_| false,
         move |index| start_at_timestamp(index, segment, timestamp, log_start),
     );
-    let files = cx.env.files();
+    let (files, is_on_thread) = (cx.env.files(), Rc::clone(&cx.env.is_search_on_thread));
     cx.env.spawn(async move {
-        let scan = async |start| find_in_segment(&files, file, segment, start, wanted).await;
+        let scan = async |start| find_in_segment(&files, &is_on_thread, file, segment, start, wanted).await;
         let (result, index) = lookup.run(&files, file, segment, scan).await;
         TaskResult::Read(ReadTaskResult::Searched { key, search, index, result })
     });
@@ -154,6 +158,7 @@ fn next_segment<'a>(state: &'a Partition, search: &Search) -> Option<&'a Segment
 
 async fn find_in_segment(
     files: &Files,
+    is_on_thread: &Cell<bool>,
     file: FileId,
     segment: SegmentFile,
     mut start: WalkStart,
@@ -167,7 +172,7 @@ async fn find_in_segment(
         if !walk::is_batch_valid(bytes, &header) {
             return Err(ReadError::Corrupt { offset: header.base(), segment: segment.base, position });
         }
-        let found = find_record(bytes, &header, wanted);
+        let found = find_record(files, is_on_thread, bytes, &header, wanted).await;
         if found.is_some() {
             return Ok(found);
         }
@@ -201,7 +206,9 @@ async fn find_batch(
 
 /// The first matching record of the batch. Falls back to the batch's start if its records cannot be decoded or are older
 /// than its header claims. Returns `None` if the matching records are below the log start, or compaction removed them.
-fn find_record(
+async fn find_record(
+    files: &Files,
+    is_on_thread: &Cell<bool>,
     bytes: &[u8],
     header: &BatchHeader,
     SearchTarget { timestamp, log_start, .. }: SearchTarget,
@@ -215,16 +222,19 @@ fn find_record(
     if header.attributes.is_log_append_time() && header.has_all_records() {
         return fallback;
     }
-    match first_matching_record(bytes, timestamp, log_start) {
-        Some(Some((offset, timestamp))) => found(Offset(offset as u64), timestamp),
-        Some(None) if base < log_start || !header.has_all_records() => None,
+    let is_match = move |record: &RecordSummary| record.timestamp >= timestamp && record.offset as u64 >= log_start.0;
+    let mut result = RecordScanner::inline(bytes, INLINE_SIZE_MAX).and_then(|mut scanner| scanner.find(is_match));
+    if result.as_ref().is_err_and(RecordError::is_too_large) {
+        while is_on_thread.replace(true) {
+            files.pause().await;
+        }
+        let batch: Arc<[u8]> = bytes.into();
+        result = files.compute(move || RecordScanner::new(&batch, DECOMPRESSED_SIZE_MAX)?.find(is_match)).await;
+        is_on_thread.set(false);
+    }
+    match result {
+        Ok(Some(record)) => found(Offset(record.offset as u64), record.timestamp),
+        Ok(None) if base < log_start || !header.has_all_records() => None,
         _ => fallback,
     }
-}
-
-/// The offset and timestamp of the first matching record, if any. The outer `None` means the records cannot be decoded.
-fn first_matching_record(batch: &[u8], timestamp: i64, log_start: Offset) -> Option<Option<(i64, i64)>> {
-    let mut scanner = RecordScanner::new(batch, DECOMPRESSED_SIZE_MAX).ok()?;
-    let found = scanner.find(|record| record.timestamp >= timestamp && record.offset as u64 >= log_start.0).ok()?;
-    Some(found.map(|record| (record.offset, record.timestamp)))
 }

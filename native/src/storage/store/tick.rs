@@ -135,6 +135,7 @@ impl Store {
     }
 
     fn dispatch(&mut self, completions: &mut Vec<Completion>) {
+        self.env.tasks.resume_paused(self.env.io.as_mut());
         for Completion { token, result } in completions.drain(..) {
             match token >> KIND_SHIFT << KIND_SHIFT {
                 JOURNAL => self.journal.complete(self.env.io.as_mut(), token, result),
@@ -184,6 +185,7 @@ impl Store {
             TaskResult::Created { request_id, partitions, result } => {
                 self.with_ops(|_, cx| created(cx, request_id, &partitions, result))
             }
+            TaskResult::Validated(validated) => self.with_appends(|appends, cx| appends.on_validated(cx, validated)),
             TaskResult::Read(result) => self.with_reads(|reads, cx| reads.on_task_done(cx, result)),
             TaskResult::Repair(step) => {
                 let result = self.with_ops(|_, cx| repair::on_finished(cx, step));
@@ -406,7 +408,8 @@ impl Store {
         let replicas = roles::deadline_ms(&self.env);
         let (files, cleaning) = (self.segments.deadline_ms(&self.env), self.cleaning.deadline_ms());
         let reads = self.reads.deadline_ms(&self.env);
-        [write, commit_marker, checkpoint, deferred, replicas, files, cleaning, reads].into_iter().flatten().min()
+        let paused = self.env.tasks.has_paused().then_some(self.env.now.monotonic_ms + 1);
+        [write, commit_marker, checkpoint, deferred, replicas, files, cleaning, reads, paused].into_iter().flatten().min()
     }
 
     /// Shutdown does not wait for disk space or file descriptors. It fails instead, and the next start replays the journal.

@@ -196,7 +196,7 @@ impl Harness {
         let mut lock = (self.io_factory)();
         let recovered = recover(lock.as_mut(), &options, &self.catalog)?;
         let mut lock = Some(lock);
-        let config = StoreConfig { checks_invariants: true, ..self.config };
+        let config = StoreConfig { checks_invariants: true, awaits_computations: true, ..self.config };
         let mut shards = Vec::new();
         for shard in recovered.shards {
             let mut store = Store::open((self.io_factory)(), config, shard, self.now())

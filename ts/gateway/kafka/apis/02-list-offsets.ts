@@ -87,7 +87,7 @@ function findByTime(
   isolation: Isolation,
   done: (found: Result<FoundOffset | undefined, Failure>) => void,
 ) {
-  calls.call<FoundOffset | undefined>((port, respond) => port.find(route.handle, timestampMs, respond, isolation), done);
+  calls.find(route.handle, timestampMs, isolation, done);
 }
 
 function describe({ calls, route }: RoutedPartition, done: (result: Result<PartitionDescription, Failure>) => void): void {

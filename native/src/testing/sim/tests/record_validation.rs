@@ -98,12 +98,12 @@ fn decompression_bombs_take_turns_and_ordinary_batches_overtake_them() {
     fixture.create(id(3), small_log());
     (1..=3).for_each(|number| _ = fixture.append(id(number), &batch_of(0, 10)));
     fixture.run_until_idle();
-    let (first, second) = (bomb(1, 5 << 20), bomb(2, 5 << 20));
+    let (first, second) = (bomb(1, 700 << 10), bomb(2, 700 << 10));
     (0..4).for_each(|_| _ = fixture.submit(id(1), &first));
     let last = fixture.submit(id(1), &batch_of(3, 10));
     fixture.submit(id(2), &second);
     fixture.submit(id(3), &builder_of(4, 100).compression(Compression::Zstd).finish());
-    assert_eq!([(); 3].map(|()| ends_after_tick(&mut fixture)), [[2, 1, 2], [3, 1, 2], [3, 2, 2]]);
+    assert_eq!([(); 3].map(|()| ends_after_tick(&mut fixture)), [[3, 1, 2], [4, 1, 2], [4, 2, 2]]);
     assert!(matches!(fixture.await_response(last), Response::Appended(ack) if ack.base.0 == 5), "the partition keeps its order");
 }
 
@@ -171,13 +171,44 @@ fn ordinary_compressed_batches_take_turns_at_the_work_limit_and_keep_their_order
 }
 
 #[test]
-fn ring_is_read_one_group_per_tick_at_the_work_limit_and_can_still_be_drained() {
+fn uncompressed_batches_overtake_any_number_that_wait_at_the_work_limit() {
     let mut fixture = with_small_work_limit();
-    (0..8).for_each(|content| _ = fixture.submit(id(1), &ordinary(content)));
+    (0..60).for_each(|content| _ = fixture.submit(id(1), &ordinary(content)));
     (0..60).for_each(|content| _ = fixture.submit(id(2), &batch_of(content, 10)));
-    assert_eq!([(); 2].map(|()| ends_after_tick(&mut fixture)), [[3, 9, 1], [5, 25, 1]]);
-    fixture.store().read_all_rings();
-    assert_eq!([1, 2].map(|number| fixture.partition(id(number)).end.0), [5, 61]);
+    assert_eq!([(); 2].map(|()| ends_after_tick(&mut fixture)), [[3, 61, 1], [5, 61, 1]]);
+}
+
+#[test]
+fn batches_beyond_the_inline_size_are_validated_on_another_thread_in_turns() {
+    let mut fixture = with_small_work_limit();
+    let first = [1, 2].map(|content| fixture.submit(id(1), &bomb(content, 2 << 20)));
+    let invalid =
+        fixture.submit(id(1), &forged(&batch_of(3, 2 << 20), Compression::Zstd, |records| *records.last_mut().unwrap() = 2));
+    let last = fixture.submit(id(1), &batch_of(4, 10));
+    fixture.submit(id(2), &bomb(5, 2 << 20));
+    fixture.submit(id(3), &batch_of(6, 10));
+    assert_eq!(ends_after_tick(&mut fixture), [1, 1, 2]);
+    assert!(fixture.run_until(|fixture| fixture.partition(id(2)).end.0 == 2));
+    assert!(fixture.response(invalid).is_none(), "the second partition does not wait for all batches of the first");
+    assert!(matches!(fixture.await_response(invalid), Response::Rejected(AppendError::Records(_))));
+    for (request_id, base) in [(first[0], 1), (first[1], 2), (last, 3)] {
+        assert!(matches!(fixture.await_response(request_id), Response::Appended(ack) if ack.base.0 == base));
+    }
+}
+
+#[test]
+fn appends_behind_bombs_are_rejected_before_they_fill_the_ring() {
+    for size in [1000 << 10, 2 << 20] {
+        let mut fixture = Fixture::with_partition(1, small_log());
+        fixture.append(id(1), &bomb(1, size));
+        fixture.run_until_idle();
+        (0..4).for_each(|_| _ = fixture.submit(id(1), &bomb(2, size)));
+        // The ring has 128 KiB.
+        let last = (0..20).map(|content| fixture.submit(id(1), &batch_of(content, 4000))).max().unwrap();
+        fixture.run_until_idle();
+        assert!(matches!(fixture.response(last), Some(Response::Rejected(AppendError::DecompressionBacklog))), "{size}");
+        fixture.append(id(1), &bomb(3, size));
+    }
 }
 
 #[test]
@@ -193,7 +224,7 @@ fn failed_decompression_counts_towards_the_work_limit() {
 #[test]
 fn batch_deferred_by_the_work_limit_does_not_wait_until_a_bomb_is_paid_off() {
     let mut fixture = with_small_work_limit();
-    fixture.submit(id(1), &bomb(1, 13 << 20));
+    fixture.submit(id(1), &bomb(1, 1000 << 10));
     fixture.submit(id(2), &ordinary(2));
     assert_eq!([(); 2].map(|()| ends_after_tick(&mut fixture)), [[2, 1, 1], [2, 2, 1]]);
 }

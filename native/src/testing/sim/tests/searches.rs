@@ -5,7 +5,9 @@ use super::fixture::{buffered, id, Fixture, Response};
 use super::reads::log_files;
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
+use crate::protocol::records::compression::Compression;
 use crate::protocol::records::decode::Records;
+use crate::protocol::records::recompress::recompress;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::segment::SegmentName;
@@ -263,4 +265,12 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn record_is_found_beyond_the_part_of_a_batch_that_the_shard_thread_decompresses() {
+    let mut fixture = Fixture::with_partition(1, small_log());
+    let batch = recompress(&batch_at(1, &[10, 20, 30], 700_000), Compression::Zstd, None, usize::MAX).unwrap().unwrap();
+    fixture.append(id(1), &batch);
+    assert_eq!([5, 25, 15].map(|timestamp| fixture.find(id(1), timestamp).unwrap().offset.0), [0, 2, 1]);
 }
