@@ -1,8 +1,9 @@
-import type { ConnectOptions, ConsumerRecord } from '../../sdk/node/index.js';
+import type { ConsumerRecord } from '../../sdk/node/index.js';
 import type { ConfigOf, Fields } from '../api/config.js';
 import type { Access } from '../api/connector.js';
 import type { Schema } from '../api/records.js';
 import type { Data } from '../data/values.js';
+import type { ClusterAddress } from '../security/node-api.js';
 import type { OwnerPermissions } from '../security/permissions.js';
 
 /** Converts keys or values to and from bytes. It never sees null, and returns a promise only when it has to wait. */
@@ -10,13 +11,6 @@ export interface Converter {
   /** The result does not share memory with `value`, which the connector may reuse. */
   encode(topic: string, value: unknown, schema: Schema | undefined): Uint8Array | Promise<Uint8Array>;
   decode(bytes: Uint8Array, record: ConsumerRecord): Data | Promise<Data>;
-}
-
-/** How the worker reaches its cluster. */
-export interface ClusterAddress extends Pick<ConnectOptions, 'ssl'> {
-  /** Each is HOST:PORT. */
-  readonly gateways: readonly string[];
-  readonly auth?: { readonly username: string; readonly password: string } | { readonly token: string } | undefined;
 }
 
 export interface ConverterContext {

@@ -3,12 +3,19 @@ import { request as httpsRequest } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
 import { type CallerRejection, type ConnectStep, connectPath } from '../../model/connect.js';
-import type { ClusterAddress } from '../converters/converter.js';
+import type { ConnectOptions } from '../../sdk/node/index.js';
 import { messageOf, RequestError } from '../errors.js';
 
 const attemptTimeoutMs = 10_000;
 const roundCountMax = 30;
 const roundDelayMs = 1_000;
+
+/** How the worker reaches its cluster. */
+export interface ClusterAddress extends Pick<ConnectOptions, 'ssl'> {
+  /** Each is HOST:PORT. */
+  readonly gateways: readonly string[];
+  readonly auth?: { readonly username: string; readonly password: string } | { readonly token: string } | undefined;
+}
 
 /** The node has rejected the worker's caller, or a connector's owner. */
 export class CallerRejectedError extends RequestError {}

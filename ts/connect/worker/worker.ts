@@ -4,14 +4,13 @@ import { type Client, connect, type GroupConsumer, type TopicPartition } from '.
 import type { Logger } from '../api/connector.js';
 import type { Plugins } from '../config/plugins.js';
 import { topicsOf } from '../control/status.js';
-import type { ClusterAddress } from '../converters/converter.js';
 import { connectorRoutes } from '../rest/connector-routes.js';
 import { offsetRoutes } from '../rest/offset-routes.js';
 import { pluginRoutes } from '../rest/plugin-routes.js';
 import { Router } from '../rest/router.js';
 import { type ListenOptions, RestServer } from '../rest/server.js';
 import type { AccessLimits } from '../security/access.js';
-import { NodeApi } from '../security/node-api.js';
+import { type ClusterAddress, NodeApi } from '../security/node-api.js';
 import { Owners } from '../security/owners.js';
 import { CompactedTopic } from '../storage/compacted-topic.js';
 import { ConfigStore } from '../storage/config-store.js';
