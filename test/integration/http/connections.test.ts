@@ -127,7 +127,7 @@ describe.each(httpTransports)('%s', (transport) => {
   });
 });
 
-test.each(relayedTransports)('rejects HTTP connections over the per-thread limit with 503 (%s)', async (transport) => {
+test.each(relayedTransports)('rejects HTTP connections over the share of one address with 503 (%s)', async (transport) => {
   const own = await startOn(transport);
   const port = Number(new URL(own.url).port);
   const connectAndGet = async () => {
@@ -136,7 +136,7 @@ test.each(relayedTransports)('rejects HTTP connections over the per-thread limit
     const [response] = await once(socket, 'data');
     return { socket, status: /^HTTP\/1.1 (\d+)/.exec(String(response))?.[1] };
   };
-  const accepted = await Promise.all(Array.from({ length: 1024 }, connectAndGet));
+  const accepted = await Promise.all(Array.from({ length: 768 }, connectAndGet));
   expect(new Set(accepted.map(({ status }) => status))).toEqual(new Set(['200']));
   const rejected = await connectAndGet();
   expect(rejected.status).toBe('503');

@@ -139,6 +139,7 @@ class Harness implements Socket {
       operations: {
         ...quietLoginOperations(cluster, cluster, clock),
         ...quietAuthorization(cluster.security, cluster),
+        administrationRefusal: () => undefined,
         routing,
         leaders,
         followerReads: this.subscriptions.followerReads,

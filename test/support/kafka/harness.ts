@@ -205,6 +205,7 @@ export class KafkaHarness implements Peer {
       node,
       clock,
       limits,
+      administrationRefusal: () => undefined,
       counts: () => ({ connections: 0, subscriptions: 0 }),
     };
     this.#closing.push(() => {

@@ -46,6 +46,14 @@ if (isMainThread) {
       return { onMessage: noop, afterMessages: noop, onActivity: noop, onDrain: noop, onFull: noop, onClosed: noop };
     },
     hasCapacity: () => true,
+    addresses: {
+      clientOf: (transport) => transport,
+      enterForwarded: () => true,
+      leaveForwarded: () => undefined,
+      limiterOf: () => {
+        throw new Error('only the relay needs a limiter');
+      },
+    },
     serve: () => ({ status: 200, headers: {}, body: '' }),
     rejected: () => undefined,
     countRejection: () => undefined,
