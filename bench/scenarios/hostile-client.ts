@@ -94,6 +94,8 @@ async function startVictim(home: string, isUser: boolean, ...options: readonly s
   const client = await sdk.connect(victim.url, login);
   await client.admin.createTopic(topic, { partitions: 200 });
   await client.admin.createTopic('honest');
+  const producer = client.producer({ lingerMs: 0 });
+  await Promise.all(Array.from({ length: 200 }, (_, partition) => producer.send({ topic, partition, value: 'x'.repeat(2000) })));
   await client.admin.createUser('mallory', password);
   const granted = { principal: 'User:mallory', resourceName: 'app-', patternType: 'prefixed' } as const;
   await client.admin.createAcls([
@@ -114,7 +116,6 @@ async function startVictim(home: string, isUser: boolean, ...options: readonly s
     openApi: (await json(response)) as hostile.OpenApi,
   };
   const worker = new Worker(new URL(import.meta.url), { workerData: plan });
-  const producer = client.producer({ lingerMs: 0 });
   /** Sends at a fixed rate until `end` resolves. No record waits for another. Returns the sorted latencies. */
   const produceUntil = async (end: Promise<unknown>) => {
     let hasEnded = false;

@@ -84,6 +84,7 @@ const plausibleNumbers: readonly (readonly [RegExp, number])[] = [
   [/sessionTimeout/, 10_000],
   [/timeout/i, 100],
   [/wait|minBytes/i, 0],
+  [/^maxBytes$/, 50 << 20],
 ];
 
 class Builder {

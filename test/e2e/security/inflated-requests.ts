@@ -45,6 +45,8 @@ export function testInflatedRequests({ elementsMax, isComplete }: Campaign): voi
     ]);
     const topic = 'app-wide';
     await rest(node.url, admin, 'POST /api/v1/topics', { name: topic, partitions: partitionsCount });
+    const records = Array.from({ length: partitionsCount }, (_, partition) => ({ partition, value: 'x'.repeat(2000) }));
+    expect((await rest(node.url, admin, `POST /api/v1/topics/${topic}/records`, { records })).status).toBe(200);
     const prefixed = { patternType: 'prefixed' } as const;
     const onTopics = ['read', 'write', 'create', 'describe-configs', 'alter-configs'] as const;
     const acls = [

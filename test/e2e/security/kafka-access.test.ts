@@ -216,6 +216,16 @@ test('a request with too many elements closes its connection, and the log names 
     .toEqual([expect.stringMatching(/"client":"127.0.0.1","principal":"User:bob"/)]);
 });
 
+test('a partition that a fetch names many times is read once', async () => {
+  const partitions = new Array(1000).fill({ partition: 0, fetchOffset: 0, partitionMaxBytes: 1 });
+  const { responses } = await admin.request(fetch, 11, {
+    maxWaitMs: 0,
+    minBytes: 0,
+    topics: [{ topic: topic.name, partitions }],
+  });
+  expect(responses[0]?.partitions.filter(({ errorCode }) => errorCode === 0)).toHaveLength(1);
+});
+
 test('a topic ID under many names is described once', async () => {
   const topics = Array.from({ length: 10_000 }, (_, index) => ({ topicId: topic.topicId, name: `name-${index}` }));
   expect((await admin.request(metadata, 12, { topics })).topics.map(({ name }) => name)).toEqual([topic.name]);

@@ -47,6 +47,10 @@ export class DelayedFetch implements Deadline {
   #isPassing = false;
   /** Entries whose first batch is larger than the size requested for them. */
   #oversized: { readonly index: number; readonly size: number }[] = [];
+  /** Whether `#oversized` is in descending order of index. */
+  #isSorted = true;
+  /** The first entry that has batches in this pass. */
+  #firstFound = Number.POSITIVE_INFINITY;
   /** Set when more data is available than fits in the response. */
   #isFull = false;
   #isDone = false;
@@ -77,6 +81,7 @@ export class DelayedFetch implements Deadline {
     this.#next = 0;
     this.#nextToDescribe = 0;
     this.#foundSize = 0;
+    this.#firstFound = Number.POSITIVE_INFINITY;
     this.#oversized = [];
     this.#isFull = false;
     const unread: number[] = [];
@@ -156,9 +161,13 @@ export class DelayedFetch implements Deadline {
       (result) => {
         if (!result.ok && result.error.error === 'remote-read-pending' && !isBorrowed) return this.#onDownloading(index);
         if (!result.ok) this.#results[index] = result;
-        else if ('sizeNeeded' in result.value) this.#oversized.push({ index, size: result.value.sizeNeeded });
-        else {
-          this.#results[index] = ok(this.#addToResponse(result.value));
+        else if ('sizeNeeded' in result.value) {
+          this.#oversized.push({ index, size: result.value.sizeNeeded });
+          this.#isSorted = false;
+        } else {
+          const added = this.#addToResponse(result.value);
+          this.#results[index] = ok(added);
+          if (added.batches !== undefined) this.#firstFound = Math.min(this.#firstFound, index);
           this.#updateOffsets(index, result.value);
         }
         this.#onCallDone();
@@ -242,12 +251,13 @@ export class DelayedFetch implements Deadline {
    * beside partitions that always have data.
    */
   #readOversized(): void {
-    this.#oversized.sort((a, b) => a.index - b.index);
-    const { index, size } = this.#oversized.shift() ?? { index: 0, size: 0 };
+    if (!this.#isSorted) this.#oversized.sort((a, b) => b.index - a.index);
+    this.#isSorted = true;
+    const { index, size } = this.#oversized.pop() ?? { index: 0, size: 0 };
     const entry = this.#request.entries[index] as FetchEntry;
     this.#inFlight = 1;
     if (this.#growReservation(this.#foundSize + size)) this.#read(index, entry, size);
-    else if (!this.#results.slice(0, index).some(hasBatches)) {
+    else if (this.#firstFound >= index) {
       this.#discardBatches();
       this.#reserved = size;
       this.#ports.memory.reserve(size, () => this.#read(index, entry, size));
@@ -268,6 +278,7 @@ export class DelayedFetch implements Deadline {
     this.#isFull ||= this.#foundSize > 0 || this.#isAnyLeft;
     this.#next = this.#unread.length;
     this.#foundSize = 0;
+    this.#firstFound = Number.POSITIVE_INFINITY;
     this.#releaseMemory();
   }
 
@@ -426,10 +437,6 @@ export class DelayedFetch implements Deadline {
 
 function withoutBatches({ logStart, highWatermark, lastStable }: PartitionOffsets): FetchedPartition {
   return { logStart, highWatermark, lastStable, batches: undefined };
-}
-
-function hasBatches(result: Result<FetchedPartition, Failure> | undefined): boolean {
-  return result?.ok === true && result.value.batches !== undefined;
 }
 
 const none: PartitionOffsets = { logStart: 0 as Offset, highWatermark: 0 as Offset, lastStable: 0 as Offset };

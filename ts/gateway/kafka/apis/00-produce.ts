@@ -10,6 +10,7 @@ import { layout, magic } from '../../../wire/records/layout.js';
 import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../../operations/produce.js';
 import type { ProducerSequenceGuard } from '../../operations/sequence-guard.js';
 import type { Listener } from '../brokers.js';
+import { firstOccurrenceTracker } from './distinct.js';
 import { apiHandler, codeOf, messageOf, type RequestContext } from './handler.js';
 import { isLedElsewhere, LeaderHints, leadershipCheck, notLeader, routeIn } from './leadership.js';
 import { resolveTopicName } from './topics.js';
@@ -200,18 +201,6 @@ function forVersion(result: ProduceResult | undefined, version: number): Produce
   if (error === 'transaction-abortable' && version < abortableFrom) return failed({ ...result.error, error: 'no-transaction' });
   if (error !== 'concurrent-transactions' || version >= newFlowFrom) return result;
   return failed({ error: 'not-enough-replicas', message: messageOf(result.error) });
-}
-
-/** Returns a predicate that is true the first time it sees a partition. A request may carry only one batch per partition. */
-function firstOccurrenceTracker(): (topic: string, partition: number) => boolean {
-  const seen = new Map<string, Set<number>>();
-  return (topic, partition) => {
-    const partitions = seen.get(topic);
-    if (partitions === undefined) seen.set(topic, new Set([partition]));
-    else if (partitions.has(partition)) return false;
-    else partitions.add(partition);
-    return true;
-  };
 }
 
 const none = new Uint8Array(0);

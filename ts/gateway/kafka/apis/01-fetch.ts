@@ -11,6 +11,7 @@ import { type FollowerReads, isAtFollower } from '../../follower-reads.js';
 import type { FetchEntry, FetchResult } from '../../operations/fetch-types.js';
 import type { RoutedPartition, Routing } from '../../routing.js';
 import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse } from '../fetch-session.js';
+import { firstOccurrenceTracker } from './distinct.js';
 import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';
 import { findLed, LeaderHints, readFailureOf, routeIn } from './leadership.js';
 import { ReadReplicas } from './read-replica.js';
@@ -121,8 +122,10 @@ function planOf(context: RequestContext, topics: readonly TopicRequest[], versio
   const entries: FetchEntry[] = [];
   /** For each requested topic, its name if the client may read it. */
   const allowedNames: (string | undefined)[] = [];
+  const isFirst = firstOccurrenceTracker();
   const add = (name: string, partitionRequest: PartitionRequest): ResponseSource => {
     const { partition, fetchOffset, partitionMaxBytes, currentLeaderEpoch, lastFetchedEpoch } = partitionRequest;
+    if (!isFirst(name, partition)) return { code: kafkaErrors.INVALID_REQUEST.code };
     const found = replicas.plan(name, partition, currentLeaderEpoch);
     if (!found.ok) return { code: found.error };
     const { routed, preferredReplica } = found.value;

@@ -24,3 +24,15 @@ export function distinctPartitions<T extends RequestedPartitions>(requested: rea
   }
   return Array.from(known.values(), ({ topic, partitions }) => ({ ...topic, partitions: [...partitions] }));
 }
+
+/** Returns a predicate that is true the first time it sees a partition. */
+export function firstOccurrenceTracker(): (topic: string, partition: number) => boolean {
+  const seen = new Map<string, Set<number>>();
+  return (topic, partition) => {
+    const partitions = seen.get(topic);
+    if (partitions === undefined) seen.set(topic, new Set([partition]));
+    else if (partitions.has(partition)) return false;
+    else partitions.add(partition);
+    return true;
+  };
+}
