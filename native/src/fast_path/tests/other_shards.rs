@@ -123,9 +123,10 @@ fn deleting_the_partition_ends_a_waiting_fetch() {
 
 #[test]
 fn expensive_fetch_that_finds_too_little_pauses_between_its_passes() {
-    let mut pair = Pair::seeded(7);
+    let harnesses = [0, 1].map(|_| Harness::on_sim_disk(&SimDisk::seeded(7), small_config()));
+    let mut pair = Pair::with_partitions(harnesses, 7, SETTINGS, 1001);
     let mut reader = pair.0[0].connect();
-    let offsets: Vec<_> = std::iter::repeat_n((3, 0), 3000).chain([(2, 0)]).collect();
+    let offsets: Vec<_> = (3..1003).chain([2]).map(|index| (index, 0)).collect();
     reader.send(&fetch(1, FetchOptions { size_min: 1000, ..PATIENT }, "t", &offsets));
     pair.run_until(|pair| pair.0[0].fast_path.waiting_count() == 1);
     pair.fill(0..1, 100);
@@ -133,7 +134,7 @@ fn expensive_fetch_that_finds_too_little_pauses_between_its_passes() {
     pair.fill(1..2, 1000);
     assert!(!pair.0[0].mailbox.doorbell().acknowledge());
     pair.0[0].elapsed_ms += 10;
-    assert_eq!(contents_of(&decode_fetch_response(&pair.response(&mut reader)).1[3000].records), [0, 1]);
+    assert_eq!(contents_of(&decode_fetch_response(&pair.response(&mut reader)).1[1000].records), [0, 1]);
 }
 
 struct Consumer {

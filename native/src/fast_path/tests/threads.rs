@@ -26,10 +26,15 @@ impl Pair {
     }
 
     pub fn over(harnesses: [Harness; 2], seed: u64, settings: FastPathSettings) -> Self {
+        Self::with_partitions(harnesses, seed, settings, PARTITIONS)
+    }
+
+    /// The second thread has `second_count` partitions.
+    pub fn with_partitions(harnesses: [Harness; 2], seed: u64, settings: FastPathSettings, second_count: usize) -> Self {
         // Segments must be large enough for zero-copy.
         let config = LogConfig { segment_size_max: 200 << 10, ..small_log() };
-        let fixtures = Fixture::threads(harnesses, seed, settings, RING);
-        let mut pair = Self(fixtures.map(|fixture| fixture.with_topic(PARTITIONS as u32, config)));
+        let [first, second] = Fixture::threads(harnesses, seed, settings, RING);
+        let mut pair = Self([first.with_topic(PARTITIONS as u32, config), second.with_topic(second_count as u32, config)]);
         let handles = pair.0.each_ref().map(|fixture| fixture.handles.clone());
         let routes = handles.iter().zip(0..).flat_map(|(handles, shard)| {
             handles.iter().map(move |handle| Some(PartitionRoute { shard, handle: *handle, leader_epoch: 1 }))

@@ -20,6 +20,7 @@ struct Fixture {
     address: SocketAddr,
     now_ms: u64,
     events: Vec<NetEvent>,
+    settling_ticks: usize,
 }
 
 impl Fixture {
@@ -30,7 +31,7 @@ impl Fixture {
         let mut net = Net::new(sockets, settings, pool.io_slice(0, POOL_SIZE), Arc::default()).unwrap();
         let tls = TlsListener { credentials: credentials(), client_auth };
         let (_, address) = net.listen_tls(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), false, tls).unwrap();
-        Self { sim, net, pool, address, now_ms: 0, events: Vec::new() }
+        Self { sim, net, pool, address, now_ms: 0, events: Vec::new(), settling_ticks: 64 }
     }
 
     fn kafka() -> Self {
@@ -43,7 +44,7 @@ impl Fixture {
 
     /// Runs enough ticks for everything written to arrive, and takes the events.
     fn settle(&mut self) -> Vec<NetEvent> {
-        (0..64).for_each(|_| self.tick());
+        (0..self.settling_ticks).for_each(|_| self.tick());
         std::mem::take(&mut self.events)
     }
 
@@ -144,9 +145,9 @@ fn silent_connections_of_one_address_delay_only_that_address() {
     let mut fixture = Fixture::kafka();
     let silent: Vec<_> = (0..2 * PENDING_MAX).map(|_| fixture.connect()).collect();
     let other = fixture.sim.connect(fixture.address, Ipv4Addr::new(10, 0, 0, 1));
-    for _ in 0..4 {
-        assert_eq!(fixture.settle(), []);
-    }
+    // The simulated sockets also report silent connections as readable, and each of those takes a step.
+    fixture.settling_ticks = 4 * PENDING_PER_ADDRESS_MAX;
+    assert_eq!(fixture.settle(), []);
     assert_eq!(fixture.net.connections_count(), PENDING_PER_ADDRESS_MAX + 1);
     let mut client = fixture.greet(&other);
     other.write(&client.records());
