@@ -3,7 +3,7 @@ import type { ShardPort } from '../model/ports.js';
 import { ok } from '../model/result.js';
 import { ShardCalls } from './shard-calls.js';
 
-test("a partition's timestamp searches are sent one at a time, and those of other partitions do not wait for them", async () => {
+test('timestamp searches are sent one at a time for each partition, and other partitions do not wait for them', async () => {
   const sent: { readonly timestampMs: number; readonly finish: () => void }[] = [];
   const find: ShardPort['find'] = (_handle, timestampMs, done) => {
     sent.push({ timestampMs, finish: () => done(ok(undefined)) });

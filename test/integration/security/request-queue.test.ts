@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import { gatherBounded, mapBounded, mapInSteps } from '../../../ts/gateway/operations/map-bounded.js';
-import { inRequest, RequestQueue } from '../../../ts/gateway/requests/queue.js';
+import { inRequest, onPartitions, RequestQueue } from '../../../ts/gateway/requests/queue.js';
 import type { RequestSettings } from '../../../ts/gateway/requests/scheduler.js';
 import { BrokenInvariant, StorageFault } from '../../../ts/model/assert.js';
 import type { ClusterView } from '../../../ts/model/ports.js';
+import { ok } from '../../../ts/model/result.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
 
@@ -141,6 +142,33 @@ test("the results that one sender's requests gather are bounded together, and re
   describe('ann', 10);
   finishAll();
   expect(events).toEqual(['ann', 'bob', '10 for bob', 'ann closed: overloaded', 'ann', '10 for ann']);
+});
+
+test("a sender's wide operations run one at a time, with a pause, and hold up neither narrow ones nor other senders", () => {
+  const { clock, connect, turn } = newThread();
+  const ends = new Map<string, () => void>();
+  const describe = (user: string, name: string, partitionsCount: number) =>
+    connect(user).send(name, 1, () =>
+      onPartitions(
+        partitionsCount,
+        (done) => ends.set(name, () => done(ok(0))),
+        () => undefined,
+      ),
+    );
+  describe('ann', 'first', 10_000);
+  describe('ann', 'second', 10_000);
+  describe('ann', 'narrow', 10);
+  describe('bob', 'other', 10_000);
+  turn();
+  expect([...ends.keys()].sort()).toEqual(['first', 'narrow', 'other']);
+  clock.advance(40);
+  ends.get('first')?.();
+  clock.advance(39);
+  turn();
+  expect(ends.has('second')).toBe(false);
+  clock.advance(1);
+  turn();
+  expect(ends.has('second')).toBe(true);
 });
 
 const raise = (error: Error) => () => {

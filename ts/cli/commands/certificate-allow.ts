@@ -15,7 +15,7 @@ import { UsageError } from '../usage-error.js';
 
 export const command = defineCommand({
   summary: 'Let the authority of millrace init certify further hosts; clients then need the new ca.pem',
-  example: 'millrace certificate allow --dir ./node-1 --host dc2.example,203.0.113.0/24',
+  example: 'millrace certificate allow --dir ./secure --host dc2.example,203.0.113.0/24',
   options: {
     dir: { kind: 'text', value: 'DIR', help: `the directory with the authority's ${fileNames.caKey} (required)` },
     host: { kind: 'text', value: 'HOST,…', help: 'domains, which include their subdomains, IP addresses and ranges (required)' },

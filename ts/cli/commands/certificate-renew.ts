@@ -16,7 +16,7 @@ import { UsageError } from '../usage-error.js';
 
 export const command = defineCommand({
   summary: 'Replace the certificates and keys that millrace init created; a running node reloads them',
-  example: 'millrace certificate renew --dir ./node-1',
+  example: 'millrace certificate renew --dir ./secure',
   options: {
     dir: { kind: 'text', value: 'DIR', help: "the node's directory (required)" },
     from: { kind: 'text', value: 'DIR', help: `the directory with the authority's ${fileNames.caKey} (default: --dir)` },

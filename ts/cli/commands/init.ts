@@ -26,7 +26,7 @@ const port = { kind: 'count', value: 'PORT', min: 1, max: 65_535 } as const;
 
 export const command = defineCommand({
   summary: 'Create the certificates, admin user and config file of a secured node',
-  example: 'millrace init --secure --dir ./node-1',
+  example: 'millrace init --secure --dir ./secure',
   options: {
     secure: { kind: 'flag', help: 'use TLS, logins and ACLs (required)' },
     dir: { kind: 'text', value: 'DIR', help: 'directory for the files and the data (required)' },

@@ -1,9 +1,11 @@
 import { noNode } from '../../model/cluster.js';
 import type { ErrorName } from '../../model/errors.js';
-import type { Failure, PartitionDescription, TieringState, TopicRoute } from '../../model/ports.js';
+import type { Failure, PartitionDescription, PartitionRoute, TieringState, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { remoteReadPending } from '../../model/tiering.js';
+import { onPartitions } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';
+import { leaderCallsMax, mapBounded } from './map-bounded.js';
 import type { Operations } from './operations.js';
 
 /** A partition's log, as its leader reports it. */
@@ -20,6 +22,8 @@ export interface TopicUsage {
   readonly usage: ReadonlyMap<number, PartitionUsage>;
 }
 
+type Ports = Pick<Operations, 'routing' | 'leaders' | 'clock'>;
+
 /** How long to wait for leaders on other nodes. One of them may be frozen and not yet fenced. */
 const remoteWaitMs = 2_000;
 
@@ -32,8 +36,12 @@ const leaderErrors: ReadonlySet<ErrorName> = new Set([
 ]);
 
 /** Describes a topic with the current offsets and sizes of its partitions. Fails if a partition on this node has an error. */
-export function describeTopic(
-  { routing, leaders, clock }: Pick<Operations, 'routing' | 'leaders' | 'clock'>,
+export function describeTopic(ports: Ports, name: string, done: (result: Result<TopicUsage, Failure>) => void): void {
+  onPartitions(ports.routing.topic(name)?.partitions.length ?? 0, (onResult) => describeNow(ports, name, onResult), done);
+}
+
+function describeNow(
+  { routing, leaders, clock }: Ports,
   name: string,
   done: (result: Result<TopicUsage, Failure>) => void,
 ): void {
@@ -57,17 +65,20 @@ export function describeTopic(
     isLate = true;
     finish();
   });
-  for (const route of topic.partitions) {
+  const describeOne = (route: PartitionRoute, next: (_: undefined) => void) => {
+    if (isDone) return next(undefined);
     const onResult = (result: Result<PartitionDescription, Failure>) => {
       const isLocal = pending.local.delete(route);
       pending.all.delete(route);
       if (result.ok) usage.set(route.partition, usageOf(result.value));
       finish(!result.ok && isLocal && !leaderErrors.has(result.error.error) ? result.error : undefined);
+      next(undefined);
     };
     const request = { topic: name, partition: route.partition, waitMs: route.leader === noNode ? 0 : remoteWaitMs };
     leaders.withLeader(request, describePartition, onResult);
-  }
-  finish();
+  };
+  const remote = topic.partitions.filter((route) => !pending.local.has(route));
+  mapBounded([...local, ...remote], describeOne, () => finish(), leaderCallsMax);
 }
 
 function describePartition(

@@ -14,6 +14,7 @@ import type { ConfigChange } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
+import { onWholeGroup } from '../requests/queue.js';
 import { describeTopic, type TopicUsage } from './describe-topic.js';
 import { groupFailure } from './group-failures.js';
 import { mapBoundedAsync } from './map-bounded.js';
@@ -60,7 +61,7 @@ function notFound(groupId: string): Failure {
 }
 
 export async function listGroups({ groupRouting }: GroupAdminPorts): Outcome<readonly GroupSummary[]> {
-  const listed = await new Promise<Result<readonly GroupSummary[], Failure>>((resolve) => groupRouting.list(resolve));
+  const listed = await onWholeGroup<readonly GroupSummary[]>(() => new Promise((resolve) => groupRouting.list(resolve)));
   if (!listed.ok) return listed;
   return ok(
     listed.value.map(({ groupId, type, state }) => ({ groupId, type, state })).sort((a, b) => compare(a.groupId, b.groupId)),
@@ -92,7 +93,11 @@ export async function alterGroupConfigs(
   return auditedCommands(commands, access).alterGroupConfigs(groupId, change, validateOnly);
 }
 
-export async function describeGroup(ports: GroupAdminPorts, groupId: string): Outcome<GroupStatus> {
+export function describeGroup(ports: GroupAdminPorts, groupId: string): Outcome<GroupStatus> {
+  return onWholeGroup(() => describeNow(ports, groupId));
+}
+
+async function describeNow(ports: GroupAdminPorts, groupId: string): Outcome<GroupStatus> {
   const overview = await askCoordinator(ports, 'overview', { groupId });
   if (!overview.ok) return overview;
   const { type, state, assignor } = overview.value;

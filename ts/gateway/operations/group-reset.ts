@@ -5,6 +5,7 @@ import { failed, ok, type Result } from '../../model/result.js';
 import { actions } from '../../model/security/actions.js';
 import type { Access } from '../authorization/access.js';
 import { ofVisibleTopics, withoutTopicNames } from '../authorization/web-rules.js';
+import { onWholeGroup } from '../requests/queue.js';
 import { askCoordinator, byPartition, type GroupAdminPorts, keyOf, type Outcome, progressOf } from './group-admin.js';
 import { mergeSelections } from './group-offsets.js';
 import { type ListedOffsets, listOffsets } from './list-offsets.js';
@@ -15,7 +16,16 @@ import type { Start } from './start.js';
  * Sets the offsets of a group that has no members. Every new offset is worked out first, and all are stored in one request,
  * which the coordinator rejects if a member has joined meanwhile. This authorizes the topics, and the caller the group.
  */
-export async function resetOffsets(
+export function resetOffsets(
+  ports: GroupAdminPorts,
+  access: Access,
+  groupId: string,
+  reset: GroupReset,
+): Outcome<readonly OffsetChange[]> {
+  return onWholeGroup(() => resetNow(ports, access, groupId, reset));
+}
+
+async function resetNow(
   ports: GroupAdminPorts,
   access: Access,
   groupId: string,

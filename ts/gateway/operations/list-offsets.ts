@@ -3,7 +3,8 @@ import type { Offset } from '../../model/offset.js';
 import type { Failure, Isolation, PartitionDescription } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Leaders } from '../leaders.js';
-import { mapBounded } from './map-bounded.js';
+import { onPartitions } from '../requests/queue.js';
+import { leaderCallsMax, mapBounded } from './map-bounded.js';
 import { findStartWithin, type Start, type StartLookup } from './start.js';
 
 export interface ListedOffset {
@@ -32,27 +33,28 @@ export function listOffsets(
     done(failed({ error: 'unknown-topic' }));
     return;
   }
-  const all = topic.partitions.map(({ partition }) => partition);
-  const wanted = [...new Set(request.partitions.length === 0 ? all : request.partitions)];
+  const named = new Set(request.partitions);
   // Fail the whole request if it lists more partitions than exist, because each would add an entry to the response.
-  if (wanted.length > all.length) {
+  if (named.size > topic.partitions.length) {
     done(failed({ error: 'unknown-partition' }));
     return;
   }
   const { at: start, isolation } = request;
-  const startedMs = leaders.clock.monotonicMs();
-  mapBounded<number, ListedOffsets['offsets'][number]>(
-    wanted,
-    (partition, onResult) =>
-      leaders.withLeader<ListedOffset>(
-        { topic: topic.name, partition },
-        (routed, onListed) => listOne({ routed, start, isolation, hasCaughtUp: leaders.hasCaughtUp(startedMs) }, onListed),
-        (result) => onResult({ partition, result }),
-      ),
-    (offsets) => done(ok({ topicId: topic.topicId, offsets })),
-    // A partition without a leader waits for seconds, so the lookups must not wait for each other.
-    wanted.length,
-  );
+  const listAll = (onListed: typeof done) => {
+    const startedMs = leaders.clock.monotonicMs();
+    mapBounded<number, ListedOffsets['offsets'][number]>(
+      [...(named.size === 0 ? topic.partitions.keys() : named)],
+      (partition, onResult) =>
+        leaders.withLeader<ListedOffset>(
+          { topic: topic.name, partition },
+          (routed, onOne) => listOne({ routed, start, isolation, hasCaughtUp: leaders.hasCaughtUp(startedMs) }, onOne),
+          (result) => onResult({ partition, result }),
+        ),
+      (offsets) => onListed(ok({ topicId: topic.topicId, offsets })),
+      leaderCallsMax,
+    );
+  };
+  onPartitions(named.size || topic.partitions.length, listAll, done);
 }
 
 function listOne(lookup: StartLookup, done: (result: Result<ListedOffset, Failure>) => void): void {

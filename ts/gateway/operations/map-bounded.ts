@@ -2,6 +2,8 @@ import { continueLater, inRequest, mustYield, runInSteps, runningQueue } from '.
 
 /** Maximum concurrent calls per request, so that a request listing a huge number of items cannot crowd out others. */
 export const inFlightMax = 64;
+/** The same for calls that may each wait seconds for a leader, and so should not wait for each other. */
+export const leaderCallsMax = 1024;
 
 /**
  * Calls `call` for each item in order, with bounded concurrency. `done` receives the results in item order, possibly before

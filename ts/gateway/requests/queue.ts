@@ -1,4 +1,5 @@
 import type { Failure } from '../../model/errors.js';
+import { failed, ok, type Result } from '../../model/result.js';
 import type { Principal } from '../../model/security/principal.js';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { type RequestScheduler, senderOf, smallElementsMax } from './scheduler.js';
@@ -52,6 +53,20 @@ const resultsTooLarge: Failure = {
   message:
     "the responses to this client's requests take too much memory; ask for fewer groups at a time, or raise request.elements.max",
 };
+const tooManyWide: Failure = {
+  error: 'overloaded',
+  message: 'too many requests of this client concern thousands of partitions; retry later',
+};
+const tooManySubscribed: Failure = {
+  error: 'limit-exceeded',
+  message: "this client's connections subscribe to too many partitions together; use fewer, or give the node more --memory",
+};
+/** An operation on more partitions than this is wide. */
+const narrowPartitionsMax = 128;
+const widePauseMsMax = 250;
+/** Charged for each subscribed partition. It takes about 320 bytes, most of which the heap's own limit allows for. */
+const subscribedPartitionSize = 128;
+type Done<T> = (result: Result<T, Failure>) => void;
 const copyOverhead = 512;
 
 /** The queue whose work is on the stack, and the time up to which it has been charged. */
@@ -67,6 +82,8 @@ export class RequestQueue {
   #state: 'ready' | 'awaiting-turn' | 'awaiting-source' | 'in-debt' | 'closed' = 'ready';
   #cancelTimer: (() => void) | undefined;
   #onEmpty: (() => void) | undefined;
+  /** Ends each wide operation that is running, so that its exception does not block the sender's next one. */
+  #wideEnds: Set<() => void> | undefined;
 
   constructor(scheduler: RequestScheduler, source: RequestSource) {
     this.#scheduler = scheduler;
@@ -235,6 +252,34 @@ export class RequestQueue {
     return release;
   }
 
+  reserveSubscribed(partitionsCount: number): Result<() => void, Failure> {
+    const release = this.#scheduler.subscribed.reserve(this.#sender, partitionsCount * subscribedPartitionSize);
+    return release === undefined ? failed(tooManySubscribed) : ok(release);
+  }
+
+  runWide<T>(lane: string, operation: (done: Done<T>) => void, done: Done<T>): void {
+    const { wideOperations, ports } = this.#scheduler;
+    const start = (next: () => void) => {
+      const startedMs = ports.clock.monotonicMs();
+      const end = () => {
+        if (this.#wideEnds?.delete(end) !== true) return;
+        const pauseMs = Math.min(ports.clock.monotonicMs() - startedMs, widePauseMsMax);
+        if (pauseMs < 1) next();
+        else ports.clock.after(pauseMs, next);
+      };
+      this.#wideEnds = (this.#wideEnds ?? new Set()).add(end);
+      const finish: Done<T> = (result) => {
+        this.run(() => done(result));
+        end();
+      };
+      if (this.#state === 'closed') finish(failed(tooManyWide));
+      else this.run(() => operation(finish));
+    };
+    const sender = this.#sender;
+    if (!wideOperations.add(`${lane} ${sender}`, (next) => this.#scheduler.add(sender, () => start(next), 'last')))
+      done(failed(tooManyWide));
+  }
+
   /** Calls back after the steps that continue the sender's requests, such as those that encode a response. */
   afterSteps(callback: () => void): void {
     if (this.#scheduler.mayRunNow(this.#sender)) callback();
@@ -249,6 +294,7 @@ export class RequestQueue {
   #onException(error: unknown): void {
     this.#scheduler.onException(error, this.#logFields);
     this.#abort({ error: 'internal' });
+    for (const end of this.#wideEnds ?? []) end();
   }
 
   #abort(failure: Failure): void {
@@ -290,6 +336,25 @@ export function mustYield(): boolean {
 export function continueLater(work: () => void): void {
   if (running === undefined) work();
   else running.continueLater(work);
+}
+
+/** Runs an operation on a topic's partitions. If they are many, it waits for the other such operations of the request's sender. */
+export function onPartitions<T>(partitionsCount: number, operation: (done: Done<T>) => void, done: Done<T>): void {
+  if (running === undefined || partitionsCount <= narrowPartitionsMax) operation(done);
+  else running.runWide('partitions', operation, done);
+}
+
+let groupOperationsCount = 0;
+
+/**
+ * The same for an operation on all offsets of a group, which may call `onPartitions`. Their number is not known in advance and
+ * usually small, so four run at a time.
+ */
+export function onWholeGroup<T>(operation: () => Promise<Result<T, Failure>>): Promise<Result<T, Failure>> {
+  const queue = running;
+  if (queue === undefined) return operation();
+  const lane = `group ${groupOperationsCount++ % 4}`;
+  return new Promise((resolve) => queue.runWide(lane, (done) => watchRequest(operation().then(done)), resolve));
 }
 
 /** Runs a generator to its end, in as many turns as it takes. */

@@ -7,6 +7,7 @@
 //    over a request's items or a response's rows gives up the thread in the same way.
 // 3. Some steps cannot be split, and take tens of milliseconds for the largest request. No ordinary client needs more than a few
 //    elements for each partition that it may see. A sender of larger requests gets `unusualPerSecond` elements per second.
+// 4. A small request can concern thousands of partitions. A sender runs one such operation at a time, with a pause after each.
 
 import { StorageFault } from '../../model/assert.js';
 import type { Clock, ClusterWatch, DebugLog } from '../../model/ports.js';
@@ -15,6 +16,7 @@ import type { Authorizer } from '../../model/security/authorizer.js';
 import { anonymousName, type Principal } from '../../model/security/principal.js';
 import { createSharedTable, SharedTable, type SharedTableMemory } from '../../ring/shared-table.js';
 import { networkOf } from '../../security/failure-limiter.js';
+import { SerialTasks } from '../operations/serial-tasks.js';
 import { TokenBucket } from '../quotas/token-bucket.js';
 
 export interface RequestSettings {
@@ -68,6 +70,9 @@ export class RequestScheduler {
   readonly waiting: SenderBudget;
   /** For the results that requests have gathered for their responses. */
   readonly gathered: SenderBudget;
+  /** For the partitions of subscriptions. */
+  readonly subscribed: SenderBudget;
+  readonly wideOperations = new SerialTasks(1024);
   /** The steps that wait for a turn, by sender. The first sender is next. */
   readonly #steps = new Map<string, (() => void)[]>();
   readonly #debts: SharedTable;
@@ -78,6 +83,7 @@ export class RequestScheduler {
     this.settings = settings;
     this.ports = ports;
     this.waiting = new SenderBudget(settings.waitingSizeMax);
+    this.subscribed = new SenderBudget(settings.waitingSizeMax);
     this.gathered = new SenderBudget(2 * this.responseSizeMax);
     this.#debts = new SharedTable(settings.debts ?? createSharedTable());
   }

@@ -6,6 +6,7 @@ import { failed, ok, type Result } from '../../model/result.js';
 import type { Deadline } from '../deadlines.js';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import type { Divergence, Start } from '../operations/start.js';
+import { onPartitions } from '../requests/queue.js';
 import type { Routing } from '../routing.js';
 import type { Flow } from './backpressure.js';
 import type { SubscriberEvent, SubscriptionsPorts } from './ports.js';
@@ -60,6 +61,8 @@ export interface SubscriptionOwner {
   onSubscriptionClosed(subscription: Subscription): void;
 }
 
+const cancelled: Failure = { error: 'invalid-request', message: 'the subscription was cancelled before it started' };
+
 /** One subscription on a connection. Holds its credit and one reader per partition. */
 export class Subscription implements ReaderOwner, Deadline {
   readonly id: number;
@@ -67,6 +70,8 @@ export class Subscription implements ReaderOwner, Deadline {
   readonly isolation: Isolation;
   credit: number;
   isStarted = false;
+  /** Gives back the memory that its partitions are charged with. */
+  release: (() => void) | undefined;
   hasAdvanceCredit = false;
   #isStarved = false;
   readonly #owner: SubscriptionOwner;
@@ -74,6 +79,8 @@ export class Subscription implements ReaderOwner, Deadline {
   readonly #excluded: readonly number[] | undefined;
   // An array is enough, because there is usually one reader and lookups by partition are rare.
   #readers: Reader[] = [];
+  /** The partitions of a wide subscription that waits for its turn. */
+  #unopened: readonly RequestedPartition[] | undefined;
   #topicId: TopicId;
   /** The readers that the subscribe response waits for. */
   #starting: Set<Reader> | undefined;
@@ -110,6 +117,10 @@ export class Subscription implements ReaderOwner, Deadline {
     return this.#readers;
   }
 
+  get partitions(): readonly { readonly partition: number }[] {
+    return this.#unopened ?? this.#readers;
+  }
+
   /** Several readers share half of the credit, so that some is left for large batches and for readers that are catching up. */
   get advanceCreditMax(): number {
     const count = this.#readers.length;
@@ -122,8 +133,29 @@ export class Subscription implements ReaderOwner, Deadline {
    * them fails.
    */
   open(request: SubscribeRequest, topic: TopicRoute, done: (result: Result<Subscribed, Failure>) => void): void {
-    this.#done = done;
     const requested = partitionsToRead(request, topic);
+    let respond: typeof done | undefined = done;
+    const respondOnce: typeof done = (result) => {
+      const first = respond;
+      respond = undefined;
+      if (first !== undefined && !result.ok && this.#unopened !== undefined) this.#failStart(result.error);
+      first?.(result);
+    };
+    this.#done = respondOnce;
+    this.#unopened = requested;
+    onPartitions(
+      requested.length,
+      (onOpened) => {
+        if (this.#unopened === undefined) return onOpened(failed(cancelled));
+        this.#unopened = undefined;
+        this.#done = onOpened;
+        this.#openNow(request, this.#owner.routing.topic(this.name) ?? topic, requested);
+      },
+      respondOnce,
+    );
+  }
+
+  #openNow(request: SubscribeRequest, topic: TopicRoute, requested: readonly RequestedPartition[]): void {
     if (new Set(requested.map(({ partition }) => partition)).size < requested.length) {
       this.#failStart({ error: 'invalid-request', message: 'the request lists a partition more than once' });
       return;
@@ -185,7 +217,7 @@ export class Subscription implements ReaderOwner, Deadline {
     const readers = this.#readers;
     this.#readers = [];
     for (const reader of readers) reader.close();
-    done?.(failed({ error: 'invalid-request', message: 'the subscription was cancelled before it started' }));
+    done?.(failed(cancelled));
   }
 
   /** Ends the subscription, and reports the failure for each of its partitions, or for partition 0 if it has none. */
@@ -303,6 +335,7 @@ export class Subscription implements ReaderOwner, Deadline {
   #stopStarting(): void {
     if (this.#leaderWait !== undefined) this.#owner.ports.deadlines.remove(this.#leaderWait.tick, this);
     this.#leaderWait = undefined;
+    this.#unopened = undefined;
     this.#starting = undefined;
     this.#named = undefined;
   }

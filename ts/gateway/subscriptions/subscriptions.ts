@@ -4,6 +4,7 @@ import type { Deadlines } from '../deadlines.js';
 import { type FollowerReads, isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';
 import type { Leaders } from '../leaders.js';
+import { runningQueue } from '../requests/queue.js';
 import type { RoutedPartition, Routing } from '../routing.js';
 import type { Tails } from '../tails.js';
 import type { Flow, SendBudget } from './backpressure.js';
@@ -146,6 +147,7 @@ export class Subscriptions implements SubscriptionsPorts {
     const ofTopic = this.#byTopic.get(subscription.name);
     if (ofTopic?.delete(subscription) !== true) return;
     this.#count -= 1;
+    subscription.release?.();
     if (ofTopic.size === 0) this.#byTopic.delete(subscription.name);
   }
 }
@@ -201,12 +203,15 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
       done(failed({ error: 'unknown-topic' }));
       return;
     }
-    const rejection = this.#validate(request, partitionsToRead(request, topic).length);
-    if (rejection !== undefined) {
-      done(failed(rejection));
+    const partitionsCount = partitionsToRead(request, topic).length;
+    const rejection = this.#validate(request, partitionsCount);
+    const reserved = rejection === undefined ? runningQueue()?.reserveSubscribed(partitionsCount) : failed(rejection);
+    if (reserved?.ok === false) {
+      done(reserved);
       return;
     }
     const subscription = new Subscription(request, topic, this);
+    subscription.release = reserved?.value;
     this.#subscriptions = [...this.#subscriptions, subscription];
     this.#all.add(subscription);
     subscription.open(request, topic, done);
@@ -268,7 +273,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     if (request.id === 0) return { error: 'invalid-request', message: 'the subscription id must be greater than 0' };
     if (this.#find(request.id) !== undefined)
       return { error: 'invalid-request', message: `subscription ${request.id} already exists` };
-    const partitionCount = subscriptions.reduce((sum, { readers }) => sum + readers.length, 0);
+    const partitionCount = subscriptions.reduce((sum, each) => sum + each.partitions.length, 0);
     if (subscriptions.length >= subscriptionsMax)
       return { error: 'limit-exceeded', message: `a connection may have at most ${subscriptionsMax} subscriptions` };
     if (partitionCount + partitions > partitionsMax || (request.excluded?.length ?? 0) > partitionsMax) {
@@ -276,8 +281,9 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     }
     const wanted = new Set(request.partitions.map(({ partition }) => partition));
     const overlaps = subscriptions.some(
-      ({ name, readers }) =>
-        name === request.topic && (coversAllPartitions(request) || readers.some(({ partition }) => wanted.has(partition))),
+      (each) =>
+        each.name === request.topic &&
+        (coversAllPartitions(request) || each.partitions.some(({ partition }) => wanted.has(partition))),
     );
     return overlaps
       ? { error: 'invalid-request', message: 'this connection is already subscribed to one of the requested partitions' }

@@ -6,6 +6,7 @@ import type { Offset } from '../../../model/offset.js';
 import { failed, ok, type Result } from '../../../model/result.js';
 import type { CommitOffsetsRequest, TopicPartitions } from '../../../wire/proto/generated/messages.js';
 import { ofVisibleTopics, withoutTopicNames } from '../../authorization/web-rules.js';
+import { onPartitions } from '../../requests/queue.js';
 import type { Routing } from '../../routing.js';
 import type { MessageHandler } from './handler.js';
 import { identityOf, missingProducer } from './transactions.js';
@@ -32,7 +33,13 @@ export const sendOffsets: MessageHandler<'sendOffsets'> = (context, requestId, b
 
 export const fetchOffsets: MessageHandler<'fetchOffsets'> = (context, requestId, { groupId, topics }, access) => {
   const { routing, groupOffsets } = context.operations;
-  groupOffsets.fetch({ groupId, topics: selectionOf(topics) }, (result) => {
+  const partitionsCount = topics.reduce(
+    (sum, { topic, partitions }) => sum + (partitions.length || (routing.topic(topic)?.partitions.length ?? 0)),
+    0,
+  );
+  const fetch = (done: (result: Result<readonly GroupOffset[], Failure>) => void) =>
+    groupOffsets.fetch({ groupId, topics: selectionOf(topics) }, done);
+  onPartitions(topics.length === 0 ? Number.POSITIVE_INFINITY : partitionsCount, fetch, (result) => {
     if (!result.ok) return context.fail(requestId, withoutTopicNames(access, result.error));
     const offsets = [];
     for (const { topic, partition, offset, leaderEpoch } of ofVisibleTopics(access, result.value)) {
