@@ -139,7 +139,7 @@ export const brokerSettings = {
     kind: 'size',
     value: 'SIZE',
     min: 64 * 2 ** 20,
-    help: 'Total memory for buffers and caches. The process itself needs about 90 MiB more. Defaults to one eighth of the machine memory, but at least 256MiB and at most 2GiB.',
+    help: 'Total memory for buffers and caches. The process itself needs about 90 MiB more. Defaults to one eighth of the machine memory, between 256MiB and 2GiB.',
   },
   journal: {
     kind: 'size',

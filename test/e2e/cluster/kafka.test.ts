@@ -138,13 +138,9 @@ function consumerOf(groupId: string, at: { nodeId: number }): Consumer {
 
 /** Commits until every node has compacted the segment that holds the member's earlier records. */
 async function forceCompaction(nodeId: number, { groupId, memberId, generationId }: Consumer): Promise<void> {
-  const partitions = Array.from({ length: 400 }, () => ({
-    partitionIndex: 0,
-    committedOffset: 1,
-    committedMetadata: 'x'.repeat(4000),
-  }));
+  const partitions = [{ partitionIndex: 0, committedOffset: 1, committedMetadata: 'x'.repeat(4000) }];
   const request = { groupId, memberId, generationIdOrMemberEpoch: generationId, topics: [{ name: 'orders', partitions }] };
-  await cluster.request(nodeId, offsetCommit, request, 9);
+  await Promise.all(Array.from({ length: 400 }, () => cluster.request(nodeId, offsetCommit, request, 9)));
   for (const { url } of cluster.running.map((each) => cluster.processes.node(each)))
     await eventually(async () =>
       expect(totalOf('millrace_cleaner_removed_records_total', await metricsOf(url))).toBeGreaterThan(0),

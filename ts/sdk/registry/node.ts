@@ -17,7 +17,7 @@ const agentOptions = { keepAlive: true, timeout: 1_000, maxSockets: 8 };
 
 export interface NodeRegistryOptions extends RegistryOptions {
   /** Replaces `dns.lookup` for the connections to a URL. */
-  readonly lookupFor?: ((url: URL) => LookupFunction) | undefined;
+  readonly lookupFor?: ((url: URL) => (hostname: string, options: never, callback: never) => void) | undefined;
 }
 
 /** Returns a client of the cluster's schema registry. It takes the addresses, `ssl` and `auth` that `connect` takes. */
@@ -38,7 +38,7 @@ function senderWith(tlsOptions: object, lookupFor: NodeRegistryOptions['lookupFo
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const onError = ({ message, code = '' }: NodeJS.ErrnoException) =>
         reject(new Error(options.signal.aborted ? 'the request timed out' : (message || code) + adviceFor(code)));
-      request(url, { ...options, agent, lookup: lookupFor?.(new URL(url)) }, resolve)
+      request(url, { ...options, agent, lookup: lookupFor?.(new URL(url)) as LookupFunction | undefined }, resolve)
         .on('error', onError)
         .end(body);
     });

@@ -10,10 +10,12 @@ function askNewLeader(timestamp: number, version: number): unknown {
   const port = {
     describe: (_handle: number, done: (result: unknown) => void) =>
       done(ok({ logStart: 3, highWatermark: 5, leaderEpoch: 4, isHighWatermarkKnown: false })),
-    find: (_handle: number, _timestampMs: number, done: (result: unknown) => void) =>
+  };
+  const calls = {
+    call: (start: (shard: unknown, done: unknown) => void, done: unknown) => start(port, done),
+    find: (_handle: number, _timestampMs: number, _isolation: unknown, done: (result: unknown) => void) =>
       done(failed({ error: 'offset-not-available' })),
   };
-  const calls = { call: (start: (shard: unknown, done: unknown) => void, done: unknown) => start(port, done) };
   const routing = { view: { nodeId: 1, topic: () => ({ partitions: [route] }) }, find: () => ok({ route, calls }) };
   const request = { topics: [{ name: 't', partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp }] }] };
   let response: unknown;
