@@ -223,7 +223,7 @@ test('a partition that a fetch names many times is read once', async () => {
     minBytes: 0,
     topics: [{ topic: topic.name, partitions }],
   });
-  expect(responses[0]?.partitions.filter(({ errorCode }) => errorCode === 0)).toHaveLength(1);
+  expect(responses[0]?.partitions).toMatchObject([{ errorCode: 0 }]);
 });
 
 test('a topic ID under many names is described once', async () => {

@@ -33,7 +33,7 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
     const { clock, fetch } = context.operations;
     const quotaSizeMax = throttle?.fetchSizeMax ?? Number.POSITIVE_INFINITY;
     const isIncremental = request.sessionEpoch > 0;
-    const fetchContext = context.fetchSession.resolve(request, version);
+    const fetchContext = context.fetchSession.resolve({ ...request, topics: withoutRepeats(request.topics) }, version);
     if (!fetchContext.ok) {
       respond({ errorCode: fetchContext.error, sessionId: 0, responses: [] });
       return noop;
@@ -77,6 +77,15 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
 });
 
 const noop = () => undefined;
+
+/** As in Kafka, a partition is read and answered once, however often the request names it. */
+function withoutRepeats(topics: readonly TopicRequest[]): readonly TopicRequest[] {
+  const isFirst = firstOccurrenceTracker();
+  return topics.map((each) => ({
+    ...each,
+    partitions: each.partitions.filter(({ partition }) => isFirst(each.topic || each.topicId, partition)),
+  }));
+}
 
 function sizeOf(results: FetchResult['results']): number {
   return results.reduce((sum, result) => sum + (result?.ok ? (result.value.batches?.size ?? 0) : 0), 0);
@@ -122,10 +131,8 @@ function planOf(context: RequestContext, topics: readonly TopicRequest[], versio
   const entries: FetchEntry[] = [];
   /** For each requested topic, its name if the client may read it. */
   const allowedNames: (string | undefined)[] = [];
-  const isFirst = firstOccurrenceTracker();
   const add = (name: string, partitionRequest: PartitionRequest): ResponseSource => {
     const { partition, fetchOffset, partitionMaxBytes, currentLeaderEpoch, lastFetchedEpoch } = partitionRequest;
-    if (!isFirst(name, partition)) return { code: kafkaErrors.INVALID_REQUEST.code };
     const found = replicas.plan(name, partition, currentLeaderEpoch);
     if (!found.ok) return { code: found.error };
     const { routed, preferredReplica } = found.value;

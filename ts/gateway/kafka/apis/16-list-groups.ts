@@ -1,5 +1,6 @@
 import { actions } from '../../../model/security/actions.js';
 import { listGroups } from '../../../wire/kafka/schema/16-list-groups.js';
+import { mapInSteps } from '../../operations/map-bounded.js';
 import { groupCode } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
@@ -9,10 +10,11 @@ export const listGroupsHandler = apiHandler(listGroups, ({ operations, access },
       respond({ errorCode: groupCode(listed.error.error), groups: [] });
       return;
     }
-    const visible = listed.value.filter(({ groupId }) => access.allows(actions.listGroup(groupId)));
-    const groups = visible.map(({ groupId, protocolType, state, type }) => {
-      return { groupId, protocolType, groupState: state, groupType: type };
-    });
-    respond({ errorCode: 0, groups });
+    mapInSteps(
+      listed.value,
+      ({ groupId, protocolType, state, type }) =>
+        access.allows(actions.listGroup(groupId)) ? { groupId, protocolType, groupState: state, groupType: type } : undefined,
+      (groups) => respond({ errorCode: 0, groups: groups.filter((each) => each !== undefined) }),
+    );
   });
 });
