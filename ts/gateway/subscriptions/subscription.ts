@@ -133,7 +133,6 @@ export class Subscription implements ReaderOwner, Deadline {
    * them fails.
    */
   open(request: SubscribeRequest, topic: TopicRoute, done: (result: Result<Subscribed, Failure>) => void): void {
-    const requested = partitionsToRead(request, topic);
     let respond: typeof done | undefined = done;
     const respondOnce: typeof done = (result) => {
       const first = respond;
@@ -142,11 +141,12 @@ export class Subscription implements ReaderOwner, Deadline {
       first?.(result);
     };
     this.#done = respondOnce;
-    this.#unopened = requested;
+    this.#unopened = partitionsToRead(request, topic);
     onPartitions(
-      requested.length,
+      this.#unopened.length,
       (onOpened) => {
-        if (this.#unopened === undefined) return onOpened(failed(cancelled));
+        const requested = this.#unopened;
+        if (requested === undefined) return onOpened(failed(cancelled));
         this.#unopened = undefined;
         this.#done = onOpened;
         this.#openNow(request, this.#owner.routing.topic(this.name) ?? topic, requested);
