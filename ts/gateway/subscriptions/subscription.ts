@@ -5,6 +5,7 @@ import type { Failure, Isolation, PartitionOffsets, TopicRoute } from '../../mod
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Deadline } from '../deadlines.js';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
+import { mapInSteps } from '../operations/map-bounded.js';
 import type { Divergence, Start } from '../operations/start.js';
 import { onPartitions } from '../requests/queue.js';
 import type { Routing } from '../routing.js';
@@ -168,7 +169,12 @@ export class Subscription implements ReaderOwner, Deadline {
     this.#named = request.partitions;
     this.#starting = new Set(this.#readers);
     if (this.#readers.length === 0) this.#start();
-    else for (const reader of [...this.#readers]) reader.open();
+    else
+      mapInSteps(
+        [...this.#readers],
+        (reader) => reader.open(),
+        () => undefined,
+      );
   }
 
   addCredit(size: number): void {
