@@ -6,7 +6,8 @@ import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMemb
 import { groupFailure } from '../operations/group-failures.js';
 import type { Operations } from '../operations/operations.js';
 import type { Start } from '../operations/start.js';
-import { ensureStartOffsets } from './start-offsets.js';
+import { inRequest } from '../requests/queue.js';
+import { type EnsuredOffsets, ensureStartOffsets } from './start-offsets.js';
 
 export type QueuePorts = Pick<Operations, 'leaders' | 'groupRouting' | 'routing' | 'clock' | 'shares'>;
 
@@ -38,6 +39,8 @@ export class QueueMember {
   readonly #member: ShareMember;
   readonly #heartbeat: Omit<MemberHeartbeat, 'memberEpoch'>;
   readonly #start: Start | undefined;
+  /** Charges later work to the connection that joined. */
+  readonly #inRequest = inRequest((work: () => void) => work());
   /** The assigned partitions that are fetched from. */
   #partitions = new Map<string, SharedPartition>();
   /** Every partition from which the member has acquired records. It may still hold some after its assignment has changed. */
@@ -148,7 +151,9 @@ export class QueueMember {
     const added = existing
       .map((each) => ({ ...each, partitions: each.partitions.filter((partition) => !isKnown({ ...each, partition })) }))
       .filter(({ partitions }) => partitions.length > 0);
-    const { ready, failure } = await ensureStartOffsets(this.#ports, this.groupId, this.#start, added);
+    const { ready, failure } = await new Promise<EnsuredOffsets>((resolve) =>
+      this.#inRequest(() => resolve(ensureStartOffsets(this.#ports, this.groupId, this.#start, added))),
+    );
     const assigned = existing.flatMap(({ topicId, partitions }) => partitions.map((partition) => ({ topicId, partition })));
     const usable = [...assigned.filter(isKnown), ...ready];
     if (ready.length > 0 || usable.length < this.#partitions.size) {

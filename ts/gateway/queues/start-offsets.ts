@@ -12,16 +12,23 @@ import { configuredStart } from '../share/durable-state.js';
 /** Keeps a request to the coordinator within a message between nodes, also with the longest topic name. */
 const partitionsPerRequestMax = 1_000;
 
+export interface EnsuredOffsets {
+  /** The partitions that now have a start offset. */
+  readonly ready: readonly SharedPartition[];
+  /** Why any others do not. */
+  readonly failure: Failure | undefined;
+}
+
 /**
  * Gives a share group a start offset in those of the partitions where it has none. A partition's leader would do that only at the
- * first fetch, and from the group's config. `ready` lists the partitions that now have one, and `failure` says why any others do not.
+ * first fetch, and from the group's config.
  */
 export async function ensureStartOffsets(
   { leaders, groupRouting, routing, clock }: Pick<Operations, 'leaders' | 'groupRouting' | 'routing' | 'clock'>,
   groupId: string,
   start: Start | undefined,
   topics: readonly NamedPartitions[],
-): Promise<{ readonly ready: readonly SharedPartition[]; readonly failure: Failure | undefined }> {
+): Promise<EnsuredOffsets> {
   const ready: SharedPartition[] = [];
   const config = routing.view.groupConfigOf(groupId);
   const at = start ?? configuredStart(config, clock.wallMs());

@@ -64,6 +64,7 @@ export class SharePartition implements TailFollower {
   readonly #acquirers: Acquirer[] = [];
   /** Absent until the state has been loaded, and after the close. */
   #window: InFlightWindow | undefined;
+  #onStarted: (() => void) | undefined;
   #lockAlarmMs = Number.POSITIVE_INFINITY;
   #isReading = false;
   #isClosed = false;
@@ -87,8 +88,16 @@ export class SharePartition implements TailFollower {
     this.#reviewAlarm = new Alarm(ports.deadlines, () => this.#review());
   }
 
-  start(): void {
-    this.#ports.tails.follow(this.#routed, this);
+  /** Calls back when the first attempt to load and store the state has ended. */
+  start(onStarted: () => void): void {
+    this.#onStarted = onStarted;
+    if (this.#isClosed) this.#endStart();
+    else this.#ports.tails.follow(this.#routed, this);
+  }
+
+  #endStart(): void {
+    if (this.#onStarted !== undefined) queueMicrotask(this.#onStarted);
+    this.#onStarted = undefined;
   }
 
   onOpened(ends: Result<PartitionOffsets, Failure>): void {
@@ -162,6 +171,7 @@ export class SharePartition implements TailFollower {
     this.#reviewAlarm.cancel();
     this.#ports.tails.unfollow(this.#routed, this);
     this.#onClosed();
+    this.#endStart();
     this.#serveAcquirers();
     this.waiters.close();
   }
@@ -204,6 +214,7 @@ export class SharePartition implements TailFollower {
   #admit(memberIds: readonly string[]): void {
     const admit = this.#members.prepare(memberIds);
     this.#write((written) => {
+      this.#endStart();
       if (written.ok) admit();
       else if (!this.#isClosed) this.#reviewAlarm.set(retryDelayMs);
       this.#wakeNext();

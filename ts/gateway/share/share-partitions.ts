@@ -11,6 +11,7 @@ import {
   type ShareMember,
   shareLimits,
 } from '../../model/share-records.js';
+import { SerialTasks } from '../operations/serial-tasks.js';
 import type { RoutedPartition, Routing } from '../routing.js';
 import type { AdmissionsTotal } from './admissions.js';
 import { Alarm } from './alarm.js';
@@ -41,6 +42,8 @@ const overloaded = failed<Failure>({ error: 'overloaded' });
 const failuresMax = 100;
 /** How long a share partition that could not be opened reports why, before the next attempt. */
 const reopenDelayMs = 200;
+/** How many share partitions of one group load their state at a time. One fetch may open thousands. */
+const loadingMax = 64;
 
 const renewDisabled: Failure = {
   error: 'invalid-record-state',
@@ -56,6 +59,7 @@ export class SharePartitions implements ShareHost {
   readonly #members: AdmissionsTotal = { count: 0 };
   /** Ends the wait of each waiting member. */
   readonly #waits = new Map<string, (isReady: boolean) => void>();
+  readonly #loads = new SerialTasks(Number.POSITIVE_INFINITY);
   #count = 0;
   #waitsCost = 0;
   #isClosed = false;
@@ -128,7 +132,7 @@ export class SharePartitions implements ShareHost {
     for (const key of keys) {
       const found = this.#open({ groupId, memberId }, key);
       if (!found.ok || found.value.isReadyFor(memberId)) {
-        done(ok(true));
+        done(found === overloaded ? overloaded : ok(true));
         return;
       }
       partitions.push(found.value);
@@ -193,7 +197,7 @@ export class SharePartitions implements ShareHost {
     });
     this.#count += 1;
     this.#groups.set(groupId, group.set(key, partition));
-    partition.start();
+    this.#loads.add(`${group.size % loadingMax} ${groupId}`, (next) => partition.start(next));
     return partition;
   }
 }

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { reviewIntervalMs } from '../../../../ts/gateway/share/share-partition.js';
 import { offset } from '../../../../ts/model/offset.js';
 import { storeMarker, storeValues } from '../../../support/gateway/transactional-batches.js';
@@ -254,6 +254,19 @@ describe('limits', () => {
     await world.acknowledge('one', 0, 1, 'accept');
     await world.advance(3 * reviewIntervalMs, 1000);
     expect(await world.fetch('two', newcomer)).toContain('c/1');
+  });
+
+  test('a fetch of many partitions loads a few of them at a time, and reaches the last', async () => {
+    const world = await worldWith([], {}, 500);
+    append(world, 'z', 499);
+    world.isDiskHeld = true;
+    const forward = vi.spyOn(world.store, 'forward');
+    const fetch = world.startFetch('one');
+    await world.settle();
+    expect(forward.mock.calls.filter(([operation]) => operation === 'openShareState')).toHaveLength(64);
+    world.isDiskHeld = false;
+    await world.settle();
+    expect(deliveriesIn(fetch.value ?? [])).toEqual(['z/1']);
   });
 
   test('abandoned waits are limited, and a fetch beyond the limit polls instead', async () => {
