@@ -127,7 +127,7 @@ fn expensive_fetch_that_finds_too_little_pauses_between_its_passes() {
     let mut pair = Pair::with_partitions(harnesses, 7, SETTINGS, 1001);
     let mut reader = pair.0[0].connect();
     let offsets: Vec<_> = (3..1003).chain([2]).map(|index| (index, 0)).collect();
-    reader.send(&fetch(1, FetchOptions { size_min: 1000, ..PATIENT }, "t", &offsets));
+    reader.send(&fetch(1, FetchOptions { size_min: 1000, session_epoch: -1, ..PATIENT }, "t", &offsets));
     pair.run_until(|pair| pair.0[0].fast_path.waiting_count() == 1);
     pair.fill(0..1, 100);
     pair.0[0].run();
