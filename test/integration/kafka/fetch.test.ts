@@ -21,9 +21,9 @@ afterAll(() => harness.close());
 
 const code = (name: keyof typeof kafkaErrors) => kafkaErrors[name].code;
 
-async function create(name: string, configs: Readonly<Record<string, string>> = {}): Promise<void> {
+async function create(name: string, configs: Readonly<Record<string, string>> = {}, numPartitions = 2): Promise<void> {
   const pairs = Object.entries(configs).map(([key, value]) => ({ name: key, value }));
-  const newTopic = { name, numPartitions: 2, replicationFactor: 1, assignments: [], configs: pairs };
+  const newTopic = { name, numPartitions, replicationFactor: 1, assignments: [], configs: pairs };
   const { topics } = await harness.request(createTopics, 7, { topics: [newTopic] });
   expect(topics).toMatchObject([{ errorCode: 0 }]);
 }
@@ -41,6 +41,9 @@ async function append(topic: string, index = 0): Promise<void> {
   expect(responses[0]?.partitionResponses).toMatchObject([{ errorCode: 0 }]);
 }
 
+const appendToAll = (topic: string, count: number) =>
+  Promise.all(Array.from({ length: count }, (_, index) => append(topic, index)));
+
 const epochOf = (topic: string) => harness.operations.routing.topic(topic)?.partitions[0]?.leaderEpoch ?? -1;
 
 interface Reader {
@@ -50,27 +53,27 @@ interface Reader {
   readonly partition?: number;
 }
 
+/** Unless it says otherwise, the first reader reads partition 0, the second partition 1, and so on. */
 async function read(topic: string, readers: readonly Reader[], version = 12, waiting = {}) {
   const topicId = version >= 13 ? harness.operations.routing.topic(topic)?.topicId : undefined;
   const name = topicId === undefined ? { topic } : { topicId };
-  const partitions = readers.map((reader) => ({ partition: 0, partitionMaxBytes: 1 << 20, ...reader }));
+  const partitions = readers.map((reader, partition) => ({ partition, partitionMaxBytes: 1 << 20, ...reader }));
   const request = { maxWaitMs: 0, minBytes: 1, ...waiting, topics: [{ ...name, partitions }], forgottenTopicsData: [] };
   const { responses } = await harness.request(fetch, version, request);
   return responses[0]?.partitions ?? [];
 }
 
 test('returns the diverging epoch for diverged positions, and still reads the other entries', async () => {
-  await create('parted');
-  await append('parted');
-  await append('parted');
+  await create('parted', {}, 6);
+  await appendToAll('parted', 6);
+  await appendToAll('parted', 6);
   const first = epochOf('parted');
   // Restart twice, so that the epoch in between has no records.
   for (let starts = 0; starts < 2; starts++) {
     harness.close();
     harness = await KafkaHarness.open(data);
   }
-  await append('parted');
-  await append('parted', 1);
+  await appendToAll('parted', 6);
   const now = epochOf('parted');
   expect(now).toBeGreaterThan(first + 1);
   const noDivergence = { epoch: -1, endOffset: -1 };
@@ -78,7 +81,7 @@ test('returns the diverging epoch for diverged positions, and still reads the ot
     const readers = [
       // In this log, the third record belongs to the later epoch.
       { fetchOffset: 3, lastFetchedEpoch: first },
-      { fetchOffset: 0, partition: 1 },
+      { fetchOffset: 0 },
       { fetchOffset: 3, lastFetchedEpoch: first + 1 },
       { fetchOffset: 2, lastFetchedEpoch: first },
       { fetchOffset: 3, lastFetchedEpoch: now },
@@ -116,7 +119,7 @@ test('OFFSET_OUT_OF_RANGE takes precedence over a diverging epoch', async () => 
 });
 
 test('rejects a stale or unknown current leader epoch', async () => {
-  await create('led');
+  await create('led', {}, 4);
   const now = epochOf('led');
   const fetched = await read(
     'led',
@@ -127,16 +130,23 @@ test('rejects a stale or unknown current leader epoch', async () => {
 });
 
 test('checks hundreds of entries from an older epoch for divergence', async () => {
-  await create('many');
-  await append('many');
+  await create('many', {}, 300);
+  await appendToAll('many', 300);
   const first = epochOf('many');
   harness.close();
   harness = await KafkaHarness.open(data);
-  const readers = Array.from({ length: 700 }, (_, index) => ({ fetchOffset: index % 3, lastFetchedEpoch: first }));
+  const readers = Array.from({ length: 300 }, (_, index) => ({ fetchOffset: index % 3, lastFetchedEpoch: first }));
   const fetched = await read('many', readers);
   expect(fetched.map(({ divergingEpoch, records }) => [divergingEpoch.endOffset, (records?.length ?? 0) > 0])).toEqual(
     readers.map(({ fetchOffset }) => [fetchOffset === 2 ? 1 : -1, fetchOffset === 0]),
   );
+});
+
+test('a partition that a request repeats is answered once, for its first entry', async () => {
+  await create('repeated');
+  await append('repeated');
+  const fetched = await read('repeated', [{ fetchOffset: 0 }, { fetchOffset: 9, partition: 0 }]);
+  expect(fetched).toMatchObject([{ partitionIndex: 0, errorCode: 0 }]);
 });
 
 test('acks=0 gets no response, and a rejection closes the connection', async () => {
