@@ -131,6 +131,8 @@ test.each([
   if (list === 5) {
     expect(listed.groups[0]?.groupType).toBe('classic');
     expect((await sendRequest(broker, listGroups, list, { statesFilter: ['empty'] })).groups).toEqual([]);
+    const hugeFilter = { statesFilter: Array.from({ length: 1000 }, (_, index) => `state ${index}`) };
+    expect((await sendRequest(broker, listGroups, list, hugeFilter)).errorCode).toBe(42);
     expect((await sendRequest(broker, listGroups, list, { typesFilter: ['Classic'] })).groups.length).toBe(1);
   }
 

@@ -1,10 +1,16 @@
 import { actions } from '../../../model/security/actions.js';
+import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { listGroups } from '../../../wire/kafka/schema/16-list-groups.js';
 import { mapInSteps } from '../../operations/map-bounded.js';
 import { groupCode } from './group-codes.js';
 import { apiHandler } from './handler.js';
 
+/** Far more than the names of all states and types. Every coordinator reads the filters, so they must be small. */
+const filtersLengthMax = 1024;
+
 export const listGroupsHandler = apiHandler(listGroups, ({ operations, access }, { statesFilter, typesFilter }, respond) => {
+  if ([...statesFilter, ...typesFilter].join().length > filtersLengthMax)
+    return respond({ errorCode: kafkaErrors.INVALID_REQUEST.code, groups: [] });
   operations.groups.list({ states: statesFilter, types: typesFilter }, (listed) => {
     if (!listed.ok) {
       respond({ errorCode: groupCode(listed.error.error), groups: [] });
