@@ -6,7 +6,10 @@ export class BrokenInvariant extends Error {
   override readonly name = 'BrokenInvariant';
 }
 
-/** An exception on the way into a shard, whose ring may now be half written. It ends the process even within a request. */
+/**
+ * An exception while a command was being written to a shard's ring buffer. The buffer may now be corrupt, so this ends the
+ * process, where other exceptions in a request only close the connection.
+ */
 export class StorageFault extends BrokenInvariant {
   constructor(cause: unknown) {
     super(`a call to a shard failed: ${cause instanceof Error ? cause.stack : cause}`);

@@ -66,7 +66,7 @@ export interface QuorumDescription {
   readonly quorumEpoch: number;
   readonly commitIndex: number;
   readonly members: readonly QuorumMember[];
-  /** The first 100, by topic name. A controller of an older release does not say. */
+  /** At most 100 partitions, sorted by topic name. Absent if the controller runs an older release. */
   readonly elections?: readonly PendingElection[] | undefined;
 }
 

@@ -40,7 +40,10 @@ export interface ConnectCaller {
   readonly host: string;
   /** Whether it has `alter` on the cluster. */
   readonly isAdministrator: boolean;
-  /** Stands for the caller in later checks and audit events. Only the principal of the worker that received it can use it. */
+  /**
+   * A signed proof of the caller's identity, which the worker presents in later ACL checks and audit events. It is valid only
+   * for the worker's own principal.
+   */
   readonly voucher: string;
 }
 

@@ -42,7 +42,7 @@ export function divideNumbers<Member extends NumberOwner>(
   return actual.owners.map((index) => ordered[index ?? 0] as Member);
 }
 
-/** These limits keep a division from taking time in proportion to members × numbers, or to the length of the names. */
+/** These limits keep the time for an assignment from growing with members × partitions, or with the length of the names. */
 const candidatesMax = 256;
 const nameLengthMax = 256;
 

@@ -29,7 +29,10 @@ export function compileRegex(regex: string, subject: string, ignoresCase = false
   }
 }
 
-/** Compiles a regular expression to a test of whole topic names, or returns an error message. Kafka also uses RE2's syntax. */
+/**
+ * Compiles a topic subscription pattern, in RE2 syntax as in Kafka. Returns a function that tells whether the pattern matches
+ * a whole topic name, or an error message for the client.
+ */
 export function compileTopicRegex(regex: string, subject = 'SubscribedTopicRegex'): Result<(name: string) => boolean, string> {
   if (regex.length <= lengthMax && /[^\0-\x7f]|\\x\{/.test(regex))
     return failed(`${subject} \`${regex}\` must not use \\x{…} or characters outside ASCII, which no topic name has.`);

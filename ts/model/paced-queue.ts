@@ -1,6 +1,6 @@
 import type { Clock } from './ports.js';
 
-/** Tasks start at once until the thread is owed this much time. */
+/** Tasks start without delay until they have used this much more time than the thread's other work. */
 const burstMs = 5;
 /** A task that seems to take longer was probably suspended together with its process. */
 const pauseMsMax = 500;
@@ -20,7 +20,7 @@ export class PacedQueue {
   /** In the order of their turns. No queue is empty. */
   readonly #queues = new Map<string, (() => void)[]>();
   #count = 0;
-  /** The time at which the thread's other work will have had as much time as the tasks. */
+  /** The end of the current pause. Tasks pause for as long as they have run, which leaves half of the thread to other work. */
   #evenAtMs = Number.NEGATIVE_INFINITY;
   #cancelTimer: (() => void) | undefined;
 

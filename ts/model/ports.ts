@@ -213,7 +213,10 @@ export type FoundRecord = Result<number | undefined, { readonly message: string 
 
 /** Operations that decode the records of a whole batch. */
 export interface RecordProcessor {
-  /** The decompressed bytes plus 16 for each record and header, or `undefined` as soon as either exceeds its limit. */
+  /**
+   * Estimates the work of reading every record of a batch: its decompressed size in bytes, plus 16 for each record and header.
+   * Returns `undefined` as soon as the size exceeds `sizeMax`, or the number of records and headers exceeds `elementsMax`.
+   */
   scanCost(batch: Uint8Array, sizeMax: number, elementsMax: number): number | undefined;
   findWithoutKey(batch: Uint8Array): FoundRecord;
   /** Finds the first record older than the timestamp. Records without a timestamp never match. */

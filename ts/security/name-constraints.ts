@@ -5,7 +5,9 @@ import { isIP } from 'node:net';
 import { defaultPeerName } from '../model/peer-tls-config.js';
 import { der, sequence } from './der.js';
 
-/** Having a domain and a range here matters: a kind of name that no constraint mentions is not limited at all. */
+/**
+ * Must include both a DNS name and an IP range. In X.509, a type of name that no constraint mentions is not restricted at all.
+ */
 const alwaysPermitted = ['localhost', defaultPeerName, '127.0.0.0/8', '::1'];
 const privateRanges = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'];
 const privateTopLevelDomains = ['example', 'test', 'internal', 'local', 'lan'];

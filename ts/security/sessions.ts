@@ -19,7 +19,7 @@ export const sessionEndMessages: Readonly<Record<SessionEndReason, string>> = {
 /** Timers follow the monotonic clock and expiry the wall clock, so a long wait is split to notice when they drift apart. */
 const waitMsMax = 60_000;
 
-/** Time for a connection to send a response that is ready. */
+/** The delay before the connection of an ended login is closed, so that it can still send a response that is ready. */
 const responseMs = 250;
 
 interface Session {

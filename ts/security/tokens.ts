@@ -28,7 +28,10 @@ const timeMsMax = 8.64e15;
 
 const malformed = invalid('the token is not a signed JWT');
 const expired = invalid('the token has expired; get a new one');
-/** A node whose clock is ahead, and cannot compare it with a majority, would otherwise issue tokens that last that much longer. */
+/**
+ * Tokens with an issue time in the future are rejected. Otherwise a node whose clock is ahead would issue tokens that outlive
+ * their intended lifetime.
+ */
 const issuedAheadMsMax = 300_000;
 const issuedAhead = invalid("the token was issued in the future; check the nodes' clocks, and get a new one");
 

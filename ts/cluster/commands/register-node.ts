@@ -23,7 +23,10 @@ export interface NodeRegistration
   readonly freshClusterId: string;
   /** The run with the previous start count synced everything, and recovery found it so. */
   readonly hasStoppedCleanly?: boolean | undefined;
-  /** Since the node last ran, a controller was elected without waiting any longer for absent voters (decision 0138). */
+  /**
+   * Set if committed metadata may have been lost while this node was down, because the voters elected a controller without an
+   * absent voter that may have had a longer log (decision 0138).
+   */
   readonly mayHaveLostMetadata?: boolean | undefined;
   /** The topic defaults in the node's own settings. */
   readonly topicDefaults: TopicDefaults;

@@ -93,7 +93,10 @@ export function storeInitialUsers(
   return ok({ records: [...missingSecrets(image, fresh), ...records], response: undefined });
 }
 
-/** Replacing the key revokes every token that the cluster has issued. The key for vouchers is created too, but never replaced. */
+/**
+ * Creates the key that signs tokens. Replacing it revokes every token that the cluster has issued. Also creates the key that
+ * signs Connect vouchers, with which a worker proves for which user it acts. That key is never replaced.
+ */
 export function createTokenKey(
   image: Image,
   { replacesExisting, fresh }: { readonly replacesExisting: boolean; readonly fresh: FreshValues },

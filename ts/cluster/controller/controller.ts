@@ -56,7 +56,10 @@ export class Controller {
   /** One entry is in flight at a time, so that each is decided on an image that contains all earlier ones. */
   #isInFlight = false;
   #isFencing = false;
-  /** A slow decision is followed by a pause, because ticks that are missed are not made up for. */
+  /**
+   * The controller pauses after a slow command, so that the timer that sends heartbeats can run. Missed ticks are not
+   * repeated.
+   */
   #pauseEndMs = Number.NEGATIVE_INFINITY;
   #activeSince = { quorumEpoch: 0, ticks: 0 };
   #cancelDrain: (() => void) | undefined;

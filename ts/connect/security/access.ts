@@ -45,7 +45,7 @@ export function checkLimits({ hosts = [], paths = [], secretPaths = [], variable
   if (empty !== undefined) throw new Error(`the grant "${empty}" names no directory or variable`);
 }
 
-/** The grants of one connector. */
+/** Decides which hosts, environment variables and other resources of the worker one connector may use. */
 export class AccessPolicy implements Access {
   readonly #limits: AccessLimits;
   readonly #grantee: Grantee;

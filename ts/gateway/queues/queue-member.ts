@@ -39,7 +39,7 @@ export class QueueMember {
   readonly #member: ShareMember;
   readonly #heartbeat: Omit<MemberHeartbeat, 'memberEpoch'>;
   readonly #start: Start | undefined;
-  /** Charges later work to the connection that joined. */
+  /** Runs a function as part of the join request, so that its time and limits count against the client that joined. */
   readonly #inRequest = inRequest((work: () => void) => work());
   /** The assigned partitions that are fetched from. */
   #partitions = new Map<string, SharedPartition>();

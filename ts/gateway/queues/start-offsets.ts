@@ -15,7 +15,7 @@ const partitionsPerRequestMax = 1_000;
 export interface EnsuredOffsets {
   /** The partitions that now have a start offset. */
   readonly ready: readonly SharedPartition[];
-  /** Why any others do not. */
+  /** Why some partitions still have no start offset. `undefined` if all have one. */
   readonly failure: Failure | undefined;
 }
 

@@ -11,9 +11,12 @@ export interface RequestSource {
   readonly principal: Principal;
   /** The client's quotas, which are charged with the time that its requests take. */
   readonly meter: ClientMeter | undefined;
-  /** Has no effects. Stops as soon as it has counted more than `elementsMax` elements. */
+  /**
+   * Parses a request without handling it, so it has no side effects. Gives up as soon as the request's arrays hold more than
+   * `elementsMax` elements in total.
+   */
   decode(bytes: Uint8Array, elementsMax: number): DecodedRequest;
-  /** If this returns false, the source calls `resume` later. */
+  /** Whether the connection can handle its next request now. After returning false, it calls `resume` once it can. */
   mayStart?(): boolean;
   /** Closes the connection, or fails the HTTP request. */
   abort(failure: Failure): void;
@@ -21,7 +24,9 @@ export interface RequestSource {
 
 export interface DecodedRequest {
   readonly elementsCount: number;
-  /** Set if the elements are records, which any client may send many of. */
+  /**
+   * Set if the request's array elements are records. Large numbers of those are normal, so they are not throttled as elements.
+   */
   readonly isData?: boolean;
   /** Handles the request, or rejects one that could not be decoded. `bytes` is valid until it returns. */
   start(): void;
@@ -61,15 +66,18 @@ const tooManySubscribed: Failure = {
   error: 'limit-exceeded',
   message: "this client's connections subscribe to too many partitions together; use fewer, or give the node more --memory",
 };
-/** An operation on more partitions than this is wide. */
+/** An operation on more partitions than this is called wide. Each client runs only one wide operation at a time. */
 const narrowPartitionsMax = 128;
 const widePauseMsMax = 250;
-/** Charged for each subscribed partition. It takes about 320 bytes, most of which the heap's own limit allows for. */
+/**
+ * The bytes that each subscribed partition counts against the memory limit for subscriptions. It really takes about 320, most
+ * of which is covered by the limit of the JavaScript heap.
+ */
 const subscribedPartitionSize = 128;
 type Done<T> = (result: Result<T, Failure>) => void;
 const copyOverhead = 512;
 
-/** The queue whose work is on the stack, and the time up to which it has been charged. */
+/** The queue whose request is executing right now, and the time up to which that request's CPU time has been recorded. */
 let running: RequestQueue | undefined;
 let chargedUntilMs = 0;
 

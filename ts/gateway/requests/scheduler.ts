@@ -22,9 +22,9 @@ import { TokenBucket } from '../quotas/token-bucket.js';
 export interface RequestSettings {
   readonly elementsMax: number;
   readonly unusualPerSecond: number;
-  /** Memory for the requests that wait for their sender's debt. One sender may use half of it. */
+  /** Memory for requests that are delayed because their client is throttled. One client may use half of it. */
   readonly waitingSizeMax: number;
-  /** The debts of all threads. If absent, this thread counts alone. */
+  /** Shares the throttling of clients among all data threads. If absent, this thread throttles on its own. */
   readonly debts?: SharedTableMemory;
 }
 
@@ -48,7 +48,7 @@ export interface SchedulerPorts {
   readonly onFault: (error: unknown) => void;
 }
 
-/** A request with at most this many elements is never unusual. */
+/** A request with at most this many array elements never counts against `request.unusual.elements.per.second`. */
 export const smallElementsMax = 1000;
 const elementsPerPartition = 8;
 const turnMs = 1;
@@ -56,7 +56,10 @@ const turnMs = 1;
 const debtMsMax = 10_000;
 const responseSizePerElement = 512;
 
-/** Names the clients that share a turn and a debt. The holders of a user's scoped tokens cannot delay that user. */
+/**
+ * Returns the sender: the key under which clients are scheduled and throttled together. A user's scoped tokens have another
+ * key than the user, so their holders cannot delay that user.
+ */
 export function senderOf({ name, host, scope }: Principal): string {
   if (name === anonymousName) return networkOf(host);
   return scope === undefined ? name : `tokens of ${name}`;
@@ -66,11 +69,11 @@ export function senderOf({ name, host, scope }: Principal): string {
 export class RequestScheduler {
   readonly settings: RequestSettings;
   readonly ports: SchedulerPorts;
-  /** For the requests that wait for their sender's debt. */
+  /** Memory for requests that are delayed because their sender is throttled. */
   readonly waiting: SenderBudget;
-  /** For the results that requests have gathered for their responses. */
+  /** Memory for partial results, while a response is being collected. */
   readonly gathered: SenderBudget;
-  /** For the partitions of subscriptions. */
+  /** Memory for the state of subscribed partitions. */
   readonly subscribed: SenderBudget;
   readonly wideOperations = new SerialTasks(1024);
   /** The steps that wait for a turn, by sender. The first sender is next. */
@@ -160,7 +163,7 @@ export class RequestScheduler {
     return unexplained <= 0;
   }
 
-  /** The bucket that the elements of a sender's unusual requests are taken from. */
+  /** The token bucket that enforces `request.unusual.elements.per.second` for one sender. */
   bucketOf(sender: string): TokenBucket {
     const shape = { perSecond: this.settings.unusualPerSecond, burstMs: debtMsMax, debtMsMax };
     return new TokenBucket(this.#debts, `elements of ${sender}`, shape, this.ports.clock);

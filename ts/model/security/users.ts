@@ -34,7 +34,7 @@ export interface User {
    * Chosen at random whenever the credentials change. Logins and tokens carry it, so they outlive neither a password nor their user.
    */
   readonly id: string;
-  /** The `id` that the user was created with, for what must outlive a password but not the user. Absent while it is `id`. */
+  /** The user's first `id`. Unlike `id`, it stays the same when the password changes. Absent while the two are equal. */
   readonly firstId?: string | undefined;
   /** Never empty: removing the last credential deletes the user. */
   readonly credentials: ScramCredentials;
