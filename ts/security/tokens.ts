@@ -29,7 +29,7 @@ const timeMsMax = 8.64e15;
 const malformed = invalid('the token is not a signed JWT');
 const expired = invalid('the token has expired; get a new one');
 /**
- * Tokens with an issue time in the future are rejected. Otherwise a node whose clock is ahead would issue tokens that outlive
+ * Tokens issued further in the future are rejected. Otherwise a node whose clock is ahead would issue tokens that outlive
  * their intended lifetime.
  */
 const issuedAheadMsMax = 300_000;

@@ -130,12 +130,12 @@ test('rejects a stale or unknown current leader epoch', async () => {
 });
 
 test('checks hundreds of entries from an older epoch for divergence', async () => {
-  await create('many', {}, 300);
-  await appendToAll('many', 300);
+  await create('many', {}, 700);
+  await appendToAll('many', 700);
   const first = epochOf('many');
   harness.close();
   harness = await KafkaHarness.open(data);
-  const readers = Array.from({ length: 300 }, (_, index) => ({ fetchOffset: index % 3, lastFetchedEpoch: first }));
+  const readers = Array.from({ length: 700 }, (_, index) => ({ fetchOffset: index % 3, lastFetchedEpoch: first }));
   const fetched = await read('many', readers);
   expect(fetched.map(({ divergingEpoch, records }) => [divergingEpoch.endOffset, (records?.length ?? 0) > 0])).toEqual(
     readers.map(({ fetchOffset }) => [fetchOffset === 2 ? 1 : -1, fetchOffset === 0]),
