@@ -12,7 +12,7 @@ export function connectTopicsOf(group: string) {
 
 export const ticketLifetimeMs = 45_000;
 
-/** The names, in `actions`, of what a worker may ask about a connector's owner. */
+/** The actions that a worker may ask a node to authorize for a connector's owner. Each is a key of `actions`. */
 export const ownerActions = ['consume', 'produce', 'createTopic', 'readSubject', 'registerSchema'] as const;
 export type OwnerAction = (typeof ownerActions)[number];
 

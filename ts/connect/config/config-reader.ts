@@ -9,7 +9,7 @@ export interface DeclaredSetting {
   readonly group: string;
 }
 
-/** Finding the nearest name is slow. */
+/** Only the first errors suggest a similar setting name, because finding one is slow. */
 const advisedErrorCountMax = 10;
 
 /** Parses a configuration section by section, and collects every error instead of stopping at the first. */

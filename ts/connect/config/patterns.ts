@@ -25,7 +25,10 @@ export function regexField(description: string): Field<RE2JS> {
   return { ...field.string(description), default: undefined, parse: (text) => parseRegex(text) };
 }
 
-/** The form in which the SDK takes a pattern for whole topic names. The SDK only sends its source to the cluster. */
+/**
+ * Returns a pattern for whole topic names as the `RegExp` that the SDK expects. The SDK sends its source to the cluster and never
+ * runs it.
+ */
 export function topicSubscription(source: string): RegExp {
   return new RegExp(`^(?:${source})$`);
 }

@@ -11,10 +11,13 @@ const referencePattern = /\$\{(env|file):([^{}]+)\}/g;
 const passwordAndHost = /(:\/\/[^\s/:@]*:)([^\s/]+)/g;
 const secretParameter = /([?&](?:password|token|secret|api_?key)=)([^&\s]+)/gi;
 const fileSizeMax = 1024 * 1024;
-/** These limit the references of one configuration, and the characters of all their values. */
+/** Limits for one configuration: the number of references to secrets, and the total length of their values. */
 const referenceCountMax = 100;
 const referencedLengthMax = 64 * 1024;
-/** Redacting searches every message for each of these. */
+/**
+ * The most strings that are redacted for one configuration, counting each escaped form and part of a secret. Every message is
+ * searched for all of them.
+ */
 const formCountMax = 1_000;
 
 /** A setting as responses show it. References stay visible, because they say only where a secret is. */
@@ -32,7 +35,10 @@ function replaceUrlPasswords(text: string, replace: (password: string) => string
     .replace(secretParameter, (_, before: string, password: string) => before + replace(password));
 }
 
-/** Any other setting could copy a secret into records or names. A URL's host would show it in errors and DNS queries. */
+/**
+ * Throws unless the setting is a secret one, because other settings could copy the value into records or topic names. Also throws
+ * if a reference is in the host of a URL, which appears in errors and DNS queries.
+ */
 function checkPlacement(text: string, isSecret: boolean): void {
   if (!isSecret)
     throw new Error('on a secured cluster, only a secret setting such as a password can have a reference; write the value');

@@ -36,7 +36,10 @@ export interface ApiRequest {
   readonly body?: unknown;
 }
 
-/** On a secured cluster, a request in the control topic has a ticket for this text in its header `ticket`. */
+/**
+ * Returns the text that a request's ticket is issued for. On a secured cluster, each record in the control topic carries its
+ * ticket in the header `ticket`. See ts/gateway/http/connect.ts.
+ */
 export function ticketedText(requestId: string, request: string): string {
   return `${requestId}\n${request}`;
 }
@@ -66,7 +69,10 @@ export interface Author {
   readonly time: string;
 }
 
-/** Who saved a connector's first settings, and who its current ones. The latter is its owner. Both are unknown without security. */
+/**
+ * The principals that created a connector and last changed its settings. The latter is its owner. Both are absent without
+ * security.
+ */
 export interface Authors {
   readonly createdBy?: Author;
   readonly changedBy?: Author;

@@ -94,7 +94,7 @@ export class RegistryConverter implements Converter {
     const failTask = (error: unknown): never => {
       throw new DependencyError(`cannot fetch schema ${id}: ${messageOf(error)}`);
     };
-    // A GUID is a hash of its schema, so it cannot be guessed.
+    // Only numeric IDs need the permission check. A GUID is a hash of its schema, so it cannot be guessed.
     if (typeof id === 'number' && !(await this.#options.mayReadSchema(id).catch(failTask)))
       throw new Error(
         `schema ${id} does not exist, or the connector's owner may not describe the topic of any subject that has it`,

@@ -45,7 +45,10 @@ async function registryOf(
   return schemaRegistry(urls, { ...login, standalone: true, lookupFor });
 }
 
-/** A subject can be named after a record, which the connector's settings can name after any topic. */
+/**
+ * Checks the owner's permission for each subject that is registered or looked up. Checking the record's topic is not enough: a
+ * subject can be named after the record type, and the settings can give that type the name of any topic.
+ */
 function limitedToOwner(registry: SchemaRegistry, permissions: OwnerPermissions): SchemaRegistry {
   const [register, lookup] = [registry.register.bind(registry), registry.lookup.bind(registry)];
   registry.register = (subject, ...rest) =>

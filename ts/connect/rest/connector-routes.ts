@@ -89,7 +89,10 @@ class ConnectorHandlers {
     };
   }
 
-  /** It starts from the settings as they are shown, so that the rules for stored secrets apply. */
+  /**
+   * Merges the changes into the settings with their secrets hidden, so that `withStoredSecrets` decides whether the caller may
+   * keep those.
+   */
   async patch(request: RouteRequest): Promise<ApiResponse> {
     const current = await this.get(request);
     const config = configIn({ ...current.config, ...objectIn(request.body, 'the request') });

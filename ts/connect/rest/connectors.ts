@@ -36,7 +36,8 @@ export function withStoredSecrets(
   const mayReuse = caller === undefined || caller.isAdministrator || caller.principal === owners.ownerOf(stored)?.principal;
   const restore = (name: string, value: string) => {
     const raw = stored.rawConfig[name];
-    // A forged record could otherwise show one value, and have an administrator adopt another.
+    // Restore a value only if the shown one is really its hidden form. Otherwise a forged record in the configuration topic could
+    // show one value to an administrator, who would adopt the connector with another.
     const isHidden =
       typeof raw === 'string' && raw !== value && [true, false].some((isSecret) => shownValue(raw, isSecret) === value);
     if (!isHidden || value !== stored.config[name]) return value;

@@ -82,7 +82,10 @@ async function changeSourceOffsets(
   });
 }
 
-/** The group can have offsets from an earlier owner, or from a deleted connector of the same name. */
+/**
+ * Returns the offsets of only those topics that the owner may read. The consumer group can also have offsets from an earlier
+ * owner, or from a deleted connector of the same name.
+ */
 async function readSinkOffsets(worker: WorkerContext, stored: StoredConnector): Promise<readonly SourceOffset[]> {
   const positions = await worker.client.admin.fetchOffsets(sinkGroupOf(worker.group, stored.name));
   const { permissions } = environmentOf(worker, stored.name, worker.owners.ownerOf(stored));

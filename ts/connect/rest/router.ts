@@ -64,7 +64,10 @@ export class Router {
     this.#routes = routes;
   }
 
-  /** On a secured cluster, has a node check a caller's credentials or ticket, and its permission to see or change connectors. */
+  /**
+   * On a secured cluster, asks a node to verify the caller's credentials or ticket, and its permission to see or change
+   * connectors.
+   */
   async identify(proof: () => object): Promise<ConnectCaller | undefined> {
     const { api, owners } = this.#worker;
     if (!this.#worker.isSecured()) return undefined;
@@ -97,7 +100,7 @@ export class Router {
 
   async #record({ change, denied, ...rest }: AuditDraft, caller: ConnectCaller | undefined, status: number): Promise<void> {
     const { api, log } = this.#worker;
-    // Forms validate after every key press, so only their denials are recorded.
+    // A form sends a validation request after every key press, so a validation is audited only if it was denied.
     if (caller === undefined || change === undefined || (change === 'validate-connector' && denied.size === 0)) return;
     const failure = status >= 300 ? `HTTP ${status}` : undefined;
     const error = denied.size > 0 ? 'not-granted' : failure;

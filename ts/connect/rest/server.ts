@@ -27,7 +27,10 @@ interface Backend {
 const timeouts = { handshakeTimeout: 10_000, headersTimeout: 10_000, requestTimeout: 30_000, connectionsCheckingInterval: 5_000 };
 /** Closes a connection that does not read its responses. It is longer than any request takes. */
 const inactivityTimeoutMs = 120_000;
-/** With the limit on requests in flight, this keeps failed logins from using up the worker's quota. */
+/**
+ * The delay before the response to a failed login. Together with the limit on requests in flight, it keeps failed logins from
+ * using up the worker's quota on the nodes.
+ */
 const failedLoginDelayMs = 500;
 
 /** A limit on connections or requests, of which one address can take only a part. */
@@ -42,7 +45,7 @@ class SharedLimit {
     this.#perAddressMax = perAddressMax;
   }
 
-  /** Returns the function that gives the unit back, or undefined at the limit. */
+  /** Counts one connection or request. Returns the function that releases it, or undefined if a limit has been reached. */
   take(address: string): (() => void) | undefined {
     if (this.#total >= this.#totalMax || (this.#counts.get(address) ?? 0) >= this.#perAddressMax) return undefined;
     this.#add(address, 1);

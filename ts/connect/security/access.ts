@@ -1,4 +1,5 @@
-// What the worker's operator lets connectors read, write and connect to. It restrains configurations, not the code of plugins.
+// What the worker's operator lets connectors read, write and connect to. It limits what a configuration can do. It is not a
+// sandbox for the code of plugins.
 
 import { lookup } from 'node:dns';
 import { readlink, realpath } from 'node:fs/promises';
@@ -27,7 +28,10 @@ interface Grantee {
   readonly connector: string;
   /** Undefined without security. */
   readonly owner?: string | undefined;
-  /** Receives the kind of each missing grant. Its value could be part of a secret. */
+  /**
+   * Called with the kind of each missing grant, such as `--allow-host`. The denied value is left out, because it could be part of
+   * a secret.
+   */
   readonly onDenied?: (grant: string) => void;
 }
 
@@ -63,7 +67,7 @@ export class AccessPolicy implements Access {
     return this.#pathUnder(path, this.#granted(this.#limits.paths), 'allow-path');
   }
 
-  /** Like `path`, for the file of a reference. */
+  /** Like `path`, for the file that a `${file:…}` reference names. */
   secretPath(path: string): Promise<string> {
     const { paths, secretPaths = [] } = this.#limits;
     const granted = this.#granted(paths);
@@ -91,7 +95,7 @@ export class AccessPolicy implements Access {
   async #pathUnder(path: string, roots: readonly string[] | undefined, option: string): Promise<string> {
     const denial = () => this.#deny('path', path, option);
     const real = await resolveLinks(path).catch((error: unknown) => {
-      // The error would describe files outside the grants.
+      // Outside the granted directories, report a denial instead. The original error would reveal which files exist there.
       throw roots === undefined ||
         isUnder(
           resolve(path),

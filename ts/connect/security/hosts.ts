@@ -1,5 +1,5 @@
 // Decides which hosts a connector may reach. A name is checked twice: as it is written, and by the addresses that it has when a
-// connection is made. Whoever controls a name's DNS records can point it anywhere, so:
+// connection is made. A name's DNS records can point to any address, so each kind of grant reaches only some:
 //
 //   grant                            reaches
 //   an address or a range            those addresses
@@ -34,7 +34,10 @@ function rangeOf(subnets: readonly string[]): BlockList {
 }
 
 const loopback = rangeOf(['127.0.0.0/8', '::1']);
-/** The link-local ranges and the two single addresses hold the metadata services of cloud providers. */
+/**
+ * Loopback, unspecified and link-local addresses. The link-local ranges and the two single addresses are where cloud providers
+ * serve instance metadata, which includes credentials.
+ */
 const local = rangeOf(['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '100.100.100.200', '::/96', 'fe80::/10', 'fd00:ec2::254']);
 /** Private, shared and multicast addresses, and the IPv6 ranges that embed an IPv4 address. */
 const internal = rangeOf([

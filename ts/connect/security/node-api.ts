@@ -20,7 +20,7 @@ export interface ClusterAddress extends Pick<ConnectOptions, 'ssl'> {
 /** The node has rejected the worker's caller, or a connector's owner. */
 export class CallerRejectedError extends RequestError {}
 
-/** The REST API of a secured cluster, with the worker's own login. */
+/** A client for the REST API of a secured cluster's nodes. It logs in with the worker's own credentials. */
 export class NodeApi {
   readonly #cluster: ClusterAddress;
   readonly #group: string;
@@ -32,7 +32,10 @@ export class NodeApi {
     this.#group = group;
   }
 
-  /** Tasks wait out a node's restart, but a login fails at once. */
+  /**
+   * Permission checks and audit events are retried for about 30 s, to outlast a node's restart. Other calls try each gateway
+   * once.
+   */
   async call<Result>(step: ConnectStep, body: object): Promise<Result> {
     const roundCount = step === 'checks' || step === 'changes' ? roundCountMax : 1;
     const result = await this.#request(connectPath(this.#group, step), body, roundCount);
@@ -41,7 +44,7 @@ export class NodeApi {
     return result as Result;
   }
 
-  /** The subjects that have a schema. There are none if the schema is unknown, or hidden from the worker. */
+  /** Returns the subjects that use this schema. The list is empty if the schema is unknown, or if the worker may not see it. */
   subjectsOf(schemaId: number): Promise<readonly string[]> {
     const path = `/registry/schemas/ids/${schemaId}/subjects?deleted=true`;
     return this.#request(path, undefined, roundCountMax, []) as Promise<string[]>;

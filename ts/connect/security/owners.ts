@@ -50,7 +50,7 @@ export class Owners {
   #ownershipOf(stored: StoredConnector): Ownership | undefined {
     const { ownership } = stored;
     if (!ownership || this.#key === undefined) return undefined;
-    // Each record is compared once, so the time that this takes tells its writer nothing.
+    // The comparison need not take constant time: it runs once for each record, so a forger cannot measure it repeatedly.
     if (!this.#verified.has(stored)) this.#verified.set(stored, ownership.signature === this.#sign(stored, ownership));
     return this.#verified.get(stored) ? ownership : undefined;
   }

@@ -45,7 +45,10 @@ export class OwnerPermissions {
       for (const each of questions) this.#held.set(`${action} ${each.name}`, each);
   }
 
-  /** Throws unless the owner still exists, and still has what the task has required. Call it before moving records. */
+  /**
+   * Throws unless the owner still exists and still has the read and write permissions that `require` has checked. Call it before
+   * moving records.
+   */
   confirm(): Promise<void> {
     const nowMs = performance.now();
     if (this.isEnforced && nowMs - this.#confirmation.startedAtMs > confirmationLifetimeMs)
@@ -53,7 +56,7 @@ export class OwnerPermissions {
     return this.#confirmation.result;
   }
 
-  /** The names for which the owner may do this. The others are not audited as denials. */
+  /** Returns the names on which the owner may perform the action. The others are not audited as denials. */
   async filter(action: OwnerAction, names: readonly string[]): Promise<readonly string[]> {
     if (names.length === 0) return names;
     const allowed = await this.#ask(
@@ -63,7 +66,10 @@ export class OwnerPermissions {
     return names.filter((_name, index) => allowed[index]);
   }
 
-  /** Any producer can put any schema's ID in a record. */
+  /**
+   * Whether the owner may read a subject that uses this schema. The check is needed because a producer can put any schema ID in a
+   * record.
+   */
   async mayReadSchema(id: number): Promise<boolean> {
     if (this.#subject === undefined) return true;
     return (await this.filter('readSubject', await this.#subject.api.subjectsOf(id))).length > 0;

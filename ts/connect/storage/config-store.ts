@@ -12,7 +12,10 @@ import { Mutex, sleep, unlessAborted } from '../waiting.js';
 import type { CompactedTopic } from './compacted-topic.js';
 
 export interface StoredConnector extends Omit<ConnectorSummary, keyof Authors> {
-  /** Any writer of the topic can make this up. Read it through `Owners`. */
+  /**
+   * Unverified: any client that may write to the configuration topic can forge it. Read it through `Owners`, which checks the
+   * signature.
+   */
   readonly ownership?: Ownership | undefined;
   /** The configuration as it was given. References to secrets are not resolved. */
   readonly rawConfig: RawConfig;

@@ -26,7 +26,7 @@ export interface WorkerContext extends Omit<ConfigEnvironment, 'access' | 'permi
   isSecured(): boolean;
 }
 
-/** What one connector may use. `owner` is undefined only without security. */
+/** Returns the grants and permissions of one connector. `owner` is undefined only without security. */
 export function environmentOf(
   { group, plugins, cluster, limits, api, log }: WorkerContext,
   connector: string,

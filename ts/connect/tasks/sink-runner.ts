@@ -61,7 +61,10 @@ export class SinkRunner implements TaskRunner {
     return [...existing, ...missing.map((topic) => topicSubscription(topic.replaceAll('.', '\\.')))];
   }
 
-  /** The group would match an expression with the worker's permissions. So the task names its topics, and restarts to add one. */
+  /**
+   * Returns the matching topics that the owner may read, and restarts the task when another one appears. Subscribing with the
+   * pattern itself would match every topic that the worker may read.
+   */
   async #followReadableTopics(regex: NamePattern): Promise<readonly (string | RegExp)[]> {
     const { worker, context, permissions, fail, restart } = this.#attempt;
     const { signal } = context;

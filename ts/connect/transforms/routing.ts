@@ -9,7 +9,9 @@ import { checkTimeFormat, formatTime } from './dates.js';
 
 const [topicPlaceholder, timePlaceholder] = [`\${topic}`, `\${timestamp}`];
 
-/** Records come in runs from one topic, so an expression need not run for each. */
+/**
+ * Caches the result for the last topic. Consecutive records usually have the same topic, so the regular expression rarely runs.
+ */
 function rememberingLast<Value>(compute: (topic: string) => Value): (topic: string) => Value {
   let last: { readonly topic: string; readonly value: Value } | undefined;
   return (topic) => {

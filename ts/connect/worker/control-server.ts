@@ -25,7 +25,8 @@ export class ControlServer {
   async handle(record: ConsumerRecord): Promise<void> {
     if (record.key === null) return;
     const requestId = bufferOf(record.key).toString('utf8', 0, 64);
-    // A reader of the topic could send a copy of a request. Its ticket expires before the response does.
+    // Ignore a request that already has a response, because a client that reads the topic could replay it. The response is kept
+    // until after the request's ticket has expired.
     if (this.#worker.statuses.records.get(statusKeys.response(requestId)) !== undefined) return;
     const response = await this.#execute(requestId, record).catch(errorResponse);
     // The sender then sees the change no later than the response.

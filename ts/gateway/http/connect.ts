@@ -1,12 +1,13 @@
 // Lets a Connect worker act for its callers, without holding their credentials or reading the ACLs:
 //
 // 1. A record does not say who wrote it. The CLI and the console therefore get a *ticket* for each request that they write to the
-//    control topic. It names its principal, fits only that request, and is no credential.
-// 2. The worker exchanges a ticket, or the Authorization header of a REST request, for a *voucher*.
-// 3. With the voucher it asks what that principal may do at present, and reports changes to the audit log.
+//    control topic. A ticket names its principal, is valid only for that request, and cannot be used to log in.
+// 2. The worker exchanges a ticket, or the Authorization header of a REST request, for a *voucher*: a signed proof of the caller.
+// 3. With the voucher, the worker asks what that principal may do at present, and reports changes to the audit log.
 //
-// A voucher does not expire, because a connector keeps its owner's. It fits only one group and one worker's principal. Any user may
-// run workers on topics of its own, so a worker learns nothing about a principal that has not called it, and its events name it.
+// A voucher does not expire, because a connector stores its owner's voucher for as long as it runs. It is valid only for one
+// worker group and one worker principal. Any user may run workers on topics of its own, so workers are not trusted: a worker can
+// ask only about principals that have called it, and every audit event that it reports names the worker.
 
 import { createHmac, hash, timingSafeEqual } from 'node:crypto';
 import {
@@ -43,12 +44,13 @@ interface Claims {
 }
 
 /**
- * A worker could make up its callers' addresses. So failed logins through it count against one of this many stand-in addresses, which
- * nothing else uses: guesses stay limited, and cannot lock any client out of the node.
+ * A worker could forge its callers' addresses, so failed logins through it are not counted against those. Each worker principal
+ * has this many failure counters instead, and the caller's address selects one. Password guesses are then still limited, and
+ * cannot lock out a client that connects to the node directly.
  */
 const relayOriginCount = 16;
 
-/** One request about a group of workers. */
+/** One request to a Connect route, for one worker group. */
 class ConnectCall {
   readonly context: RouteContext;
   readonly group: string;
@@ -58,7 +60,7 @@ class ConnectCall {
     this.group = group;
   }
 
-  /** The principal of the request, which is a worker's except for a ticket. */
+  /** The principal that sent the request. It is a worker, except in a request for a ticket. */
   get sender(): Principal {
     return this.context.caller.principal;
   }
@@ -72,7 +74,7 @@ class ConnectCall {
     return this.#sign('voucher', ['key', this.sender.name]);
   }
 
-  /** `subject` is the digest of a ticket's request, or the name of a voucher's worker. */
+  /** Signs the claims. For a ticket, `subject` is the digest of the request. For a voucher, it is the worker's principal. */
   seal(kind: 'ticket' | 'voucher', subject: string, claims: Claims): string {
     const payload = Buffer.from(JSON.stringify(claims)).toString('base64url');
     return `${payload}.${this.#sign(kind, [kind, subject, payload])}`;
@@ -92,7 +94,10 @@ class ConnectCall {
     return findUser(routing.view.security.tables, user.name)?.id === user.id ? ok(claims) : invalid('the login has ended');
   }
 
-  /** A voucher outlives a password, but not its user. */
+  /**
+   * Returns the user ID that a voucher carries. It stays the same when the password changes, but not when the user is deleted and
+   * created again.
+   */
   firstIdOf(name: string): string | undefined {
     const user = findUser(this.context.operations.routing.view.security.tables, name);
     return user?.firstId ?? user?.id;
@@ -107,7 +112,10 @@ class ConnectCall {
     return { principal: this.sender.name, host: this.sender.host };
   }
 
-  /** Revoking all tokens revokes the tickets, but must not stop every connector. */
+  /**
+   * Tickets are signed with the token key. Vouchers have a key of their own, so that revoking all tokens does not stop every
+   * connector.
+   */
   get #keys() {
     const { secrets } = this.context.operations.routing.view.security.tables;
     return { ticket: secrets.get(secretNames.tokenKey), voucher: secrets.get(secretNames.voucherKey) };
@@ -235,7 +243,7 @@ function recordChange(call: ConnectCall, request: HttpRequest): HttpResponse {
   return json(200, {});
 }
 
-/** An object of a few texts and lists of texts. */
+/** Whether the value is an object with at most 8 fields, each a string or a list of strings. */
 function isFlat(value: unknown): value is object {
   const isSmall = (each: unknown) =>
     isText(each) || (Array.isArray(each) && each.length <= checkedNamesMax && each.every(isText));

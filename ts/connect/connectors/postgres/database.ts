@@ -123,7 +123,10 @@ export class Database {
   }
 }
 
-/** The driver has no option for a resolver, but calls `connect(port, host)` on the socket that it is given. */
+/**
+ * Returns a socket that resolves names with `lookup`. The driver has no option for that, but it calls `connect(port, host)` on
+ * the socket that it is given.
+ */
 function socketWith(lookup: LookupFunction): Socket {
   const socket = new Socket();
   const connect = socket.connect.bind(socket);
