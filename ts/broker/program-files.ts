@@ -14,7 +14,7 @@ type Found = ReturnType<StaticFiles['find']>;
  * read once. Source maps are left out, because they are five times as large as the rest.
  */
 export class ProgramFiles implements StaticFiles {
-  /** The file behind each path. */
+  /** Maps each URL path to its file on disk. */
   #files: ReadonlyMap<string, string> | undefined;
   readonly #cache = new Map<string, NonNullable<Found>>();
 

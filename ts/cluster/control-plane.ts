@@ -328,7 +328,7 @@ export class ControlPlane {
       return;
     }
     if (raft.isBlank && peers?.quorum.length === 0 && peers.join === undefined) this.#log.onFoundingAlone();
-    // A clean stop is no evidence here: a disk that forgets a whole run returns to the clean stop before it.
+    // This applies after a clean stop too: a disk that loses all writes of one run looks as it did after the previous clean stop.
     if (peers !== undefined) log.guardVotes(ticksIn(settings.quorumRecoveryTimeoutMs));
     log.setElectionTicks(ticksIn(timeouts.electionMs));
     raft.start();

@@ -138,7 +138,7 @@ export class GroupRuntime implements GroupCoordinator {
     this.#loader.guard(() => serving.list(request, (groups) => this.#respond(requestId, ok(groups))));
   }
 
-  /** The request that caused an exception gets a final error, because a retry would cause another reload. */
+  /** The request that caused an exception gets a non-retriable error, because a retry would cause another reload. */
   #guard(requestId: RequestId, request: GroupRequest, handle: () => void): void {
     this.#loader.guard(handle, () => {
       this.#respond(requestId, failed({ error: 'unknown-server-error' }));

@@ -74,7 +74,10 @@ const checkDelayMsMin = 20;
 const lateMsMax = 1000;
 const stallGraceMs = 200;
 
-/** The operations that can write large records again and again. A leader's sync cannot, because each needs a join. */
+/**
+ * The operations with which a client can write large records repeatedly. SyncGroup is not one, because it writes only once after
+ * each join.
+ */
 const repeatableWrites: ReadonlySet<GroupOperation> = new Set([
   'join',
   'commit',
@@ -185,9 +188,9 @@ export class Serving {
   }
 
   /**
-   * Returns the memory limit for a request. New groups get the lowest limit, commits to existing groups a higher one, and
-   * joins to groups with committed offsets the highest. A restarted service can therefore resume consuming, however much
-   * memory other groups use. A rebalance of the members that a group already has can go on a little longer.
+   * Returns the memory limit for a request. New groups get the lowest limit, commits to existing groups a higher one, and joins
+   * to groups with committed offsets the highest. A restarted service can therefore resume consuming, however much memory other
+   * groups use. Syncs and rejoins of existing members get a limit above all of these, so that a rebalance can finish.
    */
   #sizeMaxFor(request: GroupRequest): number {
     const { operation, groupId } = request;
@@ -373,7 +376,10 @@ export class Serving {
     });
   }
 
-  /** Expires offsets for one slice of time. A sweep ends if the clock is in doubt or has jumped, and the next starts over. */
+  /**
+   * Expires offsets for one slice of time. A sweep is abandoned if the wall clock is unconfirmed or has jumped, and the next
+   * sweep starts from the beginning.
+   */
   #sweepSome(): void {
     const { clock } = this.#options;
     const endMs = clock.monotonicMs() + sliceMs;

@@ -82,7 +82,7 @@ export class TransactionRuntime {
     this.#loader.guard(
       () => serving.request(requestId, call),
       () => {
-        // A final error, because a retry would cause another reload.
+        // The error is not retriable, because a retry would cause another reload.
         this.#respond(requestId, failed({ error: 'internal' }));
         const id =
           call.operation === 'list' ? '' : ` for transactional ID ${JSON.stringify(call.request.transactionalId.slice(0, 200))}`;

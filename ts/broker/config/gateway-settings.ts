@@ -32,7 +32,8 @@ export function gatewaySettings(
       : undefined;
   const relaysWebSockets = config['websocket-implementation'] === 'library';
   const listeners = [...config.gateway, ...adminListenersOf(config).map((listener) => ({ ...listener, isAdmin: true as const }))];
-  // The library has one plain listener. It can limit neither connections nor what a client sends before its login.
+  // uWebSockets.js serves only one listener, without TLS. It cannot limit connections per address, or what a client sends before
+  // it has logged in.
   const usesNativeSockets =
     !relaysWebSockets ||
     config['security.enable'] ||

@@ -102,8 +102,9 @@ export function defaultMemory(): number {
 }
 
 /**
- * The base of the memory limits for all groups, and likewise for all transactional IDs. They come on top of `--memory`. Groups
- * may use four times as much and transactions twice, and one thread may coordinate all of them, so it must fit in a heap.
+ * The base memory limit, in bytes, for all consumer groups together. Transactional IDs have a separate limit of the same size,
+ * and both are in addition to `--memory`. Groups may use up to four times the base and transactions up to twice. One thread may
+ * coordinate all of them, so the total must fit in one thread's heap.
  */
 export function coordinatorMemory(): number {
   return Math.min(256 * MiB, Math.floor(getHeapStatistics().heap_size_limit / 16));

@@ -36,7 +36,10 @@ export interface DiskStallPorts {
 /** Time is counted in polls, so that a process that was paused does not blame its disk. */
 const stalledPolls = 10;
 const slowPolls = 5;
-/** The same limits for the polls that found a probe waiting, among the last 30. One stall below the timeout has at most 9. */
+/**
+ * Detects repeated short stalls. Of the last `count` polls, this many must have found the probe still waiting for the disk to
+ * count as stalled or slow. A single stall that is shorter than the timeout accounts for at most 9.
+ */
 const recentPolls = { count: 30, stalled: 21, slow: 12 };
 /** Disks that have stalled together do not come back in the same instant. */
 const quorumPollsMin = 2;
@@ -100,7 +103,7 @@ export class DiskStall {
 
   start(): void {
     this.#probe.poll();
-    // One long stall says nothing about the disk once it has ended.
+    // A stall that reaches the timeout clears the history, so that the disk is not still reported as stalled after it has ended.
     const { waitedPolls } = this.#probe;
     this.#recentWaits = waitedPolls >= stalledPolls ? [] : [...this.#recentWaits, waitedPolls > 0].slice(-recentPolls.count);
     this.#quorumPolls = this.isSlow && this.#ports.pollVoters() ? this.#quorumPolls + 1 : 0;

@@ -38,7 +38,7 @@ export const command = defineCommand({
         [fileNames.ca]: trustedVersions(directory, before).reduce((text, old) => text.replace(old, pem), trusted),
       });
     }
-    // Last, so that a run that was interrupted can be repeated.
+    // The authority's own file is replaced last, so that an interrupted run can be repeated.
     replaceFiles(dir, { [fileNames.caKey]: authority.privatePem });
     terminal.out(
       `The authority now covers ${names.join(', ')}.\nReplace every client's copy of ${join(dir, fileNames.ca)} before a node uses a new name. Nodes can keep theirs.\n`,

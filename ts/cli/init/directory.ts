@@ -23,7 +23,7 @@ export const fileNames = {
   peer: 'peer.pem',
   /** Only the first node has this. */
   users: 'initial-users.json',
-  // Only the operator's directory has the rest.
+  // The remaining files exist only in the operator's directory.
   caKey: 'ca.key',
   java: 'admin.properties',
   kcat: 'admin.kcat.conf',
@@ -113,7 +113,10 @@ export function createDirectory(directory: string, files: Files, subdirectories:
   }
 }
 
-/** The authorities in the directory's ca.pem that have this authority's key, whatever their name constraints, as PEM texts. */
+/**
+ * Returns the PEM certificates in the directory's ca.pem that have this authority's public key. Their name constraints may
+ * differ.
+ */
 export function trustedVersions(directory: string, { certificate }: CertificateAuthority): readonly string[] {
   const blocks = readFileIn(directory, fileNames.ca).match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
   try {
@@ -123,7 +126,7 @@ export function trustedVersions(directory: string, { certificate }: CertificateA
   }
 }
 
-/** The directory, and the first node's copy in it if that is still there. */
+/** Returns the directory and, if it still exists, the subdirectory with the copy for the first node's server. */
 export function withServerCopy(directory: string): readonly string[] {
   const config = join(directory, fileNames.config);
   const copy = existsSync(config) ? join(directory, serverDirectoryName(settingsInFile(config)['node-id'])) : undefined;

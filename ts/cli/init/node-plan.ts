@@ -10,7 +10,7 @@ import { fileNames } from './directory.js';
 export const adminName = 'admin';
 export const defaultPeerPort = 9192;
 
-/** They keep one address or user from taking a node, and leave room for a load test from one host. */
+/** The limits that `init` writes. They keep one address or user from monopolizing a node, but allow a load test from one host. */
 export const secureLimits = {
   'connections-per-address-max': 2000,
   'quota.default.request.percentage': 50,
@@ -37,7 +37,7 @@ export interface NodePlan {
   /** The addresses that clients connect to. */
   readonly kafka: Address;
   readonly gateway: Address;
-  /** The admin listener, or else the gateway. */
+  /** The address of the admin listener, or of the gateway if there is no admin listener. */
   readonly admin: Address;
   /** The hosts where clients probably find the other voters, on the same ports as this node. */
   readonly otherHosts: readonly string[];

@@ -17,7 +17,9 @@ import type { Decision } from './decision.js';
 import { securityEntry } from './security-entries.js';
 
 const { countMax, tableLengthMax, changesMax, filtersMax } = aclLimits;
-/** Enough for 40 filters that name no resource, in the largest table. */
+/**
+ * The most comparisons of a filter with an ACL in one request. It allows 40 filters without a resource name on a full ACL table.
+ */
 const comparisonsMax = 2_000_000;
 
 /** Creates all of the ACLs or none. Creating one that exists is not an error. */

@@ -94,8 +94,9 @@ export function compareLogs(image: Image, name: PartitionName, all: readonly Log
     return haveTwoAgreed || allowsUncleanElection(topic.configs, image.topicDefaults) ? 'short' : 'long';
   };
 
-  // Holes can be the records of a truncation whose journal entry was lost, and no other replica could restore those. They also show
-  // which disk is the faulty one, so a candidate without holes has every committed record.
+  // A log has holes if recovery found some of its bytes missing. They may be records that were truncated, if the journal entry of
+  // the truncation was lost, and no other replica could restore those. Holes also identify the one faulty disk, so a candidate
+  // without holes has every committed record.
   const whole = (logs: readonly LogEndReport[]) =>
     present.some(({ hadHoles }) => !hadHoles) ? logs.filter(({ hadHoles }) => !hadHoles) : logs;
   // A replica that is no candidate may hold an uncommitted batch of a higher epoch in the place of committed ones. It wins only

@@ -94,8 +94,9 @@ export class PartitionDraft {
   }
 
   /**
-   * The metadata may have lost the entry that dropped another candidate, so this replica may hold committed records that a cleanly
-   * elected leader lacks. Unless it leads, it must keep what it truncates, as after an unclean election.
+   * Makes this replica keep any records that it truncates, as after an unclean election, unless it is the leader. This is needed
+   * if the metadata log may have lost the entry that made another replica ineligible. That replica could then have been elected
+   * cleanly, although it lacks committed records that this one has.
    */
   doubtLeader(nodeId: number): void {
     if (this.#next.replicas.length > 1) this.#doubting = nodeId;

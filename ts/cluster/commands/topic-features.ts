@@ -23,7 +23,10 @@ function checkEpochsLeft({ name, partitions }: Topic): Failure | undefined {
   return { error: 'invalid-config', message };
 }
 
-/** A snapshot of the metadata must fit in one message between nodes. Only the lists of throttled replicas can be long. */
+/**
+ * The most characters in the throttled-replica lists of all topics together. A metadata snapshot must fit in one message between
+ * nodes, and these lists are the only topic configs that can be long.
+ */
 const replicaListsSizeMax = 8 << 20;
 
 function replicaListsSize(configs: TopicConfigs): number {

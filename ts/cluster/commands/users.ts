@@ -105,7 +105,8 @@ export function createTokenKey(
   if (failure !== undefined) return failed(failure);
   const isKept = !replacesExisting && image.security.secrets.has(secretNames.tokenKey);
   const records = isKept ? [] : [securityEntry('secrets', secretNames.tokenKey, fresh.tokenKey)];
-  // Every node sends a random `decoyKey`, which this command has no other use for.
+  // The voucher key takes its value from `decoyKey`, because nodes of every release send that random value and this command does
+  // not otherwise use it.
   if (!replacesExisting && !image.security.secrets.has(secretNames.voucherKey))
     records.push(securityEntry('secrets', secretNames.voucherKey, fresh.decoyKey));
   return ok({ records, response: undefined });

@@ -57,8 +57,8 @@ export class Controller {
   #isInFlight = false;
   #isFencing = false;
   /**
-   * The controller pauses after a slow command, so that the timer that sends heartbeats can run. Missed ticks are not
-   * repeated.
+   * The monotonic time at which the pause after a slow batch of commands ends. The pause lets the timer that sends heartbeats
+   * run, which does not make up for ticks that it has missed.
    */
   #pauseEndMs = Number.NEGATIVE_INFINITY;
   #activeSince = { quorumEpoch: 0, ticks: 0 };

@@ -10,7 +10,7 @@ import { Draft } from '../metadata/reducer.js';
 
 /** A queued command: its decision function, and callbacks for the outcome. */
 export interface Command<A> {
-  /** For the log. */
+  /** The command's name in log messages. */
   readonly name: string;
   /** Has no side effects, so an exception fails only this command. */
   decide(image: Image): Decision<A>;
@@ -31,7 +31,7 @@ export interface Batch {
 /** An entry is a single write, so a larger one would delay the commands after it. */
 const batchCountMax = 256;
 const batchSizeMax = 2 ** 19;
-/** No further command is decided after this long, because the same thread sends the heartbeats. */
+/** A batch takes no further commands after this long, because the same thread must also send heartbeats. */
 const batchMsMax = 10;
 
 export interface QueuePorts {
@@ -124,7 +124,8 @@ function decideOn(draft: Draft, command: Command<unknown>): Result<EncodedDecisi
   const { records, response } = decision.value;
   const unreadable = checkReadable(draft.image, records);
   if (unreadable !== undefined) return failed(unreadable);
-  // Every node stops at a committed entry that it cannot apply, at each start. So the draft gets what the nodes will read.
+  // A committed entry that cannot be applied would stop every node, again after each restart. The records are therefore encoded,
+  // decoded and applied to the draft first, exactly as the nodes will do it.
   const content = encodeRecords(records);
   const decoded = decodeRecords(content);
   const contradiction = decoded.ok ? draft.applyAll(decoded.value) : decoded.error.message;

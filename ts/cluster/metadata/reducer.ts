@@ -44,7 +44,10 @@ export interface Delta {
   readonly touched: ReadonlySet<TopicId>;
 }
 
-/** A node that has missed more deletions than this quarantines the directories of the forgotten topics instead of deleting them. */
+/**
+ * The number of deleted topics that the image remembers. A node that has missed more deletions than this quarantines the
+ * directories of the oldest ones instead of deleting them.
+ */
 const deletedTopicsMax = 50_000;
 
 /** What is known about a node from a release without registration, apart from its ID and start count. */

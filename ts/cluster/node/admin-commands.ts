@@ -54,8 +54,8 @@ type TopicRequestName =
 const shuttingDown: Failure = { error: 'shutting-down' };
 
 /**
- * Commands share the link to the controller with Raft, and a link that falls behind is closed. Those above the small size
- * therefore share a budget, in bytes of JSON.
+ * Commands share the connection to the controller with Raft, and that connection is closed if too much data is queued on it.
+ * Commands above `smallCommandSizeMax` are therefore limited to `largeCommandsSizeMax` in flight. Both are bytes of JSON.
  */
 const smallCommandSizeMax = 8 << 10;
 const largeCommandsSizeMax = 16 << 20;

@@ -43,7 +43,7 @@ export class ClusterLog {
     return this.#exceptionsCount;
   }
 
-  /** A client can repeat the command, so only one in a thousand is logged after the first hundred. */
+  /** Logs the first 100 exceptions and then every 1,000th, because a client can repeat the failing command. */
   onException(command: string, error: unknown): void {
     const count = ++this.#exceptionsCount;
     if (count > 100 && count % 1000 !== 0) return;

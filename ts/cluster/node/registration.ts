@@ -30,7 +30,10 @@ export interface RegistrationPorts {
 /** A clean stop waits this long for each of its two steps. Without them, the other nodes fail over as after a crash. */
 const handoverWaitMs = 3000;
 const transferWaitMs = 1000;
-/** Voters skip this many terms when they stop waiting for an absent one (native/src/consensus/lost_entries.rs). */
+/**
+ * Voters skip this many Raft terms when they stop waiting for an absent voter. Must equal `TERMS_SKIPPED` in
+ * native/src/consensus/lost_entries.rs.
+ */
 const termsSkipped = 100;
 
 /**

@@ -9,7 +9,7 @@ import { Targets } from './targets.js';
  */
 export const assignCopartitioned: Assignor = (members, partitionCounts) => {
   const targets = new Targets(members);
-  // A Streams instance appends its address, which may change with each start.
+  // A Streams instance appends "@" and its address to its client ID. That part is ignored, because it may change with each start.
   const names = new Map(members.map((member) => [member, member.clientId?.split('@', 1)[0]]));
   for (const { topics, partitions, subscribers } of poolsOf(members, partitionCounts)) {
     const candidates = Array.from(subscribers, ([member, indexes]) => ({

@@ -7,10 +7,13 @@ import { protocolsMemory } from './members.js';
 
 /** Approximate memory of a group without members or offsets. */
 const emptySize = 1_000;
-/** The fixed size of an offset or a member covers a group ID of this many bytes. */
+/** The size estimates for an offset and a member already include a group ID of up to this many bytes. */
 const groupIdSizeCovered = 128;
 
-/** Approximate memory use in bytes. Every record repeats the group ID, and a replay makes a copy of each. */
+/**
+ * Approximate memory use in bytes. A long group ID counts once per record, because every record's key contains it and loading the
+ * log copies each key.
+ */
 export function sizeOf(group: Group): number {
   const { groupId, protocolType = '', protocolName = '', stored, members, pending } = group;
   const namesSize = 2 * (groupId.length + protocolType.length + protocolName.length);
@@ -55,7 +58,10 @@ function syncAdds({ members }: Group, { assignments }: SyncRequest): boolean {
   );
 }
 
-/** A commit that only replaces offsets is always accepted, so a full coordinator does not stop the consumers that it has. */
+/**
+ * A commit that only replaces offsets is always accepted, so running consumers continue when the coordinator is at its memory
+ * limit.
+ */
 function commitAdds({ stored }: Group, { topics, producer }: CommitRequest): boolean {
   if (producer !== undefined) return true;
   return topics.some(({ topic, partitions }) =>

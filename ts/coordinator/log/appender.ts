@@ -9,7 +9,10 @@ export type AppendNumber = number;
 /** Why the log rejected records of a transaction. Other appends are not affected. */
 type TransactionRejection = 'no-transaction' | 'producer-fenced' | 'coordinator-not-available';
 
-/** Bytes of records that are not durable yet. The first limit is for a writer that has some of them, the second for all. */
+/**
+ * Limits on the total bytes of records that are not durable yet. Above `own`, a group or transactional ID may not write while an
+ * earlier append of its own is pending. Above `all`, none may write.
+ */
 const backlogSizeMax = { own: 8 << 20, all: 32 << 20 };
 
 /**
@@ -47,8 +50,8 @@ export class Appender<R> {
   }
 
   /**
-   * Whether a group or transactional ID whose latest append has this number must not write for now. A small request can rewrite
-   * a large record, so the limit on pending requests does not bound their memory.
+   * Whether a group or transactional ID must wait before it writes again. `number` is that of its latest append. The limit on
+   * pending requests does not bound this memory, because a small request can rewrite a large record.
    */
   isBacklogged(number: AppendNumber): boolean {
     return this.#backlogSize > (number > this.#durable ? backlogSizeMax.own : backlogSizeMax.all);

@@ -19,7 +19,10 @@ export interface LogReplay extends MarkerListener {
   readonly problem: string | undefined;
 }
 
-/** The ports of one loaded state. Their callbacks run under `Loader.guard`, and not at all once the state has been dropped. */
+/**
+ * The log and the clock for the state from one load. Their callbacks run under `Loader.guard`, and are ignored once that state
+ * has been dropped.
+ */
 export interface GuardedPorts {
   readonly log: Pick<CoordinatorLog, 'append'>;
   readonly clock: Clock;
@@ -97,8 +100,9 @@ export class Loader<R extends LogReplay, S extends MarkerListener & { close(): v
   }
 
   /**
-   * Runs code that uses the state. If it throws, `onThrown` returns what was being done, for the log, and the state is reloaded.
-   * Only the outermost call catches, because the code between two calls would go on with the dropped state.
+   * Runs code that uses the loaded state. If it throws, the state is dropped and reloaded, and `onThrown` is called to describe
+   * the failed work for the log. Only the outermost of nested calls catches, because the code between them would otherwise
+   * continue with the dropped state.
    */
   guard(action: () => void, onThrown = () => 'background work'): void {
     if (this.#isGuarding) {
@@ -142,7 +146,7 @@ export class Loader<R extends LogReplay, S extends MarkerListener & { close(): v
     this.#phase = phase;
     const replay = newReplay();
     const isCurrent = () => this.#phase === phase;
-    // A load cannot be cancelled, so an exception during the replay waits for its end.
+    // A load cannot be cancelled, so an exception during the replay is kept and thrown when the load ends.
     let thrown: { readonly error: unknown } | undefined;
     const replaying = (action: () => void) => {
       try {

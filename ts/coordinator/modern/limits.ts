@@ -98,7 +98,7 @@ export function heartbeatAdds(modern: ModernState | undefined, request: Consumer
   const known = new Set(topics.length === 0 ? [] : member.topics);
   return (
     topics.some((name) => !known.has(name)) ||
-    // A shorter list is no longer shared with the other members.
+    // Even a shorter topic list can take more memory, because the member stops sharing one array with the other members.
     (modern?.members.size !== 1 && new Set(topics).size < known.size) ||
     (Boolean(regex) && (regex !== member.regex || principalSize(request.principal) > principalSize(member.principal))) ||
     textSize([instanceId, rackId, clientId]) > textSize([member.instanceId ?? '', member.rackId ?? '', member.clientId])

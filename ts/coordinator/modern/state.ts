@@ -80,12 +80,15 @@ export class ModernState {
     return this.#classicCount;
   }
 
-  /** The number of partitions in all targets. */
+  /** The number of partitions in the target assignments of all members. */
   get targetedCount(): number {
     return this.#targetedCount;
   }
 
-  /** Approximate memory use in bytes, once the members have reached their targets. They cannot be kept from doing so. */
+  /**
+   * Approximate memory use in bytes. It counts the target assignments if they are larger than the current ones, because no limit
+   * stops a member from reaching its target.
+   */
   get size(): number {
     const { members, targets, current } = this.#sizes;
     return members + Math.max(targets, current);

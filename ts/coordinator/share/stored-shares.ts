@@ -45,7 +45,7 @@ export class StoredShares {
     else this.#records.set(partitionKeyOf(record), record);
   }
 
-  /** The tombstones of these topics, or of all. */
+  /** Returns the tombstones that delete the share state of these topics, or of all topics if none are given. */
   tombstones(topicIds?: ReadonlySet<TopicId>): readonly ShareStateRecord[] {
     return this.records
       .filter(({ topicId }) => topicIds?.has(topicId) ?? true)
