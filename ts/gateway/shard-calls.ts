@@ -26,7 +26,7 @@ export class ShardCalls {
   readonly port: ShardPort;
   readonly #appends: CallQueue;
   readonly #others: CallQueue;
-  /** The timestamp searches that wait, for each partition that has one in flight. */
+  /** The queued timestamp searches of each partition that has a search in flight. */
   readonly #searches = new Map<number, (() => void)[]>();
   readonly #searchesMax: number;
   #sentSize = 0;
@@ -96,8 +96,8 @@ export class ShardCalls {
   }
 
   /**
-   * Finds the first record at or after a time. That can mean decompressing 64 MiB, so a partition's searches are sent one by
-   * one. However many there are, they then delay neither other partitions' searches nor other calls.
+   * Finds the first record at or after a time. That can mean decompressing 64 MiB, so a partition's searches are sent one by one.
+   * A flood of searches on one partition then cannot crowd out other partitions' searches or other calls.
    */
   find(handle: number, timestampMs: number, isolation: Isolation | undefined, done: (result: Found) => void): void {
     const onFound = (result: Found) => {

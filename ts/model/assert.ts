@@ -25,7 +25,7 @@ export function assert(condition: boolean, message: string | (() => string)): as
   if (!condition) throw new BrokenInvariant(typeof message === 'string' ? message : message());
 }
 
-/** Returns the stack trace of an exception that the caller contains, for the log. A `StorageFault` is thrown again. */
+/** Returns the stack trace of a caught exception, for the log. Rethrows a `StorageFault`, which must end the process. */
 export function stackOfContained(error: unknown): string {
   if (error instanceof StorageFault) throw error;
   return error instanceof Error ? (error.stack ?? error.message) : String(error);

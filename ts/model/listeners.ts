@@ -80,7 +80,10 @@ export interface ClientCertificate {
   readonly expiresAtMs: number;
 }
 
-/** How a client is connected. It comes from the socket, the TLS handshake and trusted proxies, never from the client's word. */
+/**
+ * How a client is connected. It comes from the socket, the TLS handshake and trusted proxies, never from anything that the client
+ * claims.
+ */
 export interface ClientTransport {
   /** The client's IP address, without brackets or port. */
   readonly host: string;

@@ -231,7 +231,10 @@ export interface ConnectionLimiter {
   hasCapacity(): boolean;
   enter(host: string): boolean;
   leave(host: string): void;
-  /** Counts a connection against connections-per-address-max, unless the native sockets do. Returns false if that is reached. */
+  /**
+   * Counts a connection against connections-per-address-max. Call it only for connections that the native sockets do not count.
+   * Returns false if the address is at its limit.
+   */
   enterAddress(host: string): boolean;
   leaveAddress(host: string): void;
   isProxy(host: string): boolean;
@@ -595,7 +598,7 @@ export interface DebugLog {
    * counted. Lines with the same `onceKey` are logged once an hour, whichever thread they come from.
    */
   info(fields: Readonly<Record<string, unknown>>, text: string, onceKey?: string): void;
-  /** Logs a bug. Rate-limited too. */
+  /** Logs an internal error. It is rate-limited like `info`. */
   error?(fields: Readonly<Record<string, unknown>>, text: string): void;
 }
 

@@ -87,6 +87,6 @@ export interface ReplicaLogEnd extends PartitionName {
   readonly end: number;
   /** Where the last few epochs before `leaderEpoch` end in this log. Older releases do not say. */
   readonly earlierEpochs?: readonly { readonly leaderEpoch: number; readonly end: number }[] | undefined;
-  /** The replica's last start found bytes of its log missing. */
+  /** Whether recovery found bytes missing from the replica's log when its node last started. */
   readonly hadHoles?: boolean | undefined;
 }

@@ -63,7 +63,9 @@ export class Consensus {
     return this.#native.foundWith(content) ?? undefined;
   }
 
-  /** At the start: withholds this node's vote until it has heard from the other voters, for at most this long. */
+  /**
+   * Withholds this node's vote until it has heard from the other voters, for at most `waitTicks`. Call it when the node starts.
+   */
   guardVotes(waitTicks: number): void {
     this.#native.guardVotes(waitTicks);
   }

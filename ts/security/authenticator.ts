@@ -50,7 +50,10 @@ export interface AuthenticatorPorts extends Pick<TokensPorts, 'cluster'> {
 /** Certificate subjects are longer than the names of stored users. */
 const subjectLengthMax = 1024;
 
-/** A client that logs in with every request is audited once in this time, unless more than `perRequestLoginsMax` others come between. */
+/**
+ * A client that logs in with every request is audited once per interval. It is audited again sooner if more than
+ * `perRequestLoginsMax` other clients log in meanwhile.
+ */
 const perRequestAuditMs = 600_000;
 const perRequestLoginsMax = 10_000;
 const gatewayOnly =
@@ -162,7 +165,8 @@ export class NodeAuthenticator implements Authenticator {
       );
     const { principal, user } = attempt.value;
     if (isPerRequest !== true) this.#ports.count.login(mechanism, 'succeeded');
-    // The user's ID tells passwords apart, and the expiry tokens and certificates.
+    // The key includes the user's ID, which changes with the password, and the expiry time, which distinguishes tokens and
+    // certificates.
     else if (
       !this.#auditedLogins.isNew([host, relay?.origin, mechanism, user?.id, principal.expiresAtMs, principal.name].join(), '')
     )

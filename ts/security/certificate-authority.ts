@@ -84,7 +84,7 @@ export class CertificateAuthority {
     const certificate = signCertificate(issuer, { ...issuer, key: createPublicKey(issuer.key) }, validity, [
       extensions.isAuthority,
       extensions.signsCertificates,
-      // Name constraints would not stop certificates for mail or code.
+      // Limit the authority to TLS, because name constraints do not apply to certificates for email or code signing.
       extensions.usages(['server', 'client']),
       extensions.permittedNames(names),
     ]);

@@ -78,7 +78,7 @@ function* fieldsOf(shape: Shape, path: string): Generator<readonly [string, Shap
   else if ('item' in shape) yield* fieldsOf(shape.item, `${path}[]`);
 }
 
-/** No request waits, and every one gets a response. */
+/** Values for numeric fields, chosen so that no request waits and every request gets a response. */
 const plausibleNumbers: readonly (readonly [RegExp, number])[] = [
   [/^acks$|replicaId/, -1],
   [/sessionTimeout/, 10_000],
@@ -174,7 +174,7 @@ class Builder {
     if (plausible !== undefined) return Math.max(min, plausible);
     if (this.#inflation === 'smallest') return min;
     if (this.#inflation === 'largest') return max;
-    // A topic's configs in some requests, and a group's in those with distinct names, since any group has them.
+    // Resource type 2 is a topic, and 32 a group. Lists of distinct names use groups, because every group name has configs.
     if (name === 'resourceType') return index === undefined ? 2 : 32;
     if (/partition|offset/i.test(name) && !/bytes|^(numP|p)artitions$/i.test(name)) return Math.min(index ?? 0, max);
     return /epoch|generation|timestamp/i.test(name) ? Math.max(min, -1) : /type|level|sessionId/i.test(name) ? 0 : 1;

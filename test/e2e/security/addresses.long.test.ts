@@ -38,7 +38,7 @@ const floods = {
   'unfinished bodies': `POST /api/v1/topics HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: 99999\r\n\r\n${'x'.repeat(32_000)}`,
 };
 
-// One shard, because each thread has these pools.
+// The node has one shard, because each data thread has pools of its own.
 test.each(Object.entries(floods))('without a limit, 1,200 %s of one address leave room for another', async (_, bytes) => {
   const { url } = await start('--shards 1 --memory 256MiB');
   for (let index = 0; index < 1200; index++) (await socketFrom(attacker, url)).write(bytes);

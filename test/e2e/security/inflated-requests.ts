@@ -15,7 +15,10 @@ import { authorization, rest, tokenFor, userAuth } from '../../support/security/
 
 export interface Campaign {
   readonly elementsMax: number;
-  /** Each client sends every request, and Kafka's in their oldest version too. Otherwise the user shares them with one other. */
+  /**
+   * If set, each client sends every request, and each Kafka request in its oldest version too. Otherwise only the user sends
+   * every request, and each other client sends an eighth of them.
+   */
   readonly isComplete: boolean;
 }
 

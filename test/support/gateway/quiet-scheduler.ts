@@ -7,7 +7,7 @@ const raise = (error: unknown) => {
   throw error;
 };
 
-/** A scheduler without security that throws a request's exception at the test. */
+/** A scheduler without security that rethrows a request's exception, so that the test fails. */
 export function quietScheduler(
   ports: Pick<SchedulerPorts, 'cluster' | 'clock'> & Partial<SchedulerPorts>,
   settings: Partial<RequestSettings> = {},

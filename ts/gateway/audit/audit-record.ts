@@ -23,7 +23,7 @@ export function streamOf(event: AuditEvent): AuditStream {
 
 /** The client that caused the event. A failed login counts for its address alone, because it can claim any name. */
 export function sourceOf(event: AuditEvent): string {
-  // A Connect worker could make up addresses, so its own takes the place of its callers'.
+  // A Connect worker could forge its callers' addresses, so the worker's own address is used instead.
   const { via } = event.type === 'login' ? event : event.requester;
   const { host } = event.type === 'login' ? event : event.requester.principal;
   const address = via === undefined ? host : `via ${via.host}`;

@@ -1,6 +1,6 @@
-// A node with an admin listener serves only applications on its other gateway listeners. An HTTP route is for applications if it has
-// `isForApplications`, and a WebSocket request if it is in `applicationRequests`. Everything else is administration, so whatever is
-// added later stays off the public listeners until it is marked.
+// If a node has an admin listener, its other gateway listeners refuse administrative requests. Every request is administrative,
+// except for HTTP routes with `isForApplications` and the WebSocket requests in `applicationRequests`. A new route or request is
+// therefore refused on the public listeners until it is marked.
 
 import type { Failure } from '../../model/errors.js';
 import type { ClientTransport } from '../../model/listeners.js';

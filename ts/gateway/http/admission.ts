@@ -23,7 +23,10 @@ export type AdmissionResult =
 const admitted: AdmissionResult = { isAdmitted: true };
 const rejected = (by: 'host' | 'origin', reason: string): AdmissionResult => ({ isAdmitted: false, by, reason });
 
-/** Any client chooses these headers, and a rejection is logged. No valid one is longer. */
+/**
+ * Quotes a Host or Origin header for the log. The client chooses its length, so it is cut to 300 characters, which fits any valid
+ * one.
+ */
 const quoted = (header: string) => JSON.stringify(abbreviate(header, 300));
 
 const loopback = new Set(['localhost', '127.0.0.1', '::1']);

@@ -189,7 +189,8 @@ export class HttpHandler {
     const outage = this.#outageFor(request, route);
     if (outage !== undefined) return failureAt(route.path, outage);
     const identified = await authenticate(operations, request);
-    // A node that is starting with an empty directory knows no user, and must not blame the password.
+    // A node that is starting with an empty directory has no users yet. It reports that it is unavailable instead of a wrong
+    // password.
     const knowsUsers = operations.routing.view.security.tables.users.size > 0;
     const rejection = identified.ok ? undefined : ((knowsUsers ? undefined : this.#outageFor(request)) ?? identified.error);
     if (rejection !== undefined && route.access !== 'public') return failureAt(route.path, rejection);

@@ -54,9 +54,9 @@ const unscreenedSizeMax = 32 * 1024;
 
 interface InFlightRequest {
   readonly exchange: HttpExchange;
-  /** The exchange's head, with the client's address in place of a trusted proxy's. */
+  /** The request head. If the request came through a trusted proxy, it has the client's address instead of the proxy's. */
   readonly head: HttpExchange['head'];
-  /** False if the client behind a proxy has too many requests and connections. */
+  /** False if the request came through a proxy, and its client has reached connections-per-address-max. */
   readonly isWithinLimit: boolean;
   /** Also set if the connection closed first. */
   hasResponded: boolean;
@@ -183,7 +183,7 @@ export class HttpDispatcher {
   #screen(request: InFlightRequest): void {
     this.#ports.screen?.(request.head).then(
       (rejection) => {
-        // A request that is already being served gets its response from there.
+        // If the whole body has arrived meanwhile, `#serve` sends the response.
         if (rejection === undefined || request.receivedSize === 0) return;
         this.#releaseBody(request);
         this.#respond(request, rejection);

@@ -7,7 +7,7 @@ import type { EncodedResponse, HttpExchange } from './server.js';
 export function headersOf(request: uws.HttpRequest): (name: string) => string {
   const headers = new Map<string, string>();
   request.forEach((name, value) => {
-    // A proxy may add a line of its own after the client's.
+    // A proxy may add a second X-Forwarded-For header after the client's, so repeated ones are joined.
     const earlier = name === 'x-forwarded-for' ? headers.get(name) : undefined;
     headers.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
   });

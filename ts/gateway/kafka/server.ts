@@ -438,7 +438,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
         'client is not reading fetched data, and other connections are waiting for its fetch memory',
       );
     }
-    // A large request holds its memory for a moment, which is no reason to close its connection.
+    // Close a connection only after others have waited for some time, because a large request normally holds its memory briefly.
     const [postponedSinceMs = Number.POSITIVE_INFINITY] = this.#postponed.values();
     if (this.#requestMemory.isUnderPressure && this.#ports.clock.monotonicMs() - postponedSinceMs >= this.#ports.stallMsMin / 2) {
       const reason = 'connection holds the most request memory while other connections are waiting for memory';

@@ -2,7 +2,7 @@ import { continueLater, inRequest, mustYield, runInSteps, runningQueue } from '.
 
 /** Maximum concurrent calls per request, so that a request listing a huge number of items cannot crowd out others. */
 export const inFlightMax = 64;
-/** The same for calls that may each wait seconds for a leader, and so should not wait for each other. */
+/** The higher limit for calls that may each wait seconds for a partition leader, so that their waits overlap. */
 export const leaderCallsMax = 1024;
 
 /**

@@ -6,14 +6,16 @@ import { isIntact } from './intact-batch.js';
 // Record-level validation on the produce path. Only topics whose configs require it pay the cost, and the batch is never
 // modified.
 
-/** Bytes up to this multiple of a batch's size are paid for by sending it. The store uses the same ratio. */
+/**
+ * A batch may decompress to this multiple of its size without counting against the budget. The store's `FREE_RATIO` is the same.
+ */
 const freeRatio = 16;
 const batchExpansionMin = 1 << 20;
 const requestExpansionMax = 8 << 20;
 
 /**
- * Limits what the batches of one produce request may expand to, on topics whose rules make the gateway decompress them. That
- * work cannot be interrupted, and 100 bytes could otherwise cost as much as 64 MiB.
+ * Limits what the batches of one produce request may expand to, on topics whose rules make the gateway decompress them.
+ * Decompression cannot be interrupted, and a tiny batch can expand to 64 MiB.
  */
 export class ExpansionBudget {
   #spent = 0;
@@ -26,7 +28,7 @@ export class ExpansionBudget {
     const freeSize = batch.length * freeRatio;
     const uncompressedSizeMax = Math.max(batchSizeMax, batchExpansionMin);
     const sizeMax = Math.min(freeSize + uncompressedSizeMax, 64 << 20);
-    // As many as fit in an uncompressed batch, where a header takes at least two bytes.
+    // Allow as many records and headers as would fit in an uncompressed batch, where a header takes at least two bytes.
     const elementsMax = Math.floor(uncompressedSizeMax / 2);
     const cost = work.scanCost(batch, sizeMax, elementsMax);
     this.#spent += cost === undefined ? requestExpansionMax : Math.max(0, cost - freeSize);

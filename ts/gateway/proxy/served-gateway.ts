@@ -85,7 +85,10 @@ export class ServedGateway {
     this.#channel.close(reason);
   }
 
-  /** After an exception it is unknown whether the call will get a response, so the connection closes and fails it. */
+  /**
+   * Closes the connection if handling a call throws. The call might never get a response, and closing makes it fail on the other
+   * node.
+   */
   #guard({ method }: { readonly method?: unknown }, handle: () => boolean): boolean {
     try {
       return handle();

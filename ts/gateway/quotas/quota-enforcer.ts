@@ -92,7 +92,10 @@ export class QuotaEnforcer {
     return { signature, meter, connections: applied.max_connections && this.#countOf(applied.max_connections), needsSlowPath };
   }
 
-  /** Strangers share the name of an anonymous client or a scoped token. With one bucket, any of them could throttle all others. */
+  /**
+   * Returns the node's default quotas for a principal. Unrelated clients share the principal of an anonymous client or a scoped
+   * token, so these get one request-time bucket per address. With a single bucket, one of them could throttle all the others.
+   */
   #defaultsOf({ name, host, scope }: Principal, user: string): AppliedQuotas {
     const { defaults, superUsers } = this.#settings;
     const isStranger = scope !== undefined || name === anonymousName;

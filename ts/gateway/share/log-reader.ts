@@ -19,7 +19,7 @@ export interface LogRead {
   readonly rules: WindowRules;
   /** Called once the batches have been read, because a lock starts when its records are delivered. */
   claim(): Claim;
-  /** Runs the change of the window, and turns an exception into a failure. */
+  /** Runs a function that changes the in-flight window, and returns a failure if it throws. */
   guard<T>(change: () => Result<T, Failure>): Result<T, Failure>;
 }
 

@@ -176,7 +176,10 @@ export class SharePartition implements TailFollower {
     this.waiters.close();
   }
 
-  /** An exception may leave the window half changed. The next share partition starts from the last state that was stored. */
+  /**
+   * Closes this share partition if `change` throws, because the in-flight window may be half changed. It is later reopened from
+   * its last stored state.
+   */
   #guard<T>(operation: string, change: () => Result<T, Failure>): Result<T, Failure> {
     try {
       return change();

@@ -1,11 +1,11 @@
-// What the gateway counts per client address, and which address that is behind a proxy (docs/decisions/0135-addresses.md).
+// Limits per client address, and finding a client's address behind a proxy (docs/decisions/0135-addresses.md).
 
 import type { ClientTransport } from '../../model/listeners.js';
 import type { ConnectionLimiter } from '../../model/ports.js';
 import { canonicalHost } from '../../model/security/host.js';
 import { networkOf } from '../../security/failure-limiter.js';
 
-/** A longer chain of trusted proxies is cut off, so that a header costs little. */
+/** Only this many X-Forwarded-For entries are examined, from the right, which bounds the work for one header. */
 const hopsMax = 16;
 
 export const tooManyFromAddress = {
@@ -29,7 +29,7 @@ export class ClientAddresses {
 
   /**
    * Finds the client behind a request. Each proxy appends its peer's address to X-Forwarded-For, so the client is the rightmost
-   * entry that is not a trusted proxy. Everything left of it is the client's own word.
+   * entry that is not a trusted proxy. The entries to its left come from the client, and may be forged.
    */
   clientOf(transport: ClientTransport, header: (name: string) => string): ClientTransport {
     const forwardedFor = header('x-forwarded-for');
@@ -45,8 +45,8 @@ export class ClientAddresses {
   }
 
   /**
-   * Counts a proxy's WebSocket or request in flight as a connection of its client. Returns false if that has too many. The
-   * sockets count the connections of all other clients.
+   * Counts a WebSocket or an in-flight request that came through a proxy as one connection from the client's address. Returns
+   * false if that address is at its limit. Direct connections are already counted by the native sockets.
    */
   enterForwarded(client: ClientTransport): boolean {
     return !client.isForwarded || this.limiterOf(client).enterAddress(client.host);
@@ -63,7 +63,9 @@ function withoutPort(hop: string): string {
   return colon > 0 && (hop[colon - 1] === ']' || hop.indexOf(':') === colon) ? hop.slice(0, colon) : hop;
 }
 
-/** How many times the remaining space one address may hold. Alone, it gets three quarters. */
+/**
+ * One address may hold up to this multiple of the space that remains free. A single address can therefore take three quarters.
+ */
 const shareFactor = 3;
 
 interface Pool {
@@ -84,7 +86,10 @@ export class AddressBudget {
     this.#sizeMax = sizeMax;
   }
 
-  /** With `hasNoShare`, only the total is limited. */
+  /**
+   * Returns false if the size does not fit. With `hasNoShare`, as for a proxy, only the total limit applies and not the one per
+   * address.
+   */
   tryReserve(client: ClientTransport, size: number, hasNoShare = false): boolean {
     const pool = this.#poolOf(client);
     const own = pool.sizes.get(networkOf(client.host)) ?? 0;

@@ -9,7 +9,8 @@ import { describeCertificate } from '../../wire/certificate.js';
  * otherwise be served without the address and certificate that its ACLs depend on.
  */
 export function transportOf(net: Net, connection: number, isTls: boolean): ClientTransport | undefined {
-  // A dual-stack listener sees 10.0.0.1 as ::ffff:10.0.0.1, which would put all IPv4 clients into one /64.
+  // A dual-stack listener reports 10.0.0.1 as ::ffff:10.0.0.1. The prefix is removed, or all IPv4 clients would count as one IPv6
+  // /64.
   const host = net
     .peer(connection)
     ?.replace(/:\d+$/, '')

@@ -160,7 +160,6 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     return this.#socket.transport;
   }
 
-  /** Without a buffer, `bytes` is valid only during the call. */
   onMessage(bytes: Uint8Array, isBinary: boolean, buffer?: ReceiveBuffer): void {
     if (!this.#session.isClosing) {
       this.#ports.count.received(bytes.length);

@@ -66,7 +66,7 @@ export interface SocketEvents {
   readonly client?: string | undefined;
   /** Such as `User:alice`. Absent until Hello has been accepted. */
   readonly principalName?: string | undefined;
-  /** Without a buffer, `bytes` is valid only during the call. */
+  /** See `RequestQueue.submit` for how long `bytes` stays valid. */
   onMessage(bytes: Uint8Array, isBinary: boolean, buffer?: ReceiveBuffer): void;
   /** Calls back once the messages so far have been handled. */
   afterMessages(callback: () => void): void;

@@ -106,7 +106,10 @@ export class MessageThrottle implements PushQuota {
     else lane.cancel = clock.after(delayMs, () => run(() => this.#startDue(key, lane)));
   }
 
-  /** The time that each request takes can put the client in debt again. */
+  /**
+   * Returns the delay before the lane's first message may start. It is computed again for each message, because the previous one
+   * may have exceeded the client's `request_percentage`.
+   */
   #delayMsOf({ messages: [first] }: Lane): number | undefined {
     const debtMs = this.quota.meter?.throttle()?.delayMs ?? 0;
     return first && Math.max(debtMs, first.dueMs - this.#ports.clock.monotonicMs());

@@ -9,7 +9,10 @@ export interface Requester {
   readonly request: string;
   /** The name that the client chose for itself. It cannot be trusted. */
   readonly clientId?: string | null | undefined;
-  /** The Connect worker that acted for the principal. The host of a caller of its REST API is as that worker has reported it. */
+  /**
+   * The Connect worker that acted for the principal. For a caller of the worker's REST API, the principal's host is the one that
+   * the worker reported, and is not verified.
+   */
   readonly via?: { readonly principal: string; readonly host: string } | undefined;
 }
 

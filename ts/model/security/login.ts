@@ -14,11 +14,17 @@ export interface LoginClient {
   readonly protocol: Requester['protocol'];
   /** The client's IP address. Failed attempts are limited by it, so it must come from the socket. */
   readonly host: string;
-  /** Set if the credentials accompany every request, as in HTTP. Successes are then not counted, and audited only now and then. */
+  /**
+   * Set if the credentials accompany every request, as in HTTP. Successes are then not counted, and a repeated one is audited
+   * only every ten minutes.
+   */
   readonly isPerRequest?: boolean;
   /** The login fails unless its principal has each of these names. A connection that logs in again passes its current one. */
   readonly expectedNames?: readonly string[];
-  /** Set if a Connect worker passes the credentials on. Attempts are then limited by `origin`, and `host` is only reported. */
+  /**
+   * Set if a Connect worker forwards its caller's credentials. Failed attempts are then counted against `origin` instead of
+   * `host`.
+   */
   readonly relay?: { readonly via: Requester['via']; readonly origin: string };
 }
 

@@ -31,7 +31,8 @@ export type ScramCredentials = Readonly<Partial<Record<ScramMechanism, ScramCred
 
 export interface User {
   /**
-   * Chosen at random whenever the credentials change. Logins and tokens carry it, so they outlive neither a password nor their user.
+   * Chosen at random whenever the credentials change. Logins and tokens carry it, so they end when the password changes or the
+   * user is deleted.
    */
   readonly id: string;
   /** The user's first `id`. Unlike `id`, it stays the same when the password changes. Absent while the two are equal. */

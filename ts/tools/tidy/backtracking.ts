@@ -159,7 +159,7 @@ function either(parts: readonly Part[]): Part {
 }
 
 function join(left: Part, right: Part): Part {
-  // Two ways are as telling as more.
+  // At most two copies are kept, because the check only asks whether there is more than one way.
   const repeated = (states: readonly State[], count: number) => Array.from({ length: Math.min(count, 2) }, () => states).flat();
   for (const state of left.last) state.next.push(...right.first);
   return {

@@ -24,7 +24,7 @@ export const defaultMessageLimits: MessageLimits = {
  * The margin is for keys that add something to a name.
  */
 const longStringSize = 16_000;
-/** Approximate heap size of one decoded element. Strings and bytes of this size count as one. */
+/** Approximate heap size of one decoded element. This many bytes of strings or byte fields also count as one element. */
 const elementSize = 256;
 const twoPow32 = 2 ** 32;
 const hex = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
@@ -49,7 +49,10 @@ export class Reader {
     return this.end - this.position;
   }
 
-  /** The array elements and tagged fields so far, including those that exceeded the limit. See `countBytes`. */
+  /**
+   * The number of array elements and tagged fields read so far, including any that exceeded the limit. Bytes count too: see
+   * `countBytes`.
+   */
   get elementsCount(): number {
     return Math.floor(this.#elementsCount);
   }

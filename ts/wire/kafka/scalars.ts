@@ -10,7 +10,7 @@ export interface FieldCodec {
   readonly read: (reader: Reader) => unknown;
   /** Receives only values of the field's own type, which `Encodable` guarantees. */
   readonly write: (writer: Writer, value: never) => void;
-  /** Present if a value can hold rows. */
+  /** Encodes a large value in steps, with pauses for other work. Present only if the value can contain an array of structs. */
   readonly stepwise?: {
     readonly isLarge: (value: never) => boolean;
     readonly write: (writer: Writer, value: never) => Generator<void, void>;

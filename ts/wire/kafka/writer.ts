@@ -40,7 +40,7 @@ function nibbleAt(text: string, index: number): number {
  */
 export class Writer {
   position = 0;
-  /** Limit on the bytes in the buffer, which spans are not. */
+  /** The most bytes that the buffer may hold. Spans do not count, because they are not copied into it. */
   sizeMax = 256 << 20;
   #bytes: Uint8Array;
   #gaps: Gap[] = [];

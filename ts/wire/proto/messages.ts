@@ -82,14 +82,14 @@ class ClientReader extends ExactReader {
     return Math.floor(this.#elementsCount);
   }
 
-  /** A number allocates nothing, and counts as a quarter of a message, string or bytes. */
+  /** Counts each field. A message, string or bytes field is one element. A number is a quarter, because it allocates nothing. */
   override tag(): number {
     const tag = super.tag();
     this.#count((tag & 7) === lengthDelimited ? 1 : 1 / 4);
     return tag;
   }
 
-  /** Each byte of a packed list counts, because it can be an item. */
+  /** Counts each byte of a packed list as one element, because an item can be as small as one byte. */
   override uint32s(array?: number[]): number[] {
     this.#count(this.#nextSize());
     return super.uint32s(array);

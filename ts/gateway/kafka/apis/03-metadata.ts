@@ -42,7 +42,7 @@ export const metadataHandler = apiHandler(metadata, (context, request, respond, 
   );
 });
 
-/** An ID decides alone, whatever name comes with it. */
+/** Returns the key for removing duplicates. If a topic is requested by ID, its name is ignored. */
 function keyOf({ name, topicId }: RequestedTopic): string {
   return name === null || topicId !== noTopicId ? topicId : ` ${name}`;
 }
@@ -107,7 +107,7 @@ function find(
     });
     if (rejection !== undefined) finish(rejection.error === 'unknown-topic' ? undefined : rejection);
   };
-  // `missing` bounds the creations.
+  // All lookups may run at once, because `missing` already limits how many topics are created at a time.
   mapBounded(requested, lookUp, done, requested.length);
 }
 

@@ -57,9 +57,9 @@ export interface RequestContext {
 type Respond<Response extends Fields> = (reply: Encodable<Response> | undefined, sent?: () => void) => void;
 
 /**
- * Starts handling a request. Requests start in arrival order, and their responses are sent in the same order. `respond`
- * must be called exactly once, possibly before this returns. The request's byte fields and records are valid only during
- * the call. A handler that uses a promise returns it.
+ * Starts handling a request. Requests start in arrival order, and their responses are sent in the same order. `respond` must be
+ * called exactly once, possibly before this returns. The request's byte fields and records are valid only during the call. An
+ * asynchronous handler must return its promise, so that a rejection is caught and closes the connection.
  */
 type Handle<Request extends Fields, Response extends Fields> = (
   context: RequestContext,

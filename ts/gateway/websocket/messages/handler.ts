@@ -43,7 +43,8 @@ export type BodyOf<Name extends BodyName> =
 
 /**
  * Handles one type of message: calls the operation with the decoded body and responds, possibly before returning. The message's
- * rule in access-rules.ts has already been applied. A handler that uses a promise returns it.
+ * rule in access-rules.ts has already been applied. An asynchronous handler must return its promise, so that a rejection is
+ * caught and closes the connection.
  */
 export type MessageHandler<Name extends BodyName> = (
   context: MessageContext,

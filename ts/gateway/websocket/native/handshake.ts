@@ -20,7 +20,7 @@ export interface HandshakeRejection {
   readonly do: 'reject';
   readonly response: string;
   readonly rejection: Omit<Rejection, 'address'>;
-  /** Set if a proxy has named the client. */
+  /** The client's address from X-Forwarded-For. Set only if the request came through a trusted proxy. */
   readonly address?: string | undefined;
 }
 

@@ -95,7 +95,8 @@ export class Relay {
   #reserve(transport: ClientTransport): (() => void) | HandshakeRejection {
     const { host, isTls } = transport;
     const limiter = this.#ports.addresses.limiterOf(transport);
-    // Both ends of the connection to the HTTP server, and the client's socket unless the native sockets still count it.
+    // A relayed connection uses both ends of a Unix socket to the HTTP server, and the client's socket. With TLS, the native
+    // sockets keep the client's socket and already count it.
     const socketsCount = isTls ? 2 : 3;
     if (!isTls && !limiter.enterAddress(host)) return tooManyHttpFromAddress;
     const hasPair = this.#budget.tryReserve(transport, 1, limiter.isProxy(host));
