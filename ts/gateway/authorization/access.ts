@@ -1,5 +1,7 @@
 import type { Failure } from '../../model/errors.js';
-import type { Action } from '../../model/security/actions.js';
+import type { RecordFilter } from '../../model/record-filter.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import { type Action, actions } from '../../model/security/actions.js';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Principal } from '../../model/security/principal.js';
@@ -50,6 +52,15 @@ export class Access {
       if (denial !== undefined) return denial;
     }
     return undefined;
+  }
+
+  /**
+   * Authorizes a read of `topic` that applies a filter. Returns the filter to apply, which is narrowed to the keys of a
+   * key-limited token if it names none itself.
+   */
+  checkFiltered(topic: string, filter: RecordFilter): Result<RecordFilter, Failure> {
+    const denial = this.check(actions.consume(topic));
+    return denial === undefined ? ok(filter) : failed(denial);
   }
 
   /**

@@ -54,6 +54,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   unsubscribe: 'own-state',
   credit: 'own-state',
   fetch: ({ topic }) => [actions.consume(topic)],
+  getRecord: ({ topic }) => [actions.consume(topic)],
   listOffsets: ({ topic }) => [actions.describeTopic(topic)],
   deleteRecords: ({ topic }) => [actions.deleteRecords(topic)],
 
@@ -116,7 +117,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
  */
 export const applicationRequests: ReadonlySet<RequestName> = new Set<RequestName>([
   ...(['ping', 'refreshLogin', 'issueToken'] as const),
-  ...(['produce', 'allocateProducer', 'subscribe', 'unsubscribe', 'credit', 'fetch', 'listOffsets'] as const),
+  ...(['produce', 'allocateProducer', 'subscribe', 'unsubscribe', 'credit', 'fetch', 'getRecord', 'listOffsets'] as const),
   ...(['metadata', 'describeTopic', 'createTopic', 'addPartitions', 'deleteRecords'] as const),
   ...(['initTransactions', 'sendOffsets', 'endTransaction', 'listTransactions', 'abortTransaction'] as const),
   ...(['joinGroup', 'groupHeartbeat', 'leaveGroup', 'commitOffsets', 'fetchOffsets'] as const),

@@ -64,3 +64,6 @@ function replyTo(
   if (divergence.kind === 'truncated') return { ...reply, truncated: lost };
   return { ...reply, recreated: { newTopicId: topicId, offset: divergence.offset } };
 }
+
+export const getRecord: MessageHandler<'getRecord'> = (context, requestId) =>
+  context.fail(requestId, { error: 'invalid-request', message: 'this node cannot look up keys' });

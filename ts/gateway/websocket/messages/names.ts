@@ -15,6 +15,7 @@ const names: { readonly [Name in RequestName]: Name } = {
   unsubscribe: 'unsubscribe',
   credit: 'credit',
   fetch: 'fetch',
+  getRecord: 'getRecord',
   listOffsets: 'listOffsets',
   deleteRecords: 'deleteRecords',
   metadata: 'metadata',

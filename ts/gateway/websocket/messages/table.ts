@@ -13,7 +13,7 @@ import { describeCluster } from './describe-cluster.js';
 import { describeNode } from './describe-node.js';
 import { describeTopic } from './describe-topic.js';
 import { electLeaders } from './elect-leaders.js';
-import { fetch } from './fetch.js';
+import { fetch, getRecord } from './fetch.js';
 import {
   alterGroupConfigs,
   deleteGroup,
@@ -61,6 +61,7 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   unsubscribe,
   credit,
   fetch,
+  getRecord,
   listOffsets,
   deleteRecords,
   metadata,

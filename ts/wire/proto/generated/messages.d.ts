@@ -63,6 +63,10 @@ export declare const millrace: {
     readonly End: Codec<End>;
     readonly Position: Codec<Position>;
     readonly SubscribeRequest: Codec<SubscribeRequest>;
+    readonly RecordFilter: Codec<RecordFilter>;
+    readonly KeySet: Codec<KeySet>;
+    readonly HeaderMatch: Codec<HeaderMatch>;
+    readonly LatestValues: Codec<LatestValues>;
     readonly PartitionStart: Codec<PartitionStart>;
     readonly SubscribeResponse: Codec<SubscribeResponse>;
     readonly SubscribedPartition: Codec<SubscribedPartition>;
@@ -79,6 +83,8 @@ export declare const millrace: {
     readonly PartitionFailed: Codec<PartitionFailed>;
     readonly FetchRequest: Codec<FetchRequest>;
     readonly FetchResponse: Codec<FetchResponse>;
+    readonly GetRecordRequest: Codec<GetRecordRequest>;
+    readonly GetRecordResponse: Codec<GetRecordResponse>;
     readonly ListOffsetsRequest: Codec<ListOffsetsRequest>;
     readonly ListOffsetsResponse: Codec<ListOffsetsResponse>;
     readonly ListedOffset: Codec<ListedOffset>;
@@ -204,6 +210,7 @@ export type ClientMessage = {
   | { readonly body: 'fetch'; readonly fetch: FetchRequest }
   | { readonly body: 'listOffsets'; readonly listOffsets: ListOffsetsRequest }
   | { readonly body: 'deleteRecords'; readonly deleteRecords: DeleteRecordsRequest }
+  | { readonly body: 'getRecord'; readonly getRecord: GetRecordRequest }
   | { readonly body: 'metadata'; readonly metadata: MetadataRequest }
   | { readonly body: 'createTopic'; readonly createTopic: CreateTopicRequest }
   | { readonly body: 'deleteTopic'; readonly deleteTopic: DeleteTopicRequest }
@@ -269,6 +276,7 @@ export type ServerMessage = {
   | { readonly body: 'push'; readonly push: Push }
   | { readonly body: 'event'; readonly event: SubscriptionEvent }
   | { readonly body: 'deleteRecords'; readonly deleteRecords: DeleteRecordsResponse }
+  | { readonly body: 'getRecord'; readonly getRecord: GetRecordResponse }
   | { readonly body: 'metadata'; readonly metadata: MetadataResponse }
   | { readonly body: 'createTopic'; readonly createTopic: CreateTopicResponse }
   | { readonly body: 'deleteTopic'; readonly deleteTopic: DeleteTopicResponse }
@@ -321,7 +329,7 @@ export interface Hello {
   readonly version: number;
   /** Client name and version for the server's log, such as "millrace-js/0.1.0". */
   readonly client: string;
-  /** Optional features that the client supports. Version 1 defines none, so leave this empty. */
+  /** Optional features that the client supports. There is one: "filters" (see SubscribeRequest). */
   readonly features: readonly string[];
   /** A client that sends credentials must wait for Welcome before it sends anything else. Without them, the client is identified by its TLS certificate, or is anonymous. */
   readonly credentials: Credentials | null;
@@ -722,7 +730,7 @@ export interface Position {
 }
 
 export interface SubscribeRequest {
-  /** Chosen by the client. Must be greater than 0 and not in use. A connection can have at most one subscription per partition. */
+  /** Chosen by the client. Must be greater than 0 and not in use. */
   readonly subscriptionId: number;
   readonly topic: string;
   /** The partitions to read and the start position of each. Empty means all existing partitions, from `start`. */
@@ -736,6 +744,40 @@ export interface SubscribeRequest {
   readonly isolation: number;
   /** Partitions that `include_new_partitions` leaves out, because the client reads them from their leaders on other connections. If that leaves none, the subscription only waits for new partitions. */
   readonly excludedPartitions: readonly number[];
+  /** The remaining fields need the feature "filters". A server without it would ignore them.  Pushes only the records that match. If the login's token is limited to some keys of the topic, the filter must stay within them, and a request that names no keys gets the token's. */
+  readonly filter: RecordFilter | null;
+  /** Pushes a record only if it is still the latest of its key. */
+  readonly latestValues: LatestValues | null;
+  /** Asks for pushes that carry the subscription id. A connection can have any number of such subscriptions to a partition, but only one of the other kind. `filter` and `latest_values` imply it. */
+  readonly tagPushes: boolean;
+}
+
+/** A record matches if its key is in `keys` and it has all of `headers`. An empty filter matches every record. */
+export interface RecordFilter {
+  /** If absent, any key matches. If present but empty, no key does. */
+  readonly keys: KeySet | null;
+  /** At most 16. */
+  readonly headers: readonly HeaderMatch[];
+}
+
+/** At most 1,000 keys and prefixes, of 64 KiB in total. A record without a key is in no set. */
+export interface KeySet {
+  /** At most 1,024 bytes each. */
+  readonly keys: readonly Uint8Array[];
+  /** At most 256 bytes each. */
+  readonly prefixes: readonly Uint8Array[];
+}
+
+export interface HeaderMatch {
+  /** At most 1,024 bytes, as is the value. */
+  readonly name: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+/** The server sends the records after the subscription's offset that are still the latest of their key, in offset order. From the beginning, that is a snapshot. A subscriber without credit skips the values that are replaced meanwhile. Tombstones are sent like other records, and records without a key count as one key. The server may also send a replaced record before its successor.  The isolation level must be READ_COMMITTED, and the filter must have no headers. */
+export interface LatestValues {
+  /** Once the subscription has caught up, each partition is pushed at most this often. At most 60,000. */
+  readonly intervalMs: number;
 }
 
 export interface PartitionStart {
@@ -770,9 +812,11 @@ export interface Credit {
   readonly subscriptionId: number;
   /** Bytes to add to the subscription's remaining credit. */
   readonly size: number;
+  /** For a subscription with a filter or of latest values: push now, without waiting for `interval_ms`, and report the progress of the partitions in which nothing has matched. Otherwise that is reported about every 10 seconds. */
+  readonly flush: boolean;
 }
 
-/** Complete batches of one partition, in offset order and exactly as stored. Every subscriber receives the same bytes, so the message has no subscription id: the topic and partition identify the subscription. The first batch may start before the requested offset, in which case the consumer skips the earlier records. `batches` is the last field so that a server can write the other fields and then send the log's bytes unchanged.  Offsets have gaps where compaction removed records. An empty batch and a control batch (a transaction marker) have no records for the application, and only move the consumer's position. */
+/** Complete batches of one partition, in offset order and exactly as stored. The first batch may start before the requested offset, in which case the consumer skips the earlier records. `batches` is the last field so that a server can write the other fields and then send the log's bytes unchanged.  Offsets have gaps where compaction removed records. An empty batch and a control batch (a transaction marker) have no records for the application, and only move the consumer's position.  With a filter or latest values, the server builds uncompressed batches of the selected records. The records keep their offsets, timestamps and headers, and the last batch ends at `next_offset`. */
 export interface Push {
   readonly topicId: Uint8Array;
   readonly partition: number;
@@ -783,6 +827,12 @@ export interface Push {
   /** Leader epoch of the last batch. */
   readonly leaderEpoch: number;
   readonly highWatermark: number;
+  /** 0 unless the pushes are tagged (see `tag_pushes`). Without it, every subscriber receives the same bytes, and the topic and partition identify the subscription. */
+  readonly subscriptionId: number;
+  /** For latest values: the server's clock when it sent this, in milliseconds since the Unix epoch. */
+  readonly sentAtMs: number;
+  /** For latest values: the server had more records for this partition than credit or the size of a push allowed. */
+  readonly isBehind: boolean;
   readonly batches: Uint8Array;
 }
 
@@ -860,6 +910,18 @@ export type FetchResponse = {
   | { readonly diverged: 'recreated'; readonly recreated: TopicRecreated }
   | { readonly diverged?: undefined }
 );
+
+/** Looks up the latest committed record of a key, in all partitions. If several have the key, the latest timestamp decides. The result reflects every write that was acknowledged before the request, unless an open transaction precedes it. */
+export interface GetRecordRequest {
+  readonly topic: string;
+  readonly key: Uint8Array;
+}
+
+export interface GetRecordResponse {
+  readonly partition: number;
+  /** One uncompressed batch with that record. Empty if the topic has no record with this key, or the latest is a tombstone. */
+  readonly batch: Uint8Array;
+}
 
 export interface ListOffsetsRequest {
   readonly topic: string;

@@ -39,6 +39,7 @@ export const millrace = $root.millrace = (() => {
             ClientMessage.prototype.fetch = null;
             ClientMessage.prototype.listOffsets = null;
             ClientMessage.prototype.deleteRecords = null;
+            ClientMessage.prototype.getRecord = null;
             ClientMessage.prototype.metadata = null;
             ClientMessage.prototype.createTopic = null;
             ClientMessage.prototype.deleteTopic = null;
@@ -127,6 +128,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.ListOffsetsRequest.encode(message.listOffsets, writer.uint32(194).fork(), _depth + 1).ldelim();
                 if (message.deleteRecords != null && $Object.hasOwnProperty.call(message, "deleteRecords"))
                     $root.millrace.v1.DeleteRecordsRequest.encode(message.deleteRecords, writer.uint32(218).fork(), _depth + 1).ldelim();
+                if (message.getRecord != null && $Object.hasOwnProperty.call(message, "getRecord"))
+                    $root.millrace.v1.GetRecordRequest.encode(message.getRecord, writer.uint32(226).fork(), _depth + 1).ldelim();
                 if (message.metadata != null && $Object.hasOwnProperty.call(message, "metadata"))
                     $root.millrace.v1.MetadataRequest.encode(message.metadata, writer.uint32(242).fork(), _depth + 1).ldelim();
                 if (message.createTopic != null && $Object.hasOwnProperty.call(message, "createTopic"))
@@ -347,6 +350,13 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.deleteRecords = $root.millrace.v1.DeleteRecordsRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.deleteRecords);
                             message.body = "deleteRecords";
+                            continue;
+                        }
+                    case 28: {
+                            if (wireType !== 2)
+                                break;
+                            message.getRecord = $root.millrace.v1.GetRecordRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.getRecord);
+                            message.body = "getRecord";
                             continue;
                         }
                     case 30: {
@@ -683,6 +693,7 @@ export const millrace = $root.millrace = (() => {
             ServerMessage.prototype.push = null;
             ServerMessage.prototype.event = null;
             ServerMessage.prototype.deleteRecords = null;
+            ServerMessage.prototype.getRecord = null;
             ServerMessage.prototype.metadata = null;
             ServerMessage.prototype.createTopic = null;
             ServerMessage.prototype.deleteTopic = null;
@@ -780,6 +791,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.SubscriptionEvent.encode(message.event, writer.uint32(210).fork(), _depth + 1).ldelim();
                 if (message.deleteRecords != null && $Object.hasOwnProperty.call(message, "deleteRecords"))
                     $root.millrace.v1.DeleteRecordsResponse.encode(message.deleteRecords, writer.uint32(218).fork(), _depth + 1).ldelim();
+                if (message.getRecord != null && $Object.hasOwnProperty.call(message, "getRecord"))
+                    $root.millrace.v1.GetRecordResponse.encode(message.getRecord, writer.uint32(226).fork(), _depth + 1).ldelim();
                 if (message.metadata != null && $Object.hasOwnProperty.call(message, "metadata"))
                     $root.millrace.v1.MetadataResponse.encode(message.metadata, writer.uint32(242).fork(), _depth + 1).ldelim();
                 if (message.createTopic != null && $Object.hasOwnProperty.call(message, "createTopic"))
@@ -1027,6 +1040,13 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.deleteRecords = $root.millrace.v1.DeleteRecordsResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.deleteRecords);
                             message.body = "deleteRecords";
+                            continue;
+                        }
+                    case 28: {
+                            if (wireType !== 2)
+                                break;
+                            message.getRecord = $root.millrace.v1.GetRecordResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.getRecord);
+                            message.body = "getRecord";
                             continue;
                         }
                     case 30: {
@@ -7222,6 +7242,9 @@ export const millrace = $root.millrace = (() => {
             SubscribeRequest.prototype.includeNewPartitions = false;
             SubscribeRequest.prototype.isolation = 0;
             SubscribeRequest.prototype.excludedPartitions = $util.emptyArray;
+            SubscribeRequest.prototype.filter = null;
+            SubscribeRequest.prototype.latestValues = null;
+            SubscribeRequest.prototype.tagPushes = false;
 
             SubscribeRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -7247,6 +7270,12 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(56).int32(message.isolation);
                 if (message.excludedPartitions != null && message.excludedPartitions.length)
                     writer.uint32(66).uint32s(message.excludedPartitions);
+                if (message.filter != null && $Object.hasOwnProperty.call(message, "filter"))
+                    $root.millrace.v1.RecordFilter.encode(message.filter, writer.uint32(74).fork(), _depth + 1).ldelim();
+                if (message.latestValues != null && $Object.hasOwnProperty.call(message, "latestValues"))
+                    $root.millrace.v1.LatestValues.encode(message.latestValues, writer.uint32(82).fork(), _depth + 1).ldelim();
+                if (message.tagPushes != null && $Object.hasOwnProperty.call(message, "tagPushes") && message.tagPushes !== false)
+                    writer.uint32(88).bool(message.tagPushes);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -7353,6 +7382,27 @@ export const millrace = $root.millrace = (() => {
                             message.excludedPartitions.push(reader.uint32());
                             continue;
                         }
+                    case 9: {
+                            if (wireType !== 2)
+                                break;
+                            message.filter = $root.millrace.v1.RecordFilter.decode(reader, reader.size(), $undefined, _depth + 1, message.filter);
+                            continue;
+                        }
+                    case 10: {
+                            if (wireType !== 2)
+                                break;
+                            message.latestValues = $root.millrace.v1.LatestValues.decode(reader, reader.size(), $undefined, _depth + 1, message.latestValues);
+                            continue;
+                        }
+                    case 11: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.tagPushes = value;
+                            else
+                                delete message.tagPushes;
+                            continue;
+                        }
                     }
                     reader.skipType(wireType, _depth, tag);
                     if (!reader.discardUnknown) {
@@ -7371,6 +7421,370 @@ export const millrace = $root.millrace = (() => {
             };
 
             return SubscribeRequest;
+        })();
+
+        v1.RecordFilter = (function() {
+
+            const RecordFilter = function (properties) {
+                this.headers = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            RecordFilter.prototype.keys = null;
+            RecordFilter.prototype.headers = $util.emptyArray;
+
+            RecordFilter.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.keys != null && $Object.hasOwnProperty.call(message, "keys"))
+                    $root.millrace.v1.KeySet.encode(message.keys, writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.headers != null && message.headers.length)
+                    for (let i = 0; i < message.headers.length; ++i)
+                        $root.millrace.v1.HeaderMatch.encode(message.headers[i], writer.uint32(18).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            RecordFilter.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.RecordFilter();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            message.keys = $root.millrace.v1.KeySet.decode(reader, reader.size(), $undefined, _depth + 1, message.keys);
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.headers && message.headers.length))
+                                message.headers = [];
+                            message.headers.push($root.millrace.v1.HeaderMatch.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return RecordFilter;
+        })();
+
+        v1.KeySet = (function() {
+
+            const KeySet = function (properties) {
+                this.keys = [];
+                this.prefixes = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            KeySet.prototype.keys = $util.emptyArray;
+            KeySet.prototype.prefixes = $util.emptyArray;
+
+            KeySet.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.keys != null && message.keys.length)
+                    for (let i = 0; i < message.keys.length; ++i)
+                        writer.uint32(10).bytes(message.keys[i]);
+                if (message.prefixes != null && message.prefixes.length)
+                    for (let i = 0; i < message.prefixes.length; ++i)
+                        writer.uint32(18).bytes(message.prefixes[i]);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            KeySet.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.KeySet();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.keys && message.keys.length))
+                                message.keys = [];
+                            message.keys.push(reader.bytes());
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.prefixes && message.prefixes.length))
+                                message.prefixes = [];
+                            message.prefixes.push(reader.bytes());
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return KeySet;
+        })();
+
+        v1.HeaderMatch = (function() {
+
+            const HeaderMatch = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            HeaderMatch.prototype.name = $util.newBuffer([]);
+            HeaderMatch.prototype.value = $util.newBuffer([]);
+
+            HeaderMatch.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.name != null && $Object.hasOwnProperty.call(message, "name") && message.name.length)
+                    writer.uint32(10).bytes(message.name);
+                if (message.value != null && $Object.hasOwnProperty.call(message, "value") && message.value.length)
+                    writer.uint32(18).bytes(message.value);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            HeaderMatch.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.HeaderMatch();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.bytes()).length)
+                                message.name = value;
+                            else
+                                delete message.name;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.bytes()).length)
+                                message.value = value;
+                            else
+                                delete message.value;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return HeaderMatch;
+        })();
+
+        v1.LatestValues = (function() {
+
+            const LatestValues = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            LatestValues.prototype.intervalMs = 0;
+
+            LatestValues.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.intervalMs != null && $Object.hasOwnProperty.call(message, "intervalMs") && message.intervalMs !== 0)
+                    writer.uint32(8).uint32(message.intervalMs);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            LatestValues.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.LatestValues();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.intervalMs = value;
+                            else
+                                delete message.intervalMs;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return LatestValues;
         })();
 
         v1.PartitionStart = (function() {
@@ -7860,6 +8274,7 @@ export const millrace = $root.millrace = (() => {
 
             Credit.prototype.subscriptionId = 0;
             Credit.prototype.size = 0;
+            Credit.prototype.flush = false;
 
             Credit.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -7872,6 +8287,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(8).uint32(message.subscriptionId);
                 if (message.size != null && $Object.hasOwnProperty.call(message, "size") && (typeof message.size === "object" ? message.size.low || message.size.high : message.size !== 0))
                     writer.uint32(16).uint64(message.size);
+                if (message.flush != null && $Object.hasOwnProperty.call(message, "flush") && message.flush !== false)
+                    writer.uint32(24).bool(message.flush);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -7923,6 +8340,15 @@ export const millrace = $root.millrace = (() => {
                                 delete message.size;
                             continue;
                         }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.flush = value;
+                            else
+                                delete message.flush;
+                            continue;
+                        }
                     }
                     reader.skipType(wireType, _depth, tag);
                     if (!reader.discardUnknown) {
@@ -7958,6 +8384,9 @@ export const millrace = $root.millrace = (() => {
             Push.prototype.nextOffset = 0;
             Push.prototype.leaderEpoch = 0;
             Push.prototype.highWatermark = 0;
+            Push.prototype.subscriptionId = 0;
+            Push.prototype.sentAtMs = 0;
+            Push.prototype.isBehind = false;
             Push.prototype.batches = $util.newBuffer([]);
 
             Push.encode = function (message, writer, _depth) {
@@ -7979,6 +8408,12 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(40).uint32(message.leaderEpoch);
                 if (message.highWatermark != null && $Object.hasOwnProperty.call(message, "highWatermark") && (typeof message.highWatermark === "object" ? message.highWatermark.low || message.highWatermark.high : message.highWatermark !== 0))
                     writer.uint32(48).uint64(message.highWatermark);
+                if (message.subscriptionId != null && $Object.hasOwnProperty.call(message, "subscriptionId") && message.subscriptionId !== 0)
+                    writer.uint32(56).uint32(message.subscriptionId);
+                if (message.sentAtMs != null && $Object.hasOwnProperty.call(message, "sentAtMs") && (typeof message.sentAtMs === "object" ? message.sentAtMs.low || message.sentAtMs.high : message.sentAtMs !== 0))
+                    writer.uint32(64).uint64(message.sentAtMs);
+                if (message.isBehind != null && $Object.hasOwnProperty.call(message, "isBehind") && message.isBehind !== false)
+                    writer.uint32(72).bool(message.isBehind);
                 if (message.batches != null && $Object.hasOwnProperty.call(message, "batches") && message.batches.length)
                     writer.uint32(122).bytes(message.batches);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
@@ -8066,6 +8501,33 @@ export const millrace = $root.millrace = (() => {
                                 message.highWatermark = value;
                             else
                                 delete message.highWatermark;
+                            continue;
+                        }
+                    case 7: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.subscriptionId = value;
+                            else
+                                delete message.subscriptionId;
+                            continue;
+                        }
+                    case 8: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.sentAtMs = value;
+                            else
+                                delete message.sentAtMs;
+                            continue;
+                        }
+                    case 9: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.isBehind = value;
+                            else
+                                delete message.isBehind;
                             continue;
                         }
                     case 15: {
@@ -9158,6 +9620,194 @@ export const millrace = $root.millrace = (() => {
             };
 
             return FetchResponse;
+        })();
+
+        v1.GetRecordRequest = (function() {
+
+            const GetRecordRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            GetRecordRequest.prototype.topic = "";
+            GetRecordRequest.prototype.key = $util.newBuffer([]);
+
+            GetRecordRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.topic != null && $Object.hasOwnProperty.call(message, "topic") && message.topic !== "")
+                    writer.uint32(10).string(message.topic);
+                if (message.key != null && $Object.hasOwnProperty.call(message, "key") && message.key.length)
+                    writer.uint32(18).bytes(message.key);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            GetRecordRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.GetRecordRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.topic = value;
+                            else
+                                delete message.topic;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.bytes()).length)
+                                message.key = value;
+                            else
+                                delete message.key;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return GetRecordRequest;
+        })();
+
+        v1.GetRecordResponse = (function() {
+
+            const GetRecordResponse = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            GetRecordResponse.prototype.partition = 0;
+            GetRecordResponse.prototype.batch = $util.newBuffer([]);
+
+            GetRecordResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.partition != null && $Object.hasOwnProperty.call(message, "partition") && message.partition !== 0)
+                    writer.uint32(8).uint32(message.partition);
+                if (message.batch != null && $Object.hasOwnProperty.call(message, "batch") && message.batch.length)
+                    writer.uint32(18).bytes(message.batch);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            GetRecordResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.GetRecordResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.partition = value;
+                            else
+                                delete message.partition;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.bytes()).length)
+                                message.batch = value;
+                            else
+                                delete message.batch;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return GetRecordResponse;
         })();
 
         v1.ListOffsetsRequest = (function() {
