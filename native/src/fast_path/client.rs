@@ -18,7 +18,7 @@ use super::response::Response;
 use crate::net::NetEvent;
 use std::collections::VecDeque;
 
-/// The most partitions in a connection's unanswered fetches behind which a further fetch may start.
+/// A further fetch may start on the fast path only if the connection's unanswered fetches have at most this many partitions.
 const PIPELINED_PARTITIONS_MAX: usize = 256;
 
 pub enum Request {
@@ -69,8 +69,9 @@ impl Client {
         self.first + self.requests.len() as u64
     }
 
-    /// In a fetch session, 60 bytes ask for thousands of partitions, and one receive holds many such requests. Consumers wait for
-    /// each response. A connection that pipelines wide fetches stays on the slow path, which charges it for their time.
+    /// Whether the connection's next fetch may use the fast path. With a fetch session, a request of 60 bytes can cover thousands
+    /// of partitions, and one `recv` can return many such requests. Real consumers wait for each response. Once a connection has
+    /// pipelined such fetches, all its fetches take the slow path, where their time counts against its quota.
     pub fn may_start_fetch(&mut self) -> bool {
         let counts =
             self.requests

@@ -26,8 +26,8 @@ const VERSION_MIN: i16 = 7;
 /// Maximum partitions per request. Above this, TypeScript's bookkeeping is cheaper than the fast path's.
 const PARTITIONS_MAX: usize = 4096;
 
-/// Whether a request has no more bytes, apart from its records, than its partitions explain. Others have padding, such as tagged
-/// fields or topics without partitions. They take the slow path, which charges the sender for the time that they cost.
+/// Whether a request's size without its records is normal for its number of partitions. A larger request is padded, for example
+/// with tagged fields or topics without partitions. It takes the slow path, where its time counts against the client's quota.
 pub(super) fn is_lean(size: usize, partitions_count: usize) -> bool {
     size <= 1024 + partitions_count * 320
 }

@@ -202,7 +202,8 @@ impl<S: Sockets> Net<S> {
         }
     }
 
-    /// How long the connection's frame may take while others wait. A client that this node is not reading from is not to blame.
+    /// How long the connection may take to complete its frame while others wait for memory. The limit grows with the bytes
+    /// received. It is the full `slow_frame_ms` if the delay is this node's, because the connection is muted or has unread input.
     fn frame_ms_max(&self, connection: &Connection) -> u64 {
         if connection.is_muted || connection.is_readable {
             return self.settings.slow_frame_ms;

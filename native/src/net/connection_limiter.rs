@@ -151,8 +151,9 @@ impl ConnectionLimiter {
         self.lock().sockets_count -= count;
     }
 
-    /// Counts a connection that is not a client, or not yet, against its address. A relayed one takes up to three sockets, so
-    /// an address may have as many as a quarter of the sockets for such connections.
+    /// Counts an HTTP connection, or one whose protocol is not known yet, against its address. One address may have as many of
+    /// these as a quarter of the sockets that are not reserved for clients, because a relayed connection takes up to three
+    /// sockets.
     pub fn acquire_address(&self, address: IpAddr) -> Result<(), RejectReason> {
         let mut counts = self.lock();
         let own = self.check_address(&counts, address)?;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// The most connections in a handshake, including failed ones that linger. Further ones wait in the kernel's backlog.
 pub(super) const PENDING_MAX: usize = 1024;
-/// The most of them from one address, so that it cannot make other addresses wait.
+/// The most handshakes in progress from one address, so that one address cannot make the others wait.
 pub(super) const PENDING_PER_ADDRESS_MAX: usize = PENDING_MAX / 2;
 /// While connections wait for its place, a handshake that has lasted this long is evicted. Otherwise `PENDING_MAX` silent
 /// connections would lock out all clients for a whole timeout.
@@ -123,14 +123,15 @@ impl<S: Sockets> Net<S> {
         !self.handshakes.is_full() || self.handshakes.deadline_ms(EVICTABLE_AFTER_MS).is_some_and(|at_ms| at_ms <= self.now_ms)
     }
 
-    /// Whether the address may start another handshake. If it has its share, this evicts its oldest if that is slow.
+    /// Whether the address may start another handshake. If it is at `PENDING_PER_ADDRESS_MAX`, this evicts its oldest handshake,
+    /// provided that has lasted `EVICTABLE_AFTER_MS`.
     pub(super) fn make_room_for_handshake(&mut self, network: IpAddr) -> bool {
         let mut own = self.handshakes.pending.iter().enumerate().filter(|(_, pending)| pending.network == network);
         let Some((oldest, _)) = own.next() else { return true };
         1 + own.count() < PENDING_PER_ADDRESS_MAX || self.end_handshake(oldest, EVICTABLE_AFTER_MS, TOO_SLOW)
     }
 
-    /// Closes the pending connection at this index if it has lasted for `age_ms`, and returns whether it has.
+    /// Closes the pending connection at this index if its handshake has lasted `age_ms`. Returns whether it was closed.
     fn end_handshake(&mut self, index: usize, age_ms: u64, reason: &str) -> bool {
         let pending = self.handshakes.pending.get(index).filter(|pending| pending.since_ms + age_ms <= self.now_ms);
         let Some(number) = pending.map(|pending| pending.number) else { return false };

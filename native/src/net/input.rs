@@ -201,8 +201,9 @@ impl<S: Sockets> Net<S> {
         }
     }
 
-    /// Requests can wait for a long time, such as behind a response that the client does not read. One connection must not
-    /// fill the pool with them.
+    /// Whether the connection may take another receive buffer. Once half of the pool is in use, its earlier frames must be
+    /// released first. They can be held for long, such as behind a response that the client does not read, and could otherwise
+    /// fill the pool.
     fn may_take_buffer(&mut self, number: ConnectionNumber) -> bool {
         let connection = self.connections.get_mut(number).expect("a live connection");
         let may_take = connection.frames_held == 0 || self.pool.is_below_half();

@@ -44,8 +44,8 @@ pub(super) struct Listeners {
     listeners: Vec<Listener>,
     /// The index of the admin listener, which need not exist yet.
     admin: Option<u32>,
-    /// The connections of each address that has its share of the TLS handshakes in progress, oldest first. They wait here,
-    /// because in the kernel's backlog they would delay the connections of other addresses.
+    /// Accepted connections whose address is at its limit of TLS handshakes in progress, oldest first. They wait here, because in
+    /// the kernel's backlog they would delay the connections of other addresses.
     postponed: HashMap<IpAddr, VecDeque<Admitted>>,
     postponed_until_ms: Option<u64>,
 }

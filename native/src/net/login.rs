@@ -3,8 +3,8 @@
 //!
 //! A connection keeps its receive buffer while the buffer has undelivered bytes, so a few hundred connections that each send one
 //! byte would take the whole pool from authenticated clients. Those that have not logged in may keep a quarter of it. Beyond
-//! that, the address with the most such connections loses its oldest. A connection that has not sent its HTTP request head counts
-//! among them even if its listener requires no login.
+//! that, the oldest such connection of the address that has the most is closed. A connection that has not sent its HTTP request
+//! head counts among them even if its listener requires no login.
 
 use super::connection_limiter::network_of;
 use super::connections::Connection;
@@ -73,7 +73,7 @@ impl<S: Sockets> Net<S> {
         }
     }
 
-    /// The index of the oldest holder among those of the addresses that have the most.
+    /// Finds the addresses with the most holders, and returns the index of their oldest holder.
     fn holder_to_evict(&self) -> usize {
         let network = |number: &ConnectionNumber| self.connections.get(*number).map(|holder| network_of(holder.peer.ip()));
         let mut counts: HashMap<Option<IpAddr>, usize> = HashMap::new();

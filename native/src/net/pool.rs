@@ -9,8 +9,8 @@
 //! that cycle: it fits the largest frame, goes only to the longest-waiting connection, and receives exactly one frame. That
 //! frame needs no further memory, so the reserve is always released and passes to the next waiter (`wait_queue.rs`).
 //!
-//! **Large frames cannot make small ones wait.** Announcing a frame takes five bytes and is enough to get its buffer. Large
-//! buffers therefore leave a quarter of the main area free.
+//! **Large frames cannot make small ones wait.** A client gets a large buffer by sending only the first five bytes of a frame.
+//! Large buffers therefore leave a quarter of the main area free.
 //!
 //! A buffer is freed when its connection has detached from it and JavaScript has released every frame in it, so it can
 //! outlive its connection. Frames larger than `buffer_size_max` get an oversize buffer from JavaScript.
@@ -21,7 +21,7 @@ use crate::io::RawSlice;
 pub struct RecvBufferId(pub u64);
 
 const INDEX_BITS: u32 = 20;
-/// About this many of the largest small buffers fit in the quarter that is kept for them.
+/// The quarter of the main area that is kept for small buffers holds about this many of size `small_size_max`.
 const SMALL_COUNT: usize = 64;
 /// Buffers are aligned to a CPU cache line, because the kernel's copy to an unaligned address takes up to a third longer.
 pub const CACHE_LINE_SIZE: usize = 64;

@@ -61,7 +61,7 @@ impl NetSettings {
         Ok(())
     }
 
-    /// Like `slow_frame_ms`, for a frame of which next to nothing has arrived.
+    /// The shorter form of `slow_frame_ms`, for a frame of which almost no bytes have arrived.
     #[must_use]
     pub fn stalled_frame_ms(&self) -> u64 {
         self.slow_frame_ms.min(1000)

@@ -134,8 +134,9 @@ impl AppendPath {
         has_more
     }
 
-    /// A waiting batch keeps its ring slot, and with it all later ones. Before bombs can fill a ring and so block the other
-    /// partitions, the appends of their partition are rejected, all together so that none overtakes another.
+    /// Rejects the waiting appends of a partition that is delayed by decompression bombs, before they fill the ring and block
+    /// other partitions. A waiting batch keeps its ring slot and all later slots from being reused. The partition's appends are
+    /// all rejected together, so that none overtakes another.
     fn shed_bombs(&mut self, cx: &mut Context<'_>, ring: u32) {
         while let Some((partition, oldest)) = cx.rings[ring].oldest_pinned() {
             let is_delayed = self.validator.is_delayed_by_bombs(partition, cx.env.now.monotonic_ms);

@@ -58,7 +58,7 @@ impl<T> Tasks<T> {
         Self { shared, tasks: HashMap::new(), task_next: 0, token_base, finished: Vec::new() }
     }
 
-    /// If set, `Files::compute` pauses once and then blocks, so that its timing does not depend on the other thread.
+    /// Makes `Files::compute` pause once and then block until its thread has finished, so that simulations are deterministic.
     #[must_use]
     pub fn awaiting_computations(self, awaits_computations: bool) -> Self {
         self.shared.borrow_mut().awaits_computations = awaits_computations;

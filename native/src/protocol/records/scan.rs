@@ -10,7 +10,8 @@ use super::varint::{take_varint, take_varlong};
 pub const DECOMPRESSED_SIZE_MAX: usize = 64 << 20;
 /// A shard's own thread does not decompress a batch beyond this size, which takes it a few milliseconds at worst.
 pub const INLINE_SIZE_MAX: usize = 1 << 20;
-/// Parsing a record or a header takes about as long as decompressing this many bytes. An empty header has only two.
+/// Parsing a record or a header takes about as long as decompressing this many bytes. Counting bytes alone would miss that cost,
+/// because an empty header takes only two.
 const ELEMENT_COST: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 const FREE_RATIO: usize = 16;
 const BUDGET_PER_TICK: i64 = 1 << 20;
-/// How long after a bomb on the other thread the batches that wait for that thread are presumed to be bombs too.
+/// After the other thread has validated a decompression bomb, the batches that wait for it count as bombs for this long.
 const SUSPICION_MS: u64 = 10_000;
 
 pub(super) enum Verdict {
@@ -180,7 +180,7 @@ impl RecordValidator {
     }
 }
 
-/// Also returns the cost of the scan, whether or not the batch is valid.
+/// Validates a compressed batch. Returns the result and the cost of the scan, which an invalid batch has too.
 fn validate_compressed(batch: &[u8], scanner: Result<RecordScanner, RecordError>) -> (Result<(), RecordError>, usize) {
     let mut cost = 0;
     let result = scanner.and_then(|mut scanner| {

@@ -65,7 +65,7 @@ pub struct OpenOptions {
 pub struct Catalog {
     pub live: HashMap<PartitionId, LogConfig>,
     pub deleted: HashSet<TopicId>,
-    /// The controller may be of a release that elects a restarted `fsync` replica without comparing logs.
+    /// Set if the controller may run an older release, which elects a restarted `fsync` replica without comparing logs.
     pub trusts_restarted_replicas: bool,
 }
 
