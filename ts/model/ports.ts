@@ -224,7 +224,15 @@ export interface RecordProcessor {
   readonly findSchemaUses: FindSchemaUses;
   /** Returns the same records with the given compression, or the batch itself if it already uses that compression. */
   recompress(batch: Uint8Array, compression: TopicCompression): Result<Uint8Array, { readonly message: string }>;
+  crc32c(bytes: Uint8Array): number;
+  /** Decompresses the records into `target`, and returns the part that it filled. */
+  decompressInto(batch: Uint8Array, target: Uint8Array): Decompressed;
+  /** Decompresses on another thread. */
+  decompressInPool(batch: Uint8Array, sizeMax: number): Promise<Decompressed>;
 }
+
+/** The records of a batch, or `undefined` if they are larger than the caller allowed. */
+export type Decompressed = Result<Uint8Array | undefined, { readonly message: string }>;
 
 /** Limits client connections across all gateways. Every successful `enter` must be matched by exactly one `leave`. */
 export interface ConnectionLimiter {

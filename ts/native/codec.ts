@@ -17,6 +17,12 @@ export const recordWork: RecordProcessor = {
   findOlderThan: (batch, timestampMs) => foundOf(loadAddon().firstRecordOlderThan(batch, timestampMs)),
   findSchemaUses: (batch, { ofKeys, ofValues }, countMax) =>
     resultOf(loadAddon().findSchemaUses(batch, ofKeys, ofValues, countMax)),
+  crc32c,
+  decompressInto: decompressRecordsInto,
+  decompressInPool: async (batch, sizeMax) => {
+    const records = await loadAddon().decompressRecordsInPool(batch, sizeMax);
+    return records === null ? ok(undefined) : resultOf(records);
+  },
   recompress: (batch, { id, level }) => {
     const result = loadAddon().recompressBatch(batch, id, level);
     return result === null ? ok(batch) : resultOf(result);

@@ -9,7 +9,8 @@ use crate::protocol::records::decode::{split_payload, RecordError};
 use crate::protocol::records::recompress::recompress;
 use crate::protocol::records::scan::{RecordScanner, RecordSummary, DECOMPRESSED_SIZE_MAX};
 use crate::protocol::records::schema_ids::{schema_uses, SchemaId, SchemaUse};
-use napi::bindgen_prelude::{Either, Uint8Array};
+use napi::bindgen_prelude::{AsyncTask, Either, Uint8Array};
+use napi::{Env, Task};
 use napi_derive::napi;
 
 #[napi(js_name = "crc32c")]
@@ -54,6 +55,34 @@ pub fn decompress_records_into(batch: &[u8], mut target: Uint8Array) -> Either<i
         Err(error) if error.is_too_large() => Either::A(-1),
         Err(error) => Either::B(BindingFailure::new(FailureCode::Corrupt, error.to_string())),
     })
+}
+
+/// Like `decompress_records`, but runs in libuv's thread pool. Resolves to null if the records exceed `size_max` bytes.
+#[napi(ts_return_type = "Promise<Uint8Array | Failure | null>")]
+pub fn decompress_records_in_pool(batch: &[u8], size_max: u32) -> AsyncTask<Decompression> {
+    AsyncTask::new(Decompression { batch: batch.to_vec(), size_max: size_max as usize })
+}
+
+pub struct Decompression {
+    batch: Vec<u8>,
+    size_max: usize,
+}
+
+impl Task for Decompression {
+    type Output = Result<Vec<u8>, RecordError>;
+    type JsValue = Option<Either<Uint8Array, BindingFailure>>;
+
+    fn compute(&mut self) -> napi::Result<Self::Output> {
+        Ok(guarded(|| records_of(&self.batch, self.size_max)))
+    }
+
+    fn resolve(&mut self, _: Env, output: Self::Output) -> napi::Result<Self::JsValue> {
+        Ok(match output {
+            Ok(records) => Some(Either::A(records.into())),
+            Err(error) if error.is_too_large() => None,
+            Err(error) => Some(Either::B(BindingFailure::new(FailureCode::Corrupt, error.to_string()))),
+        })
+    }
 }
 
 /// Returns what it costs to read a batch's records, in bytes, or -1 as soon as they exceed `size_max` bytes when decompressed or

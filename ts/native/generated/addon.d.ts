@@ -34,6 +34,8 @@ export interface Addon {
   declareRingProducerDead(memory: SharedMemory): string | null
   /** Returns the uncompressed records of a whole batch. Fails if they exceed `size_max` bytes. */
   decompressRecords(batch: Uint8Array, sizeMax: number): Uint8Array | Failure
+  /** Like `decompress_records`, but runs in libuv's thread pool. Resolves to null if the records exceed `size_max` bytes. */
+  decompressRecordsInPool(batch: Uint8Array, sizeMax: number): Promise<Uint8Array | Failure | null>
   /**
    * Decompresses the records of a whole batch into `target` and returns their size, or -1 if they do not fit. Unlike
    * `decompress_records`, it leaves no memory for the garbage collector to free.

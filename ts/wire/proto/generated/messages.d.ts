@@ -756,7 +756,7 @@ export interface SubscribeRequest {
 export interface RecordFilter {
   /** If absent, any key matches. If present but empty, no key does. */
   readonly keys: KeySet | null;
-  /** At most 16. */
+  /** At most 16. They are compared with the first 1,024 headers of a record. */
   readonly headers: readonly HeaderMatch[];
 }
 
@@ -774,7 +774,7 @@ export interface HeaderMatch {
   readonly value: Uint8Array;
 }
 
-/** The server sends the records after the subscription's offset that are still the latest of their key, in offset order. From the beginning, that is a snapshot. A subscriber without credit skips the values that are replaced meanwhile. Tombstones are sent like other records, and records without a key count as one key. The server may also send a replaced record before its successor.  The isolation level must be READ_COMMITTED, and the filter must have no headers. */
+/** The server sends the records after the subscription's offset that are still the latest of their key, in offset order. From the beginning, that is a snapshot. A subscriber without credit skips the values that are replaced meanwhile. Tombstones are sent like other records, and records without a key count as one key. The server may also send a replaced record before its successor.  A subscriber has a consistent state of a partition only after a push without `is_behind`. Until then, a key is missing if its latest record lies further on. So that this cannot starve a busy key, the server sends all that is due for a partition, up to `fetch_size_max`, as soon as any credit remains.  The isolation level must be READ_COMMITTED, and the filter must have no headers. */
 export interface LatestValues {
   /** Once the subscription has caught up, each partition is pushed at most this often. At most 60,000. */
   readonly intervalMs: number;
@@ -812,7 +812,7 @@ export interface Credit {
   readonly subscriptionId: number;
   /** Bytes to add to the subscription's remaining credit. */
   readonly size: number;
-  /** For a subscription with a filter or of latest values: push now, without waiting for `interval_ms`, and report the progress of the partitions in which nothing has matched. Otherwise that is reported about every 10 seconds. */
+  /** For a subscription with a filter or of latest values: push now, without waiting for `interval_ms`, and report the progress of the partitions in which nothing has matched. Otherwise that is reported every 1 to 30 seconds. */
   readonly flush: boolean;
 }
 
@@ -831,7 +831,7 @@ export interface Push {
   readonly subscriptionId: number;
   /** For latest values: the server's clock when it sent this, in milliseconds since the Unix epoch. */
   readonly sentAtMs: number;
-  /** For latest values: the server had more records for this partition than credit or the size of a push allowed. */
+  /** For latest values: this push stops short of the end of the partition. See LatestValues. */
   readonly isBehind: boolean;
   readonly batches: Uint8Array;
 }
