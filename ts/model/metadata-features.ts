@@ -20,6 +20,7 @@ export const metadataFeatures = {
   'schema ID validation': 4,
   'keeping idle replicas eligible': 5,
   'keeping full replicas in sync': 5,
+  'a token with a subject or keys': 6,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

@@ -1,11 +1,13 @@
 import type { Failure } from '../model/errors.js';
-import type { ClusterCommands, SystemClock } from '../model/ports.js';
+import { checkFeature } from '../model/metadata-features.js';
+import type { ClusterCommands, ClusterView, SystemClock } from '../model/ports.js';
 import { failed, ok, type Result } from '../model/result.js';
 import type { AuditLog, Requester } from '../model/security/audit.js';
+import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { IssuedToken, Login, TokenRequest } from '../model/security/login.js';
-import { parseScope, scopeEntriesMax } from '../model/security/principal.js';
+import { parseTokenLimits } from '../model/security/token-limits.js';
 import { type Sessions, sessionEndMessages } from './sessions.js';
-import type { Tokens } from './tokens.js';
+import { hasSubjectOrKeys, type Tokens } from './tokens.js';
 
 const lifetimeMsDefault = 15 * 60_000;
 /** A token must fit in a request before the login. One with 100 entries and names of 20 characters does. */
@@ -14,6 +16,7 @@ const issuedLengthMax = 16 * 1024;
 export interface TokenIssuerPorts {
   readonly tokens: Tokens;
   readonly sessions: Sessions;
+  readonly cluster: { readonly view: Pick<ClusterView, 'metadataVersion'> };
   readonly commands: Pick<ClusterCommands, 'createTokenKey'>;
   readonly clock: SystemClock;
   readonly audit: AuditLog;
@@ -33,8 +36,9 @@ export class TokenIssuer {
 
   async issue(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>> {
     const issued = await this.#issue(login, request);
+    const { subject, scope, allowKafka } = request;
     const details = issued.ok
-      ? { expiresAtMs: issued.value.expiresAtMs, scope: parseScope(request.scope), allowKafka: request.allowKafka || undefined }
+      ? { expiresAtMs: issued.value.expiresAtMs, subject, scope, allowKafka: allowKafka || undefined }
       : {};
     const requester = { ...origin, principal: login.principal };
     this.#ports.audit.record({
@@ -49,33 +53,34 @@ export class TokenIssuer {
 
   async #issue(
     login: Login,
-    { lifetimeMs = lifetimeMsDefault, scope: requested, allowKafka }: TokenRequest,
+    { lifetimeMs = lifetimeMsDefault, subject, scope, allowKafka }: TokenRequest,
   ): Promise<Result<IssuedToken, Failure>> {
-    const { tokens, sessions, commands, clock } = this.#ports;
+    const { tokens, sessions, commands, clock, cluster } = this.#ports;
     const { scope: ownScope, expiresAtMs = Number.POSITIVE_INFINITY } = login.principal;
     if (ownScope !== undefined)
       return failed({ error: 'cluster-authorization-failed', message: 'a token with a scope cannot issue tokens' });
     const ended = sessions.endReason(login);
     if (ended !== undefined) return failed({ error: 'session-ended', message: sessionEndMessages[ended] });
     if (!(lifetimeMs > 0)) return invalidRequest(`a token's lifetime must be positive, not ${lifetimeMs} ms`);
-    const scope = requested === undefined ? undefined : parseScope(requested);
-    if (requested !== undefined && scope === undefined)
-      return invalidRequest(
-        `a scope must have at most ${scopeEntriesMax} entries, each with a resource type, pattern type, name and operation`,
-      );
+    const limits = parseTokenLimits({ ...(scope !== undefined && { scope }), ...(subject !== undefined && { subject }) });
+    if (!limits.ok) return invalidRequest(limits.error);
+    const problem = keyLimitsProblem(limits.value.scope ?? []);
+    if (problem !== undefined) return invalidRequest(problem);
+    const unsupported = hasSubjectOrKeys(limits.value) ? checkFeature(cluster.view, 'a token with a subject or keys') : undefined;
+    if (unsupported !== undefined) return failed(unsupported);
     // JWTs count whole seconds.
     const requestedEnd = Math.ceil((clock.rawWallMs() + Math.min(lifetimeMs, this.#lifetimeMsMax)) / 1000);
     const end = Math.min(requestedEnd, Math.floor(expiresAtMs / 1000));
-    let token = await tokens.sign(login, end, { scope, allowKafka });
+    let token = await tokens.sign(login, end, { ...limits.value, allowKafka });
     if (token === undefined) {
       const created = await commands.createTokenKey(false);
       if (!created.ok) return created;
-      token = await tokens.sign(login, end, { scope, allowKafka });
+      token = await tokens.sign(login, end, { ...limits.value, allowKafka });
     }
     if (token === undefined) return failed({ error: 'timed-out', message: 'the token key has not reached this node yet' });
     if (token.length > issuedLengthMax)
       return invalidRequest(
-        `the token would have ${token.length} characters, and at most ${issuedLengthMax} are allowed; use prefixed patterns`,
+        `the token would have ${token.length} characters, and at most ${issuedLengthMax} are allowed; use key prefixes or prefixed patterns`,
       );
     return ok({ token, expiresAtMs: end * 1000 });
   }

@@ -1,8 +1,11 @@
-// Verifies and signs JWTs. There are two kinds, and neither kind's key is ever used for the other:
+// Verifies and signs JWTs. They come from this cluster or from an identity provider, and neither's key is ever used for the other:
 //
 //   header typ      algorithm    key                        claims
 //   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope), kafka
+//   millrace2+jwt   HS256        the same                   the same, with keys in limits, and holder (the subject)
 //   anything else   public key   the provider's key set     iss, aud, exp and the claim with the name
+//
+// A release that does not know subjects and keys would ignore them. It rejects the second type, which such tokens therefore have.
 //
 // jose is loaded on first use, so a node without tokens does not pay for it at startup.
 
@@ -11,8 +14,9 @@ import type { CryptoKey, JWSHeaderParameters, JWTPayload, JWTVerifyOptions } fro
 import type { ClusterView, SystemClock } from '../model/ports.js';
 import { ok } from '../model/result.js';
 import type { Login, TokenRequest } from '../model/security/login.js';
-import { parseScope } from '../model/security/principal.js';
+import { isKeyLimited } from '../model/security/principal.js';
 import type { SecurityTables } from '../model/security/tables.js';
+import { parseTokenLimits, type TokenLimits } from '../model/security/token-limits.js';
 import { principalNameError, secretNames } from '../model/security/users.js';
 import { networkOf } from './failure-limiter.js';
 import { FairQueue } from './fair-queue.js';
@@ -20,7 +24,8 @@ import type { KeySet } from './key-set.js';
 import { type Attempt, invalid, queueIsFull, unavailable } from './rejection.js';
 import type { ProviderSettings } from './settings.js';
 
-const own = { typ: 'millrace+jwt', alg: 'HS256' } as const;
+const own = { typ: 'millrace+jwt', secondTyp: 'millrace2+jwt', alg: 'HS256' } as const;
+const isOwn = (typ: unknown) => typ === own.typ || typ === own.secondTyp;
 const providerAlgorithms = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512', 'EdDSA', 'Ed25519'];
 const tokenLengthMax = 64 * 1024;
 /** The latest time that a `Date` can hold. */
@@ -40,8 +45,12 @@ export function tokenKeyIdOf({ secrets }: SecurityTables): string | undefined {
   return key && createHash('sha256').update(key).digest('base64').slice(0, 12);
 }
 
+export function hasSubjectOrKeys({ subject, scope }: TokenLimits): boolean {
+  return subject !== undefined || scope?.some(isKeyLimited) === true;
+}
+
 export interface TokensPorts {
-  readonly cluster: { readonly view: Pick<ClusterView, 'clusterId' | 'security'> };
+  readonly cluster: { readonly view: Pick<ClusterView, 'clusterId' | 'security' | 'metadataVersion'> };
   readonly clock: Pick<SystemClock, 'rawWallMs'>;
   readonly provider: (ProviderSettings & { readonly keys: KeySet }) | undefined;
 }
@@ -57,14 +66,14 @@ export class Tokens {
   async verify(host: string, token: string): Promise<Attempt<Login>> {
     const header = await headerOf(token);
     if (header === undefined) return malformed;
-    return header.typ === own.typ ? this.#verifyOwn(host, token) : this.#verifyProvided(host, token, header);
+    return isOwn(header.typ) ? this.#verifyOwn(host, token) : this.#verifyProvided(host, token, header);
   }
 
   /** Returns `undefined` if the cluster has no token key yet. */
   async sign(
     { principal, user }: Login,
     expiresAtSeconds: number,
-    { scope, allowKafka }: Omit<TokenRequest, 'lifetimeMs'>,
+    { subject, scope, allowKafka }: Omit<TokenRequest, 'lifetimeMs'>,
   ): Promise<string | undefined> {
     const key = this.#key();
     if (key === undefined) return undefined;
@@ -78,9 +87,10 @@ export class Tokens {
       exp: expiresAtSeconds,
       uid: user?.id,
       limits: scope,
+      holder: subject,
       kafka: allowKafka || undefined,
     })
-      .setProtectedHeader(own)
+      .setProtectedHeader({ typ: hasSubjectOrKeys({ subject, scope }) ? own.secondTyp : own.typ, alg: own.alg })
       .sign(key);
   }
 
@@ -89,15 +99,19 @@ export class Tokens {
     if (key === undefined) return invalid(signatureIsWrong);
     const claims = await this.#claimsOf(host, token, key, { algorithms: [own.alg], issuer: this.#issuer() });
     if (!claims.ok) return claims;
-    const { sub: name, uid, limits, kafka, iat = 0, expiresAtMs } = claims.value;
+    const { sub: name, uid, limits, holder, kafka, iat = 0, expiresAtMs } = claims.value;
     if (iat * 1000 > this.#ports.clock.rawWallMs() + issuedAheadMsMax) return issuedAhead;
-    const scope = limits === undefined ? undefined : parseScope(limits);
+    const parsed = parseTokenLimits({
+      ...(limits !== undefined && { scope: limits }),
+      ...(holder !== undefined && { subject: holder }),
+    });
     // A later release may issue limits that this one cannot read. Ignoring them would lift them.
-    if (typeof name !== 'string' || (limits !== undefined && scope === undefined)) return invalid('the token has invalid claims');
+    if (typeof name !== 'string' || !parsed.ok) return invalid('the token has invalid claims');
+    const { subject, scope } = parsed.value;
     const user = uid === undefined ? undefined : { name, id: String(uid) };
     const isGatewayOnly = (scope !== undefined && kafka !== true) || undefined;
     return ok({
-      principal: { name: `User:${name}`, host, expiresAtMs, scope },
+      principal: { name: `User:${name}`, host, expiresAtMs, scope, subject },
       mechanism: 'token',
       user,
       tokenKeyId,
@@ -162,7 +176,7 @@ async function headerOf(token: string): Promise<JWSHeaderParameters | undefined>
   try {
     // Only these fields are kept, because a login may wait for the provider's keys.
     const { typ, alg, kid } = decodeProtectedHeader(token);
-    return { ...(typ === own.typ && { typ }), ...(typeof alg === 'string' && { alg }), ...(typeof kid === 'string' && { kid }) };
+    return { ...(isOwn(typ) && { typ }), ...(typeof alg === 'string' && { alg }), ...(typeof kid === 'string' && { kid }) };
   } catch {
     return undefined;
   }

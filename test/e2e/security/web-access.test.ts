@@ -137,9 +137,9 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
     ]);
   });
 
-  test('a token request with an unknown field is rejected, and the error points to scope', async () => {
-    const response = await rest(node.url, userAuth('alice'), 'POST /api/v1/tokens', { readTopics: ['prices'] });
-    expect(response).toMatchObject({ status: 400, body: { error: { message: expect.stringMatching(/readTopics.*"scope"/) } } });
+  test('a token request with an unknown field is rejected, and the error lists the fields', async () => {
+    const response = await rest(node.url, userAuth('alice'), 'POST /api/v1/tokens', { topics: ['prices'] });
+    expect(response).toMatchObject({ status: 400, body: { error: { message: expect.stringMatching(/topics.*readTopics/) } } });
   });
 
   test('a refresh cannot change the user, and one with another scope closes the connection', async () => {

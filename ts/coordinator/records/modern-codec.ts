@@ -1,7 +1,8 @@
 import type { ModernGroupType } from '../../model/group-members.js';
 import type { LogRecord } from '../../model/group-ports.js';
 import type { TopicId } from '../../model/ids.js';
-import { type Principal, parseScope } from '../../model/security/principal.js';
+import type { Principal } from '../../model/security/principal.js';
+import { parseScope } from '../../model/security/token-limits.js';
 import { bytes, type Fields, int8, int32, int64, list, rows, string, struct, topicId } from '../../wire/kafka/field.js';
 import {
   type CurrentAssignment,
@@ -156,7 +157,9 @@ function decodeMember(type: ModernGroupType, value: Uint8Array): MemberMetadata 
 
 /** A scope that this release does not understand permits nothing. */
 function toPrincipal({ name, host, scope }: Omit<Principal, 'scope'> & { readonly scope: unknown }): Principal {
-  return { name, host, scope: scope === null ? undefined : (parseScope(scope) ?? []) };
+  if (scope === null) return { name, host, scope: undefined };
+  const entries = parseScope(scope);
+  return { name, host, scope: entries.ok ? entries.value : [] };
 }
 
 interface StoredTopic {

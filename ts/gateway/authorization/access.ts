@@ -1,9 +1,10 @@
 import type { Failure } from '../../model/errors.js';
-import type { RecordFilter } from '../../model/record-filter.js';
+import { type ByteString, firstOutside, type KeySet, type RecordFilter } from '../../model/record-filter.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type Action, actions } from '../../model/security/actions.js';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
+import { allowedKeys } from '../../model/security/key-limits.js';
 import type { Principal } from '../../model/security/principal.js';
 
 export interface AccessPorts {
@@ -32,7 +33,8 @@ export class Access {
   get memberPrincipal(): Principal | undefined {
     if (!this.isEnforced) return undefined;
     const { name, host, scope } = this.requester.principal;
-    return { name, host, scope: scope?.filter(({ resourceType }) => resourceType === 'topic') };
+    const ofTopics = scope?.filter(({ resourceType }) => resourceType === 'topic');
+    return { name, host, scope: ofTopics?.map(({ keys: _keys, keyPrefixes: _prefixes, ...entry }) => entry) };
   }
 
   /** See `Authorizer.allows`. */
@@ -59,8 +61,29 @@ export class Access {
    * key-limited token if it names none itself.
    */
   checkFiltered(topic: string, filter: RecordFilter): Result<RecordFilter, Failure> {
-    const denial = this.check(actions.consume(topic));
-    return denial === undefined ? ok(filter) : failed(denial);
+    const denial = this.check(actions.consumeKeys(topic));
+    if (denial !== undefined) return failed(denial);
+    const allowed = allowedKeys(this.requester.principal.scope, 'read', topic);
+    if (allowed === undefined) return ok(filter);
+    if (filter.keys === undefined) return ok({ ...filter, keys: allowed });
+    const outside = firstOutside(filter.keys, allowed);
+    return outside === undefined ? ok(filter) : failed(this.denyKey('read', topic, outside));
+  }
+
+  /** The keys to which a write that `actions.produceKeys` allowed is limited. `undefined` if any record may be written. */
+  writableKeys(topic: string): KeySet | undefined {
+    return allowedKeys(this.requester.principal.scope, 'write', topic);
+  }
+
+  /** Counts and audits the use of a key that the token does not allow, and returns the error for the client. */
+  denyKey(operation: 'read' | 'write', topic: string, key: ByteString | null): Failure {
+    // The token lacks the permission on the whole topic, so this records a denial.
+    this.check(operation === 'read' ? actions.consume(topic) : actions.produce(topic));
+    const shown = key === null ? 'a record without a key' : JSON.stringify(Buffer.from(key.slice(0, 100), 'latin1').toString());
+    return {
+      error: 'topic-authorization-failed',
+      message: `not authorized: the token may ${operation} only some keys of the topic '${topic}', and ${shown} is outside them`,
+    };
   }
 
   /**

@@ -8,7 +8,7 @@ import type { Principal } from '../../model/security/principal.js';
 import type { SecurityChange, SecurityView } from '../../model/security/tables.js';
 import type { AuthorizationSettings } from '../settings.js';
 import { AclIndex } from './acl-index.js';
-import { type AccessPolicy, evaluate } from './evaluate.js';
+import { type AccessPolicy, evaluate, isInScope } from './evaluate.js';
 
 export interface AclAuthorizerPorts {
   readonly security: SecurityView;
@@ -42,8 +42,10 @@ export class AclAuthorizer implements Authorizer {
   check(requester: Requester, action: Action): Failure | undefined {
     if (this.allows(requester.principal, action)) return undefined;
     this.#ports.onDenied(requester, action);
-    const message = `not authorized: ${requester.principal.name} needs ${describePermission(action)}`;
-    return { error: denialErrors[action.resourceType], message };
+    return {
+      error: denialErrors[action.resourceType],
+      message: `not authorized: ${describeDenial(requester.principal, action)}`,
+    };
   }
 
   topicViewOf(principal: Principal): TopicView | undefined {
@@ -90,6 +92,17 @@ const denialErrors: Readonly<Record<ResourceType, ErrorName>> = {
   'delegation-token': 'cluster-authorization-failed',
   user: 'cluster-authorization-failed',
 };
+
+function describeDenial({ name, scope }: Principal, action: Action): string {
+  if (scope === undefined || isInScope(scope, action)) return `${name} needs ${describePermission(action)}`;
+  if (!isInScope(scope, { ...action, checksKeys: true }))
+    return `the scope of this token of ${name} lacks ${describePermission(action)}`;
+  const instead =
+    action.operation === 'read'
+      ? 'read its keys without a group or a queue, with a subscription, a table or a lookup in the SDK, or over REST'
+      : 'it can only produce records with its keys';
+  return `the token is limited to some keys of the topic '${action.resourceName?.slice(0, shownNameLengthMax)}', and this request needs all of them; ${instead}`;
+}
 
 /** Leaves out the resource's name by default, because a client that named a topic by its ID may not know it. */
 function describePermission({ operation, resourceType, resourceName, isNamedByClient, alternative }: Action): string {

@@ -1,6 +1,7 @@
 // Evaluates an action against the ACLs, as Kafka's StandardAuthorizer does. The first of these rules that applies decides:
 //
-//   1. The principal has a scope that does not cover the action: denied. Kafka has no such rule.
+//   1. The principal has a scope that does not cover the action: denied. Kafka has no such rule. An entry that is limited to
+//      keys covers reading or writing only if the action checks keys.
 //   2. The principal is a super user: allowed.
 //   3. The resource is a service topic, and the operation does more than describe it: denied. Kafka has no such rule.
 //   4. An ACL denies the operation: denied, however specific an allowing ACL is.
@@ -24,7 +25,7 @@ import {
 } from '../../model/security/acl.js';
 import type { Action } from '../../model/security/actions.js';
 import { canonicalHost } from '../../model/security/host.js';
-import { nodePrincipalName, type Principal, type ScopeEntry } from '../../model/security/principal.js';
+import { isKeyLimited, nodePrincipalName, type Principal, type ScopeEntry } from '../../model/security/principal.js';
 import type { AuthorizationSettings } from '../settings.js';
 import type { AclIndex, IndexedAcl } from './acl-index.js';
 
@@ -51,11 +52,13 @@ function needsSuperUser({ operation, resourceType, resourceName = '' }: Action):
   return resourceType === 'topic' && (isServiceTopic(resourceName) || resourceName === mirrorPositionsTopic);
 }
 
-function isInScope(scope: readonly ScopeEntry[], { operation, resourceType, resourceName, alternative }: Action): boolean {
+export function isInScope(scope: readonly ScopeEntry[], action: Action): boolean {
+  const { operation, resourceType, resourceName, alternative, checksKeys } = action;
+  const needsAllKeys = operation !== 'describe' && checksKeys !== true;
   const covers = (entry: ScopeEntry) =>
     entry.resourceType === resourceType &&
     impliesOperation(entry.operation, operation) &&
-    (resourceName === undefined || coversName(entry, resourceName));
+    (resourceName === undefined || (coversName(entry, resourceName) && !(needsAllKeys && isKeyLimited(entry))));
   return scope.some(covers) || (alternative !== undefined && isInScope(scope, alternative));
 }
 

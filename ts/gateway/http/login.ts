@@ -1,6 +1,6 @@
 import { isIsolated } from '../../model/cluster-status.js';
 import { aclOperations, patternTypes, resourceTypes } from '../../model/security/acl.js';
-import type { ScopeEntry } from '../../model/security/principal.js';
+import { parseTokenLimits, tokenLimitFields } from '../../model/security/token-limits.js';
 import { issueToken } from '../authorization/issue-token.js';
 import { isFlag, isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import { badRequest, failure, json } from './responses.js';
@@ -13,11 +13,11 @@ const scopeEntryFields = {
   resourceName: string,
   operation: { enum: aclOperations },
 };
-const scopeSchema = arrayOf({ ...objectOf(scopeEntryFields), required: Object.keys(scopeEntryFields) });
+const keyFields = { keys: arrayOf(string), keyPrefixes: arrayOf(string) };
+const scopeSchema = arrayOf({ ...objectOf({ ...scopeEntryFields, ...keyFields }), required: Object.keys(scopeEntryFields) });
+const topicsSchema = arrayOf({ oneOf: [string, { ...objectOf({ topic: string, ...keyFields }), required: ['topic'] }] });
 
-/** The SDK and the CLI have shorthands such as `readTopics`, which users also try here. */
-const tokenFieldsHint =
-  'the fields are lifetimeMs, allowKafka and scope, such as "scope": [{"resourceType": "topic", "patternType": "literal", "resourceName": "prices", "operation": "read"}]';
+const tokenFields = [...tokenLimitFields, 'lifetimeMs', 'allowKafka'];
 
 const getIdentity: Route = {
   method: 'GET',
@@ -33,6 +33,7 @@ const getIdentity: Route = {
         principal: string,
         mustLogIn: { type: 'boolean', description: 'True if other routes would respond with 401 to these credentials' },
         expiresAtMs: integer,
+        subject: string,
         scope: scopeSchema,
         isIsolated: { type: 'boolean', description: 'True if this node is cut off from its cluster. Absent if mustLogIn' },
         outage: { ...string, description: 'Why the node serves only its status at present. Absent if it serves clients' },
@@ -41,11 +42,20 @@ const getIdentity: Route = {
   },
   handle: ({ operations, access, rejection }) => {
     if (rejection !== undefined && rejection.error !== 'authentication-failed') return failure(rejection);
-    const { name: principal, expiresAtMs, scope } = access.requester.principal;
+    const { name: principal, expiresAtMs, subject, scope } = access.requester.principal;
     const mustLogIn = rejection !== undefined;
     const node = mustLogIn ? {} : { isIsolated: isIsolated(operations.routing.view) };
     const outage = operations.node.clientRejection()?.message;
-    return json(200, { isSecurityEnabled: access.isEnforced, principal, mustLogIn, expiresAtMs, scope, ...node, outage });
+    return json(200, {
+      isSecurityEnabled: access.isEnforced,
+      principal,
+      mustLogIn,
+      expiresAtMs,
+      subject,
+      scope,
+      ...node,
+      outage,
+    });
   },
 };
 
@@ -61,6 +71,9 @@ const createToken: Route = {
         ...integer,
         description: "15 minutes by default. Cut to token.max.lifetime.ms and to the caller's own login",
       },
+      subject: { ...string, description: 'Names the holder of a limited token, which gets its own quotas and can be revoked' },
+      readTopics: { ...topicsSchema, description: 'Limits the token to reading these topics, or some of their keys' },
+      writeTopics: { ...topicsSchema, description: 'Like readTopics, for writing' },
       scope: { ...scopeSchema, description: 'Limits the token to these operations. An empty list permits nothing' },
       allowKafka: { type: 'boolean', description: 'Lets a token with a scope log in on Kafka listeners too' },
     }),
@@ -69,17 +82,14 @@ const createToken: Route = {
   handle: async ({ operations, caller, access }, request) => {
     const body = jsonBody(request);
     if (!body.ok) return badRequest(body.error);
-    const unknown = unknownField(body.value, ['lifetimeMs', 'scope', 'allowKafka']);
-    if (unknown !== undefined) return badRequest(`unknown field ${unknown}; ${tokenFieldsHint}`);
-    const { lifetimeMs, scope, allowKafka } = body.value;
+    const unknown = unknownField(body.value, tokenFields);
+    if (unknown !== undefined) return badRequest(`unknown field ${unknown}; the fields are ${tokenFields.join(', ')}`);
+    const { lifetimeMs, allowKafka } = body.value;
     if (!isFlag(allowKafka)) return badRequest('allowKafka must be true or false');
     if (lifetimeMs !== undefined && !isNonNegativeInteger(lifetimeMs)) return badRequest('lifetimeMs must be a positive integer');
-    // The issuer validates the scope.
-    const issued = await issueToken(operations, caller, access, {
-      lifetimeMs,
-      allowKafka,
-      scope: scope as readonly ScopeEntry[] | undefined,
-    });
+    const limits = parseTokenLimits(body.value);
+    if (!limits.ok) return badRequest(limits.error);
+    const issued = await issueToken(operations, caller, access, { ...limits.value, lifetimeMs, allowKafka });
     return issued.ok ? json(201, issued.value) : failure(issued.error);
   },
 };

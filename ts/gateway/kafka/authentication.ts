@@ -1,8 +1,7 @@
-import { isDeepStrictEqual } from 'node:util';
 import type { ClientTransport, KafkaProtocol } from '../../model/listeners.js';
 import type { SystemClock } from '../../model/ports.js';
 import type { Authenticator, Login } from '../../model/security/login.js';
-import { anonymous, type Principal } from '../../model/security/principal.js';
+import { anonymous, hasSameLimits, type Principal } from '../../model/security/principal.js';
 import type { LoginSettings } from '../../security/settings.js';
 import { SaslServer } from './sasl-server.js';
 
@@ -83,7 +82,7 @@ export class SecuredIdentity implements Identity {
 
   #onLogin(login: Login): void {
     // Waiting fetches were authorized under the old scope. They would go on reading after the old token has expired.
-    if (this.principal !== undefined && !isDeepStrictEqual(this.principal.scope, login.principal.scope)) {
+    if (this.principal !== undefined && !hasSameLimits(this.principal, login.principal)) {
       this.#end('session-ended', 'the new token has another scope; the client must reconnect');
       return;
     }

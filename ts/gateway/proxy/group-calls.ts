@@ -3,7 +3,7 @@
 import type { ForwardedOperation, GroupCall } from '../../model/group-calls.js';
 import { groupErrors } from '../../model/group-errors.js';
 import { isTopicId } from '../../model/ids.js';
-import { parseScope } from '../../model/security/principal.js';
+import { parseScope } from '../../model/security/token-limits.js';
 import type { DeliveredRange } from '../../model/share-records.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../peer/json.js';
 import { isDeliveredRanges } from './share-calls.js';
@@ -28,7 +28,7 @@ const member = { memberId: isName, memberEpoch: isNumber };
 const client = { clientId: isText, clientHost: isText };
 const partitions = { topicId: isId, partitions: listOf(isCount) };
 const isAssignment = listOf(shape({ ...partitions, topic: isText }));
-const isPrincipal = shape({ name: isText, host: isText, scope: optional((value) => parseScope(value) !== undefined) });
+const isPrincipal = shape({ name: isText, host: isText, scope: optional((value) => parseScope(value).ok) });
 const isHeartbeat = shape({
   ...group,
   ...member,

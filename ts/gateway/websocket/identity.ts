@@ -1,7 +1,6 @@
-import { isDeepStrictEqual } from 'node:util';
 import type { Failure } from '../../model/errors.js';
 import type { ClientTransport } from '../../model/listeners.js';
-import { anonymous } from '../../model/security/principal.js';
+import { anonymous, hasSameLimits } from '../../model/security/principal.js';
 import type { Identity, Credentials as WireCredentials } from '../../wire/proto/generated/messages.js';
 import type { Draft } from '../../wire/proto/messages.js';
 import {
@@ -23,10 +22,13 @@ export interface IdentityEvents {
   onSessionEnded(failure: Failure): void;
 }
 
-const otherScope: Failure = { error: 'session-ended', message: 'the new token has another scope; reconnect to use it' };
+const otherScope: Failure = {
+  error: 'session-ended',
+  message: 'the new token has another scope or subject; reconnect to use it',
+};
 
 /**
- * The principal of one WebSocket connection. After Hello its name and scope never change, so whatever was authorized stays so
+ * The principal of one WebSocket connection. After Hello its name, subject and scope never change, so whatever was authorized stays so
  * until the ACLs change or the login ends.
  */
 export class ConnectionIdentity {
@@ -75,10 +77,10 @@ export class ConnectionIdentity {
     if (!this.#ports.authorizer.isEnforced) return { error: 'security-disabled' };
     const rejection = this.#ports.node.clientRejection();
     if (rejection !== undefined) return rejection;
-    const { name, host, scope } = this.caller.principal;
+    const { name, host } = this.caller.principal;
     const result = await callerWithCredentials(this.#ports, { protocol: 'websocket', host, expectedNames: [name] }, { token });
     if (!result.ok) return result.error;
-    if (isDeepStrictEqual(scope, result.value.principal.scope)) return this.#adopt(result.value);
+    if (hasSameLimits(this.caller.principal, result.value.principal)) return this.#adopt(result.value);
     this.#events.onSessionEnded(otherScope);
     return otherScope;
   }

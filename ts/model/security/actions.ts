@@ -9,6 +9,8 @@ export interface Action {
   readonly resourceName: string | undefined;
   /** Set if the client itself sent the name, so that a denial may repeat it. */
   readonly isNamedByClient?: boolean;
+  /** Set if the request is restricted to the keys that a token allows. Otherwise a token that is limited to keys is denied. */
+  readonly checksKeys?: boolean;
   /** Another action that suffices instead. */
   readonly alternative?: Action;
 }
@@ -40,6 +42,10 @@ export const actions = {
   produce: on('topic', 'write'),
   /** Fetching, subscribing, acquiring and acknowledging. Also needed to commit, reset or delete offsets of the topic. */
   consume: on('topic', 'read'),
+  /** Writing on a path that checks every record's key against `Access.writableKeys`. */
+  produceKeys: (name: string): Action => ({ ...on('topic', 'write')(name), checksKeys: true }),
+  /** Reading on a path that applies the filter from `Access.checkFiltered`. */
+  consumeKeys: (name: string): Action => ({ ...on('topic', 'read')(name), checksKeys: true }),
   /** Learning that the topic exists: its metadata, its offsets, and a group's offsets and assignments for it. */
   describeTopic: on('topic', 'describe'),
   /** Also needed for automatic creation. */

@@ -61,6 +61,8 @@ export interface TokenRequest {
   readonly lifetimeMs?: number | undefined;
   /** Absent for a token that may do everything that its issuer may. */
   readonly scope?: readonly ScopeEntry[] | undefined;
+  /** Names the token's holder. It needs a scope. */
+  readonly subject?: string | undefined;
   /** Lets a token with a scope log in on Kafka listeners too. One without a scope always can. */
   readonly allowKafka?: boolean | undefined;
 }

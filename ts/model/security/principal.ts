@@ -1,32 +1,20 @@
-import { type AclOperation, aclOperations, patternTypes, type ResourcePattern, resourceTypes } from './acl.js';
+import type { AclOperation, ResourcePattern } from './acl.js';
 
 /** Something that a scoped token permits. As in an ACL, `read` implies `describe`, and so on. */
 export interface ScopeEntry extends ResourcePattern {
   readonly operation: AclOperation;
+  /** Limits reading or writing a topic to the records with these keys, in UTF-8, and those that `keyPrefixes` adds. */
+  readonly keys?: readonly string[];
+  /** Like `keys`, for the keys that start with one of these. End each with a separator, because `user1` also matches `user12`. */
+  readonly keyPrefixes?: readonly string[];
+}
+
+export function isKeyLimited({ keys, keyPrefixes }: ScopeEntry): boolean {
+  return keys !== undefined || keyPrefixes !== undefined;
 }
 
 /** Every request of a scoped token searches its entries, so their number is limited. */
 export const scopeEntriesMax = 100;
-
-/** Validates a scope that came as JSON, and copies its known fields. Returns `undefined` if it is invalid. */
-export function parseScope(value: unknown): readonly ScopeEntry[] | undefined {
-  if (!Array.isArray(value) || value.length > scopeEntriesMax || !value.every(isScopeEntry)) return undefined;
-  return value.map(({ resourceType, patternType, resourceName, operation }) => ({
-    resourceType,
-    patternType,
-    resourceName,
-    operation,
-  }));
-}
-
-function isScopeEntry(value: unknown): value is ScopeEntry {
-  if (typeof value !== 'object' || value === null) return false;
-  const { resourceType, patternType, resourceName, operation } = value as ScopeEntry;
-  const hasName = typeof resourceName === 'string' && resourceName !== '';
-  return (
-    hasName && resourceTypes.includes(resourceType) && patternTypes.includes(patternType) && aclOperations.includes(operation)
-  );
-}
 
 /** The identity behind a connection's requests. Immutable: logging in again creates a new one. */
 export interface Principal {
@@ -41,6 +29,16 @@ export interface Principal {
    * It limits super users too.
    */
   readonly scope?: readonly ScopeEntry[] | undefined;
+  /**
+   * The holder of a scoped token, as its issuer named it. Quotas, audit events and revocation apply to the pair of `name` and
+   * this. ACLs never see it.
+   */
+  readonly subject?: string | undefined;
+}
+
+/** Whether a connection may replace one principal with the other, given that their names are equal. */
+export function hasSameLimits(one: Principal, other: Principal): boolean {
+  return one.subject === other.subject && JSON.stringify(one.scope) === JSON.stringify(other.scope);
 }
 
 /** The principal of a node's own services, a super user. No client can have it, because every login yields a `User:` name. */

@@ -39,7 +39,7 @@ import {
   topicOf,
   transactionOf,
 } from './descriptions.js';
-import { connectionLost, fromWireError, MillraceError } from './errors.js';
+import { connectionLost, fromWireError, invalidArgument, MillraceError } from './errors.js';
 import { groupStatusOf, groupSummaryOf, resetRequest } from './group-admin.js';
 import { aclOf, aclShape, passwordRequest, questionShape } from './security-admin.js';
 import {
@@ -51,7 +51,7 @@ import {
   type StoredBatches,
   storedBatchesOf,
 } from './stored-batches.js';
-import { type TokenOptions, tokenRequest } from './tokens.js';
+import { needsKeyLimits, type TokenOptions, tokenRequest } from './tokens.js';
 import { type ConsumedOffsets, fetchStableOffsets, pendingOffsets } from './transaction/offsets.js';
 import { aName } from './transaction/options.js';
 
@@ -387,8 +387,10 @@ export class Admin {
   /** Issues a short-lived token for this client's principal, such as one that lets a browser read some topics. */
   async issueToken(options: TokenOptions = {}): Promise<IssuedToken> {
     const body = { issueToken: tokenRequest(options) };
-    const { token, expiresAtMs } = await this.#query((ms) => this.#context.connection.call(body, 'issueToken', ms));
-    return { token, expiresAtMs };
+    const issued = await this.#query((ms) => this.#context.connection.call(body, 'issueToken', ms));
+    if (needsKeyLimits(body.issueToken) && !issued.supportsKeyLimits)
+      throw invalidArgument('issueToken: this node is too old to limit a token to a subject or to keys; upgrade every node');
+    return { token: issued.token, expiresAtMs: issued.expiresAtMs };
   }
 
   /** Ends every token that this cluster has issued, and the connections that use them. */

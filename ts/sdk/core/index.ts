@@ -17,6 +17,7 @@ export type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '../../
 export type { IssuedToken } from '../../model/security/login.js';
 export type { ScopeEntry } from '../../model/security/principal.js';
 export type { QuotaEntity, QuotaEntry, QuotaName } from '../../model/security/quotas.js';
+export type { TopicLimit } from '../../model/security/token-limits.js';
 export type { UserDescription } from '../../model/security/users.js';
 export type { HangingTransaction, TransactionPartition, TransactionStatus } from '../../model/transaction-status.js';
 export type { AckedDurability, Acks } from '../../wire/proto/enums.js';

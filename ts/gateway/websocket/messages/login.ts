@@ -8,10 +8,15 @@ export const refreshLogin: MessageHandler<'refreshLogin'> = async (context, requ
   else context.fail(requestId, failure);
 };
 
-export const issueToken: MessageHandler<'issueToken'> = async (context, requestId, { lifetimeMs, scope, allowKafka }, access) => {
+export const issueToken: MessageHandler<'issueToken'> = async (context, requestId, body, access) => {
+  const { lifetimeMs, subject, scope, allowKafka } = body;
   // The issuer validates the entries.
-  const request = { lifetimeMs: lifetimeMs || undefined, scope: scope?.entries as readonly ScopeEntry[] | undefined, allowKafka };
+  const entries = scope?.entries.map(({ resourceType, patternType, resourceName, operation, keyLimit }) => {
+    const keys = keyLimit && { keys: keyLimit.keys, keyPrefixes: keyLimit.keyPrefixes };
+    return { resourceType, patternType, resourceName, operation, ...keys } as ScopeEntry;
+  });
+  const request = { lifetimeMs: lifetimeMs || undefined, subject: subject ?? undefined, scope: entries, allowKafka };
   const result = await issueTokenOperation(context.operations, context.identity.caller, access, request);
-  if (result.ok) context.respond(requestId, { issueToken: result.value });
+  if (result.ok) context.respond(requestId, { issueToken: { ...result.value, supportsKeyLimits: true } });
   else context.fail(requestId, result.error);
 };

@@ -133,6 +133,7 @@ export declare const millrace: {
     readonly IssueTokenRequest: Codec<IssueTokenRequest>;
     readonly TokenScope: Codec<TokenScope>;
     readonly ScopeEntry: Codec<ScopeEntry>;
+    readonly ScopeKeys: Codec<ScopeKeys>;
     readonly IssueTokenResponse: Codec<IssueTokenResponse>;
     readonly JoinQueueRequest: Codec<JoinQueueRequest>;
     readonly JoinQueueResponse: Codec<JoinQueueResponse>;
@@ -1215,7 +1216,7 @@ export interface Identity {
   readonly expiresInMs: number | null;
 }
 
-/** Extends the connection's login with a newer token for the same principal. Subscriptions and requests continue. If the token is rejected, the earlier login stays. A valid token with another scope closes the connection with SESSION_ENDED. */
+/** Extends the connection's login with a newer token for the same principal. Subscriptions and requests continue. If the token is rejected, the earlier login stays. A valid token with another scope or subject closes the connection with SESSION_ENDED. */
 export interface RefreshLoginRequest {
   readonly token: string;
 }
@@ -1232,6 +1233,8 @@ export interface IssueTokenRequest {
   readonly scope: TokenScope | null;
   /** A token with a scope works only on the gateway, unless this also lets it log in on Kafka listeners. */
   readonly allowKafka: boolean;
+  /** Names the token's holder, in 1 to 255 characters. Quotas, audit events and revocation then apply to that subject. It needs a scope. */
+  readonly subject: string | null;
 }
 
 export interface TokenScope {
@@ -1247,12 +1250,21 @@ export interface ScopeEntry {
   readonly resourceName: string;
   /** An ACL operation, such as "read" or "describe-configs". */
   readonly operation: string;
+  /** Limits "read" or "write" on a topic to the records with these keys. If present but empty, it allows no record. */
+  readonly keyLimit: ScopeKeys | null;
+}
+
+export interface ScopeKeys {
+  readonly keys: readonly string[];
+  readonly keyPrefixes: readonly string[];
 }
 
 export interface IssueTokenResponse {
   readonly token: string;
   /** In milliseconds since the Unix epoch. */
   readonly expiresAtMs: number;
+  /** False from an older server, which ignores `subject` and `key_limit`. A client that sent either must then discard the token. */
+  readonly supportsKeyLimits: boolean;
 }
 
 /** The membership lasts as long as this connection. When that closes, the member's records are released, unless the node has sent Goodbye: the client can then still acknowledge them through another node. */

@@ -14338,6 +14338,17 @@ export const millrace = $root.millrace = (() => {
             IssueTokenRequest.prototype.lifetimeMs = 0;
             IssueTokenRequest.prototype.scope = null;
             IssueTokenRequest.prototype.allowKafka = false;
+            IssueTokenRequest.prototype.subject = null;
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(IssueTokenRequest.prototype, "_subject", {
+                get: function () { return this.$_subject; },
+                set: function (member) {
+                    if (this.$_subject !== $undefined && this.$_subject !== member)
+                        delete this[this.$_subject];
+                    this.$_subject = member;
+                }
+            });
 
             IssueTokenRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -14352,6 +14363,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.TokenScope.encode(message.scope, writer.uint32(18).fork(), _depth + 1).ldelim();
                 if (message.allowKafka != null && $Object.hasOwnProperty.call(message, "allowKafka") && message.allowKafka !== false)
                     writer.uint32(24).bool(message.allowKafka);
+                if (message.subject != null && $Object.hasOwnProperty.call(message, "subject"))
+                    writer.uint32(34).string(message.subject);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -14407,6 +14420,13 @@ export const millrace = $root.millrace = (() => {
                                 message.allowKafka = value;
                             else
                                 delete message.allowKafka;
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 2)
+                                break;
+                            message.subject = reader.stringVerify();
+                            message._subject = "subject";
                             continue;
                         }
                     }
@@ -14525,6 +14545,7 @@ export const millrace = $root.millrace = (() => {
             ScopeEntry.prototype.patternType = "";
             ScopeEntry.prototype.resourceName = "";
             ScopeEntry.prototype.operation = "";
+            ScopeEntry.prototype.keyLimit = null;
 
             ScopeEntry.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -14541,6 +14562,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(26).string(message.resourceName);
                 if (message.operation != null && $Object.hasOwnProperty.call(message, "operation") && message.operation !== "")
                     writer.uint32(34).string(message.operation);
+                if (message.keyLimit != null && $Object.hasOwnProperty.call(message, "keyLimit"))
+                    $root.millrace.v1.ScopeKeys.encode(message.keyLimit, writer.uint32(42).fork(), _depth + 1).ldelim();
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -14610,6 +14633,12 @@ export const millrace = $root.millrace = (() => {
                                 delete message.operation;
                             continue;
                         }
+                    case 5: {
+                            if (wireType !== 2)
+                                break;
+                            message.keyLimit = $root.millrace.v1.ScopeKeys.decode(reader, reader.size(), $undefined, _depth + 1, message.keyLimit);
+                            continue;
+                        }
                     }
                     reader.skipType(wireType, _depth, tag);
                     if (!reader.discardUnknown) {
@@ -14630,6 +14659,102 @@ export const millrace = $root.millrace = (() => {
             return ScopeEntry;
         })();
 
+        v1.ScopeKeys = (function() {
+
+            const ScopeKeys = function (properties) {
+                this.keys = [];
+                this.keyPrefixes = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ScopeKeys.prototype.keys = $util.emptyArray;
+            ScopeKeys.prototype.keyPrefixes = $util.emptyArray;
+
+            ScopeKeys.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.keys != null && message.keys.length)
+                    for (let i = 0; i < message.keys.length; ++i)
+                        writer.uint32(10).string(message.keys[i]);
+                if (message.keyPrefixes != null && message.keyPrefixes.length)
+                    for (let i = 0; i < message.keyPrefixes.length; ++i)
+                        writer.uint32(18).string(message.keyPrefixes[i]);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ScopeKeys.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ScopeKeys();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.keys && message.keys.length))
+                                message.keys = [];
+                            message.keys.push(reader.stringVerify());
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.keyPrefixes && message.keyPrefixes.length))
+                                message.keyPrefixes = [];
+                            message.keyPrefixes.push(reader.stringVerify());
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ScopeKeys;
+        })();
+
         v1.IssueTokenResponse = (function() {
 
             const IssueTokenResponse = function (properties) {
@@ -14641,6 +14766,7 @@ export const millrace = $root.millrace = (() => {
 
             IssueTokenResponse.prototype.token = "";
             IssueTokenResponse.prototype.expiresAtMs = 0;
+            IssueTokenResponse.prototype.supportsKeyLimits = false;
 
             IssueTokenResponse.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -14653,6 +14779,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(10).string(message.token);
                 if (message.expiresAtMs != null && $Object.hasOwnProperty.call(message, "expiresAtMs") && (typeof message.expiresAtMs === "object" ? message.expiresAtMs.low || message.expiresAtMs.high : message.expiresAtMs !== 0))
                     writer.uint32(16).uint64(message.expiresAtMs);
+                if (message.supportsKeyLimits != null && $Object.hasOwnProperty.call(message, "supportsKeyLimits") && message.supportsKeyLimits !== false)
+                    writer.uint32(24).bool(message.supportsKeyLimits);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -14702,6 +14830,15 @@ export const millrace = $root.millrace = (() => {
                                 message.expiresAtMs = value;
                             else
                                 delete message.expiresAtMs;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.supportsKeyLimits = value;
+                            else
+                                delete message.supportsKeyLimits;
                             continue;
                         }
                     }

@@ -1,0 +1,41 @@
+// The record keys that the scope of a token allows.
+
+import { byteString, type KeySet, keySetOf, parseKeySet } from '../record-filter.js';
+import { coversName, impliesOperation } from './acl.js';
+import { isKeyLimited, type ScopeEntry } from './principal.js';
+
+/** All of a scope's keys must fit in one filter, because a subscription that names no keys gets them as its filter. */
+export function keyLimitsProblem(scope: readonly ScopeEntry[]): string | undefined {
+  const all = parseKeySet({
+    keys: scope.flatMap(({ keys = [] }) => keys),
+    prefixes: scope.flatMap(({ keyPrefixes = [] }) => keyPrefixes),
+  });
+  return all.ok ? undefined : all.error.message;
+}
+
+/** Returns the keys of a topic that the scope allows to read or write, or `undefined` if it allows every record. */
+export function allowedKeys(
+  scope: readonly ScopeEntry[] | undefined,
+  operation: 'read' | 'write',
+  topic: string,
+): KeySet | undefined {
+  const entries = scope?.filter(
+    (each) => each.resourceType === 'topic' && impliesOperation(each.operation, operation) && coversName(each, topic),
+  );
+  if (entries === undefined || !entries.every(isKeyLimited)) return undefined;
+  const sets = entries.map(keysOfEntry);
+  if (sets.length === 1) return sets[0];
+  return keySetOf(
+    sets.flatMap(({ keys }) => keys),
+    sets.flatMap(({ prefixes }) => prefixes),
+  );
+}
+
+const keySets = new WeakMap<ScopeEntry, KeySet>();
+
+function keysOfEntry(entry: ScopeEntry): KeySet {
+  const { keys = [], keyPrefixes = [] } = entry;
+  const set = keySets.get(entry) ?? keySetOf(keys.map(byteString), keyPrefixes.map(byteString));
+  keySets.set(entry, set);
+  return set;
+}
