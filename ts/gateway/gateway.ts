@@ -59,6 +59,7 @@ import { VerificationQueues } from './operations/verification-queues.js';
 import { ProxyClient, type ProxyClientPorts } from './proxy/client.js';
 import { ProxyServer } from './proxy/server.js';
 import { QuotaEnforcer } from './quotas/quota-enforcer.js';
+import { nodeQueue } from './requests/queue.js';
 import { RequestScheduler } from './requests/scheduler.js';
 import { Routing } from './routing.js';
 import type { GatewaySettings } from './settings.js';
@@ -205,9 +206,6 @@ export class Gateway implements Deadline {
     this.#leaders = new Leaders({ ...proxy, routing, remotes: this.#proxyClient, waitingSizeMax: settings.waitingSizeMax });
     this.#followerReads = new FollowerReads(routing, settings.hasFollowerReads, this.#metrics.followerReads);
     this.#sendBudget = new SendBudget(sendBudgetSettings(settings), ports.clock, this.#deadlines);
-    this.#subscriptions = this.#createSubscriptions(
-      new Framer((routed, batches, done) => this.#fetch.reread(routed, batches, done)),
-    );
     this.#fetchMemory = new MemoryBudget(settings.fetchMemoryMax);
     this.#fetch = new Fetch({
       tails: this.#tails,
@@ -240,6 +238,9 @@ export class Gateway implements Deadline {
       authorizer: operations.authorizer,
       count: this.#metrics.requestCosts,
     });
+    this.#subscriptions = this.#createSubscriptions(
+      new Framer((routed, batches, done) => this.#fetch.reread(routed, batches, done)),
+    );
     this.#proxyServer = new ProxyServer(settings, {
       ...proxy,
       routing,
@@ -281,6 +282,7 @@ export class Gateway implements Deadline {
       settings,
       ports,
       admission: this.#admission,
+      subscriptions: this.#subscriptions,
       scheduler: this.#scheduler,
       beforeMetrics: () => this.#sampleMetricsNow(),
     });
@@ -440,10 +442,18 @@ export class Gateway implements Deadline {
         readsMax,
       },
       countCaughtUp: (size) => this.#metrics.caughtUp.add(size),
+      wallMs: () => this.#ports.clock.wallMs(),
+      filtered: {
+        records: this.#ports.recordWork,
+        turns: nodeQueue(this.#scheduler),
+        latestValuesSizeMax: this.#settings.latestValuesSizeMax,
+        countScanned: (size) => this.#metrics.filterScanned.add(size),
+        countEvicted: (size) => this.#metrics.latestValuesEvicted.add(size),
+      },
       feeds: {
         frameSizeMax: limits.fetchSizeMax,
         directMax,
-        frame: (routed, batches, ends) => framer.push(routed, batches, ends),
+        frame: (routed, batches, ends, tag) => framer.push(routed, batches, ends, tag),
         publish: (channel, frame) => {
           this.#inProcess.publish(channel, frame);
           this.#listener.publish(channel, frame);

@@ -159,6 +159,21 @@ export const gatewayMetricDefinitions = {
   ),
   deliveries: counter('gateway_deliveries', 'none', 'Frames delivered to live subscribers, counted once per subscriber.'),
   caughtUp: counter('gateway_catch_up', 'bytes', 'Bytes of batches sent to lagging subscribers by catch-up reads.'),
+  filterScanned: counter(
+    'gateway_filter_scanned',
+    'bytes',
+    'Bytes of records decoded for filters, latest values and key lookups.',
+  ),
+  latestValues: gauge(
+    'gateway_latest_values',
+    'bytes',
+    'Memory that holds the latest record of each key, for tables and key lookups.',
+  ),
+  latestValuesEvicted: counter(
+    'gateway_latest_values_evicted',
+    'bytes',
+    'Latest values dropped for lack of memory. New tables then read part of the log; raise --latest-values-memory if this keeps growing.',
+  ),
   subscriptions: gauge('gateway_subscriptions', 'none', 'Open subscriptions.'),
   unsent: gauge(
     'gateway_unsent',

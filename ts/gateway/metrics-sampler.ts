@@ -75,6 +75,7 @@ export class MetricsSampler {
     metrics.set('connections', connectionsCount());
     metrics.set('subscriptions', subscriptions.count);
     metrics.set('followerFeeds', [...subscriptions.feeds].filter(({ routed }) => isAtFollower(routed)).length);
+    metrics.set('latestValues', subscriptions.filtered.budget.size);
     metrics.set('unsent', sendBudget.used);
     metrics.set('stalled', sendBudget.stalledCount);
     metrics.set('kafkaRequestMemory', kafkaServer?.requestMemorySize ?? 0);

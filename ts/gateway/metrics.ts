@@ -53,6 +53,8 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly publishes;
   readonly deliveries;
   readonly caughtUp;
+  readonly filterScanned;
+  readonly latestValuesEvicted;
   readonly opened;
   readonly rejected: (by: Rejection['by']) => void;
   readonly denied: (resourceType: ResourceType) => void;
@@ -82,6 +84,8 @@ export class GatewayMetrics implements ConnectionCounts {
     this.publishes = writer.counter('publishes');
     this.deliveries = writer.counter('deliveries');
     this.caughtUp = writer.counter('caughtUp');
+    this.filterScanned = writer.counter('filterScanned');
+    this.latestValuesEvicted = writer.counter('latestValuesEvicted');
     this.opened = writer.counter('connectionsOpened');
     this.rejected = labeledCounter(writer, 'connectionsRejected', rejectionKinds);
     this.denied = labeledCounter<ResourceType>(writer, 'authorizationDenials', deniedResourceTypes);
@@ -132,6 +136,7 @@ export class GatewayMetrics implements ConnectionCounts {
     gauge:
       | 'connections'
       | 'subscriptions'
+      | 'latestValues'
       | 'followerFeeds'
       | 'unsent'
       | 'stalled'

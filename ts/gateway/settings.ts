@@ -117,6 +117,8 @@ export interface GatewaySettings {
   readonly hasFollowerReads: boolean;
   /** Maximum number of in-flight catch-up reads for subscribers. */
   readonly readsMax: number;
+  /** Memory budget for the latest record of each key, in the partitions that tables and lookups use. */
+  readonly latestValuesSizeMax: number;
   /** Maximum number of fetches waiting for data. */
   readonly waitingFetchesMax: number;
   readonly partitionsPerConnectionMax: number;
@@ -166,6 +168,7 @@ export const defaultSettings: GatewaySettings = {
   sendsFiles: true,
   hasFollowerReads: true,
   readsMax: 32,
+  latestValuesSizeMax: 32 * mebibyte,
   waitingFetchesMax: 20_000,
   partitionsPerConnectionMax: 10_000,
   membersMax: 20_000,

@@ -141,6 +141,12 @@ export const brokerSettings = {
     min: 64 * 2 ** 20,
     help: 'Total memory for buffers and caches. The process itself needs about 90 MiB more. Defaults to one eighth of the machine memory, between 256MiB and 2GiB.',
   },
+  'latest-values-memory': {
+    kind: 'size',
+    value: 'SIZE',
+    min: 2 ** 10,
+    help: 'Memory for the latest record of each key, in topics that tables or key lookups use. It comes on top of --memory, and is divided among the shards. A key takes about 200 bytes plus its record. Keys that do not fit are read from the log. Defaults to one sixteenth of --memory.',
+  },
   journal: {
     kind: 'size',
     value: 'SIZE',
@@ -288,7 +294,7 @@ export const brokerSettings = {
   'subscriptions-max': {
     kind: 'count',
     value: 'N',
-    default: 1024,
+    default: 4096,
     min: 1,
     max: 1_000_000,
     help: 'Maximum number of subscriptions per WebSocket connection.',

@@ -265,6 +265,7 @@ export const errors = {
   'remote-storage-failed': { code: 141, kafka: 56, retry: 'later', text: 'the bucket of tiered storage could not be read' },
 
   'unknown-mirror': { code: 160, kafka: 91, retry: 'never', text: 'the mirror does not exist' },
+  'unknown-key': { code: 161, kafka: 91, retry: 'never', text: 'the topic has no record with this key, or the key was deleted' },
 } as const satisfies Readonly<Record<string, ErrorRow>>;
 
 export type ErrorName = keyof typeof errors;

@@ -37,6 +37,8 @@ export const filterLimits = {
   headersMax: 16,
   /** Applies to the name and to the value. */
   headerSizeMax: 1024,
+  /** A filter is compared with only this many headers of a record, which can have millions. */
+  recordHeadersMax: 1024,
 } as const;
 
 /** Text stands for its UTF-8 encoding. */

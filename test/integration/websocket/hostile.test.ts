@@ -26,6 +26,7 @@ import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
 import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
 import { quietAuthorization } from '../../support/gateway/authorization.js';
+import { filterOptions } from '../../support/gateway/filter-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { quietLoginOperations } from '../../support/gateway/login.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
@@ -79,6 +80,7 @@ class Harness implements Socket {
     const framer = new Framer(() => undefined);
     const leaders = localLeaders(routing, deadlines, clock);
     this.subscriptions = new Subscriptions({
+      ...filterOptions(),
       leaders,
       followerReads: quietFollowerReads(routing),
       tails,

@@ -14,6 +14,7 @@ import { type Offset, offset } from '../../../ts/model/offset.js';
 import type { Isolation } from '../../../ts/model/ports.js';
 import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
 import { concatBytes } from '../../../ts/wire/concat.js';
+import { filterOptions } from '../../support/gateway/filter-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard, type StoredBatch } from '../../support/gateway/memory-shard.js';
@@ -172,6 +173,7 @@ export class IsolationHarness {
     const memory = new MemoryBudget(1 << 20);
     this.fetch = new Fetch({ tails, deadlines, memory, sizeMax: frameSizeMax, waitingMax: 100 });
     this.subscriptions = new Subscriptions({
+      ...filterOptions(),
       ...{ leaders, tails, sendBudget, deadlines },
       followerReads: quietFollowerReads(leaders.routing),
       limits: { subscriptionsMax: 1, partitionsMax: 1, creditMax: 1 << 30, readsMax: 3 },

@@ -12,6 +12,7 @@ import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subs
 import { Tails } from '../../../ts/gateway/tails.js';
 import type { Offset } from '../../../ts/model/offset.js';
 import type { PartitionRoute, TopicRoute } from '../../../ts/model/ports.js';
+import { filterOptions } from '../../support/gateway/filter-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
@@ -278,6 +279,7 @@ class Harness {
     this.sendBudget = new SendBudget(settings, this.clock, this.deadlines);
     const routing = new Routing(this.cluster, [calls]);
     this.subscriptions = new Subscriptions({
+      ...filterOptions(),
       leaders: localLeaders(routing, this.deadlines, this.clock),
       followerReads: quietFollowerReads(routing),
       tails: this.tails,

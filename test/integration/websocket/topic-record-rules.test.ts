@@ -80,6 +80,9 @@ test('does not read records for topics that need no validation', () => {
     findOlderThan: mustNotBeCalled,
     findSchemaUses: mustNotBeCalled,
     recompress: mustNotBeCalled,
+    crc32c: mustNotBeCalled,
+    decompressInto: mustNotBeCalled,
+    decompressInPool: mustNotBeCalled,
   };
   expect(errorOf(batchOf(null), produceRulesOf({}, {}), work)).toBeUndefined();
 });

@@ -1,5 +1,5 @@
 import type { Offset } from '../../../ts/model/offset.js';
-import { BatchPlan } from '../../../ts/wire/records/build.js';
+import { BatchPlan, type NewRecord } from '../../../ts/wire/records/build.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { attributeBits, BatchHeader, hasValidCrc, recordsOf } from '../../../ts/wire/records/header.js';
 import { iterateRecords } from '../../../ts/wire/records/iterate.js';
@@ -9,11 +9,16 @@ import type { MemoryShard, StoredBatch } from './memory-shard.js';
 export function storeValues(
   shard: MemoryShard,
   handle: number,
-  values: readonly string[],
+  values: readonly (string | Omit<NewRecord, 'timestamp'>)[],
   transaction?: StoredBatch['transaction'],
 ): StoredBatch {
   const { end, leaderEpoch } = shard.partition(handle);
-  const plan = new BatchPlan(values.map((value) => ({ timestamp: end, key: null, value: Buffer.from(value) })));
+  const plan = new BatchPlan(
+    values.map((value) => ({
+      timestamp: end,
+      ...(typeof value === 'string' ? { key: null, value: Buffer.from(value) } : value),
+    })),
+  );
   const bytes = new Uint8Array(plan.size);
   const control = transaction?.isCommit === undefined ? 0 : attributeBits.control;
   const producer = transaction && {

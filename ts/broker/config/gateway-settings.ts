@@ -112,6 +112,7 @@ export function gatewaySettings(
     unsentSizeMax: Math.min(defaultSettings.unsentSizeMax, memory.sendSizeMax),
     waitingSizeMax: memory.receiveSizeMax,
     largeReadSizeMax: memory.readSizeMax,
+    latestValuesSizeMax: Math.floor((config['latest-values-memory'] ?? memory.latestValuesSize) / gatewaysCount),
     fetchMemoryMax: memory.fetchSizeMax,
     sendsFiles: config['fetch-strategy'] !== 'buffer',
   };

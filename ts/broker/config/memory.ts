@@ -21,6 +21,9 @@ import { getHeapStatistics } from 'node:v8';
 // A node that follows partitions uses up to 1/16 on top of these for batches received from their leaders, and a leader up to
 // 3 MiB for each follower link that is catching up. Neither is allocated before it is needed.
 //
+// Filters and tables also take memory on top, once they are used: 1/16 for latest values, and 12 MiB on each data thread for the
+// batches being decoded. A thread also holds one batch at a time that decompresses to more than 4 MiB.
+//
 // Ring capacities are rounded down to a power of two, so a ring may get as little as half of its share, but never more than
 // its share.
 //
@@ -47,6 +50,8 @@ export interface MemoryPlan {
   readonly messagesPoolSize: number;
   /** Limit on batches received from leaders and not yet written to their segments, per shard. */
   readonly replicationSizeMax: number;
+  /** The default of `--latest-values-memory`, for all gateways together. */
+  readonly latestValuesSize: number;
 }
 
 const MiB = 1 << 20;
@@ -72,6 +77,7 @@ export function planMemory(memory: number, gatewaysCount: number, shardsCount: n
     fetchSessionsSize: Math.floor(memory / 64 / gatewaysCount),
     messagesPoolSize: Math.floor(memory / 32 / gatewaysCount / 65536) * 65536,
     replicationSizeMax: capacity(memory / 16 / shardsCount, replication),
+    latestValuesSize: Math.floor(memory / 16),
   };
 }
 

@@ -10,6 +10,7 @@ import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
 import type { GatewaySettings } from '../settings.js';
+import type { Subscriptions } from '../subscriptions/subscriptions.js';
 import { aclRoutes } from './acls.js';
 import type { Admission } from './admission.js';
 import { authenticate } from './authentication.js';
@@ -31,7 +32,7 @@ import { RestProducer } from './producer.js';
 import { quotaRoutes, withinQuotas } from './quotas.js';
 import { reassignmentRoutes } from './reassignments.js';
 import { rebalanceRoutes } from './rebalance.js';
-import { produceRecords, readRecords } from './records.js';
+import { getLatestRecord, produceRecords, readRecords } from './records.js';
 import { registryReadRoutes } from './registry/read-routes.js';
 import { failureAt, isRegistryPath, registryError } from './registry/responses.js';
 import { registrySettingRoutes } from './registry/setting-routes.js';
@@ -57,6 +58,7 @@ export interface HttpOptions {
     readonly node: NodeView;
   };
   readonly admission: Admission;
+  readonly subscriptions: Subscriptions;
   readonly scheduler: RequestScheduler;
   /** Called before rendering /metrics, to update the gauges. */
   readonly beforeMetrics: () => void;
@@ -72,7 +74,7 @@ export class HttpHandler {
   readonly #ports: RoutePorts;
   #rotation = 0;
 
-  constructor({ operations, settings, ports, admission, scheduler, beforeMetrics }: HttpOptions) {
+  constructor({ operations, settings, ports, admission, subscriptions, scheduler, beforeMetrics }: HttpOptions) {
     this.#admission = admission;
     this.#scheduler = scheduler;
     this.#files = ports.files;
@@ -96,6 +98,7 @@ export class HttpHandler {
       ...topics,
       produceRecords,
       readRecords,
+      getLatestRecord,
       writeTransaction,
       ...mirrorRoutes,
       ...transactionRoutes,
@@ -113,6 +116,7 @@ export class HttpHandler {
       operations,
       producer: new RestProducer(operations),
       records: ports.records,
+      subscriptions,
       recordsMax: settings.restRecordsMax,
       sizeMax: settings.bodySizeMax,
       metrics: () => {

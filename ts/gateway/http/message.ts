@@ -17,6 +17,8 @@ export interface HttpResponse {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | string;
   readonly closesConnection?: boolean;
+  /** Bytes of the log that a filter went through. They count against the read quota if they are more than the body. */
+  readonly scannedSize?: number;
 }
 
 /** Implemented with uWebSockets.js and with node:http. */

@@ -50,12 +50,12 @@ function operation({ method, path, summary, parameters = [], body, replies, erro
   return {
     operationId: `${method.toLowerCase()}${path.replaceAll(/[{}]/g, '').replaceAll(/[/.](\w?)/g, (_, first: string) => first.toUpperCase())}`,
     summary,
-    parameters: parameters.map(({ name, in: location, description, type }) => ({
+    parameters: parameters.map(({ name, in: location, description, type, isRepeatable }) => ({
       name,
       in: location,
       description,
       required: location === 'path',
-      schema: { type },
+      schema: isRepeatable ? { type: 'array', items: { type } } : { type },
     })),
     ...(body === undefined ? {} : { requestBody: { required: true, content: content(body) } }),
     responses,

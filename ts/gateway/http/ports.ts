@@ -1,5 +1,6 @@
 import type { Offset } from '../../model/offset.js';
 import type { Failure } from '../../model/ports.js';
+import type { RecordFilter } from '../../model/record-filter.js';
 import type { Result } from '../../model/result.js';
 
 /**
@@ -25,6 +26,8 @@ export interface RecordView {
 }
 
 export interface ViewLimits {
+  /** If absent, all records are returned. */
+  readonly filter?: RecordFilter;
   readonly countMax: number;
   /** Maximum size of the records as JSON. The first record may exceed it. */
   readonly sizeMax: number;

@@ -76,6 +76,7 @@ export async function withinQuotas(
   }
   if (quota === 'producer_byte_rate') meter.buckets[quota]?.charge(request.body.length);
   const reply = await serve(meter);
-  if (quota === 'consumer_byte_rate') meter.buckets[quota]?.charge(Buffer.byteLength(reply.body));
+  if (quota === 'consumer_byte_rate')
+    meter.buckets[quota]?.charge(Math.max(Buffer.byteLength(reply.body), reply.scannedSize ?? 0));
   return reply;
 }

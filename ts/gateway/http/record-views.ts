@@ -1,11 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import type { Offset } from '../../model/offset.js';
 import type { Failure } from '../../model/ports.js';
+import { byteString } from '../../model/record-filter.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { matchesFilter } from '../../wire/records/filter.js';
 import { BatchHeader, recordsOf } from '../../wire/records/header.js';
 import { type BatchRecord, recordAt } from '../../wire/records/iterate.js';
 import { layout } from '../../wire/records/layout.js';
-import { RecordScan } from '../../wire/records/scan.js';
+import { absent, RecordScan } from '../../wire/records/scan.js';
 import type { BytesView, DecodedRecords, RecordView, ViewLimits } from './ports.js';
 
 // Turns stored batches into JSON for the REST API. A batch of 2 KB can decompress to 64 MiB, JSON spells a zero byte with six
@@ -20,6 +22,9 @@ export const decompressedSizeMax = 64 << 20;
 export const recordSizeMax = 8 << 20;
 /** What a truncated record keeps. It comes to at most 2 MiB of JSON. */
 export const truncatedLimits = { fieldSize: 64 << 10, headersCount: 100, headerFieldSize: 1 << 10 } as const;
+
+/** One request ends after the batch with which it has decoded this much, even if its filter has matched nothing. */
+const scannedSizeMax = 16 << 20;
 
 /** Upper bounds on the JSON around a record's key and value, and around a header's name and value. */
 const recordOverhead = 160;
@@ -44,6 +49,7 @@ export function decodeRecords(
     // Return the records before the bad one. The next request starts at it and gets the error.
     if (failure !== undefined) return page.isEmpty ? failed(failure) : ok(page.finish());
     if (!page.isFull) page.next = (header.lastOffset + 1) as Offset;
+    if (page.scannedSize >= scannedSizeMax) break;
   }
   return ok(page.finish());
 }
@@ -56,9 +62,10 @@ function addBatch(page: Page, batch: Uint8Array, header: BatchHeader, decompress
   const records = header.compression === 'none' ? ok(recordsOf(batch, header)) : decompress(batch);
   if (!records.ok) return failure('corrupt-log', records.error.message);
   if (records.value === undefined) return failure('limit-exceeded', `it decompresses to more than ${decompressedSizeMax} bytes`);
-  const scan = new RecordScan(header, records.value);
+  page.scannedSize += records.value.length;
+  const scan = new RecordScan(header, records.value, 'validated');
   while (!page.isFull && scan.next()) {
-    if (scan.offset >= page.next) page.add(scan);
+    if (scan.offset >= page.next && page.wants(scan)) page.add(scan);
   }
   return scan.problem === undefined ? undefined : failure('corrupt-log', `its records are invalid (${scan.problem})`);
 }
@@ -67,6 +74,7 @@ function addBatch(page: Page, batch: Uint8Array, header: BatchHeader, decompress
 class Page {
   next: Offset;
   isFull: boolean;
+  scannedSize = 0;
   readonly #limits: ViewLimits;
   readonly #records: string[] = [];
   #size = 0;
@@ -79,6 +87,16 @@ class Page {
 
   get isEmpty(): boolean {
     return this.#records.length === 0;
+  }
+
+  wants(scan: RecordScan): boolean {
+    const { filter } = this.#limits;
+    if (filter === undefined) return true;
+    return matchesFilter(
+      filter,
+      scan.keyEnd === absent ? null : byteString(scan.bytes.subarray(scan.keyFrom, scan.keyEnd)),
+      scan,
+    );
   }
 
   /** Adds the scan's current record if it fits. The first record is always added, if necessary truncated. */

@@ -1,5 +1,6 @@
 import type { Offset } from '../../model/offset.js';
 import type { Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
+import { parseFilter, type RecordFilter } from '../../model/record-filter.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { actions } from '../../model/security/actions.js';
 import { concatBytes } from '../../wire/concat.js';
@@ -10,12 +11,13 @@ import { listOffsets } from '../operations/list-offsets.js';
 import { fetchPartition } from '../operations/partition-fetch.js';
 import type { ProduceResult } from '../operations/produce.js';
 import type { Start } from '../operations/start.js';
+import { type FoundRecord, lookUpKey } from '../subscriptions/lookup.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { assignPartitions, type ParsedRecord, parseRecord } from './new-records.js';
 import { decompressedSizeMax, recordSizeMax, truncatedLimits } from './record-views.js';
 import { badRequest, encodedJson, failure, json } from './responses.js';
-import { type Route, type RouteContext, topicParameter } from './route.js';
+import { type Parameter, type Route, type RouteContext, topicParameter } from './route.js';
 
 const acksNames = ['all', 'leader', 'none'] as const;
 const isolationNames = ['read_committed', 'read_uncommitted'] as const;
@@ -181,13 +183,48 @@ const recordViewSchema = {
   },
 };
 
+const encodingParameter: Parameter = {
+  name: 'encoding',
+  in: 'query',
+  description: 'text (default) or base64: the encoding of the keys, prefixes and header values in the query',
+  type: 'string',
+};
+
+/** Returns the function that turns a key, prefix or header value of the query into bytes. */
+function decoderOf({ query }: HttpRequest): Result<(text: string) => Uint8Array, Failure> {
+  const encoding = query.get('encoding') ?? 'text';
+  if (encoding === 'text' || encoding === 'base64')
+    return ok((text) => Buffer.from(text, encoding === 'text' ? 'utf8' : encoding));
+  return failed({ error: 'invalid-request', message: 'encoding must be text or base64' });
+}
+
+function filterParameters(request: HttpRequest): Result<RecordFilter, Failure> {
+  const { query } = request;
+  const decoder = decoderOf(request);
+  if (!decoder.ok) return decoder;
+  // A misspelled filter must not return all records.
+  const misspelled = [...query.keys()].find((name) => /^(key|header|prefix|filter)/i.test(name) && !filterNames.includes(name));
+  if (misspelled !== undefined)
+    return failed({
+      error: 'invalid-request',
+      message: `unknown parameter ${misspelled}; the filters are ${filterNames.join(', ')}`,
+    });
+  const [keys, prefixes] = [query.getAll('key').map(decoder.value), query.getAll('keyPrefix').map(decoder.value)];
+  const pairs = query.getAll('header').map((pair) => [pair, pair.indexOf('=')] as const);
+  if (pairs.some(([, at]) => at < 0)) return failed({ error: 'invalid-request', message: 'a header filter must be NAME=VALUE' });
+  const headers = pairs.map(([pair, at]) => ({ name: pair.slice(0, at), value: decoder.value(pair.slice(at + 1)) }));
+  return parseFilter({ keys: keys.length + prefixes.length > 0 ? { keys, prefixes } : undefined, headers });
+}
+
+const filterNames = ['key', 'keyPrefix', 'header'];
+
 export const readRecords: Route = {
   method: 'GET',
   path: '/api/v1/topics/{topic}/partitions/{partition}/records',
   isForApplications: true,
   quota: 'consumer_byte_rate',
   summary: 'Read records from a partition, starting at an offset',
-  access: ({ topic = '' }) => [actions.consume(topic)],
+  access: 'per-resource',
   parameters: [
     topicParameter,
     { name: 'partition', in: 'path', description: 'Partition number', type: 'integer' },
@@ -205,6 +242,22 @@ export const readRecords: Route = {
         'read_committed (default) leaves out aborted transactions and ends at lastStable; read_uncommitted ends at highWatermark',
       type: 'string',
     },
+    { name: 'key', in: 'query', description: 'Return records with this key', type: 'string', isRepeatable: true },
+    {
+      name: 'keyPrefix',
+      in: 'query',
+      description: 'Return records whose key starts with this',
+      type: 'string',
+      isRepeatable: true,
+    },
+    {
+      name: 'header',
+      in: 'query',
+      description: 'NAME=VALUE: return only records that have this header',
+      type: 'string',
+      isRepeatable: true,
+    },
+    encodingParameter,
   ],
   replies: {
     200: {
@@ -226,6 +279,9 @@ export const readRecords: Route = {
     503: { description: 'Too many reads are waiting to be decoded; retry later' },
   },
   handle: async (context, request, { topic = '', partition: number = '' }) => {
+    const requested = filterParameters(request);
+    const filter = requested.ok ? context.access.checkFiltered(topic, requested.value) : requested;
+    if (!filter.ok) return failure(filter.error);
     const start = startParameter(request);
     const limit = integerParameter(request, 'limit');
     if (start === undefined)
@@ -242,6 +298,7 @@ export const readRecords: Route = {
       partition,
       isolation,
       offset: found.value,
+      filter: filter.value,
       countMax: Math.min(limit.value ?? 100, context.recordsMax),
     });
   },
@@ -281,13 +338,14 @@ interface ReadRequest {
   readonly isolation: Isolation;
   readonly offset: Offset;
   readonly countMax: number;
+  readonly filter: RecordFilter;
 }
 
 interface FetchedBytes extends PartitionOffsets {
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
 
-async function read(context: RouteContext, { countMax, ...from }: ReadRequest): Promise<HttpResponse> {
+async function read(context: RouteContext, { countMax, filter, ...from }: ReadRequest): Promise<HttpResponse> {
   const { sizeMax } = context;
   const request = { ...from, sizeMax, sizeMin: 0, waitMs: 0, topicId: undefined, leaderEpoch: undefined };
   const fetched = await new Promise<Result<FetchedBytes, Failure>>((resolve) => {
@@ -305,11 +363,47 @@ async function read(context: RouteContext, { countMax, ...from }: ReadRequest): 
   });
   if (!fetched.ok) return failure(fetched.error);
   // The fetch may have waited for a leader while the ACLs changed.
-  const denial = context.access.check(actions.consume(from.topic));
-  if (denial !== undefined) return failure(denial);
+  const allowed = context.access.checkFiltered(from.topic, filter);
+  if (!allowed.ok) return failure(allowed.error);
   const { bytes, logStart, highWatermark, lastStable } = fetched.value;
-  const decoded = await context.records.decode(bytes, from.offset, { countMax, sizeMax });
+  const isFiltered = filter.keys !== undefined || filter.headers.length > 0;
+  const scannedSize = isFiltered ? bytes.length : 0;
+  const decoded = await context.records.decode(bytes, from.offset, { countMax, sizeMax, ...(isFiltered ? { filter } : {}) });
   if (!decoded.ok) return failure(decoded.error);
   const offsets = `,"next":${decoded.value.next},"logStart":${logStart},"highWatermark":${highWatermark},"lastStable":${lastStable}}\n`;
-  return encodedJson(200, Buffer.concat([Buffer.from('{"records":'), decoded.value.json, Buffer.from(offsets)]));
+  const body = Buffer.concat([Buffer.from('{"records":'), decoded.value.json, Buffer.from(offsets)]);
+  return { ...encodedJson(200, body), scannedSize };
 }
+
+export const getLatestRecord: Route = {
+  method: 'GET',
+  path: '/api/v1/topics/{topic}/latest',
+  isForApplications: true,
+  quota: 'consumer_byte_rate',
+  summary: 'Look up the latest committed record of a key, in all partitions',
+  access: 'per-resource',
+  parameters: [topicParameter, { name: 'key', in: 'query', description: 'The key. Required', type: 'string' }, encodingParameter],
+  replies: {
+    200: {
+      description: 'The record and its partition',
+      schema: { ...recordViewSchema, properties: { partition: { type: 'integer' }, ...recordViewSchema.properties } },
+    },
+    404: { description: 'The topic does not exist (unknown-topic), or the key has no record or was deleted (unknown-key)' },
+  },
+  handle: async ({ subscriptions, access, records, sizeMax }, request, { topic = '' }) => {
+    const [key, ...others] = request.query.getAll('key');
+    if (key === undefined || others.length > 0) return badRequest('give exactly one key, as in ?key=my-key');
+    const decoder = decoderOf(request);
+    if (!decoder.ok) return failure(decoder.error);
+    const found = await new Promise<Result<FoundRecord | undefined, Failure>>((resolve) =>
+      lookUpKey(subscriptions, { topic, key: decoder.value(key), access }, resolve),
+    );
+    if (!found.ok || found.value === undefined) return failure(found.ok ? { error: 'unknown-key' } : found.error);
+    const { partition, batch } = found.value;
+    const decoded = await records.decode(new Uint8Array(batch), 0 as Offset, { countMax: 1, sizeMax });
+    if (!decoded.ok) return failure(decoded.error);
+    // The JSON is an array of one object. The partition replaces its opening `[{`.
+    const fields = decoded.value.json.subarray(2, -1);
+    return encodedJson(200, Buffer.concat([Buffer.from(`{"partition":${partition},`), fields, Buffer.from('\n')]));
+  },
+};

@@ -40,6 +40,7 @@ const statuses: Partial<Readonly<Record<ErrorName, number>>> = {
   'session-ended': 401,
   'too-many-logins': 429,
   'quota-exceeded': 429,
+  'unknown-key': 404,
   'unknown-mirror': 404,
   'unknown-user': 404,
   'user-exists': 409,

@@ -4,6 +4,7 @@ import type { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
 import type { ByteQuota } from '../quotas/client-meter.js';
+import type { Subscriptions } from '../subscriptions/subscriptions.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import type { RecordViews } from './ports.js';
 import type { RestProducer } from './producer.js';
@@ -15,6 +16,7 @@ export interface RoutePorts {
   readonly operations: Operations;
   readonly producer: RestProducer;
   readonly records: RecordViews;
+  readonly subscriptions: Subscriptions;
   readonly recordsMax: number;
   /** Maximum bytes of a batch built from a request, and of the records in one response. */
   readonly sizeMax: number;
@@ -44,6 +46,7 @@ export interface Parameter {
   readonly in: 'path' | 'query';
   readonly description: string;
   readonly type: 'string' | 'integer';
+  readonly isRepeatable?: true;
 }
 
 /** One REST endpoint: its handler and its description in /openapi.json. */

@@ -1,6 +1,6 @@
 import type { Failure } from '../../model/errors.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import type { Principal } from '../../model/security/principal.js';
+import { nodePrincipalName, type Principal } from '../../model/security/principal.js';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { type RequestScheduler, senderOf, smallElementsMax } from './scheduler.js';
 
@@ -64,7 +64,8 @@ const tooManyWide: Failure = {
 };
 const tooManySubscribed: Failure = {
   error: 'limit-exceeded',
-  message: "this client's connections subscribe to too many partitions together; use fewer, or give the node more --memory",
+  message:
+    "this client's connections subscribe to too many partitions or keys together; use fewer, or give the node more --memory",
 };
 /** An operation on more partitions than this is called wide. Each client runs only one wide operation at a time. */
 const narrowPartitionsMax = 128;
@@ -260,8 +261,8 @@ export class RequestQueue {
     return release;
   }
 
-  reserveSubscribed(partitionsCount: number): Result<() => void, Failure> {
-    const release = this.#scheduler.subscribed.reserve(this.#sender, partitionsCount * subscribedPartitionSize);
+  reserveSubscribed(partitionsCount: number, filterSize = 0): Result<() => void, Failure> {
+    const release = this.#scheduler.subscribed.reserve(this.#sender, partitionsCount * subscribedPartitionSize + filterSize);
     return release === undefined ? failed(tooManySubscribed) : ok(release);
   }
 
@@ -319,6 +320,17 @@ export class RequestQueue {
 function finish({ release, buffer }: QueuedRequest): void {
   release?.();
   buffer?.done?.();
+}
+
+/** A queue for work that serves many clients at once. It takes turns with their requests, and is charged to none of them. */
+export function nodeQueue(scheduler: RequestScheduler): RequestQueue {
+  return new RequestQueue(scheduler, {
+    protocol: 'websocket',
+    principal: { name: nodePrincipalName, host: '' },
+    meter: undefined,
+    decode: () => ({ elementsCount: 0, start: () => undefined }),
+    abort: () => undefined,
+  });
 }
 
 export function runningQueue(): RequestQueue | undefined {

@@ -1,6 +1,6 @@
 import type { Offset } from '../../model/offset.js';
 import type { Batches, Failure, Isolation, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
-import type { Result } from '../../model/result.js';
+import { ok, type Result } from '../../model/result.js';
 import { isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';
 import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';
@@ -9,6 +9,9 @@ import { hasAborted, withoutAborted } from '../operations/aborted-batches.js';
 import type { RoutedPartition } from '../routing.js';
 import type { TailFollower } from '../tails.js';
 import type { Flow } from './backpressure.js';
+import type { Selection } from './filtered/selection.js';
+import type { Turns } from './filtered/steps.js';
+import type { PushTag } from './framer.js';
 import { type LiveReader, LiveSet } from './live-set.js';
 
 /** The interface through which a feed calls its readers. */
@@ -16,6 +19,16 @@ export interface FeedMember extends LiveReader {
   readonly flow: Flow;
   /** The next offset that the reader needs. */
   readonly next: Offset;
+  /** The offset that the last push ended at, or else the start. It is kept up to date only for a reader with a selection. */
+  readonly pushedNext: Offset;
+  /** The end of the partition when the reader started, as its leader reported it. */
+  readonly startEnd: Offset;
+  readonly isolation: Isolation;
+  readonly selection: Selection | undefined;
+  /** Whether its pushes carry the subscription id, and can therefore not be published to a channel. */
+  readonly isTagged: boolean;
+  /** The request queue of the reader's client. */
+  readonly turns: Turns | undefined;
   /** Called when the feed has opened and knows the partition's offsets. */
   onOpened(): void;
   /** Called when the reader is removed from the live set. `next` is the feed's offset at that point. */
@@ -25,13 +38,54 @@ export interface FeedMember extends LiveReader {
   /** Called when a shared feed finds a transaction. A committed reader must leave the feed before this returns. */
   onTransactionFound(): void;
   sendLive(frame: Frame): void;
+  /** Sends batches that a grant covers, in a push of the reader's own. */
+  sendTagged(batches: Batches, ends: PartitionOffsets): void;
+  /** Sends selected records to a live reader. Returns false if its credit, quota or socket does not allow that. */
+  pushSelected(pushes: readonly Batches[]): boolean;
   advance(): void;
   fail(failure: Failure): void;
 }
 
+export interface CatchUpRead extends PartitionOffsets {
+  /** The batches of each push. Empty if there is nothing between the reader's offset and the end. */
+  readonly pushes: readonly Batches[];
+  /** Bytes of records that were decoded to select the ones to send. */
+  readonly scannedSize: number;
+}
+
+/** The interface through which a reader calls its feed, which is a `Feed` or a `FilteredFeed`. */
+export interface ReaderFeed extends TailFollower {
+  readonly routed: RoutedPartition;
+  readonly isolation: Isolation;
+  readonly ends: PartitionOffsets | undefined;
+  readonly next: Offset;
+  readonly leaderEpoch: number;
+  readonly failure: Failure | undefined;
+  readonly hasTransactions: boolean;
+  readonly isInUse: boolean;
+  readonly isClosed: boolean;
+  attach(reader: FeedMember): void;
+  detach(reader: FeedMember): void;
+  /** Whether the reader can neither read nor become live yet. It then calls `waitFor`. */
+  mustWait(reader: FeedMember): boolean;
+  /** Calls the reader's `advance` when it need not wait any longer. */
+  waitFor(reader: FeedMember): void;
+  /** Makes the reader live. */
+  join(reader: FeedMember): void;
+  /** The offset up to which a live reader has been served. */
+  positionOf(reader: FeedMember): Offset;
+  /** Reads about `sizeMax` bytes to push, at the reader's offset. */
+  read(reader: FeedMember, sizeMax: number, done: (result: Result<CatchUpRead, Failure>) => void): void;
+  /** Sends a live reader what it would otherwise get later. */
+  flush?(reader: FeedMember): void;
+  /** Cancels the rest of a live reader's grant, and returns its size. */
+  takeBackGrant?(reader: FeedMember): number;
+  close(): void;
+}
+
 export interface FeedPorts {
   /** Builds the push message for these batches. The frame is valid only during the current call. */
-  frame(routed: RoutedPartition, batches: Batches, ends: PartitionOffsets): Frame;
+  frame(routed: RoutedPartition, batches: Batches, ends: PartitionOffsets, tag?: PushTag): Frame;
   /** Sends the frame to every socket subscribed to the channel. */
   publish(channel: number, frame: Frame): void;
   countPublished(size: number, deliveries: number, pushes: number): void;
@@ -92,7 +146,7 @@ const delegatedPushesMin = 8;
  * until it finds a transaction that is open or aborted. Before it publishes or skips anything of
  * that transaction, those readers move to the `read_committed` feed, which follows the last stable offset.
  */
-export class Feed implements TailFollower {
+export class Feed implements ReaderFeed {
   readonly routed: RoutedPartition;
   readonly isolation: Isolation;
   readonly channel: number;
@@ -101,6 +155,8 @@ export class Feed implements TailFollower {
   readonly #ports: FeedPorts;
   readonly #live = new LiveSet<FeedMember>();
   readonly #members = new Set<FeedMember>();
+  /** The live readers that do not follow the channel. */
+  readonly #tagged = new Set<FeedMember>();
   /** Readers whose offset is beyond `next`, waiting for the feed to reach it. */
   readonly #ahead = new Set<FeedMember>();
   #next = 0 as Offset;
@@ -150,8 +206,12 @@ export class Feed implements TailFollower {
     return this.#live.count;
   }
 
-  get membersCount(): number {
-    return this.#members.size;
+  get isInUse(): boolean {
+    return this.#members.size > 0;
+  }
+
+  close(): void {
+    this.isClosed = true;
   }
 
   get members(): Iterable<FeedMember> {
@@ -171,7 +231,30 @@ export class Feed implements TailFollower {
   join(reader: FeedMember): void {
     this.#recall();
     this.#live.add(reader);
-    reader.flow.socket.follow(this.channel);
+    if (reader.isTagged) this.#tagged.add(reader);
+    else reader.flow.socket.follow(this.channel);
+  }
+
+  positionOf(): Offset {
+    return this.next;
+  }
+
+  mustWait(reader: FeedMember): boolean {
+    return reader.next > this.next;
+  }
+
+  read({ next, flow, isolation }: FeedMember, sizeMax: number, done: (result: Result<CatchUpRead, Failure>) => void): void {
+    const { calls, route } = this.routed;
+    const { canSendFile } = flow.socket;
+    calls.call<ReadResult>(
+      (port, callback) => port.read(route.handle, next, sizeMax, callback, canSendFile, isolation),
+      (stored) => {
+        const read = stored.ok ? withoutAborted(stored.value) : stored;
+        if (!read.ok) return done(read);
+        const { batches } = read.value;
+        done(ok({ ...offsetsOf(read.value), pushes: batches === undefined ? [] : [batches], scannedSize: 0 }));
+      },
+    );
   }
 
   leave(reader: FeedMember): void {
@@ -181,7 +264,6 @@ export class Feed implements TailFollower {
     this.#unfollow(reader);
   }
 
-  /** Cancels the rest of a live reader's grant, and returns its size. */
   takeBackGrant(reader: FeedMember): number {
     this.#recall();
     return this.#live.takeBackGrant(reader);
@@ -228,22 +310,13 @@ export class Feed implements TailFollower {
 
   #isOutdated(tail: Tail): boolean {
     if (this.#recalledEnds !== undefined && hasAdvanced(this.#recalledEnds, tail)) return true;
-    return tail.highWatermark < this.#next && this.#isInCluster;
+    return tail.highWatermark < this.#next && isInCluster(this.routed);
   }
 
   #onTransactionFound(): void {
     if (this.hasTransactions || this.isolation === 'read_committed') return;
     this.hasTransactions = true;
     for (const reader of [...this.#members]) reader.onTransactionFound();
-  }
-
-  /**
-   * In a cluster only a change of leader truncates a log, and that ends the feed. A tail below `next` was just overtaken by a
-   * read.
-   */
-  get #isInCluster(): boolean {
-    const { shard, replicas } = this.routed.route;
-    return shard === remoteShard || replicas.length > 1;
   }
 
   #recall(): void {
@@ -287,7 +360,7 @@ export class Feed implements TailFollower {
 
   #tryDelegate(): void {
     const { delegate } = this.#ports;
-    if (delegate === undefined || this.#live.count === 0 || this.#ahead.size > 0) return;
+    if (delegate === undefined || this.#live.count === 0 || this.#ahead.size > 0 || this.#tagged.size > 0) return;
     // Native code pushes from ring memory, which holds no follower's batches.
     if (isAtFollower(this.routed) || this.#isReading || this.#next !== this.#end) return;
     // With so many readers that each gets only a small grant, the feed would be recalled after every push.
@@ -299,7 +372,7 @@ export class Feed implements TailFollower {
   }
 
   #unfollow(reader: FeedMember): void {
-    if (!reader.flow.isClosed) reader.flow.socket.unfollow(this.channel);
+    if (!this.#tagged.delete(reader) && !reader.flow.isClosed) reader.flow.socket.unfollow(this.channel);
   }
 
   #fail(failure: Failure): void {
@@ -338,11 +411,11 @@ export class Feed implements TailFollower {
     const ends = this.#ends as PartitionOffsets;
     const frame = this.#ports.frame(this.routed, batches, ends);
     this.#ports.countPublished(batches.size, this.#live.count, 1);
-    if (this.#live.count > this.#ports.directMax) {
-      this.#ports.publish(this.channel, frame);
-      return;
-    }
-    for (const reader of [...this.#live.readers]) reader.sendLive(frame);
+    // A send can make another reader of the same connection live, after these batches.
+    const tagged = this.#tagged.size === 0 ? [] : [...this.#tagged];
+    if (this.#live.count - tagged.length > this.#ports.directMax) this.#ports.publish(this.channel, frame);
+    else for (const reader of [...this.#live.readers]) if (!reader.isTagged) reader.sendLive(frame);
+    for (const reader of tagged) reader.sendTagged(batches, ends);
   }
 
   #wakeAhead(): void {
@@ -416,6 +489,14 @@ export class Feed implements TailFollower {
     for (const reader of [...this.#members]) reader.onTruncated(ends.highWatermark);
     this.#wakeAhead();
   }
+}
+
+/**
+ * In a cluster only a change of leader truncates a log, and that ends the feed. A tail that seems to go back was just overtaken by a
+ * read.
+ */
+export function isInCluster({ route }: RoutedPartition): boolean {
+  return route.shard === remoteShard || route.replicas.length > 1;
 }
 
 function hasOpenTransaction({ lastStable, highWatermark }: PartitionOffsets): boolean {

@@ -7,6 +7,13 @@ import type { RoutedPartition } from '../routing.js';
 /** Re-reads the same batches into a private buffer. Passes `undefined` if they no longer exist. */
 export type Reread = (routed: RoutedPartition, batches: Batches, done: (bytes: Uint8Array | undefined) => void) => void;
 
+/** The fields of a push that is for one subscription. */
+export interface PushTag {
+  readonly subscriptionId: number;
+  readonly sentAtMs?: number;
+  readonly isBehind?: boolean;
+}
+
 /** Builds Push messages by prepending a header to stored batches, without copying the batches. */
 export class Framer {
   readonly #reread: Reread;
@@ -17,11 +24,13 @@ export class Framer {
   }
 
   /** Builds the Push message for these batches. */
-  push(routed: RoutedPartition, batches: Batches, { highWatermark }: PartitionOffsets): Frame {
+  push(routed: RoutedPartition, batches: Batches, ends: PartitionOffsets, tag?: PushTag): Frame {
     const { base: baseOffset, next: nextOffset, leaderEpoch, size, file: chunk } = batches;
     const { topic, route } = routed;
+    // A read can be ahead of the last tail.
+    const highWatermark = Math.max(ends.highWatermark, nextOffset);
     const fields = { topicId: this.#idOf(topic), partition: route.partition, baseOffset, nextOffset, leaderEpoch, highWatermark };
-    const frame = withBatches(pushFrame(fields, size), batches);
+    const frame = withBatches(pushFrame(tag === undefined ? fields : Object.assign(fields, tag), size), batches);
     if (chunk === undefined) return frame;
     return { ...frame, file: { chunk, reread: (done) => this.#reread(routed, batches, done) } };
   }

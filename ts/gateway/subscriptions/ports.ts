@@ -3,12 +3,11 @@ import type { Offset } from '../../model/offset.js';
 import type { Batches, Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
 import type { Deadlines } from '../deadlines.js';
 import type { FollowerReads } from '../follower-reads.js';
-import type { Frame } from '../frame.js';
 import type { Leaders } from '../leaders.js';
 import type { Divergence } from '../operations/start.js';
 import type { RoutedPartition } from '../routing.js';
 import type { SendBudget } from './backpressure.js';
-import type { Feed } from './feed.js';
+import type { ReaderFeed } from './feed.js';
 import type { ReadScheduler } from './read-scheduler.js';
 
 /** Dependencies shared by the readers of all subscriptions. */
@@ -19,12 +18,20 @@ export interface SubscriptionsPorts {
   readonly readScheduler: ReadScheduler;
   readonly deadlines: Deadlines;
   readonly frameSizeMax: number;
-  frame(routed: RoutedPartition, batches: Batches, ends: PartitionOffsets): Frame;
   /** Returns a feed of the partition, opening it if necessary. A reader that attaches to the feed must `release` it. */
-  acquire(routed: RoutedPartition, isolation: Isolation): Feed;
-  release(feed: Feed): void;
+  acquire(routed: RoutedPartition, isolation: Isolation, isFiltered: boolean): ReaderFeed;
+  release(feed: ReaderFeed): void;
   /** Counts bytes sent to a subscriber by a catch-up read. */
   countCaughtUp(size: number): void;
+}
+
+/** Batches for one subscription. They are valid only during the call that passes them. */
+export interface Push {
+  readonly routed: RoutedPartition;
+  readonly batches: Batches;
+  readonly ends: PartitionOffsets;
+  /** Whether the batches stop short of the end of the partition. Known only for selected records. */
+  readonly isBehind: boolean;
 }
 
 /** A change that a subscriber must be notified of, apart from new batches. */

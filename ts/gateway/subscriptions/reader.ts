@@ -2,7 +2,7 @@ import { assert } from '../../model/assert.js';
 import { errorRow } from '../../model/errors.js';
 import type { TopicId } from '../../model/ids.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, Isolation, PartitionDescription, PartitionOffsets, ReadResult, TopicRoute } from '../../model/ports.js';
+import type { Batches, Failure, Isolation, PartitionDescription, PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import { ok, type Result } from '../../model/result.js';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadline } from '../deadlines.js';
@@ -11,13 +11,14 @@ import type { Frame } from '../frame.js';
 import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';
 import { isLeaderFailure } from '../leader-waits.js';
 import { mustWait, waitKeyOf } from '../leaders.js';
-import { withoutAborted } from '../operations/aborted-batches.js';
 import type { Divergence, ResolvedStart, Start } from '../operations/start.js';
 import { findStart, findStartAtLeader, isStartWithin, readableEndOf } from '../operations/start.js';
 import type { RoutedPartition } from '../routing.js';
 import type { CatchUpReader, Flow, ReaderKind } from './backpressure.js';
-import type { Feed, FeedMember } from './feed.js';
-import type { SubscriptionsPorts } from './ports.js';
+import type { CatchUpRead, FeedMember, ReaderFeed } from './feed.js';
+import type { Selection } from './filtered/selection.js';
+import type { Turns } from './filtered/steps.js';
+import type { Push, SubscriptionsPorts } from './ports.js';
 
 type State =
   /** Without a feed, waiting for the partition to have a leader that can be reached. */
@@ -51,13 +52,16 @@ const refreshesMax = 50;
  * Upper bounds on framing: the bytes that a Push message adds to its batches, and the ratio of message size to batch size
  * for the smallest batch.
  */
-const frameOverhead = 96;
+const frameOverhead = 112;
 const frameFactorMax = 3;
 
 /** The interface through which readers call their subscription. */
 export interface ReaderOwner {
   readonly flow: Flow;
   readonly isolation: Isolation;
+  readonly selection: Selection | undefined;
+  readonly isTagged: boolean;
+  readonly turns: Turns | undefined;
   /** Bytes of credit not yet granted to a reader. Negative after a batch larger than the remaining credit. */
   credit: number;
   /** Whether the subscribe response has been sent, so that pushes may follow. */
@@ -72,6 +76,7 @@ export interface ReaderOwner {
   /** Called when a reader found no credit, so that it is woken when some is returned. */
   onStarved(): void;
   onCreditReturned(): void;
+  push(push: Push): void;
   onStarted(reader: Reader, divergence: Divergence | undefined): void;
   onWaitingForLeader(failure: Failure): void;
   onFailed(reader: Reader, failure: Failure): void;
@@ -90,9 +95,9 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   readonly flow: Flow;
   readonly partition: number;
   #topic: Pick<TopicRoute, 'name' | 'topicId'>;
-  #attachedFeed: Feed | undefined;
-  /** A committed reader uses the shared feed until that finds a transaction. */
-  #feedIsolation: Isolation = 'read_uncommitted';
+  #attachedFeed: ReaderFeed | undefined;
+  /** A committed reader of all records uses the shared feed until that finds a transaction. */
+  #feedIsolation: Isolation;
   readonly #ports: SubscriptionsPorts;
   #state: State = 'waiting-for-leader';
   #leaderWait: CancelHandle | undefined;
@@ -111,6 +116,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   /** As of the time it became live. */
   #kind: ReaderKind = 'sole';
   #next = 0 as Offset;
+  pushedNext = 0 as Offset;
   /** Credit reserved for the read in flight. */
   #reserved = 0;
   sizeMin = 0;
@@ -123,18 +129,39 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.flow = subscription.flow;
     this.partition = partition;
     this.#topic = topic;
+    this.#feedIsolation = subscription.selection === undefined ? 'read_uncommitted' : subscription.isolation;
     this.#start = start;
     this.#ports = ports;
     this.#startSetMs = ports.leaders.clock.monotonicMs();
   }
 
-  get #feed(): Feed {
+  get #feed(): ReaderFeed {
     assert(this.#attachedFeed !== undefined, () => `a reader that is ${this.#state} has no feed`);
     return this.#attachedFeed;
   }
 
   get topicId(): TopicId {
     return this.#topic.topicId;
+  }
+
+  get isolation(): Isolation {
+    return this.subscription.isolation;
+  }
+
+  get selection(): Selection | undefined {
+    return this.subscription.selection;
+  }
+
+  get isTagged(): boolean {
+    return this.subscription.isTagged;
+  }
+
+  get turns(): Turns | undefined {
+    return this.subscription.turns;
+  }
+
+  get startEnd(): Offset {
+    return this.#startEnds === undefined ? this.#next : visibleEndOf(this.#startEnds, this.isolation);
   }
 
   /** The newest known offsets of the partition. `undefined` if the reader has never reached its leader. */
@@ -153,7 +180,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
 
   /** The next offset to deliver. While the reader is live, the feed tracks it. */
   get next(): Offset {
-    return this.#state === 'live' ? this.#feed.next : this.#next;
+    return this.#state === 'live' ? (Math.max(this.#next, this.#feed.positionOf(this)) as Offset) : this.#next;
   }
 
   get state(): State {
@@ -164,7 +191,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   open(): void {
     if (this.#state !== 'waiting-for-leader') return;
     const found = this.#findReplica();
-    if (found.ok) this.#attach(this.#ports.acquire(found.value, this.#feedIsolation));
+    if (found.ok) this.#attach(this.#ports.acquire(found.value, this.#feedIsolation, this.selection !== undefined));
     else this.fail(found.error);
   }
 
@@ -173,7 +200,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     return follower === undefined ? this.#ports.leaders.find(this.#topic.name, this.partition) : ok(follower);
   }
 
-  #attach(feed: Feed): void {
+  #attach(feed: ReaderFeed): void {
     this.#attachedFeed = feed;
     this.#state = 'starting';
     feed.attach(this);
@@ -185,7 +212,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (this.subscription.isolation === this.#attachedFeed?.isolation || this.#attachedFeed === undefined) return;
     this.#feedIsolation = 'read_committed';
     // The new feed opens first, so that the partition stays watched.
-    const feed = this.#ports.acquire(this.#feed.routed, this.#feedIsolation);
+    const feed = this.#ports.acquire(this.#feed.routed, this.#feedIsolation, false);
     this.#suspend();
     this.#attach(feed);
   }
@@ -212,7 +239,9 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     };
     // A follower's high watermark lags, and a new subscriber must learn of every record that was acknowledged before it came.
     const needsLeader = isAtFollower(routed) && !(this.subscription.isStarted && isStartWithin(start, ends));
-    if (needsLeader) findStartAtLeader(this.#ports.leaders, lookup, done);
+    // Latest values stay in memory after their records are deleted, and a tail does not report a new log start offset.
+    if (needsLeader || (this.selection?.isLatest === true && !isAtFollower(routed)))
+      findStartAtLeader(this.#ports.leaders, lookup, done);
     else findStart(lookup, ends, done);
   }
 
@@ -224,9 +253,11 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     const given = start.at === 'position' ? start.position.leaderEpoch : undefined;
     const isGiven = divergence === undefined && (start.at === 'position' || start.at === 'offset');
     this.#leaderEpoch = isGiven && offset > (ends?.highWatermark ?? 0) ? given : current;
+    const suspendedAt = this.#next;
     this.#start = undefined;
     this.#startEnds = ends;
     this.#next = offset;
+    if (!this.subscription.isStarted || offset !== suspendedAt) this.pushedNext = offset;
     this.#state = 'idle';
     this.subscription.onStarted(this, divergence);
   }
@@ -236,14 +267,14 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (this.#state !== 'idle' || !this.subscription.isStarted || this.flow.isClosed || this.flow.isBlocked) return;
     if (this.flow.quota?.mayPush() === false) return;
     if (this.subscription.credit <= 0) this.subscription.onStarved();
-    else if (this.#next === this.#feed.next) {
+    else if (this.#feed.mustWait(this)) this.#feed.waitFor(this);
+    else if (this.#next >= this.#feed.next) {
       this.#state = 'live';
       this.#raiseEpoch();
       this.#kind = this.subscription.readers.length === 1 ? 'sole' : 'shared';
-      this.#ports.sendBudget.liveCounts[this.#kind] += 1;
+      if (this.selection === undefined) this.#ports.sendBudget.liveCounts[this.#kind] += 1;
       this.#feed.join(this);
-    } else if (this.#next > this.#feed.next) this.#feed.waitFor(this);
-    else {
+    } else {
       this.#state = 'queued';
       this.#ports.readScheduler.request(this.flow, this);
     }
@@ -251,9 +282,12 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
 
   // Live delivery.
 
-  /** A reader takes a grant for several publishes at once. Under a quota it cannot, because each publish is charged. */
+  /**
+   * A reader takes a grant for several publishes at once. Under a quota it cannot, because each publish is charged. A tagged reader
+   * does not, because one socket can have thousands.
+   */
   get aheadMax(): number {
-    if (this.#quotaSizeMax !== Number.POSITIVE_INFINITY) return 0;
+    if (this.isTagged || this.#quotaSizeMax !== Number.POSITIVE_INFINITY) return 0;
     return Math.floor(
       Math.min(this.#ports.sendBudget.aheadSize(this.#kind) / frameFactorMax, this.subscription.advanceCreditMax),
     );
@@ -306,8 +340,34 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#ports.sendBudget.send(this.flow, frame);
   }
 
+  sendTagged(batches: Batches, ends: PartitionOffsets): void {
+    if (this.#state === 'live') this.subscription.push({ routed: this.#feed.routed, batches, ends, isBehind: false });
+  }
+
+  pushSelected(pushes: readonly Batches[]): boolean {
+    const size = sizeOf(pushes);
+    const hasCredit = this.subscription.credit >= (this.selection?.isLatest === true ? 1 : size);
+    if (!hasCredit || this.flow.quota?.mayPush() === false || !this.#grant(size + pushes.length * frameOverhead)) return false;
+    if (this.#state === 'live') this.#send(pushes, this.#feed.ends as PartitionOffsets, false, size);
+    return true;
+  }
+
+  flush(): void {
+    if (this.#state === 'live') this.#feed.flush?.(this);
+  }
+
+  #send(pushes: readonly Batches[], ends: PartitionOffsets, isBehind: boolean, chargedSize: number): void {
+    const { routed } = this.#feed;
+    const last = pushes.at(-1) as Batches;
+    this.subscription.credit -= sizeOf(pushes);
+    this.#next = last.next;
+    this.pushedNext = last.next;
+    this.flow.quota?.chargeSent(chargedSize);
+    for (const batches of pushes) this.subscription.push({ routed, batches, ends, isBehind: isBehind || batches !== last });
+  }
+
   returnAdvanceCredit(): void {
-    if (this.#state === 'live') this.subscription.credit += this.#feed.takeBackGrant(this);
+    if (this.#state === 'live') this.subscription.credit += this.#feed.takeBackGrant?.(this) ?? 0;
   }
 
   /** Called after leaving the live set. `next` is the feed's offset at that point. */
@@ -329,8 +389,10 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     return this.subscription.credit > 0 && this.flow.quota?.mayPush() !== false ? this.#sizeAllowed + frameOverhead : 0;
   }
 
+  /** Latest values overdraw the credit. If only the oldest were sent each time, a busy key would never be among them. */
   get #sizeAllowed(): number {
-    return Math.min(this.subscription.credit, this.#ports.frameSizeMax, this.#quotaSizeMax);
+    const credit = this.selection?.isLatest === true ? Number.POSITIVE_INFINITY : this.subscription.credit;
+    return Math.min(credit, this.#ports.frameSizeMax, this.#quotaSizeMax);
   }
 
   read(granted: number): void {
@@ -342,21 +404,15 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     const sizeMax = Math.min(this.#sizeAllowed, Math.max(1, granted - frameOverhead));
     this.#state = 'reading';
     this.sizeMin = 0;
-    this.#reserved = sizeMax;
-    this.subscription.credit -= sizeMax;
+    this.#reserved = this.selection?.isLatest === true ? 0 : sizeMax;
+    this.subscription.credit -= this.#reserved;
     const number = ++this.#readNumber;
-    const { calls, route } = this.#feed.routed;
-    const { canSendFile } = this.flow.socket;
-    calls.call<ReadResult>(
-      (port, done) => port.read(route.handle, this.#next, sizeMax, done, canSendFile, this.subscription.isolation),
-      (result) => this.#onRead(number, result),
-    );
+    this.#feed.read(this, sizeMax, (result) => this.#onRead(number, result));
   }
 
-  #onRead(number: number, read: Result<ReadResult, Failure>): void {
-    const result = read.ok ? withoutAborted(read.value) : read;
+  #onRead(number: number, result: Result<CatchUpRead, Failure>): void {
     const isWanted = this.#state === 'reading' && number === this.#readNumber;
-    if (!isWanted && result.ok) result.value.batches?.file?.release();
+    if (!isWanted && result.ok) release(result.value.pushes);
     if (isWanted) {
       this.subscription.credit += this.#reserved;
       this.#reserved = 0;
@@ -373,35 +429,36 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.subscription.onCreditReturned();
   }
 
-  #deliver(result: ReadResult): void {
+  #deliver(result: CatchUpRead): void {
     this.#refreshes = 0;
-    const { batches, logStart } = result;
-    this.#raiseEpoch(batches?.leaderEpoch);
+    const { pushes, logStart, scannedSize } = result;
+    const last = pushes.at(-1);
+    this.#raiseEpoch(last?.leaderEpoch);
     if (logStart > this.#next) {
-      batches?.file?.release();
+      release(pushes);
       this.#onBelowLogStart(logStart);
       return;
     }
-    if (batches === undefined) {
+    if (last === undefined) {
       // There are no batches between the reader's offset and the end.
       this.#next = Math.max(this.#next, visibleEndOf(result, this.subscription.isolation)) as Offset;
       return;
     }
-    if (!this.#ports.sendBudget.tryExtendRead(this.flow, batches.size + frameOverhead)) {
+    const size = sizeOf(pushes);
+    const framedSize = size + pushes.length * frameOverhead;
+    if (!this.#ports.sendBudget.tryExtendRead(this.flow, framedSize)) {
       // Drop the batches and read them again once the budget can cover them.
-      this.sizeMin = batches.size + frameOverhead;
-      batches.file?.release();
+      this.sizeMin = framedSize;
+      release(pushes);
       return;
     }
     // A connection has only one read in flight, and live readers never exceed the credit. So the credit is overdrawn by at
-    // most one oversized batch.
-    if (batches.size > this.subscription.credit) this.subscription.reclaimAdvanceCredit();
-    this.subscription.credit -= batches.size;
-    this.#next = batches.next;
-    this.#ports.countCaughtUp(batches.size);
-    this.flow.quota?.chargeSent(batches.size);
+    // most one read.
+    if (size > this.subscription.credit) this.subscription.reclaimAdvanceCredit();
+    this.#ports.countCaughtUp(size);
     this.#ports.sendBudget.endRead(this.flow);
-    this.#ports.sendBudget.send(this.flow, this.#ports.frame(this.#feed.routed, batches, result));
+    const isBehind = this.selection !== undefined && last.next < Math.max(this.#feed.next, this.startEnd);
+    this.#send(pushes, result, isBehind, Math.max(size, scannedSize));
   }
 
   #onReadFailed(failure: Failure): void {
@@ -577,4 +634,12 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   close(): void {
     if (this.#state !== 'closed') this.#leaveFeed('closed');
   }
+}
+
+function sizeOf(pushes: readonly Batches[]): number {
+  return pushes.reduce((sum, { size }) => sum + size, 0);
+}
+
+function release(pushes: readonly Batches[]): void {
+  for (const { file } of pushes) file?.release();
 }

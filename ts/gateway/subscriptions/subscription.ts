@@ -7,10 +7,12 @@ import type { Deadline } from '../deadlines.js';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import { mapInSteps } from '../operations/map-bounded.js';
 import type { Divergence, Start } from '../operations/start.js';
-import { onPartitions } from '../requests/queue.js';
+import { onPartitions, runningQueue } from '../requests/queue.js';
 import type { Routing } from '../routing.js';
 import type { Flow } from './backpressure.js';
-import type { SubscriberEvent, SubscriptionsPorts } from './ports.js';
+import type { Selection } from './filtered/selection.js';
+import type { Turns } from './filtered/steps.js';
+import type { Push, SubscriberEvent, SubscriptionsPorts } from './ports.js';
 import { Reader, type ReaderOwner } from './reader.js';
 
 interface RequestedPartition {
@@ -30,6 +32,10 @@ export interface SubscribeRequest {
   readonly excluded?: readonly number[];
   /** Defaults to `read_uncommitted`. */
   readonly isolation?: Isolation | undefined;
+  /** If absent, the subscription gets all batches as they are stored. */
+  readonly selection?: Selection | undefined;
+  /** Whether pushes carry the subscription id. A selection implies it. */
+  readonly isTagged?: boolean;
 }
 
 export interface Subscribed {
@@ -40,6 +46,10 @@ export interface Subscribed {
 /** Whether the request covers all partitions of its topic, listed or not. */
 export function coversAllPartitions({ partitions, includesNew }: SubscribeRequest): boolean {
   return partitions.length === 0 || includesNew;
+}
+
+export function isTagged({ isTagged = false, selection }: SubscribeRequest): boolean {
+  return isTagged || selection !== undefined;
 }
 
 /** Returns the listed partitions, followed by all others if the request covers the whole topic. */
@@ -57,6 +67,7 @@ export interface SubscriptionOwner {
   readonly routing: Routing;
   readonly ports: SubscriptionsPorts;
   readonly creditMax: number;
+  push(subscription: Subscription, push: Push): void;
   emit(event: SubscriberEvent): void;
   /** Called when a subscription ends without an unsubscribe request. */
   onSubscriptionClosed(subscription: Subscription): void;
@@ -69,12 +80,16 @@ export class Subscription implements ReaderOwner, Deadline {
   readonly id: number;
   readonly name: string;
   readonly isolation: Isolation;
+  readonly selection: Selection | undefined;
+  readonly isTagged: boolean;
+  readonly turns: Turns | undefined;
   credit: number;
   isStarted = false;
   /** Gives back the memory that its partitions are charged with. */
   release: (() => void) | undefined;
   hasAdvanceCredit = false;
   #isStarved = false;
+  #lastPushedPartition = -1;
   readonly #owner: SubscriptionOwner;
   readonly #includesNew: boolean;
   readonly #excluded: readonly number[] | undefined;
@@ -99,6 +114,9 @@ export class Subscription implements ReaderOwner, Deadline {
     this.id = request.id;
     this.name = topic.name;
     this.isolation = request.isolation ?? 'read_uncommitted';
+    this.selection = request.selection;
+    this.isTagged = isTagged(request);
+    this.turns = runningQueue();
     this.credit = Math.min(request.credit, owner.creditMax);
     this.#owner = owner;
     this.#topicId = topic.topicId;
@@ -210,9 +228,24 @@ export class Subscription implements ReaderOwner, Deadline {
     else this.#scheduleReclaim();
   }
 
+  /** The readers take turns, so that a busy partition cannot use up all credit each time. */
   advance(): void {
     this.#isStarved = false;
-    for (const reader of [...this.#readers]) reader.advance();
+    const first = this.#readers.findIndex(({ partition }) => partition === this.#lastPushedPartition) + 1;
+    for (const reader of [...this.#readers.slice(first), ...this.#readers.slice(0, first)]) reader.advance();
+  }
+
+  flush(): void {
+    mapInSteps(
+      [...this.#readers],
+      (reader) => reader.flush(),
+      () => undefined,
+    );
+  }
+
+  push(push: Push): void {
+    this.#lastPushedPartition = push.routed.route.partition;
+    this.#owner.push(this, push);
   }
 
   /** Closes the subscription. If it has not started yet, its pending subscribe request fails. */

@@ -1,4 +1,5 @@
-import type { Batches, Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
+import type { Failure, Isolation } from '../../model/ports.js';
+import { matchAll, type RecordFilter } from '../../model/record-filter.js';
 import { failed, type Result } from '../../model/result.js';
 import type { Deadlines } from '../deadlines.js';
 import { type FollowerReads, isAtFollower } from '../follower-reads.js';
@@ -8,11 +9,15 @@ import { runningQueue } from '../requests/queue.js';
 import type { RoutedPartition, Routing } from '../routing.js';
 import type { Tails } from '../tails.js';
 import type { Flow, SendBudget } from './backpressure.js';
-import { Feed, type FeedPorts } from './feed.js';
-import type { SubscriberEvent, SubscriptionsPorts } from './ports.js';
+import { Feed, type FeedPorts, type ReaderFeed } from './feed.js';
+import { FilteredFeed } from './filtered/feed.js';
+import { FilteredFeeds, type FilteredFeedsOptions } from './filtered/feeds.js';
+import { filterSize } from './filtered/selection.js';
+import type { Push, SubscriberEvent, SubscriptionsPorts } from './ports.js';
 import { ReadScheduler } from './read-scheduler.js';
 import {
   coversAllPartitions,
+  isTagged,
   partitionsToRead,
   type Subscribed,
   type SubscribeRequest,
@@ -36,9 +41,15 @@ export interface SubscriptionsOptions {
   readonly sendBudget: SendBudget;
   readonly deadlines: Deadlines;
   readonly feeds: FeedPorts;
+  readonly filtered: FilteredFeedsOptions;
+  /** Milliseconds since the Unix epoch. */
+  readonly wallMs: () => number;
   readonly limits: SubscriptionLimits;
   readonly countCaughtUp: (size: number) => void;
 }
+
+/** The memory that a selection adds for each partition. */
+const audienceSize = 256;
 
 /** All subscriptions on this gateway, and the feeds that serve them. */
 export class Subscriptions implements SubscriptionsPorts {
@@ -48,8 +59,9 @@ export class Subscriptions implements SubscriptionsPorts {
   readonly readScheduler: ReadScheduler;
   readonly deadlines: Deadlines;
   readonly limits: SubscriptionLimits;
+  readonly filtered: FilteredFeeds;
   readonly #options: SubscriptionsOptions;
-  readonly #feeds = new Map<string, Feed>();
+  readonly #feeds = new Map<string, ReaderFeed>();
   readonly #byChannel = new Map<number, Feed>();
   readonly #byTopic = new Map<string, Set<Subscription>>();
   #channels = 0;
@@ -63,13 +75,20 @@ export class Subscriptions implements SubscriptionsPorts {
     this.deadlines = options.deadlines;
     this.limits = options.limits;
     this.readScheduler = new ReadScheduler(options.sendBudget, options.limits.readsMax);
+    this.filtered = new FilteredFeeds(options.filtered, {
+      clock: options.leaders.clock,
+      deadlines: options.deadlines,
+      pushSizeMax: options.feeds.frameSizeMax,
+      countPublished: options.feeds.countPublished,
+      release: (feed) => this.release(feed),
+    });
   }
 
   get count(): number {
     return this.#count;
   }
 
-  get feeds(): Iterable<Feed> {
+  get feeds(): Iterable<ReaderFeed> {
     return this.#feeds.values();
   }
 
@@ -86,31 +105,35 @@ export class Subscriptions implements SubscriptionsPorts {
     return this.#options.feeds.frameSizeMax;
   }
 
-  frame(routed: RoutedPartition, batches: Batches, ends: PartitionOffsets): Frame {
-    return this.#options.feeds.frame(routed, batches, ends);
+  frame({ id: subscriptionId, isTagged, selection }: Subscription, { routed, batches, ends, isBehind }: Push): Frame {
+    const tag =
+      selection?.isLatest === true ? { subscriptionId, isBehind, sentAtMs: this.#options.wallMs() } : { subscriptionId };
+    return this.#options.feeds.frame(routed, batches, ends, isTagged ? tag : undefined);
   }
 
   countCaughtUp(size: number): void {
     this.#options.countCaughtUp(size);
   }
 
-  acquire(routed: RoutedPartition, isolation: Isolation): Feed {
-    const key = keyOf(routed, isolation);
+  acquire(routed: RoutedPartition, isolation: Isolation, isFiltered: boolean): ReaderFeed {
+    const key = keyOf(routed, isolation, isFiltered);
     const existing = this.#feeds.get(key);
     if (existing !== undefined) return existing;
     // Channel numbers are never reused, so a publish cannot reach the subscribers of another feed.
-    const feed = new Feed(routed, isolation, ++this.#channels, this.#options.feeds);
+    const feed = isFiltered
+      ? new FilteredFeed(routed, isolation, this.filtered)
+      : new Feed(routed, isolation, ++this.#channels, this.#options.feeds);
     this.#feeds.set(key, feed);
-    this.#byChannel.set(feed.channel, feed);
+    if (feed instanceof Feed) this.#byChannel.set(feed.channel, feed);
     this.#options.tails.follow(routed, feed);
     return feed;
   }
 
-  release(feed: Feed): void {
-    if (feed.membersCount > 0 || feed.isClosed) return;
-    feed.isClosed = true;
-    this.#feeds.delete(keyOf(feed.routed, feed.isolation));
-    this.#byChannel.delete(feed.channel);
+  release(feed: ReaderFeed): void {
+    if (feed.isInUse || feed.isClosed) return;
+    feed.close();
+    this.#feeds.delete(keyOf(feed.routed, feed.isolation, feed instanceof FilteredFeed));
+    if (feed instanceof Feed) this.#byChannel.delete(feed.channel);
     this.#options.tails.unfollow(feed.routed, feed);
   }
 
@@ -136,7 +159,33 @@ export class Subscriptions implements SubscriptionsPorts {
     }
   }
 
-  add(subscription: Subscription): void {
+  /** Starts a subscription, and charges its memory to the client. `onCreated` is called before `done`, unless it is rejected at once. */
+  subscribe(
+    request: SubscribeRequest,
+    owner: SubscriptionOwner,
+    onCreated: (subscription: Subscription) => void,
+    done: (result: Result<Subscribed, Failure>) => void,
+  ): void {
+    const topic = this.leaders.routing.topic(request.topic);
+    if (topic === undefined) {
+      done(failed({ error: 'unknown-topic' }));
+      return;
+    }
+    const partitionsCount = partitionsToRead(request, topic).length;
+    const extraSize = request.selection === undefined ? 0 : filterSize(request.selection.filter) + partitionsCount * audienceSize;
+    const reserved = runningQueue()?.reserveSubscribed(partitionsCount, extraSize);
+    if (reserved?.ok === false) {
+      done(reserved);
+      return;
+    }
+    const subscription = new Subscription(request, topic, owner);
+    subscription.release = reserved?.value;
+    onCreated(subscription);
+    this.#add(subscription);
+    subscription.open(request, topic, done);
+  }
+
+  #add(subscription: Subscription): void {
     const ofTopic = this.#byTopic.get(subscription.name);
     if (ofTopic === undefined) this.#byTopic.set(subscription.name, new Set([subscription]));
     else ofTopic.add(subscription);
@@ -152,8 +201,8 @@ export class Subscriptions implements SubscriptionsPorts {
   }
 }
 
-function keyOf({ topic, route }: RoutedPartition, isolation: Isolation): string {
-  return `${topic.topicId}/${route.shard}/${route.handle}/${isolation}`;
+function keyOf({ topic, route }: RoutedPartition, isolation: Isolation, isFiltered: boolean): string {
+  return `${topic.topicId}/${route.shard}/${route.handle}/${isolation}/${isFiltered}`;
 }
 
 /** Receives the events of a connection's subscriptions. */
@@ -168,7 +217,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   readonly flow: Flow;
   readonly #all: Subscriptions;
   readonly #subscriber: Subscriber;
-  // An array is enough, because there is usually one subscription and never many.
+  // An array is enough, because there is usually one subscription, and an idle connection should be small.
   #subscriptions = none;
 
   constructor(all: Subscriptions, flow: Flow, subscriber: Subscriber) {
@@ -181,12 +230,16 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     return this.#all.leaders.routing;
   }
 
-  get ports(): SubscriptionsPorts {
+  get ports(): Subscriptions {
     return this.#all;
   }
 
   get creditMax(): number {
     return this.#all.limits.creditMax;
+  }
+
+  push(subscription: Subscription, push: Push): void {
+    this.#all.sendBudget.send(this.flow, this.#all.frame(subscription, push));
   }
 
   emit(event: SubscriberEvent): void {
@@ -199,22 +252,12 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
 
   subscribe(request: SubscribeRequest, done: (result: Result<Subscribed, Failure>) => void): void {
     const topic = this.routing.topic(request.topic);
-    if (topic === undefined) {
-      done(failed({ error: 'unknown-topic' }));
-      return;
-    }
-    const partitionsCount = partitionsToRead(request, topic).length;
-    const rejection = this.#validate(request, partitionsCount);
-    const reserved = rejection === undefined ? runningQueue()?.reserveSubscribed(partitionsCount) : failed(rejection);
-    if (reserved?.ok === false) {
-      done(reserved);
-      return;
-    }
-    const subscription = new Subscription(request, topic, this);
-    subscription.release = reserved?.value;
-    this.#subscriptions = [...this.#subscriptions, subscription];
-    this.#all.add(subscription);
-    subscription.open(request, topic, done);
+    const rejection = topic && this.#validate(request, partitionsToRead(request, topic).length);
+    const onCreated = (subscription: Subscription) => {
+      this.#subscriptions = [...this.#subscriptions, subscription];
+    };
+    if (rejection === undefined) this.#all.subscribe(request, this, onCreated, done);
+    else done(failed(rejection));
   }
 
   nameOf(id: number): string | undefined {
@@ -231,12 +274,12 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   }
 
   /**
-   * Ends each subscription for whose topic `denialOf` returns an error. Leaving a feed recalls it from native code, so no later
+   * Ends each subscription for which `denialOf` returns an error. Leaving a feed recalls it from native code, so no later
    * batch reaches this connection.
    */
-  revoke(denialOf: (topic: string) => Failure | undefined): void {
+  revoke(denialOf: (topic: string, filter: RecordFilter) => Failure | undefined): void {
     for (const subscription of this.#subscriptions) {
-      const denial = denialOf(subscription.name);
+      const denial = denialOf(subscription.name, subscription.selection?.filter ?? matchAll);
       if (denial !== undefined) subscription.fail(denial);
     }
   }
@@ -244,6 +287,10 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   /** Credit for a subscription that has already ended is ignored. */
   addCredit(id: number, size: number): void {
     this.#find(id)?.addCredit(size);
+  }
+
+  flush(id: number): void {
+    this.#find(id)?.flush();
   }
 
   /** Called when the socket becomes writable again. */
@@ -279,14 +326,19 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     if (partitionCount + partitions > partitionsMax || (request.excluded?.length ?? 0) > partitionsMax) {
       return { error: 'limit-exceeded', message: `a connection may subscribe to at most ${partitionsMax} partitions in total` };
     }
+    if (isTagged(request)) return undefined;
     const wanted = new Set(request.partitions.map(({ partition }) => partition));
     const overlaps = subscriptions.some(
       (each) =>
+        !each.isTagged &&
         each.name === request.topic &&
         (coversAllPartitions(request) || each.partitions.some(({ partition }) => wanted.has(partition))),
     );
     return overlaps
-      ? { error: 'invalid-request', message: 'this connection is already subscribed to one of the requested partitions' }
+      ? {
+          error: 'invalid-request',
+          message: 'this connection is already subscribed to one of the requested partitions; set tag_pushes',
+        }
       : undefined;
   }
 }

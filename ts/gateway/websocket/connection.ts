@@ -1,7 +1,6 @@
 import { isIsolated } from '../../model/cluster-status.js';
 import type { ClientTransport } from '../../model/listeners.js';
 import type { Batches, DebugLog, Failure } from '../../model/ports.js';
-import { actions } from '../../model/security/actions.js';
 import { anonymous, type Principal } from '../../model/security/principal.js';
 import type { ClientMessage, FetchResponse, Hello, ServerMessage } from '../../wire/proto/generated/messages.js';
 import {
@@ -41,6 +40,8 @@ import { dispatchRequest } from './messages/table.js';
 import type { Flushable, ResponseBatcher } from './response-batcher.js';
 import { closeCodeOf, type Incoming, protocolVersion, Session, type Verdict } from './session.js';
 import { MessageThrottle } from './throttle.js';
+
+const supportedFeatures = ['filters'];
 
 type Request = ClientMessage & { readonly body: RequestName };
 
@@ -264,19 +265,23 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     return new Access(this.operations, { principal, protocol: 'websocket', request, clientId: this.client });
   }
 
-  #logIn(requestId: number, { client, credentials }: Hello): void {
+  #logIn(requestId: number, { client, credentials, features }: Hello): void {
     this.client = clientName(client);
+    const shared = supportedFeatures.filter((feature) => features.includes(feature));
     this.identity.logIn(credentials, (failure) => {
       this.#applyVerdict(this.#session.onLogin(failure ?? this.#applyQuotas(false)));
       if (!this.#session.isOpen || this.flow.isClosed) return;
       this.#socket.onLogin?.();
-      this.#welcome(requestId);
+      this.#welcome(requestId, shared);
       this.#reportSlowPathState();
     });
   }
 
   onAclsChanged(): void {
-    this.subscriptions.revoke((topic) => this.#accessFor('subscribe').check(actions.consume(topic)));
+    this.subscriptions.revoke((topic, filter) => {
+      const allowed = this.#accessFor('subscribe').checkFiltered(topic, filter);
+      return allowed.ok ? undefined : allowed.error;
+    });
     this.#members?.revoke((join) => this.#accessFor('joinGroup').checkAll(toJoinGroup(join)));
     this.#queues?.revoke((join) => this.#accessFor('joinQueue').checkAll(toJoinQueue(join)));
   }
@@ -286,13 +291,13 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.#applyVerdict(this.#session.onAborted(failure));
   }
 
-  #welcome(requestId: number): void {
+  #welcome(requestId: number, features: readonly string[]): void {
     const { operations, server, log } = this.#ports;
     log.debug({ client: this.client }, 'WebSocket client sent hello');
     const { view } = operations.routing;
     const { limits } = operations;
     const node = { clusterId: view.clusterId, nodeId: view.nodeId, isIsolated: isIsolated(view) };
-    const welcome = { version: protocolVersion, server, ...node, limits, identity: this.identity.description };
+    const welcome = { version: protocolVersion, server, ...node, features, limits, identity: this.identity.description };
     this.#send({ requestId, welcome: { ...welcome, nowMs: operations.clock.wallMs() } });
   }
 

@@ -253,6 +253,7 @@ const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
   'authentication-failed': AuthenticationError,
   'session-ended': AuthenticationError,
   'too-many-logins': AuthenticationError,
+  'unknown-key': InvalidArgumentError,
   'unknown-mirror': InvalidArgumentError,
   'unknown-user': InvalidArgumentError,
   'user-exists': InvalidArgumentError,

@@ -1,5 +1,5 @@
 import { isOffset } from '../../model/offset.js';
-import type { BatchHeader } from './header.js';
+import { type BatchHeader, noTimestamp } from './header.js';
 import { type Cursor, takeVarint, takeVarlong } from './varint.js';
 
 /**
@@ -19,6 +19,9 @@ export class RecordScan {
   readonly bytes: Uint8Array;
   offset = -1;
   timestamp = -1;
+  /** The record's body is everything after its offset delta. */
+  bodyFrom = 0;
+  recordEnd = 0;
   keyFrom = 0;
   /** `absent` if the key is null. */
   keyEnd = absent;
@@ -38,8 +41,14 @@ export class RecordScan {
   readonly #appendTime: number | undefined;
   #remaining: number;
   #lastDelta = -1;
+  readonly #isValidated: boolean;
 
-  constructor(header: BatchHeader, records: Uint8Array) {
+  /**
+   * The node reads its own batches as `validated`, so that no record that passed produce validation can stop or stall it. It then
+   * does not walk the headers, and a timestamp that is more than 2^52 ms from the epoch counts as none.
+   */
+  constructor(header: BatchHeader, records: Uint8Array, origin?: 'validated') {
+    this.#isValidated = origin === 'validated';
     this.bytes = records;
     this.#cursor = { bytes: records, position: 0, end: records.length };
     this.#end = records.length;
@@ -77,6 +86,7 @@ export class RecordScan {
     if (size < 0) return 'negative-size';
     if (size > cursor.end - cursor.position || size < 1) return 'truncated';
     cursor.end = cursor.position + size;
+    this.recordEnd = cursor.end;
     // Skip the record's attributes byte, which is unused.
     cursor.position++;
     const problem = this.#takeBody(cursor);
@@ -84,15 +94,17 @@ export class RecordScan {
   }
 
   #takeBody(body: Cursor): RecordProblem | undefined {
-    const timestampDelta = takeVarlong(body);
+    const timestampDelta = takeVarlong(body) ?? (this.#isValidated ? skipVarlong(body) : undefined);
     const offsetDelta = takeVarint(body);
+    this.bodyFrom = body.position;
     if (timestampDelta === undefined || offsetDelta === undefined) return 'truncated';
     const problem = this.#takeKey(body) ?? this.#takeValue(body) ?? this.#skipHeaders(body);
     if (problem !== undefined) return problem;
     const offset = this.#baseOffset + offsetDelta;
     if (offsetDelta <= this.#lastDelta || offsetDelta > this.#lastOffsetDelta || !isOffset(offset)) return 'offset-delta';
     this.#lastDelta = offsetDelta;
-    const timestamp = this.#appendTime ?? this.#firstTimestamp + timestampDelta;
+    const stored = this.#appendTime ?? this.#firstTimestamp + timestampDelta;
+    const timestamp = this.#isValidated && !(Math.abs(stored) < 2 ** 52) ? noTimestamp : stored;
     if (!Number.isSafeInteger(timestamp)) return 'timestamp';
     this.offset = offset;
     this.timestamp = timestamp;
@@ -119,12 +131,19 @@ export class RecordScan {
     if (count < 0) return 'negative-size';
     this.headersFrom = body.position;
     this.headersCount = count;
-    for (let index = 0; index < count; index++) {
+    if (this.#isValidated) body.position = body.end;
+    for (let index = 0; index < count && !this.#isValidated; index++) {
       const problem = skipNullable(body) ?? (skippedEnd === absent ? 'negative-size' : undefined) ?? skipNullable(body);
       if (problem !== undefined) return problem;
     }
     return undefined;
   }
+}
+
+/** Skips a varlong that is too large for a number. */
+function skipVarlong(cursor: Cursor): number {
+  while (cursor.position < cursor.end && (cursor.bytes[cursor.position++] as number) >= 0x80);
+  return Number.NaN;
 }
 
 // The range of the last skipped field. These are module variables because returning a pair would allocate an object per field.

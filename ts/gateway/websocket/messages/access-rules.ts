@@ -50,11 +50,12 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   importBatches: ({ topic }) => [actions.alterCluster, actions.produce(topic)],
   listOpenTransactions: ({ topic }) => [actions.describeProducers(topic)],
 
-  subscribe: ({ topic }) => [actions.consume(topic)],
+  // This and `getRecord` are authorized together with their keys. See `Access.checkFiltered`.
+  subscribe: 'per-resource',
   unsubscribe: 'own-state',
   credit: 'own-state',
   fetch: ({ topic }) => [actions.consume(topic)],
-  getRecord: ({ topic }) => [actions.consume(topic)],
+  getRecord: 'per-resource',
   listOffsets: ({ topic }) => [actions.describeTopic(topic)],
   deleteRecords: ({ topic }) => [actions.deleteRecords(topic)],
 

@@ -5,6 +5,7 @@ import { actions } from '../../../model/security/actions.js';
 import type { FetchRequest, FetchResponse } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import { type Fetched, fetchPartition } from '../../operations/partition-fetch.js';
+import { lookUpKey } from '../../subscriptions/lookup.js';
 import type { MessageHandler } from './handler.js';
 import { isolationOf } from './starts.js';
 
@@ -65,5 +66,15 @@ function replyTo(
   return { ...reply, recreated: { newTopicId: topicId, offset: divergence.offset } };
 }
 
-export const getRecord: MessageHandler<'getRecord'> = (context, requestId) =>
-  context.fail(requestId, { error: 'invalid-request', message: 'this node cannot look up keys' });
+export const getRecord: MessageHandler<'getRecord'> = (context, requestId, { topic, key }, access) => {
+  const { ports, flow } = context.subscriptions;
+  lookUpKey(ports, { topic, key, access, flow }, (result) => {
+    if (!result.ok) context.fail(requestId, result.error);
+    else if (context.canSend(result.value?.batch.length ?? 0)) context.respond(requestId, { getRecord: result.value ?? {} });
+    else
+      context.fail(requestId, {
+        error: 'overloaded',
+        message: 'too much unread data is buffered; read earlier responses and retry',
+      });
+  });
+};

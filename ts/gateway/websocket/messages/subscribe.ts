@@ -1,14 +1,18 @@
 import { topicIdBytes } from '../../../model/ids.js';
 import type { Failure } from '../../../model/ports.js';
-import { ok, type Result } from '../../../model/result.js';
+import { parseFilter } from '../../../model/record-filter.js';
+import { failed, ok, type Result } from '../../../model/result.js';
 import type { SubscribeResponse, SubscribeRequest as WireRequest } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
+import type { Access } from '../../authorization/access.js';
+import { type Selection, selectionOf } from '../../subscriptions/filtered/selection.js';
 import type { Subscribed, SubscribeRequest } from '../../subscriptions/subscription.js';
 import type { MessageHandler } from './handler.js';
 import { isolationOf, startOf } from './starts.js';
 
-export const subscribe: MessageHandler<'subscribe'> = (context, requestId, body) => {
-  const request = requestOf(body);
+export const subscribe: MessageHandler<'subscribe'> = (context, requestId, body, access) => {
+  const selection = authorizedSelection(body, access);
+  const request = selection.ok ? requestOf(body, selection.value) : selection;
   if (!request.ok) return context.fail(requestId, request.error);
   context.subscriptions.subscribe(request.value, (result) => {
     if (result.ok) context.respondImmediately(requestId, { subscribe: wireReply(body.subscriptionId, result.value) });
@@ -16,7 +20,16 @@ export const subscribe: MessageHandler<'subscribe'> = (context, requestId, body)
   });
 };
 
-function requestOf(body: WireRequest): Result<SubscribeRequest, Failure> {
+function authorizedSelection(body: WireRequest, access: Access): Result<Selection | undefined, Failure> {
+  const requested = parseFilter({ keys: body.filter?.keys ?? undefined, headers: body.filter?.headers ?? [] });
+  const filter = requested.ok ? access.checkFiltered(body.topic, requested.value) : requested;
+  if (!filter.ok) return filter;
+  if (body.latestValues && isolationOf(body.isolation) !== 'read_committed')
+    return failed({ error: 'invalid-request', message: 'latest values need the isolation level read_committed' });
+  return selectionOf(filter.value, body.latestValues?.intervalMs);
+}
+
+function requestOf(body: WireRequest, selection: Selection | undefined): Result<SubscribeRequest, Failure> {
   const start = startOf(body.start);
   if (!start.ok) return start;
   const partitions: { partition: number; start: SubscribeRequest['start'] | undefined }[] = [];
@@ -34,6 +47,8 @@ function requestOf(body: WireRequest): Result<SubscribeRequest, Failure> {
     includesNew: body.includeNewPartitions,
     excluded: body.excludedPartitions,
     isolation: isolationOf(body.isolation),
+    selection,
+    isTagged: body.tagPushes,
   });
 }
 

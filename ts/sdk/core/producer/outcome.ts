@@ -100,6 +100,7 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'authentication-failed': 'not-stored',
   'session-ended': 'not-stored',
   'too-many-logins': 'not-stored',
+  'unknown-key': 'not-stored',
   'unknown-mirror': 'not-stored',
   'unknown-user': 'not-stored',
   'user-exists': 'not-stored',

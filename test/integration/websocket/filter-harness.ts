@@ -1,0 +1,313 @@
+import { expect } from 'vitest';
+import { Deadlines } from '../../../ts/gateway/deadlines.js';
+import type { Frame } from '../../../ts/gateway/frame.js';
+import type { Start } from '../../../ts/gateway/operations/start.js';
+import { Routing } from '../../../ts/gateway/routing.js';
+import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
+import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
+import { selectionOf } from '../../../ts/gateway/subscriptions/filtered/selection.js';
+import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
+import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js';
+import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
+import { Tails } from '../../../ts/gateway/tails.js';
+import type { Isolation, ShardPort } from '../../../ts/model/ports.js';
+import { parseFilter } from '../../../ts/model/record-filter.js';
+import type { Result } from '../../../ts/model/result.js';
+import { concatBytes } from '../../../ts/wire/concat.js';
+import { decodeServerMessage } from '../../../ts/wire/proto/messages.js';
+import { filterOptions } from '../../support/gateway/filter-options.js';
+import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
+import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
+import { MemoryShard } from '../../support/gateway/memory-shard.js';
+import { recordsIn, storeMarker, storeValues } from '../../support/gateway/transactional-batches.js';
+
+// Filtered and latest-value subscriptions on one in-memory partition, checked against a list of everything that was written.
+
+export interface Written {
+  readonly key: string | null;
+  readonly isTombstone?: boolean;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly size?: number;
+}
+
+export interface Wanted {
+  readonly keys?: { readonly keys: readonly string[]; readonly prefixes: readonly string[] } | undefined;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** Set for latest values. */
+  readonly intervalMs?: number | undefined;
+  readonly isolation?: Isolation;
+  readonly start?: Start;
+  readonly credit?: number;
+}
+
+interface ModelRecord extends Written {
+  readonly offset: number;
+  outcome: 'open' | 'committed' | 'aborted';
+  isRemoved: boolean;
+}
+
+function unwrap<T>(result: Result<T, unknown>): T {
+  if (!result.ok) throw new Error(JSON.stringify(result.error));
+  return result.value;
+}
+
+const stateOf = (records: readonly ModelRecord[]) => {
+  const latest = new Map(records.map((record) => [record.key, record]));
+  return new Map([...latest].flatMap(([key, { offset, isTombstone }]) => (isTombstone ? [] : [[key, offset] as const])));
+};
+
+export class Subscriber implements SocketWriter {
+  readonly canSendFile = false;
+  readonly subscriptions: ConnectionSubscriptions;
+  readonly received: ModelRecord[] = [];
+  readonly events: SubscriberEvent['detail'][] = [];
+  readonly #harness: FilterHarness;
+  readonly #wanted: Wanted;
+  #start = 0;
+  position = 0;
+  pushesCount = 0;
+  credit: number;
+  /** Set if compaction removed a tombstone while this subscriber was running, which it then need not get. */
+  mayMissDeletions = false;
+
+  constructor(harness: FilterHarness, wanted: Wanted) {
+    const {
+      keys,
+      headers = {},
+      intervalMs,
+      isolation = 'read_committed',
+      start = { at: 'beginning' },
+      credit = 1 << 30,
+    } = wanted;
+    this.#harness = harness;
+    this.#wanted = wanted;
+    this.credit = credit;
+    const flow = new Flow(this, { onWritable: () => undefined, onStalled: () => undefined });
+    harness.sendBudget.open(flow);
+    this.subscriptions = new ConnectionSubscriptions(harness.subscriptions, flow, {
+      onEvent: ({ detail }) => this.events.push(detail),
+    });
+    const filter = unwrap(parseFilter({ keys, headers: Object.entries(headers).map(([name, value]) => ({ name, value })) }));
+    const selection = unwrap(selectionOf(filter, intervalMs));
+    const request = {
+      id: 7,
+      topic: 't',
+      partitions: [],
+      start,
+      credit,
+      includesNew: false,
+      isolation,
+      selection,
+      isTagged: true,
+    };
+    this.subscriptions.subscribe(request, (result) => {
+      this.#start = result.ok ? (result.value.partitions[0]?.offset ?? 0) : 0;
+      this.position = this.#start;
+    });
+  }
+
+  get state(): ReadonlyMap<string | null, number> {
+    return stateOf(this.received);
+  }
+
+  addCredit(size: number): void {
+    this.credit += size;
+    this.subscriptions.addCredit(7, size);
+  }
+
+  send({ parts }: Frame): void {
+    const message = unwrap(decodeServerMessage(concatBytes(parts)));
+    if (message.body !== 'push') throw new Error('not a push');
+    const { subscriptionId, batches, nextOffset, isBehind } = message.push;
+    const isSelected = this.#wanted.keys !== undefined || this.#wanted.intervalMs !== undefined;
+    expect(subscriptionId).toBe(7);
+    expect(nextOffset).toBeGreaterThan(this.position);
+    if (this.#wanted.intervalMs === undefined) expect(this.credit).toBeGreaterThan(0);
+    for (const { offset, value } of recordsIn(batches)) {
+      const record = this.#harness.records.get(offset) as ModelRecord;
+      if (isSelected) expect(offset).toBeGreaterThanOrEqual(this.position);
+      expect(this.#matches(record), `record ${offset} must not be sent`).toBe(true);
+      expect(value.trimEnd()).toBe(record.isTombstone ? '' : String(offset));
+      if (offset >= this.position) this.received.push(record);
+    }
+    [this.position, this.pushesCount, this.credit] = [nextOffset, this.pushesCount + 1, this.credit - batches.length];
+    if (this.#wanted.intervalMs !== undefined && !isBehind && !this.#harness.isCompacted) this.#expectState();
+  }
+
+  #matches({ key, headers = {}, outcome }: ModelRecord): boolean {
+    const { keys, isolation } = this.#wanted;
+    const hasKey =
+      keys === undefined || (key !== null && (keys.keys.includes(key) || keys.prefixes.some((each) => key.startsWith(each))));
+    const hasHeaders = Object.entries(this.#wanted.headers ?? {}).every(([name, value]) => headers[name] === value);
+    return hasKey && hasHeaders && (outcome === 'committed' || isolation === 'read_uncommitted');
+  }
+
+  get #due(): readonly ModelRecord[] {
+    const all = [...this.#harness.records.values()];
+    return all.filter((record) => record.offset >= this.#start && record.offset < this.position && this.#matches(record));
+  }
+
+  #expectState(): void {
+    if (!this.mayMissDeletions) expect(this.state).toEqual(stateOf(this.#due));
+  }
+
+  /** Call when nothing is pending. */
+  expectComplete(): void {
+    const { end, lastStable } = this.#harness.partition;
+    expect(this.events).toEqual([]);
+    expect(this.position).toBe(this.#wanted.isolation === 'read_uncommitted' ? end : lastStable);
+    const kept = (records: readonly ModelRecord[]) => records.filter(({ isRemoved }) => !isRemoved).map(({ offset }) => offset);
+    if (this.#wanted.intervalMs === undefined) expect(kept(this.received)).toEqual(kept(this.#due));
+    else this.#expectState();
+  }
+
+  bufferedSize = () => 0;
+  follow = () => expect.unreachable('a tagged subscription follows no channel');
+  unfollow = this.follow;
+  terminate = () => expect.unreachable('terminated');
+}
+
+export interface HarnessOptions {
+  readonly latestValuesSizeMax?: number;
+  /** The shard returns at most this many bytes, or one batch. */
+  readonly readSizeMax?: number;
+  readonly pushSizeMax?: number;
+  /** Whether work pauses wherever it may. It goes on with `takeTurn`. */
+  readonly alwaysYields?: boolean;
+}
+
+export class FilterHarness {
+  readonly shard = new MemoryShard();
+  readonly clock = new ManualClock();
+  readonly sendBudget: SendBudget;
+  readonly subscriptions: Subscriptions;
+  readonly subscribers: Subscriber[] = [];
+  readonly records = new Map<number, ModelRecord>();
+  readonly #open = new Map<number, readonly ModelRecord[]>();
+  readonly #paused: (() => void)[] = [];
+  readonly #handle: number;
+  isCompacted = false;
+  scannedSize = 0;
+  /** Batches encoded for live readers. Those with the same selection share one. */
+  encodedCount = 0;
+
+  constructor({
+    latestValuesSizeMax = 1 << 24,
+    readSizeMax = 1 << 20,
+    pushSizeMax = 1 << 20,
+    alwaysYields = false,
+  }: HarnessOptions = {}) {
+    const { clock, shard } = this;
+    const [cluster, deadlines] = [new MemoryCluster(), new Deadlines(clock)];
+    cluster.add('t', 1);
+    this.#handle = cluster.topics.get('t')?.partitions[0]?.handle ?? -1;
+    const read = shard.read.bind(shard);
+    shard.read = (...[handle, offset, sizeMax, ...rest]: Parameters<ShardPort['read']>) =>
+      read(handle, offset, Math.min(sizeMax, readSizeMax), ...rest);
+    const leaders = localLeaders(
+      new Routing(cluster, [new ShardCalls(shard, { sizeMax: 1 << 20, countMax: 10_000 })]),
+      deadlines,
+      clock,
+    );
+    this.sendBudget = new SendBudget(
+      { sizeMax: 1 << 26, roundSizeMax: 1 << 16, stallMsMin: 1000, unreadSizeMax: 1000 },
+      clock,
+      deadlines,
+    );
+    const turns = {
+      run: (work: () => unknown) => void work(),
+      mustYield: alwaysYields,
+      continueLater: (work: () => void) => void this.#paused.push(work),
+    };
+    const framer = new Framer(() => undefined);
+    this.subscriptions = new Subscriptions({
+      ...filterOptions({ turns, latestValuesSizeMax, countScanned: (size) => (this.scannedSize += size) }),
+      ...{ leaders, deadlines, tails: new Tails(), sendBudget: this.sendBudget },
+      followerReads: quietFollowerReads(leaders.routing),
+      limits: { subscriptionsMax: 1, partitionsMax: 1, creditMax: 2 ** 40, readsMax: 3 },
+      countCaughtUp: () => undefined,
+      feeds: {
+        frameSizeMax: pushSizeMax,
+        directMax: 1,
+        countPublished: () => (this.encodedCount += 1),
+        frame: (...push) => framer.push(...push),
+        publish: () => expect.unreachable('a tagged push is never published'),
+      },
+    });
+  }
+
+  get partition() {
+    return this.shard.partition(this.#handle);
+  }
+
+  subscribe(wanted: Wanted): Subscriber {
+    const subscriber = new Subscriber(this, wanted);
+    this.subscribers.push(subscriber);
+    return subscriber;
+  }
+
+  /** Stores one batch. The value of each record is its offset. */
+  write(written: readonly Written[], producerId?: number): void {
+    const outcome = producerId === undefined ? 'committed' : 'open';
+    const records = written.map(
+      (each, index): ModelRecord => ({ ...each, offset: this.partition.end + index, outcome, isRemoved: false }),
+    );
+    for (const record of records) this.records.set(record.offset, record);
+    if (producerId !== undefined) this.#open.set(producerId, [...(this.#open.get(producerId) ?? []), ...records]);
+    const encoded = records.map(({ key, isTombstone, headers = {}, offset, size = 0 }) => ({
+      key: key === null ? null : Buffer.from(key),
+      value: isTombstone ? null : Buffer.from(String(offset).padEnd(size)),
+      headers: Object.entries(headers).map(([name, value]) => ({ name: Buffer.from(name), value: Buffer.from(value) })),
+    }));
+    storeValues(this.shard, this.#handle, encoded, producerId === undefined ? undefined : { producerId });
+  }
+
+  end(producerId: number, isCommit: boolean): void {
+    for (const record of this.#open.get(producerId) ?? []) record.outcome = isCommit ? 'committed' : 'aborted';
+    this.#open.delete(producerId);
+    storeMarker(this.shard, this.#handle, producerId, isCommit);
+  }
+
+  /** Removes every batch, apart from the last stable one, that has only replaced records and tombstones without older records. */
+  compact(): void {
+    const { partition } = this;
+    const stable = [...this.records.values()].filter(
+      ({ offset, outcome }) => offset < partition.lastStable && outcome === 'committed',
+    );
+    const hasOther = ({ key, offset }: ModelRecord, side: number) =>
+      stable.some((other) => other.key === key && !other.isRemoved && Math.sign(other.offset - offset) === side);
+    partition.batches = partition.batches.filter(({ base, next, transaction }) => {
+      const records = stable.filter(({ offset }) => offset >= base && offset < next);
+      const isObsolete = (record: ModelRecord) => hasOther(record, 1) || (record.isTombstone === true && !hasOther(record, -1));
+      if (transaction !== undefined || next >= partition.lastStable || !records.every(isObsolete)) return true;
+      const losesTombstone = records.some((record) => !hasOther(record, 1));
+      for (const record of records) record.isRemoved = true;
+      for (const subscriber of this.subscribers) subscriber.mayMissDeletions ||= losesTombstone;
+      this.isCompacted = true;
+      // A shard's tail has the batches as they were appended.
+      partition.tailHasBatches &&= next <= partition.notifiedEnd;
+      return false;
+    });
+  }
+
+  takeTurn(): void {
+    this.#paused.shift()?.();
+  }
+
+  /** Runs everything that is pending, without letting time pass. */
+  async settle(): Promise<void> {
+    for (let [idleCount, count] = [0, 0]; idleCount < 3; count++) {
+      if (count > 100_000) throw new Error('the work never ends');
+      idleCount = this.shard.pending.length + this.#paused.length === 0 ? idleCount + 1 : 0;
+      this.shard.runOne(0);
+      this.takeTurn();
+      await undefined;
+    }
+  }
+
+  async passTime(ms: number): Promise<void> {
+    await this.settle();
+    this.clock.advance(ms);
+    await this.settle();
+  }
+}

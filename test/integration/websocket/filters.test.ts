@@ -1,0 +1,166 @@
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { FilterHarness, type Wanted, type Written } from './filter-harness.js';
+
+const aKey = fc.constantFrom('a', 'a1', 'a12', 'b', 'b1', 'é', '');
+const someHeaders = fc.dictionary(fc.constantFrom('h', 'hx'), fc.constantFrom('', 'x'), { noNullPrototype: true });
+const aRecord = fc.record({
+  key: fc.option(aKey, { freq: 10 }),
+  isTombstone: fc.integer({ min: 0, max: 3 }).map((number) => number === 0),
+  headers: someHeaders,
+});
+const common = {
+  keys: fc.option(fc.record({ keys: fc.array(aKey, { maxLength: 3 }), prefixes: fc.array(aKey, { maxLength: 1 }) }), {
+    nil: undefined,
+  }),
+  start: fc.constantFrom({ at: 'beginning' as const }, { at: 'beginning' as const }, { at: 'end' as const }),
+  credit: fc.constantFrom(0, 1, 200, 1 << 20),
+};
+const aWanted: fc.Arbitrary<Wanted> = fc.oneof(
+  fc.record({ ...common, headers: someHeaders, isolation: fc.constantFrom('read_committed', 'read_uncommitted') }),
+  fc.record({ ...common, intervalMs: fc.constantFrom(0, 100) }),
+);
+const aProducer = fc.integer({ min: 1, max: 2 });
+const weighted = <T>(weight: number, arbitrary: fc.Arbitrary<T>) => ({ weight, arbitrary });
+const aStep = fc.oneof(
+  weighted(
+    6,
+    fc.record({
+      write: fc.array(aRecord, { minLength: 1, maxLength: 3 }),
+      producerId: fc.option(aProducer, { freq: 2, nil: undefined }),
+    }),
+  ),
+  weighted(1, fc.record({ burst: fc.array(aRecord, { minLength: 1, maxLength: 4 }) })),
+  weighted(3, fc.record({ end: aProducer, isCommit: fc.boolean() })),
+  weighted(3, fc.record({ subscribe: aWanted })),
+  weighted(3, fc.record({ credit: fc.constantFrom(1, 100, 2000), of: fc.nat() })),
+  weighted(1, fc.record({ flush: fc.nat() })),
+  weighted(1, fc.record({ close: fc.nat() })),
+  weighted(12, fc.record({ respond: fc.nat() })),
+  weighted(2, fc.record({ passMs: fc.constantFrom(50, 1000) })),
+  weighted(
+    8,
+    fc.constantFrom('turn', 'turn', 'turn', 'turn', 'settle', 'compact').map((action) => ({ action })),
+  ),
+);
+const someOptions = fc.record({
+  latestValuesSizeMax: fc.constantFrom(1, 700, 1 << 20, 1 << 20),
+  readSizeMax: fc.constantFrom(1, 300, 1 << 20),
+  pushSizeMax: fc.constantFrom(60, 1 << 20),
+  alwaysYields: fc.boolean(),
+});
+
+type Step = typeof aStep extends fc.Arbitrary<infer T> ? T : never;
+
+async function take(harness: FilterHarness, step: Step): Promise<void> {
+  const { subscribers } = harness;
+  const pick = (index: number) => subscribers[index % subscribers.length];
+  if ('write' in step) harness.write(step.write, step.producerId);
+  // So many records that a scan pauses inside the batch.
+  else if ('burst' in step) harness.write(Array.from({ length: 35 }, () => step.burst).flat());
+  else if ('end' in step) harness.end(step.end, step.isCommit);
+  else if ('subscribe' in step) harness.subscribe(step.subscribe);
+  else if ('credit' in step) pick(step.of)?.addCredit(step.credit);
+  else if ('flush' in step) pick(step.flush)?.subscriptions.flush(7);
+  else if ('close' in step) subscribers.splice(step.close % subscribers.length, 1)[0]?.subscriptions.close();
+  else if ('respond' in step) harness.shard.runOne(step.respond);
+  else if ('passMs' in step) harness.clock.advance(step.passMs);
+  else if (step.action === 'turn') harness.takeTurn();
+  else if (step.action === 'compact') harness.compact();
+  else await harness.settle();
+}
+
+test('in any order of writes, transactions, compaction, credit and pauses, subscribers get what the model selects', async () => {
+  const property = fc.asyncProperty(someOptions, fc.array(aStep, { minLength: 20, maxLength: 90 }), async (options, steps) => {
+    const harness = new FilterHarness(options);
+    for (const step of steps) await take(harness, step);
+    await harness.settle();
+    harness.subscribe({ intervalMs: 0 });
+    for (const subscriber of harness.subscribers) subscriber.addCredit(1 << 24);
+    await harness.passTime(1100);
+    await harness.passTime(1100);
+    for (const subscriber of harness.subscribers) subscriber.expectComplete();
+    expect(harness.subscriptions.filtered.budget.size).toBeLessThanOrEqual(options.latestValuesSizeMax);
+
+    for (const subscriber of harness.subscribers) subscriber.subscriptions.close();
+    await harness.passTime(6 * 60_000);
+    await harness.passTime(2000);
+    expect([...harness.subscriptions.feeds]).toEqual([]);
+    expect(harness.subscriptions.filtered.budget.size).toBe(0);
+  });
+  await fc.assert(property, { numRuns: Number(process.env['MILLRACE_SEEDS'] ?? 150) });
+});
+
+const updates = (count: number, keysCount: number, size = 0): readonly Written[] =>
+  Array.from({ length: count }, (_, index) => ({ key: `k${index % keysCount}`, size }));
+
+test('a new table gets one record for each key, and the log is scanned only for the first table', async () => {
+  const harness = new FilterHarness({ readSizeMax: 20_000 });
+  for (let count = 0; count < 50; count++) harness.write(updates(200, 20));
+  const first = harness.subscribe({ intervalMs: 0 });
+  await harness.settle();
+  first.subscriptions.close();
+  const { scannedSize } = harness;
+  const second = harness.subscribe({ intervalMs: 0 });
+  await harness.settle();
+  expect([first.received.length, second.received.length, harness.scannedSize]).toEqual([20, 20, scannedSize]);
+  second.expectComplete();
+});
+
+test('a table of recently written keys does not wait for the rest of the log', async () => {
+  const harness = new FilterHarness({ readSizeMax: 5000 });
+  for (let count = 0; count < 50; count++) harness.write(updates(200, 20));
+  const table = harness.subscribe({ intervalMs: 0, keys: { keys: ['k3'], prefixes: [] } });
+  await harness.settle();
+  table.expectComplete();
+  expect(harness.scannedSize).toBeLessThan(10_000);
+});
+
+test('tables with the same filter and interval share one batch in each interval, with one record for each key', async () => {
+  const harness = new FilterHarness();
+  const tables = [1, 2, 3].map(() => harness.subscribe({ intervalMs: 100, keys: { keys: ['k1', 'k2'], prefixes: [] } }));
+  await harness.settle();
+  for (let count = 0; count < 5; count++) {
+    harness.write(updates(500, 10));
+    await harness.passTime(10);
+  }
+  await harness.passTime(100);
+  expect(tables.map(({ received }) => received.length)).toEqual([2, 2, 2]);
+  expect(harness.encodedCount).toBe(1);
+});
+
+test('a subscriber that never has enough credit still gets the busiest key in every pass', async () => {
+  const harness = new FilterHarness();
+  const table = harness.subscribe({ intervalMs: 0, credit: 0 });
+  for (let pass = 1; pass <= 5; pass++) {
+    harness.write([...updates(50, 50, 100), { key: 'busy' }]);
+    await harness.settle();
+    table.addCredit(1 - table.credit);
+    await harness.settle();
+    expect(table.received.filter(({ key }) => key === 'busy')).toHaveLength(pass);
+  }
+});
+
+test('a new table does not get deleted records that are still in memory', async () => {
+  const harness = new FilterHarness();
+  harness.subscribe({ intervalMs: 0 });
+  await harness.settle();
+  harness.write([{ key: 'old' }, { key: 'new' }]);
+  await harness.settle();
+  harness.partition.logStart = 1;
+  const table = harness.subscribe({ intervalMs: 0 });
+  await harness.settle();
+  expect([...table.state.keys()]).toEqual(['new']);
+});
+
+test('a damaged batch is reported to the subscribers and is not sent with a new CRC', async () => {
+  const harness = new FilterHarness();
+  const subscriber = harness.subscribe({ keys: { keys: ['k'], prefixes: [] } });
+  await harness.settle();
+  harness.write([{ key: 'k', size: 20 }]);
+  const { bytes } = harness.partition.batches[0] as { readonly bytes: Uint8Array };
+  bytes[bytes.length - 5] = 0x21;
+  await harness.settle();
+  expect(subscriber.received).toEqual([]);
+  expect(subscriber.events).toMatchObject([{ kind: 'failed', failure: { error: 'corrupt-log' } }]);
+});

@@ -1,0 +1,133 @@
+import type { Offset } from '../../../model/offset.js';
+import type { Batches } from '../../../model/ports.js';
+import type { SparseRecord } from '../../../wire/records/sparse.js';
+import type { Deadline } from '../../deadlines.js';
+import type { FeedMember } from '../feed.js';
+import type { FilteredFeeds } from './feeds.js';
+import type { Entry } from './latest-values.js';
+import { SelectedRecords, type Selection } from './selection.js';
+
+/** What an audience needs from its feed. */
+export interface AudienceFeed {
+  readonly shared: Pick<FilteredFeeds, 'clock' | 'deadlines' | 'countPushed' | 'pushSizeMax'>;
+  readonly next: Offset;
+  /** Entries below this offset may have been evicted from the latest values. */
+  readonly latestBase: Offset;
+  encode(records: SelectedRecords, next: Offset): readonly Batches[];
+  /** The feed must call the audience's `push` soon. */
+  onDue(audience: Audience): void;
+  onEmpty(audience: Audience): void;
+}
+
+/** Beyond this many pending latest values for each reader, the readers select them again when they are due. */
+const pendingPerReaderMax = 256;
+
+const isPresent = (record: SparseRecord | Entry): record is SparseRecord => record.body !== undefined;
+
+/** The live readers of one partition that have the same selection. Their records are collected and encoded once. */
+export class Audience implements Deadline {
+  readonly selection: Selection;
+  readonly readers = new Set<FeedMember>();
+  readonly #feed: AudienceFeed;
+  /** The matching records that have not been pushed. `undefined` if there were too many to keep. */
+  #pending: (SparseRecord | Entry)[] | undefined = [];
+  /** The offset of the first of them. */
+  #pendingFrom: Offset | undefined;
+  /** The earliest time for the next push. The first reader has just been sent what it had missed. */
+  #dueMs: number;
+  #tick: number | undefined;
+
+  constructor(feed: AudienceFeed, selection: Selection) {
+    this.#feed = feed;
+    this.selection = selection;
+    this.#dueMs = feed.shared.clock.monotonicMs() + selection.intervalMs;
+  }
+
+  /** The readers have been sent every matching record below this offset. */
+  get position(): Offset {
+    return this.#pendingFrom ?? this.#feed.next;
+  }
+
+  add(record: SparseRecord | Entry): void {
+    if (this.#pendingFrom === undefined) {
+      this.#pendingFrom = record.offset;
+      this.#schedule();
+    }
+    const countMax = pendingPerReaderMax * this.readers.size;
+    if (this.#pending === undefined || this.#pending.push(record) < 2 * countMax || !this.selection.isLatest) return;
+    const present = this.#pending.filter(isPresent);
+    this.#pending = present.length > countMax ? undefined : present;
+  }
+
+  #schedule(): void {
+    const { intervalMs } = this.selection;
+    if (intervalMs === 0) {
+      this.#feed.onDue(this);
+      return;
+    }
+    const { clock, deadlines } = this.#feed.shared;
+    const nowMs = clock.monotonicMs();
+    const dueMs = Math.max(nowMs, this.#dueMs);
+    this.#dueMs = dueMs + intervalMs;
+    this.#tick = deadlines.add(dueMs - nowMs, this);
+  }
+
+  onDeadline(): void {
+    this.#tick = undefined;
+    this.#feed.onDue(this);
+  }
+
+  /** Sends the pending records. A reader that cannot accept them leaves, and catches up from the first of them. */
+  push(): void {
+    const [pending, from] = [this.#pending, this.#pendingFrom];
+    if (from === undefined) return;
+    const { next, latestBase, shared } = this.#feed;
+    const isComplete = pending !== undefined && (!this.selection.isLatest || from >= latestBase);
+    const encode = (start: Offset) => {
+      const records = new SelectedRecords(shared.pushSizeMax);
+      const fits = isComplete && pending.every((record) => !isPresent(record) || record.offset < start || records.add(record));
+      return fits ? this.#feed.encode(records, next) : undefined;
+    };
+    const starts = this.#starts();
+    [this.#pending, this.#pendingFrom] = [[], undefined];
+    const common = encode(from);
+    const leaving: (readonly [FeedMember, Offset])[] = [];
+    let deliveriesCount = 0;
+    for (const [reader, start] of starts) {
+      if (start >= next || !this.readers.has(reader)) continue;
+      const pushes = start === from ? common : encode(start);
+      if (pushes !== undefined && reader.pushSelected(pushes)) deliveriesCount += 1;
+      else leaving.push([reader, start]);
+    }
+    if (common !== undefined && deliveriesCount > 0) shared.countPushed(common, deliveriesCount);
+    for (const [reader, start] of leaving) if (this.remove(reader)) reader.onLeftLive(start);
+  }
+
+  /** Sends one reader its pending records now, by letting it catch up. */
+  flush(reader: FeedMember): void {
+    const start = reader.next;
+    if (start < this.#feed.next && this.remove(reader)) reader.onLeftLive(start);
+  }
+
+  /** Returns false if the reader was not in the audience. */
+  remove(reader: FeedMember): boolean {
+    if (!this.readers.delete(reader)) return false;
+    if (this.readers.size > 0) return true;
+    if (this.#tick !== undefined) this.#feed.shared.deadlines.remove(this.#tick, this);
+    this.#pendingFrom = undefined;
+    this.#feed.onEmpty(this);
+    return true;
+  }
+
+  /** Removes all readers, and returns each with its next offset. */
+  disband(): readonly (readonly [FeedMember, Offset])[] {
+    const starts = this.#starts();
+    for (const [reader] of starts) this.remove(reader);
+    return starts;
+  }
+
+  /** A reader that joined after the first pending record already has the records before its own offset. */
+  #starts(): readonly (readonly [FeedMember, Offset])[] {
+    return [...this.readers].map((reader) => [reader, reader.next]);
+  }
+}

@@ -1,0 +1,176 @@
+// Looks up the latest record of one key. A lookup is a short subscription to the latest values of that key, so it shares their
+// memory, and survives a change of leader as a subscription does.
+
+import type { Offset } from '../../model/offset.js';
+import type { Batches, Failure } from '../../model/ports.js';
+import { parseFilter, type RecordFilter } from '../../model/record-filter.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import { BatchHeader, recordsOf } from '../../wire/records/header.js';
+import { absent } from '../../wire/records/scan.js';
+import { type SparseRecord, sparseBatch } from '../../wire/records/sparse.js';
+import type { Access } from '../authorization/access.js';
+import type { Deadline } from '../deadlines.js';
+import { runningQueue } from '../requests/queue.js';
+import type { Routing } from '../routing.js';
+import { Flow, type SocketWriter } from './backpressure.js';
+import { ScannedRecord } from './filtered/scanner.js';
+import { bodyOf, selectionOf } from './filtered/selection.js';
+import type { Push, SubscriberEvent } from './ports.js';
+import type { Subscription, SubscriptionOwner } from './subscription.js';
+import type { Subscriptions } from './subscriptions.js';
+
+export interface FoundRecord {
+  readonly partition: number;
+  /** An uncompressed batch with only that record. */
+  readonly batch: Uint8Array;
+}
+
+export interface LookupRequest {
+  readonly topic: string;
+  readonly key: Uint8Array | string;
+  readonly access: Access;
+  /** The connection that the reads are charged to. Without one, the lookup takes its own turns. */
+  readonly flow?: Flow;
+}
+
+type Done = (result: Result<FoundRecord | undefined, Failure>) => void;
+
+/** Below the 30 s after which the SDK gives up. What was loaded until then is kept, so a retry goes on from there. */
+const timeoutMs = 25_000;
+const pollMs = 100;
+const timedOut: Failure = {
+  error: 'overloaded',
+  message: `the key was not looked up within ${timeoutMs} ms, because the topic is large or a partition has no leader; retry`,
+};
+const logChanged: Failure = { error: 'overloaded', message: 'the topic changed while the key was looked up; retry' };
+
+/** The result is `undefined` if the key has no record, or its latest record is a tombstone. */
+export function lookUpKey(all: Subscriptions, { topic, key, access, flow }: LookupRequest, done: Done): void {
+  const requested = parseFilter({ keys: { keys: [key], prefixes: [] }, headers: [] });
+  const filter = requested.ok ? access.checkFiltered(topic, requested.value) : requested;
+  if (!filter.ok) done(filter);
+  else {
+    // The ACLs may change while it runs.
+    const recheck: Done = (result) => {
+      const allowed = access.checkFiltered(topic, filter.value);
+      done(allowed.ok ? result : allowed);
+    };
+    new Lookup(all, flow ?? new Flow(noSocket, { onWritable: nothing, onStalled: nothing }), recheck).start(topic, filter.value);
+  }
+}
+
+const nothing = () => undefined;
+const noSocket: SocketWriter = {
+  canSendFile: false,
+  send: nothing,
+  bufferedSize: () => 0,
+  follow: nothing,
+  unfollow: nothing,
+  terminate: nothing,
+};
+
+class Lookup implements SubscriptionOwner, Deadline {
+  readonly flow: Flow;
+  readonly ports: Subscriptions;
+  readonly creditMax = Number.MAX_SAFE_INTEGER;
+  #done: Done | undefined;
+  #subscription: Subscription | undefined;
+  readonly #queue = runningQueue();
+  readonly #releases: (() => void)[] = [];
+  readonly #startedMs: number;
+  #tick: number;
+  /** The partitions that have not been read to their end. */
+  readonly #unread = new Set<number>();
+  readonly #latest = new Map<number, SparseRecord & { readonly isTombstone: boolean; readonly leaderEpoch: number }>();
+
+  constructor(all: Subscriptions, flow: Flow, done: Done) {
+    this.ports = all;
+    this.flow = flow;
+    this.#done = done;
+    this.#startedMs = all.leaders.clock.monotonicMs();
+    this.#tick = all.deadlines.add(pollMs, this);
+  }
+
+  get routing(): Routing {
+    return this.ports.leaders.routing;
+  }
+
+  start(topic: string, filter: RecordFilter): void {
+    const selected = selectionOf(filter, 0);
+    const selection = selected.ok ? selected.value : undefined;
+    const request = { id: 1, topic, partitions: [], start: { at: 'beginning' }, credit: this.creditMax } as const;
+    this.ports.subscribe(
+      { ...request, includesNew: false, isolation: 'read_committed', selection },
+      this,
+      (subscription) => {
+        this.#subscription = subscription;
+      },
+      (result) => {
+        if (!result.ok) return this.#finish(result);
+        for (const { partition, offset, lastStable } of result.value.partitions)
+          if (offset < lastStable) this.#unread.add(partition);
+        if (this.#unread.size === 0) this.#finish(ok(undefined));
+      },
+    );
+  }
+
+  push(_: Subscription, { routed, batches, isBehind }: Push): void {
+    const { partition } = routed.route;
+    if (this.#done === undefined) return;
+    // A large value is held until the other partitions have been read.
+    const release = batches.size > 4096 ? this.#queue?.reserveResult(batches.size) : undefined;
+    if (release !== undefined) this.#releases.push(release);
+    this.#keepLast(partition, batches);
+    if (!isBehind && this.#unread.delete(partition) && this.#unread.size === 0) this.#finish(ok(this.#newest()));
+  }
+
+  #newest(): FoundRecord | undefined {
+    // Adding partitions moves keys, and only timestamps can compare the records of different partitions.
+    const [newest] = [...this.#latest].sort(([a, first], [b, second]) => second.timestamp - first.timestamp || b - a);
+    if (newest === undefined || newest[1].isTombstone) return undefined;
+    const [partition, record] = newest;
+    const batch = sparseBatch([record], (record.offset + 1) as Offset, record.leaderEpoch, this.ports.filtered.crc32c);
+    return { partition, batch };
+  }
+
+  #keepLast(partition: number, { parts: [batch = new Uint8Array(0)], leaderEpoch }: Batches): void {
+    const header = BatchHeader.parse(batch);
+    if (!header.ok) return;
+    for (const record = new ScannedRecord(header.value, recordsOf(batch, header.value)); record.next(); ) {
+      const offset = record.offset as Offset;
+      const isTombstone = record.valueEnd === absent;
+      this.#latest.set(partition, { offset, timestamp: record.timestamp, body: bodyOf(record), isTombstone, leaderEpoch });
+    }
+  }
+
+  emit({ detail }: SubscriberEvent): void {
+    if (detail.kind === 'failed') this.#finish(failed(detail.failure));
+    else this.#finish(failed(detail.kind === 'deleted' ? { error: 'unknown-topic' } : logChanged));
+  }
+
+  onSubscriptionClosed(subscription: Subscription): void {
+    this.ports.remove(subscription);
+  }
+
+  /** The connection does not know its lookups, so each checks by itself whether the connection has closed or can be written again. */
+  onDeadline(): void {
+    const isLate = this.ports.leaders.clock.monotonicMs() - this.#startedMs >= timeoutMs;
+    this.#tick = this.ports.deadlines.add(pollMs, this);
+    if (isLate || this.flow.isClosed) this.#finish(failed(timedOut));
+    else this.#subscription?.advance();
+  }
+
+  #finish(result: Parameters<Done>[0]): void {
+    const [done, subscription] = [this.#done, this.#subscription];
+    this.#done = undefined;
+    if (done === undefined) return;
+    this.ports.deadlines.remove(this.#tick, this);
+    for (const release of this.#releases) release();
+    // A push or the subscribe response is still being delivered.
+    queueMicrotask(() => {
+      subscription?.close();
+      if (subscription !== undefined) this.ports.remove(subscription);
+    });
+    done(result);
+  }
+}
