@@ -9,6 +9,8 @@ pub enum ExitCode {
     TornTail = 3,
     /// `log verify` found corruption.
     VerifyCorrupt = 4,
+    /// `get` found no value for the key.
+    NotFound = 5,
     DirectoryInUse = 10,
     Corruption = 11,
     DiskOffline = 12,

@@ -7,6 +7,7 @@ export const exitCodes = {
   wrongUsage: { code: 2, meaning: 'usage error: an unknown command or option, or an invalid value or setting' },
   tornTail: { code: 3, meaning: '`log verify`: recovery would truncate a torn tail' },
   verifyCorrupt: { code: 4, meaning: '`log verify`: the log is corrupt' },
+  notFound: { code: 5, meaning: '`get`: the key has no value' },
   directoryInUse: { code: 10, meaning: 'another process has locked the data directory' },
   corruption: { code: 11, meaning: 'acknowledged data is corrupt, so the node did not start' },
   diskOffline: { code: 12, meaning: 'the disk failed and all log directories are offline' },
