@@ -31,8 +31,8 @@ export function sourceOf(event: AuditEvent): string {
   return event.failure === undefined ? `${address} ${event.principal}` : address;
 }
 
-export function auditRecord(stamp: AuditStamp, event: AuditEvent): string {
-  return JSON.stringify({ ...stamp, type: event.type, ...fieldsOf(event) }, shortened);
+export function auditRecord({ time, node, id }: AuditStamp, event: AuditEvent): string {
+  return JSON.stringify({ time, node, id, type: event.type, ...fieldsOf(event) }, shortened);
 }
 
 export function droppedRecord(stamp: AuditStamp, count: number): string {
@@ -47,12 +47,12 @@ function fieldsOf(event: AuditEvent): object {
   const requester = requesterFields(event.requester);
   if (event.type === 'denial') {
     const { operation, resourceType, resourceName } = event.action;
-    return { ...requester, operation, resourceType, resourceName };
+    return Object.assign(requester, { operation, resourceType, resourceName });
   }
   const { change, details, error } = event;
   const text = JSON.stringify(details, shortened);
   const kept = text.length > detailsLengthMax ? { truncated: text } : details;
-  return { ...requester, change, details: kept, error };
+  return Object.assign(requester, { change, details: kept, error });
 }
 
 function requesterFields({ principal: { name, host, scope }, protocol, request, clientId, via }: Requester): object {

@@ -27,7 +27,7 @@ const longStringSize = 16_000;
 /** Approximate heap size of one decoded element. This many bytes of strings or byte fields also count as one element. */
 const elementSize = 256;
 const twoPow32 = 2 ** 32;
-const hex = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+const hexDigits = '0123456789abcdef';
 
 /** A cursor over a frame. Lengths and counts are checked against the remaining bytes before they are used. */
 export class Reader {
@@ -137,9 +137,14 @@ export class Reader {
   /** Reads a UUID as 32 hexadecimal digits, the format used in model/ids.ts. */
   uuid(): string {
     const from = this.take(16);
-    let digits = '';
-    for (let at = from; at < from + 16; at++) digits += hex[this.#byte(at)];
-    return digits;
+    const codes = new Array<number>(32);
+    for (let index = 0; index < 16; index++) {
+      const byte = this.#byte(from + index);
+      codes[2 * index] = hexDigits.charCodeAt(byte >> 4);
+      codes[2 * index + 1] = hexDigits.charCodeAt(byte & 15);
+    }
+    // As in `decodeUtf8`, this builds one flat string.
+    return String.fromCharCode(...codes);
   }
 
   text(size: number): string {

@@ -8,13 +8,14 @@ const shortMax = 48;
 
 export function decodeUtf8(bytes: Uint8Array, from: number, end: number): string {
   if (end - from > shortMax) return decode(bytes, from, end);
-  let text = '';
+  // Appending one character at a time would build a tree of strings, which takes 32 bytes of heap for each character.
+  const codes = new Array<number>(end - from);
   for (let at = from; at < end; at++) {
     const byte = bytes[at] as number;
     if (byte >= 0x80) return decode(bytes, from, end);
-    text += String.fromCharCode(byte);
+    codes[at - from] = byte;
   }
-  return text;
+  return String.fromCharCode(...codes);
 }
 
 // Decode a copy, because TextDecoder may reject views on a SharedArrayBuffer.

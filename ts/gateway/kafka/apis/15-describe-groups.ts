@@ -3,6 +3,7 @@ import type { GroupResponse } from '../../../model/group-requests.js';
 import { failed, type Result } from '../../../model/result.js';
 import { actions } from '../../../model/security/actions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { mapLazily } from '../../../wire/kafka/field.js';
 import { describeGroups } from '../../../wire/kafka/schema/15-describe-groups.js';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
@@ -26,7 +27,7 @@ export const describeGroupsHandler = apiHandler(describeGroups, ({ operations, a
     },
     (described) =>
       respond({
-        groups: described.map((each, index) =>
+        groups: mapLazily(described, (each, index) =>
           withGroupOperations(access, includeAuthorizedOperations, groupResponse(groups[index] ?? '', each, version)),
         ),
       }),

@@ -1,5 +1,6 @@
 import type { DescribedMember, DescribedModernGroup, NamedPartitions } from '../../../model/group-members.js';
 import type { Result } from '../../../model/result.js';
+import { mapLazily } from '../../../wire/kafka/field.js';
 import { consumerGroupDescribe } from '../../../wire/kafka/schema/69-consumer-group-describe.js';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
@@ -14,7 +15,7 @@ export const consumerGroupDescribeHandler = apiHandler(consumerGroupDescribe, (c
     (groupId, done) => describeModernGroup(context, { groupId, type: 'consumer' }, done),
     (described) =>
       respond({
-        groups: described.map((each, index) =>
+        groups: mapLazily(described, (each, index) =>
           withGroupOperations(context.access, request.includeAuthorizedOperations, groupResponse(groupIds[index] ?? '', each)),
         ),
       }),
@@ -24,7 +25,7 @@ export const consumerGroupDescribeHandler = apiHandler(consumerGroupDescribe, (c
 const unknown = { groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] } as const;
 
 function groupResponse(groupId: string, described: Result<DescribedModernGroup, Outcome>) {
-  if (!described.ok) return { ...described.error, groupId, ...unknown };
+  if (!described.ok) return { groupId, ...unknown, ...described.error };
   const { state: groupState, groupEpoch, assignmentEpoch, assignor: assignorName, members } = described.value;
   return { errorCode: 0, groupId, groupState, groupEpoch, assignmentEpoch, assignorName, members: members.map(memberResponse) };
 }

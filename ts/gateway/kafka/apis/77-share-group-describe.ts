@@ -1,5 +1,6 @@
 import type { DescribedModernGroup } from '../../../model/group-members.js';
 import type { Result } from '../../../model/result.js';
+import { mapLazily } from '../../../wire/kafka/field.js';
 import { shareGroupDescribe } from '../../../wire/kafka/schema/77-share-group-describe.js';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
@@ -13,12 +14,14 @@ export const shareGroupDescribeHandler = apiHandler(shareGroupDescribe, (context
     groupIds,
     (groupId, done) => describeModernGroup(context, { groupId, type: 'share' }, (each) => done(groupResponse(groupId, each))),
     (groups) =>
-      respond({ groups: groups.map((each) => withGroupOperations(context.access, request.includeAuthorizedOperations, each)) }),
+      respond({
+        groups: mapLazily(groups, (each) => withGroupOperations(context.access, request.includeAuthorizedOperations, each)),
+      }),
   );
 });
 
 function groupResponse(groupId: string, described: Result<DescribedModernGroup, Outcome>) {
-  if (!described.ok) return { ...described.error, groupId, members: [] };
+  if (!described.ok) return { groupId, members: [], ...described.error };
   const { state: groupState, groupEpoch, assignmentEpoch, assignor: assignorName } = described.value;
   const members = described.value.members.map(({ rackId = null, topics, assignment, ...member }) => ({
     ...member,

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { boolean, bytes, int16, int32, list, rows, string } from '../field.js';
+import { boolean, bytes, int16, int32, lazyRows, list, rows, string } from '../field.js';
 
 // DescribeGroups returns classic groups and their members.
 //
@@ -18,7 +18,7 @@ export const describeGroups = api({
   request: { groups: list(string), includeAuthorizedOperations: boolean.since(3) },
   response: {
     throttleTimeMs: int32.since(1).ignorable(),
-    groups: rows({
+    groups: lazyRows({
       errorCode: int16,
       errorMessage: string.since(6).nullable().default(null),
       groupId: string,

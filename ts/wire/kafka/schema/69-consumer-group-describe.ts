@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { boolean, int8, int16, int32, list, rows, string, struct, topicId } from '../field.js';
+import { boolean, int8, int16, int32, lazyRows, list, rows, string, struct, topicId } from '../field.js';
 
 // ConsumerGroupDescribe returns consumer groups (KIP-848) and their members.
 //
@@ -15,7 +15,7 @@ export const consumerGroupDescribe = api({
   request: { groupIds: list(string), includeAuthorizedOperations: boolean },
   response: {
     throttleTimeMs: int32.default(0),
-    groups: rows({
+    groups: lazyRows({
       errorCode: int16,
       errorMessage: string.nullable().default(null),
       groupId: string,

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { boolean, int16, int32, list, rows, string, struct, topicId } from '../field.js';
+import { boolean, int16, int32, lazyRows, list, rows, string, struct, topicId } from '../field.js';
 
 // ShareGroupDescribe returns the members of share groups and their assignments.
 
@@ -11,7 +11,7 @@ export const shareGroupDescribe = api({
   request: { groupIds: list(string), includeAuthorizedOperations: boolean.default(false) },
   response: {
     throttleTimeMs: int32.default(0),
-    groups: rows({
+    groups: lazyRows({
       errorCode: int16,
       errorMessage: string.nullable().default(null),
       groupId: string,
