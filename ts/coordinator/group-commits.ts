@@ -1,3 +1,4 @@
+import type { CommittedOffset } from '../model/group-requests.js';
 import type { TopicId } from '../model/ids.js';
 import type { GroupTopic } from './series-selector.js';
 
@@ -11,3 +12,13 @@ export interface GroupCommits extends GroupTopic {
 
 /** Maximum number of group-topic pairs reported. Each becomes a metric series. */
 export const groupCommitsMax = 1000;
+
+/** A coordinator that took over just after a topic was deleted may still hold offsets of the old topic with that name. */
+export function currentOffsets(committed: ReadonlyMap<number, CommittedOffset>): Pick<GroupCommits, 'topicId' | 'offsets'> {
+  let newest: CommittedOffset | undefined;
+  for (const each of committed.values()) if (newest === undefined || each.committedAtMs > newest.committedAtMs) newest = each;
+  const topicId = newest?.topicId;
+  const pairs: number[] = [];
+  for (const [partition, each] of committed) if ((each.topicId ?? topicId) === topicId) pairs.push(partition, each.offset);
+  return { topicId, offsets: new Float64Array(pairs) };
+}

@@ -2,14 +2,7 @@ import { expiryTimeOf } from '../model/clocks.js';
 import type { Failure } from '../model/errors.js';
 import type { GroupCluster } from '../model/group-cluster.js';
 import type { LogMarker } from '../model/group-ports.js';
-import type {
-  CommittedOffset,
-  GroupOperation,
-  GroupRequest,
-  GroupResponse,
-  ListedGroup,
-  ListRequest,
-} from '../model/group-requests.js';
+import type { GroupOperation, GroupRequest, GroupResponse, ListedGroup, ListRequest } from '../model/group-requests.js';
 import type { ProducerIdentity } from '../model/ports.js';
 import { failed } from '../model/result.js';
 import { PacedTask, sliceMs } from './cluster/paced-task.js';
@@ -31,6 +24,7 @@ import { responseForMissingGroup } from './group/missing.js';
 import type { DeletedTopic } from './group/offsets.js';
 import { type GroupEvent, step } from './group/step.js';
 import type { Effects, Now } from './group/step-context.js';
+import { currentOffsets, type GroupCommits } from './group-commits.js';
 import { Appender, type AppendNumber } from './log/appender.js';
 import { ClockJumpDetector } from './log/clock-jumps.js';
 import type { GuardedPorts } from './log/loader.js';
@@ -54,9 +48,9 @@ export interface ServingOptions extends GuardedPorts {
   readonly onFailure: (failure: Failure) => void;
 }
 
-/** A group's committed offsets for one topic, by partition. */
+/** A group's committed offsets for one topic. Only some topics are reported, so the offsets are read on demand. */
 export interface CommittedTopic extends GroupTopic {
-  readonly offsets: ReadonlyMap<number, Pick<CommittedOffset, 'topicId' | 'committedAtMs'> & { readonly offset: number }>;
+  read(): Pick<GroupCommits, 'topicId' | 'offsets'>;
 }
 
 interface Entry {
@@ -154,13 +148,11 @@ export class Serving {
     for (const { group } of this.#groups.values()) {
       const { groupId, stored } = group;
       const isIdle = !hasMembers(group);
-      for (const [topic, offsets] of stored.offsets) yield { group: groupId, topic, isIdle, offsets };
-      for (const [topicId, partitions] of stored.shares.lagOffsets()) {
+      for (const [topic, offsets] of stored.offsets) yield { group: groupId, topic, isIdle, read: () => currentOffsets(offsets) };
+      for (const [topicId, pairs] of stored.shares.lagOffsets()) {
         const topic = this.#options.cluster.topicById(topicId)?.name;
-        const offsets = new Map(
-          Array.from(partitions, ([partition, offset]) => [partition, { offset, topicId, committedAtMs: 0 }]),
-        );
-        if (topic !== undefined) yield { group: groupId, topic, isIdle, offsets };
+        if (topic !== undefined)
+          yield { group: groupId, topic, isIdle, read: () => ({ topicId, offsets: new Float64Array(pairs) }) };
       }
     }
   }

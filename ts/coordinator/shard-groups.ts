@@ -123,20 +123,7 @@ export class ShardGroups implements GroupCoordinator {
   /** Returns committed offsets for the lag metric. Called periodically. */
   commits(): readonly GroupCommits[] {
     const all = this.#terms.runtimes.flatMap((runtime) => [...runtime.commits()]);
-    return this.#seriesSelector.choose(all).map(({ group, topic, isIdle, offsets }) => {
-      // A coordinator that took over just after a topic was deleted may still hold offsets of the old topic with that name.
-      const { topicId } = [...offsets.values()].reduce((newest, each) =>
-        each.committedAtMs > newest.committedAtMs ? each : newest,
-      );
-      const current = [...offsets].filter(([, committed]) => (committed.topicId ?? topicId) === topicId);
-      return {
-        group,
-        topic,
-        topicId,
-        isIdle,
-        offsets: Float64Array.from(current.flatMap(([partition, { offset }]) => [partition, offset])),
-      };
-    });
+    return this.#seriesSelector.choose(all).map(({ group, topic, isIdle, read }) => ({ group, topic, isIdle, ...read() }));
   }
 
   /** Prepares the coordinators for shutdown. */

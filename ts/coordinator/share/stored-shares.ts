@@ -26,15 +26,17 @@ export class StoredShares {
   }
 
   /**
-   * The offset from which each partition's lag counts, by topic and partition. Unfinished records are part of the lag, so it
-   * lies that many records below the next offset.
+   * The offset from which each partition's lag counts, as flat pairs of partition and offset for each topic. Unfinished
+   * records are part of the lag, so it lies that many records below the next offset.
    */
-  lagOffsets(): ReadonlyMap<TopicId, ReadonlyMap<number, number>> {
-    const topics = new Map<TopicId, Map<number, number>>();
+  lagOffsets(): ReadonlyMap<TopicId, readonly number[]> {
+    const topics = new Map<TopicId, number[]>();
     for (const { topicId, partition, stored } of this.#records.values()) {
       if (stored?.state === undefined) continue;
       const { nextOffset, unfinished } = stored.state;
-      topics.set(topicId, (topics.get(topicId) ?? new Map<number, number>()).set(partition, nextOffset - countOf(unfinished)));
+      const pairs = topics.get(topicId) ?? [];
+      pairs.push(partition, nextOffset - countOf(unfinished));
+      topics.set(topicId, pairs);
     }
     return topics;
   }

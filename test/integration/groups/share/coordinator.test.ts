@@ -119,14 +119,11 @@ test('the lag of a share group counts from its next offset, plus its unfinished 
   const harness = await withTopic();
   await ask(harness, 'alterShareOffsets', { groupId, offsets: [startAt(1, 5)] });
   const opened = await ask(harness, 'openShareState', { ...keyOf(0), leaderEpoch: 1 });
-  const reported = () =>
-    [...harness.runtime.commits()].flatMap(({ group, topic, offsets }) =>
-      Array.from(offsets, ([partition, { offset }]) => `${group} ${topic}-${partition} ${offset}`),
-    );
-  expect(reported()).toEqual(['queue t-1 5']);
+  const reported = () => [...harness.runtime.commits()].map(({ group, topic, read }) => [group, topic, ...read().offsets]);
+  expect(reported()).toEqual([['queue', 't', 1, 5]]);
   const stateEpoch = typeof opened === 'string' ? 0 : opened.stateEpoch;
   await ask(harness, 'writeShareState', { ...keyOf(0), stateEpoch, version: 1, state: stateAt(10) });
-  expect(reported()).toEqual(['queue t-1 5', 'queue t-0 12']);
+  expect(reported()).toEqual([['queue', 't', 1, 5, 0, 12]]);
 });
 
 interface ModelPartition {
