@@ -19,7 +19,8 @@ interface Range {
   settle(error?: unknown): void;
 }
 
-const rangesPerRequestMax = 1_000;
+/** A range counts as three elements, and `quota.request.element.rate` throttles requests with more than 1,000. */
+const rangesPerRequestMax = 300;
 
 /** Sends a queue's acknowledgements, one request at a time. The locked records bound how many can wait. */
 export class Acknowledgements {
