@@ -1,7 +1,8 @@
 // What a hostile client costs an honest producer, on a node made by `millrace init --secure` with one data thread.
 //
-// A first node, which does not delay large requests, gets each inflated request once, to find those that hold its thread longest.
-// A second node with default settings gets the worst of each protocol in a loop. Runs with and without them alternate.
+// A first node without quotas gets each inflated request once, to find those that delay the most records. A second node with default
+// settings gets the worst of each protocol in a loop, at the largest size that it accepts. Runs with and without them alternate.
+// The worst Kafka request is also sent at its full size, which is rejected, and at the largest size that is not throttled.
 // ```
 // node dist/bench/scenarios/hostile-client.js --directory DIR --case user --native PROGRAM [--quick]
 // ```
@@ -28,6 +29,8 @@ const memoryMib = 256;
 const residentMibMax = memoryMib + 90 + 128;
 const password = 'correct horse battery';
 const topic = 'app-wide';
+const partitionsCount = 200;
+const elementsMax = 65_536;
 const intervalMs = 2;
 const codec = { apis: kafkaApis, encodeRequest };
 const clientMessage = hostile.loadClientMessage(fileURLToPath(new URL('../../../proto', import.meta.url)));
@@ -40,7 +43,8 @@ interface Plan {
   readonly openApi: hostile.OpenApi;
 }
 
-type Order = { readonly name: string; readonly seconds: number };
+/** The request is inflated to fit within `size` elements. */
+type Order = { readonly name: string; readonly size: number; readonly seconds: number };
 
 function requestsOf({ scene, openApi }: Plan): readonly hostile.HostileRequest[] {
   const all = [
@@ -53,10 +57,11 @@ function requestsOf({ scene, openApi }: Plan): readonly hostile.HostileRequest[]
 
 /** Encodes each ordered request, reports that, sends it at least once, and reports again. */
 function runAttacker(plan: Plan): void {
-  const requests = new Map(requestsOf(plan).map((request) => [request.name, request]));
+  const largest = requestsOf(plan);
   const attacker = new Attacker(plan.victim, plan.credentials, codec, clientMessage);
-  parentPort?.on('message', async ({ name, seconds }: Order) => {
-    const { protocol, encode } = requests.get(name) as hostile.HostileRequest;
+  parentPort?.on('message', async ({ name, size, seconds }: Order) => {
+    const requests = size === elementsMax ? largest : requestsOf({ ...plan, scene: { ...plan.scene, elementsMax: size } });
+    const { protocol, encode } = requests.find((each) => each.name === name) as hostile.HostileRequest;
     const encoded = encode();
     parentPort?.postMessage('ready');
     const timeUp = seconds > 0 ? sleep(seconds * 1000).then(() => attacker.close()) : undefined;
@@ -92,10 +97,12 @@ async function startVictim(home: string, isUser: boolean, ...options: readonly s
   const adminPassword = /password="(\w+)"/.exec(readFileSync(join(home, 'admin.properties'), 'utf8'))?.[1] ?? '';
   const login = { ssl: { ca }, auth: { username: 'admin', password: adminPassword } };
   const client = await sdk.connect(victim.url, login);
-  await client.admin.createTopic(topic, { partitions: 200 });
+  await client.admin.createTopic(topic, { partitions: partitionsCount });
   await client.admin.createTopic('honest');
   const producer = client.producer({ lingerMs: 0 });
-  await Promise.all(Array.from({ length: 200 }, (_, partition) => producer.send({ topic, partition, value: 'x'.repeat(2000) })));
+  await Promise.all(
+    Array.from({ length: partitionsCount }, (_, partition) => producer.send({ topic, partition, value: 'x'.repeat(2000) })),
+  );
   await client.admin.createUser('mallory', password);
   const granted = { principal: 'User:mallory', resourceName: 'app-', patternType: 'prefixed' } as const;
   await client.admin.createAcls([
@@ -112,7 +119,7 @@ async function startVictim(home: string, isUser: boolean, ...options: readonly s
   const plan: Plan = {
     victim,
     credentials: isUser ? { username: 'mallory', password } : { token },
-    scene: { topic, topicId: topics[0]?.topicId ?? '', prefix: 'app-', elementsMax: 65_536 },
+    scene: { topic, topicId: topics[0]?.topicId ?? '', prefix: 'app-', elementsMax },
     openApi: (await json(response)) as hostile.OpenApi,
   };
   const worker = new Worker(new URL(import.meta.url), { workerData: plan });
@@ -148,24 +155,30 @@ async function startVictim(home: string, isUser: boolean, ...options: readonly s
 const p99 = (sorted: readonly number[]) => sorted[Math.floor(sorted.length * 0.99)] ?? 0;
 const longest = (sorted: readonly number[]) => sorted.at(-1) ?? 0;
 
-/** Returns the name of each protocol's request that delays a record most. */
+/** Returns the name of each protocol's request that delays the most records to more than twice their usual p99. */
 async function findWorst({ directory, isQuick }: ScenarioContext, isUser: boolean): Promise<readonly string[]> {
-  const unpaced = ['--request-unusual-elements-per-second=1000000000', '--quota-default-request-percentage=10000'];
+  const unpaced = ['--quota-request-element-rate=1000000000', '--quota-default-request-percentage=10000'];
   const node = await startVictim(join(directory, 'first'), isUser, ...unpaced);
-  const delayOf = async (name: string) => longest(await node.produceDuring({ name, seconds: 0 }));
+  await node.produceUntil(sleep(1000));
+  const slowMs = 2 * p99(await node.produceUntil(sleep(isQuick ? 500 : 5000)));
+  const send = async (name: string) => {
+    const latencies = await node.produceDuring({ name, size: elementsMax, seconds: 0 });
+    return { name, slowCount: latencies.filter((ms) => ms > slowMs).length, longestMs: longest(latencies) };
+  };
+  const ranked = (results: readonly Awaited<ReturnType<typeof send>>[]) => results.toSorted((a, b) => b.slowCount - a.slowCount);
   const worst: string[] = [];
   for (const protocol of ['kafka', 'websocket', 'http']) {
     const names = requestsOf(node.plan).flatMap((each, index) =>
       each.protocol === protocol && (!isQuick || index % 20 === 0) ? each.name : [],
     );
-    const delays = new Map<string, number>();
-    const ranked = () => [...delays].sort(([, a], [, b]) => b - a);
-    for (const name of names) delays.set(name, await delayOf(name));
-    const suspects = ranked().slice(0, 10);
-    delays.clear();
-    for (const [name, first] of suspects) delays.set(name, median([first, await delayOf(name), await delayOf(name)]));
-    for (const [name, ms] of ranked()) console.log(`one ${name} delays a record by ${ms.toFixed(0)} ms`);
-    worst.push(ranked()[0]?.[0] ?? '');
+    const first = [];
+    for (const name of names) first.push(await send(name));
+    const medians = [];
+    for (const suspect of ranked(first).slice(0, 10))
+      medians.push(...ranked([suspect, await send(suspect.name), await send(suspect.name)]).slice(1, 2));
+    for (const { name, slowCount, longestMs } of ranked(medians))
+      console.log(`without quotas, one ${name} delays ${slowCount} records, by up to ${longestMs.toFixed(0)} ms`);
+    worst.push(ranked(medians)[0]?.name ?? '');
   }
   await node.end();
   return worst;
@@ -174,22 +187,26 @@ async function findWorst({ directory, isQuick }: ScenarioContext, isUser: boolea
 async function measure(context: ScenarioContext): Promise<void> {
   const isUser = context.case === 'user';
   // Longer than the wait between two of a client's largest requests.
-  const seconds = context.isQuick ? 1 : 12;
+  const seconds = context.isQuick ? 1 : 22;
+  // These are the limits in docs/operating/quotas.md.
+  const exemptSize = 1000 + (isUser ? 8 * partitionsCount : 0);
+  const acceptedSize = exemptSize + 10_000;
   const names = await findWorst(context, isUser);
   const node = await startVictim(join(context.directory, 'second'), isUser);
   const peak = peakResidentMeter(node.pid);
   await node.produceUntil(sleep(2000));
-  const results = names.map((name) => ({ name, usual: [] as number[][], attacked: [] as number[][] }));
+  const loopOf = (name: string, size: number, seconds: number) => ({ name, size, seconds, attacked: [] as number[][] });
+  const [kafkaName = ''] = names;
+  const results = [...names.map((name) => loopOf(name, acceptedSize, seconds)), loopOf(kafkaName, elementsMax, seconds)];
+  const exempt = loopOf(kafkaName, exemptSize, seconds / 10);
+  const usual: number[][] = [];
   for (let run = 0; run < runCountOf(context); run++) {
-    const usual = await node.produceUntil(sleep(seconds * 500));
-    for (const result of results) {
-      result.usual.push(usual);
-      result.attacked.push(await node.produceDuring({ name: result.name, seconds }));
-    }
+    usual.push(await node.produceUntil(sleep(seconds * 500)));
+    for (const { attacked, ...order } of [...results, exempt]) attacked.push(await node.produceDuring(order));
   }
-  const ratiosOf = ({ attacked, usual }: (typeof results)[number]) => ratiosPerRun(attacked, usual, p99);
-  for (const result of results)
-    console.log(`${result.name} in a loop: p99 is ${median(ratiosOf(result)).toFixed(2)} times the usual`);
+  const ratiosOf = ({ attacked }: typeof exempt) => ratiosPerRun(attacked, usual, p99);
+  for (const loop of [...results, exempt])
+    console.log(`${loop.name} of ${loop.size} elements in a loop: p99 is ${median(ratiosOf(loop)).toFixed(2)} times the usual`);
   const worst = results.reduce((a, b) => (median(ratiosOf(a)) >= median(ratiosOf(b)) ? a : b));
   const peakMib = peak().peakKib / 1024;
   printMeasurement('hostile-client', context.case, {
@@ -199,8 +216,9 @@ async function measure(context: ScenarioContext): Promise<void> {
     worst_request: worst.name,
     attacked_p99_ms: perRun(worst.attacked, p99),
     attacked_max_ms: perRun(worst.attacked, longest),
-    usual_p99_ms: perRun(worst.usual, p99),
+    usual_p99_ms: perRun(usual, p99),
     p99_ratio: ratiosOf(worst),
+    exempt_p99_ratio: ratiosOf(exempt),
     peak_mib: peakMib,
     memory_share: peakMib / residentMibMax,
   });

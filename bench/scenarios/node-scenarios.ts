@@ -116,6 +116,7 @@ export const nodeScenarios: readonly Scenario[] = [
     remarks: [
       remark('worst_request', 'was the worst request'),
       remark('attacked_max_ms', 'ms at most'),
+      remark('exempt_p99_ratio', 'times the usual p99 with smaller requests, which are not throttled'),
       remark('peak_mib', 'MiB at the peak'),
     ],
     secondsMax: 1500,
