@@ -18,9 +18,6 @@ const currentMain = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.
  * @property {(signal: NodeJS.Signals) => Promise<number | null>} kill
  */
 
-/** For a test that sends many oversized requests to check some other limit. */
-export const withoutPacing = ['--request-unusual-elements-per-second', '1000000000'];
-
 /** Matches the log line of an exception that a node has survived. */
 export const containedBug = /because of a bug|a bug in Millrace|internal error in /;
 

@@ -52,7 +52,7 @@ export const startSections: readonly HelpSection[] = [
     'subscriptions-max',
     'requests-max',
     'request.elements.max',
-    'request.unusual.elements.per.second',
+    'quota.request.element.rate',
     'message-size-max',
     'in-flight-size-max',
     'idle-seconds-max',

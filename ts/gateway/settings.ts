@@ -152,7 +152,7 @@ export const defaultSettings: GatewaySettings = {
   timeouts: defaultFailureTimeouts,
   login: defaultLoginSettings,
   quotas: { windowMs: 1000, windowsCount: 11 },
-  requests: { elementsMax: 65_536, unusualPerSecond: 2000, waitingSizeMax: 32 * mebibyte },
+  requests: { elementsMax: 65_536, elementRate: 500, waitingSizeMax: 32 * mebibyte },
   hasAuditTopic: false,
   httpServer: 'auto',
   listeners: [{ protocol: 'http', host: '127.0.0.1', port: 9080, clientAuth: undefined }],

@@ -315,13 +315,13 @@ export const brokerSettings = {
     max: 1_000_000,
     help: 'Maximum number of list items in one request of any protocol. Every 256 bytes that are not records count as one. A Kafka response may take 512 bytes for each. Raise it if one request must name more than about 10,000 partitions.',
   },
-  'request.unusual.elements.per.second': {
+  'quota.request.element.rate': {
     kind: 'count',
     value: 'N',
-    default: 2000,
+    default: 500,
     min: 1,
     max: 1_000_000_000,
-    help: 'List items per second for the unusual requests of one user or anonymous address: those with more than 1,000 items, plus 8 for each partition that it may describe. Beyond this, its large requests wait up to 10 s each. Administrators are exempt.',
+    help: 'List items per second that the requests of one user or anonymous address may have. The first 1,000 of each request are exempt, plus 8 for each partition that the client may describe. One request may use 20 s of this rate, and a larger one is rejected. It does not apply to administrators, or without security.',
   },
   'message-size-max': {
     kind: 'size',

@@ -10,7 +10,7 @@ import { CompactedPartition, eagerCleaner, eagerCompaction, updates } from '../.
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { openClient, outcomeOf } from '../../support/groups/websocket-member.js';
 import { KafkaCluster } from '../../support/kafka/cluster.js';
-import { killAll, withoutPacing } from '../../support/node-process.mjs';
+import { killAll } from '../../support/node-process.mjs';
 import { smallInternalTopics } from '../../support/transactions.js';
 
 // Each test has a topic and a group of the same name. queues.long.test.ts stops and kills nodes.
@@ -32,13 +32,7 @@ async function connectTo(...nodeIds: number[]): Promise<Client> {
 }
 
 beforeAll(async () => {
-  kafka = await KafkaCluster.start([
-    ...smallInternalTopics,
-    ...eagerCleaner,
-    ...withoutPacing,
-    '--group-share-min-record-lock-duration-ms',
-    '100',
-  ]);
+  kafka = await KafkaCluster.start([...smallInternalTopics, ...eagerCleaner, '--group-share-min-record-lock-duration-ms', '100']);
   cluster = kafka.processes;
   client = await connectTo(1);
 }, 60_000);

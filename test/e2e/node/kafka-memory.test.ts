@@ -4,7 +4,7 @@ import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf, totalOf, valuesBy } from '../../support/metrics.js';
-import { killAll, startNode, withoutPacing } from '../../support/node-process.mjs';
+import { killAll, startNode } from '../../support/node-process.mjs';
 
 removeDirectoriesAfterwards();
 afterEach(killAll);
@@ -20,7 +20,7 @@ function longRequest(number: number): Uint8Array {
 
 test('clients that send many requests without reading use bounded memory, are disconnected, and do not block others', async () => {
   // One shard, because each thread has its own budget and these clients must compete for the same one.
-  const node = await startNode(await newDirectory(), ['--memory', '64MiB', '--shards', '1', ...withoutPacing]);
+  const node = await startNode(await newDirectory(), ['--memory', '64MiB', '--shards', '1']);
   const requestMemory = async () => totalOf('millrace_gateway_kafka_request_memory_bytes', await metricsOf(node.url));
   const wellBehaved = await KafkaSocket.open(node.kafka);
   const frame = longRequest(1);
@@ -52,7 +52,7 @@ test('clients that send many requests without reading use bounded memory, are di
 });
 
 test('requests held back by the memory limit complete once the client reads', async () => {
-  const node = await startNode(await newDirectory(), ['--memory', '192MiB', ...withoutPacing]);
+  const node = await startNode(await newDirectory(), ['--memory', '192MiB']);
   const client = await KafkaSocket.open(node.kafka);
   client.socket.pause();
   const names = Array.from({ length: 3000 }, (_, index) => ({ name: `no-such-topic-${index}-${'x'.repeat(200)}` }));

@@ -8,7 +8,7 @@ import { apis } from '../../../ts/wire/kafka/apis.js';
 import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
 import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';
-import { type RunningNode, withoutPacing } from '../../support/node-process.mjs';
+import type { RunningNode } from '../../support/node-process.mjs';
 import { aclOf } from '../../support/security/kafka-acls.js';
 import { connectAs, password, startSecuredNode } from '../../support/security/secured-node.js';
 import { authorization, rest, tokenFor, userAuth } from '../../support/security/web-clients.js';
@@ -41,7 +41,8 @@ export function testInflatedRequests({ elementsMax, isComplete }: Campaign): voi
   beforeAll(async () => {
     node = await startSecuredNode([
       ...['--shards', `${shardsCount}`, '--memory', `${memoryMib}MiB`, '--request-elements-max', `${elementsMax}`],
-      ...withoutPacing,
+      // Otherwise most of these requests would be rejected or throttled before they reach a handler.
+      ...['--quota-request-element-rate', '1000000000'],
       ...['--auto-create-topics-enable', 'false'],
       // The fast path's limit is fixed at the default.
       ...['--fast-path', `${isComplete}`],

@@ -212,8 +212,11 @@ test('a request with too many elements closes its connection, and the log names 
   expect(errorsIn(await anonymous.request(produce, 12, produceTo(topic, 'x'.repeat(50_000))))).toEqual(denied);
   await expect(findGroups(await connectAs(node.kafka, 'bob'), 999_999, 0)).rejects.toThrow('closed');
   await expect
-    .poll(() => node.log.filter((line) => line.includes('FindCoordinator: the request has more than 65536')))
-    .toEqual([expect.stringMatching(/"client":"127.0.0.1","principal":"User:bob"/)]);
+    .poll(() => node.log.filter((line) => line.includes('FindCoordinator: the request has more than 11000')))
+    .toEqual([expect.stringMatching(/"client":"127.0.0.1","principal":"User:bob".*raise quota.request.element.rate/)]);
+  expect((await findGroups(admin, 12_000)).coordinators).toHaveLength(12_000);
+  await expect(findGroups(await connectAs(node.kafka, 'admin'), 65_537, 0)).rejects.toThrow('closed');
+  await expect.poll(() => node.log.join()).toMatch(/more than 65536 list items[^"]*raise request.elements.max/);
 });
 
 test('a partition that a fetch names many times is read once', async () => {

@@ -153,10 +153,13 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
   test('a token that permits nothing cannot make the node decode or authorize millions of names', async () => {
     const client = await logIn(node.gateway, await tokenFor(node.url, userAuth('alice'), { scope: [] }));
     const naming = (count: number) => client.request({ metadata: { topics: new Array<string>(count).fill('a') } });
-    expect(errorNamesIn(await naming(20_001))).toEqual(['limit-exceeded']);
-    void naming(250_000);
+    expect(errorNamesIn(await naming(10_000))).toContain('topic-authorization-failed');
+    void naming(11_001);
     await client.until(() => client.closed !== undefined);
-    expect(JSON.stringify(client.messages.at(-1))).toContain('more than 65536 list items');
+    expect(JSON.stringify(client.messages.at(-1))).toContain('more than 11000 list items');
+    const tooMany = { metadata: { topics: new Array<string>(20_001).fill('a') } };
+    const unlimited = await logIn(node.gateway, await tokenFor(node.url, userAuth('admin'), {}));
+    expect(errorNamesIn(await unlimited.request(tooMany))).toEqual(['limit-exceeded']);
   });
 
   test('an unauthenticated client is rejected before its large body has arrived, and no browser is invited to remember a password', async () => {

@@ -5,17 +5,22 @@ import type { RequestSettings } from '../../../ts/gateway/requests/scheduler.js'
 import { BrokenInvariant, StorageFault } from '../../../ts/model/assert.js';
 import type { ClusterView } from '../../../ts/model/ports.js';
 import { ok } from '../../../ts/model/result.js';
+import type { Authorizer } from '../../../ts/model/security/authorizer.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
 
-/** A thread whose turns and clock the test drives. Its cluster has 1,000 partitions. */
+/** A thread whose turns and clock the test drives. Its cluster has 1,000 partitions, which `guest` may not describe. */
 function newThread(settings: Partial<RequestSettings> = {}) {
   const clock = new ManualClock();
   const [turns, events, errors, faults] = [[] as (() => void)[], [] as string[], [] as object[], [] as unknown[]];
   const view = { topics: () => [{ name: 't', partitions: new Array(1000) }] } as unknown as ClusterView;
   const log = { debug: () => undefined, info: () => undefined, error: (fields: object) => void errors.push(fields) };
   const nextTurn = (turn: () => void) => void turns.push(turn);
-  const scheduler = quietScheduler({ cluster: { view }, clock, nextTurn, log, onFault: (error) => faults.push(error) }, settings);
+  const allows: Authorizer['allows'] = ({ name }, { resourceType }) =>
+    name === 'User:admin' || (name !== 'User:guest' && resourceType === 'topic');
+  const authorizer = { isEnforced: true, allows } as Authorizer;
+  const onFault = (error: unknown) => faults.push(error);
+  const scheduler = quietScheduler({ cluster: { view }, authorizer, clock, nextTurn, log, onFault }, settings);
   const connect = (user: string) => {
     const requests: { name: string; elementsCount: number; work: () => unknown }[] = [];
     const connection = { heldCount: 0, decodedCount: 0, send };
@@ -91,39 +96,52 @@ test.each([
   expect([last, turnsCount > 50]).toEqual([['done'], true]);
 });
 
-test('a request over the limit is rejected without being decoded', () => {
+test.each([
+  ['guest', 11_000],
+  ['ann', 19_000],
+  ['admin', 65_536],
+])('a request of %s with more than %i elements is rejected without being decoded', (user, limit) => {
   const { connect, events } = newThread();
-  const ann = connect('ann');
-  ann.send('huge', 65_537);
-  expect([events, ann.decodedCount]).toEqual([['huge rejected'], 0]);
+  const client = connect(user);
+  client.send('over', limit + 1);
+  client.send('at', limit);
+  expect([events, client.decodedCount]).toEqual([['over rejected', 'at'], limit]);
 });
 
-test('requests that the partitions explain are never delayed', () => {
+test.each([
+  ['guest', 1000],
+  ['ann', 9000],
+  ['admin', 65_536],
+])('requests of %s with up to %i elements are never throttled', (user, count) => {
   const { connect, events } = newThread();
-  const ann = connect('ann');
-  for (let count = 0; count < 100; count++) ann.send('usual', 9000);
+  const client = connect(user);
+  for (let sent = 0; sent < 100; sent++) client.send('exempt', count);
   expect(events.length).toBe(100);
 });
 
-test("an unusual request delays its sender's next large one, on any connection, and nothing else", () => {
+test.each([
+  ['served', 19_000, 'fourth'],
+  ['rejected', 65_537, 'fourth rejected'],
+])("%s requests use up their sender's element quota, which delays only its requests beyond the exempt size", (_, count, last) => {
   const { clock, connect, turn, events } = newThread();
-  connect('ann').send('first', 30_000);
+  for (let sent = 0; sent < 3; sent++) connect('ann').send('burst', count);
+  expect(events.splice(0)).toHaveLength(3);
   const [waiting, other] = [connect('ann'), connect('ann')];
-  waiting.send('second', 30_000);
+  waiting.send('fourth', count);
   waiting.send('behind it');
-  other.send('small');
-  connect('bob').send('large', 30_000);
-  expect([events.splice(0), waiting.decodedCount, waiting.heldCount]).toEqual([['first', 'small', 'large'], 0, 0]);
-  clock.advance(4999);
+  other.send('exempt', 9000);
+  connect('bob').send('large', 19_000);
+  expect([events.splice(0), waiting.decodedCount, waiting.heldCount]).toEqual([['exempt', 'large'], 0, 0]);
+  clock.advance(19_999);
   expect(turn()).toEqual([]);
   clock.advance(1);
-  expect(turn()).toEqual(['second', 'behind it']);
+  expect(turn()).toEqual([last, 'behind it']);
 });
 
-test('the requests that wait for a debt take bounded memory, and one sender at most half of it', () => {
+test('throttled requests take bounded memory, and one sender at most half of it', () => {
   const { connect, events } = newThread({ waitingSizeMax: 7000 });
-  for (const user of ['ann', 'bob']) for (let count = 0; count < 4; count++) connect(user).send(user, 30_000);
-  expect(events).toEqual(['ann', 'ann closed: overloaded', 'bob', 'bob closed: overloaded']);
+  for (const user of ['ann', 'bob']) for (let count = 0; count < 6; count++) connect(user).send(user, 19_000);
+  expect(events).toEqual(['ann', 'ann', 'ann', 'ann closed: overloaded', 'bob', 'bob', 'bob', 'bob closed: overloaded']);
 });
 
 test("the results that one sender's requests gather are bounded together, and released afterwards", () => {
@@ -144,7 +162,7 @@ test("the results that one sender's requests gather are bounded together, and re
   expect(events).toEqual(['ann', 'bob', '10 for bob', 'ann closed: overloaded', 'ann', '10 for ann']);
 });
 
-test("a sender's wide operations run one at a time, with a pause, and hold up neither narrow ones nor other senders", () => {
+test("a sender's operations on many partitions run one at a time, with a pause, and delay neither small ones nor other senders", () => {
   const { clock, connect, turn } = newThread();
   const ends = new Map<string, () => void>();
   const describe = (user: string, name: string, partitionsCount: number) =>
@@ -157,10 +175,10 @@ test("a sender's wide operations run one at a time, with a pause, and hold up ne
     );
   describe('ann', 'first', 10_000);
   describe('ann', 'second', 10_000);
-  describe('ann', 'narrow', 10);
+  describe('ann', 'small', 10);
   describe('bob', 'other', 10_000);
   turn();
-  expect([...ends.keys()].sort()).toEqual(['first', 'narrow', 'other']);
+  expect([...ends.keys()].sort()).toEqual(['first', 'other', 'small']);
   clock.advance(40);
   ends.get('first')?.();
   clock.advance(39);

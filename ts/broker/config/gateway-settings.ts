@@ -67,9 +67,9 @@ export function gatewaySettings(
     },
     requests: {
       elementsMax: config['request.elements.max'],
-      unusualPerSecond: config['request.unusual.elements.per.second'],
+      elementRate: config['quota.request.element.rate'],
       waitingSizeMax: memory.receiveSizeMax,
-      debts: createSharedTable(),
+      elementQuotas: createSharedTable(),
     },
     hasAuditTopic: config['security.enable'] && config['audit.log.enable'],
     hasFollowerReads: config['follower-reads'],

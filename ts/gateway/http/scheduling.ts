@@ -1,7 +1,7 @@
 import type { Principal } from '../../model/security/principal.js';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { RequestQueue, tooManyElements } from '../requests/queue.js';
-import type { RequestScheduler } from '../requests/scheduler.js';
+import { type RequestScheduler, smallElementsMax } from '../requests/scheduler.js';
 import { mediaTypeOf } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { failureAt } from './registry/responses.js';
@@ -44,22 +44,25 @@ export function serveInTurn(
 ): Promise<HttpResponse> {
   const isJson = mediaTypeOf(request) !== 'application/octet-stream';
   const hasRecords = quota === 'producer_byte_rate';
-  const limit = scheduler.settings.elementsMax;
+  const { settings } = scheduler;
   return new Promise((resolve) => {
     const decode = (body: Uint8Array, elementsMax: number) => {
       const measured = isJson || !hasRecords ? measureJson(body, elementsMax) : undefined;
       const elementsCount = (measured?.elementsCount ?? 0) + (hasRecords ? 0 : Math.floor(body.length / 256));
-      const problem = elementsCount > limit ? tooManyElements(limit) : measured?.isTooDeep ? tooDeep : undefined;
+      const problem =
+        elementsCount > elementsMax ? tooManyElements(elementsMax, settings) : measured?.isTooDeep ? tooDeep : undefined;
       const start = async () => {
         const response = problem === undefined ? await serve() : failureAt(path, { error: 'invalid-request', message: problem });
-        if (hasRecords && response.status >= 400 && response.status < 500) requests.chargeUnusual(elementsCount);
+        if (hasRecords && response.status >= 400 && response.status < 500)
+          requests.chargeElements(elementsCount - smallElementsMax);
         resolve(response);
       };
-      return { elementsCount, isData: hasRecords || request.transport.isInProcess === true, start: () => requests.run(start) };
+      return { elementsCount, start: () => requests.run(start) };
     };
     const requests = new RequestQueue(scheduler, {
       ...client,
       protocol: 'http',
+      isExempt: hasRecords || request.transport.isInProcess === true,
       decode,
       abort: (failure) => resolve({ ...failureAt(path, failure), closesConnection: failure.error === 'internal' }),
     });

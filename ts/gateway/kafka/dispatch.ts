@@ -75,8 +75,8 @@ export function dispatch(
   const { throttle, limits } = context;
   if (principal === undefined && sasl?.admitsRequest() === false) return 'too many requests before authentication';
   if (sasl?.expectsRawToken === true) return void serveRawToken(sasl, reader.bytes, reply, close);
-  if (limits !== undefined && reader.elementsCount > limits.elementsMax)
-    return `${handler?.api.name ?? 'request header'}: ${tooManyElements(limits.elementsMax)}`;
+  if (limits !== undefined && reader.elementsCount > reader.limits.elementsMax)
+    return `${handler?.api.name ?? 'request header'}: ${tooManyElements(reader.limits.elementsMax, limits)}`;
   if (header === undefined) return error?.message;
   const { key, version, correlationId, clientId } = header;
   if (clientId !== null) context.identity.clientId ??= clientName(clientId);

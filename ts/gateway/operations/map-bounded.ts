@@ -34,7 +34,7 @@ export function mapBounded<Item, Output>(
       const index = next++;
       inFlight += 1;
       call(items[index] as Item, (result) => onResult(index, result));
-      if (next >= inFlightMax && next % 16 === 0 && mustYield()) return continueLater(startSome);
+      if (next >= inFlightMax && mustYield()) return continueLater(startSome);
     }
     isStarting = false;
     if (inFlight === 0) done(results);
@@ -65,7 +65,7 @@ export function gatherBounded<Item, Output>(
     (item, report) => (isAborted ? report(undefined) : call(item, (result) => report(keep(result)))),
     (results) => {
       if (!isAborted) inRequest(done)(results as readonly Output[]);
-      queue?.afterSteps(() => {
+      queue?.runInTurn(() => {
         for (const release of releases) release();
       });
     },

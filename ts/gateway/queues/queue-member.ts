@@ -149,7 +149,10 @@ export class QueueMember {
     const subscribed = new Set(this.#heartbeat.topics);
     const existing = assignment.filter(({ topic }) => subscribed.has(topic));
     const added = existing
-      .map((each) => ({ ...each, partitions: each.partitions.filter((partition) => !isKnown({ ...each, partition })) }))
+      .map((each) => ({
+        ...each,
+        partitions: each.partitions.filter((partition) => !isKnown({ topicId: each.topicId, partition })),
+      }))
       .filter(({ partitions }) => partitions.length > 0);
     const { ready, failure } = await new Promise<EnsuredOffsets>((resolve) =>
       this.#inRequest(() => resolve(ensureStartOffsets(this.#ports, this.groupId, this.#start, added))),

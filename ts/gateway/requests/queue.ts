@@ -2,7 +2,7 @@ import type { Failure } from '../../model/errors.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { nodePrincipalName, type Principal } from '../../model/security/principal.js';
 import type { ClientMeter } from '../quotas/client-meter.js';
-import { type RequestScheduler, senderOf, smallElementsMax } from './scheduler.js';
+import { type RequestScheduler, type RequestSettings, senderOf, smallElementsMax } from './scheduler.js';
 
 /** A Kafka or WebSocket connection, or one HTTP request. */
 export interface RequestSource {
@@ -11,6 +11,8 @@ export interface RequestSource {
   readonly principal: Principal;
   /** The client's quotas, which are charged with the time that its requests take. */
   readonly meter: ClientMeter | undefined;
+  /** Set if the elements are records, or come from the node's own services. `quota.request.element.rate` does not count them. */
+  readonly isExempt?: boolean;
   /**
    * Parses a request without handling it, so it has no side effects. Gives up as soon as the request's arrays hold more than
    * `elementsMax` elements in total.
@@ -24,11 +26,7 @@ export interface RequestSource {
 
 export interface DecodedRequest {
   readonly elementsCount: number;
-  /**
-   * Set if the request's array elements are records. Large numbers of those are normal, so they are not throttled as elements.
-   */
-  readonly isData?: boolean;
-  /** Handles the request, or rejects one that could not be decoded. `bytes` is valid until it returns. */
+  /** Handles the request, or rejects one that is malformed or exceeded `elementsMax`. `bytes` is valid until it returns. */
   start(): void;
 }
 
@@ -41,10 +39,11 @@ export interface ReceiveBuffer {
 
 interface QueuedRequest {
   bytes: Uint8Array;
-  /** Gives back the memory that holds `bytes`. Absent if they are valid only during the current call. */
+  /** Releases the memory that holds `bytes`. Absent if they are valid only during the current call. */
   release: (() => void) | undefined;
   isCopy: boolean;
   readonly buffer: ReceiveBuffer | undefined;
+  /** Set once the request is known to have more than `smallElementsMax` elements. */
   isLarge: boolean;
   decoded: DecodedRequest | undefined;
 }
@@ -58,7 +57,7 @@ const resultsTooLarge: Failure = {
   message:
     "the responses to this client's requests take too much memory; ask for fewer groups at a time, or raise request.elements.max",
 };
-const tooManyWide: Failure = {
+const tooManySerial: Failure = {
   error: 'overloaded',
   message: 'too many requests of this client concern thousands of partitions; retry later',
 };
@@ -67,9 +66,9 @@ const tooManySubscribed: Failure = {
   message:
     "this client's connections subscribe to too many partitions or keys together; use fewer, or give the node more --memory",
 };
-/** An operation on more partitions than this is called wide. Each client runs only one wide operation at a time. */
-const narrowPartitionsMax = 128;
-const widePauseMsMax = 250;
+/** A sender's operations on more partitions than this run serially, with a pause after each. */
+const concurrentPartitionsMax = 128;
+const serialPauseMsMax = 250;
 /**
  * The bytes that each subscribed partition counts against the memory limit for subscriptions. It really takes about 320, most
  * of which is covered by the limit of the JavaScript heap.
@@ -82,17 +81,17 @@ const copyOverhead = 512;
 let running: RequestQueue | undefined;
 let chargedUntilMs = 0;
 
-/** Starts the requests of one source in order, under the rules of `RequestScheduler`, and contains their exceptions. */
+/** Starts the requests of one source in order, under the rules of `RequestScheduler`, and catches their exceptions. */
 export class RequestQueue {
   readonly #scheduler: RequestScheduler;
   readonly #source: RequestSource;
   readonly #queued: QueuedRequest[] = [];
   /** Why the first queued request has not started. */
-  #state: 'ready' | 'awaiting-turn' | 'awaiting-source' | 'in-debt' | 'closed' = 'ready';
+  #state: 'ready' | 'awaiting-turn' | 'awaiting-source' | 'throttled' | 'closed' = 'ready';
   #cancelTimer: (() => void) | undefined;
   #onEmpty: (() => void) | undefined;
-  /** Ends each wide operation that is running, so that its exception does not block the sender's next one. */
-  #wideEnds: Set<() => void> | undefined;
+  /** The functions that end the running serial operations. An exception calls them, so that the sender's next operation can start. */
+  #serialEnds: Set<() => void> | undefined;
 
   constructor(scheduler: RequestScheduler, source: RequestSource) {
     this.#scheduler = scheduler;
@@ -103,7 +102,7 @@ export class RequestQueue {
     return senderOf(this.#source.principal);
   }
 
-  /** Without a buffer, `bytes` is valid only during the call. Waiting would then take a copy, so a small request starts at once. */
+  /** Without a buffer, `bytes` is valid only during the call. A small request then starts at once, which avoids a copy. */
   submit(bytes: Uint8Array, buffer?: ReceiveBuffer): void {
     const release = buffer && (() => buffer.release());
     const request: QueuedRequest = { bytes, release, buffer, isCopy: false, isLarge: false, decoded: undefined };
@@ -113,7 +112,7 @@ export class RequestQueue {
       if (buffer === undefined || this.#scheduler.mayRunNow(this.#sender)) this.#advance();
       else this.#awaitTurn('last');
     }
-    if (this.#queued.length > 0 && (buffer === undefined || this.#state === 'in-debt')) this.#copy(request);
+    if (this.#queued.length > 0 && (buffer === undefined || this.#state === 'throttled')) this.#copy(request);
   }
 
   /** Calls back once all submitted requests have started. */
@@ -152,47 +151,56 @@ export class RequestQueue {
     else {
       const decoded = this.#decode(request, smallElementsMax);
       request.isLarge = decoded.elementsCount > smallElementsMax;
-      if (!request.isLarge || decoded.elementsCount > this.#scheduler.settings.elementsMax) this.#start(request, decoded);
-      else this.#decodeLarge(request);
+      if (request.isLarge) this.#decodeLarge(request);
+      else this.#start(request, decoded);
     }
   }
 
   #decode({ bytes }: QueuedRequest, elementsMax: number): DecodedRequest {
-    const { settings, ports } = this.#scheduler;
     const decoded = this.#source.decode(bytes, elementsMax);
-    ports.count.decoded(Math.min(decoded.elementsCount, elementsMax));
-    if (decoded.elementsCount > settings.elementsMax) ports.count.limited('too-large');
+    this.#scheduler.ports.count.decoded(Math.min(decoded.elementsCount, elementsMax));
     return decoded;
   }
 
   #decodeLarge(request: QueuedRequest): void {
     const scheduler = this.#scheduler;
-    const { principal, meter } = this.#source;
-    const delayMs = Math.max(scheduler.bucketOf(this.#sender).debtMs, meter?.throttle()?.delayMs ?? 0);
-    if (delayMs > 0) {
-      this.#awaitDebt(delayMs);
+    const { principal, meter, isExempt } = this.#source;
+    const timeThrottleMs = meter?.throttle()?.delayMs ?? 0;
+    if (timeThrottleMs > 0) {
+      this.#throttle(timeThrottleMs, 'request_percentage');
       return;
     }
-    const decoded = this.#decode(request, scheduler.settings.elementsMax);
-    if (decoded.isData !== true && !scheduler.isUsual(principal, decoded.elementsCount))
-      this.chargeUnusual(decoded.elementsCount);
+    const { elementsMax } = scheduler.settings;
+    const throttleMs = scheduler.elementQuotaOf(this.#sender).debtMs;
+    const exemptCount = isExempt === true && throttleMs === 0 ? elementsMax : scheduler.exemptElementsOf(principal);
+    const limit = Math.min(exemptCount + (throttleMs > 0 ? 0 : scheduler.chargedElementsMax), elementsMax);
+    const decoded = this.#decode(request, limit);
+    if (decoded.elementsCount > limit) {
+      if (throttleMs > 0) {
+        this.#throttle(throttleMs, 'quota.request.element.rate');
+        return;
+      }
+      scheduler.ports.count.limited('too-large');
+    }
+    // A request that will be rejected is charged too, so that its sender cannot repeat it in a loop.
+    this.chargeElements(Math.min(decoded.elementsCount, limit) - exemptCount);
     request.decoded = decoded;
     if (request.release === undefined || !mustYield()) this.#start(request, decoded);
     else this.#awaitTurn('first');
   }
 
-  chargeUnusual(elementsCount: number): void {
-    if (elementsCount > smallElementsMax) this.#scheduler.bucketOf(this.#sender).charge(elementsCount);
+  /** Charges elements to the sender's `quota.request.element.rate`. */
+  chargeElements(count: number): void {
+    if (count > 0) this.#scheduler.elementQuotaOf(this.#sender).charge(count);
   }
 
-  /** The wait can take seconds, so the requests leave the receive buffers, which other clients need. */
-  #awaitDebt(delayMs: number): void {
+  /** The wait can take seconds, so the requests are copied out of the receive buffers, which other clients need. */
+  #throttle(delayMs: number, quota: string): void {
     const { clock, count, log } = this.#scheduler.ports;
     count.limited('delayed');
-    const text =
-      "delaying a large request, because the client's earlier ones exceeded request.unusual.elements.per.second or its quota";
+    const text = `delaying a large request, because the client has exceeded ${quota}`;
     log.info({ ...this.#logFields, delayMs: Math.ceil(delayMs) }, text, `large requests of ${this.#sender}`);
-    this.#state = 'in-debt';
+    this.#state = 'throttled';
     this.#cancelTimer = clock.after(delayMs, () => this.#awaitTurn('last'));
     for (const request of [...this.#queued]) this.#copy(request);
   }
@@ -222,7 +230,7 @@ export class RequestQueue {
     else this.#onEmpty?.();
   }
 
-  /** Runs part of a request. Its time is charged to the source, and its exception ends the source instead of the process. */
+  /** Runs part of a request. Its time is charged to the client. An exception closes the connection instead of ending the process. */
   run(work: () => unknown): void {
     const outer = running;
     if (outer !== this) this.#switchTo(this);
@@ -266,33 +274,34 @@ export class RequestQueue {
     return release === undefined ? failed(tooManySubscribed) : ok(release);
   }
 
-  runWide<T>(lane: string, operation: (done: Done<T>) => void, done: Done<T>): void {
-    const { wideOperations, ports } = this.#scheduler;
+  /** Runs an operation after the sender's earlier ones in the same lane. The next one waits for as long as this one took. */
+  runSerially<T>(lane: string, operation: (done: Done<T>) => void, done: Done<T>): void {
+    const { serialOperations, ports } = this.#scheduler;
     const start = (next: () => void) => {
       const startedMs = ports.clock.monotonicMs();
       const end = () => {
-        if (this.#wideEnds?.delete(end) !== true) return;
-        const pauseMs = Math.min(ports.clock.monotonicMs() - startedMs, widePauseMsMax);
+        if (this.#serialEnds?.delete(end) !== true) return;
+        const pauseMs = Math.min(ports.clock.monotonicMs() - startedMs, serialPauseMsMax);
         if (pauseMs < 1) next();
         else ports.clock.after(pauseMs, next);
       };
-      this.#wideEnds = (this.#wideEnds ?? new Set()).add(end);
+      this.#serialEnds = (this.#serialEnds ?? new Set()).add(end);
       const finish: Done<T> = (result) => {
         this.run(() => done(result));
         end();
       };
-      if (this.#state === 'closed') finish(failed(tooManyWide));
+      if (this.#state === 'closed') finish(failed(tooManySerial));
       else this.run(() => operation(finish));
     };
     const sender = this.#sender;
-    if (!wideOperations.add(`${lane} ${sender}`, (next) => this.#scheduler.add(sender, () => start(next), 'last')))
-      done(failed(tooManyWide));
+    if (!serialOperations.add(`${lane} ${sender}`, (next) => this.#scheduler.add(sender, () => start(next), 'last')))
+      done(failed(tooManySerial));
   }
 
-  /** Calls back after the steps that continue the sender's requests, such as those that encode a response. */
-  afterSteps(callback: () => void): void {
-    if (this.#scheduler.mayRunNow(this.#sender)) callback();
-    else this.#scheduler.add(this.#sender, callback, 'last');
+  /** Like `run`, but waits for a turn with time left, and for the sender's waiting steps, such as those that encode a response. */
+  runInTurn(work: () => void): void {
+    if (this.#scheduler.mayRunNow(this.#sender)) this.run(work);
+    else this.#scheduler.add(this.#sender, () => this.run(work), 'last');
   }
 
   #abortOverloaded(failure: Failure): void {
@@ -303,7 +312,7 @@ export class RequestQueue {
   #onException(error: unknown): void {
     this.#scheduler.onException(error, this.#logFields);
     this.#abort({ error: 'internal' });
-    for (const end of this.#wideEnds ?? []) end();
+    for (const end of this.#serialEnds ?? []) end();
   }
 
   #abort(failure: Failure): void {
@@ -343,12 +352,12 @@ export function inRequest<Args extends unknown[]>(callback: (...args: Args) => u
   return queue === undefined ? callback : (...args) => queue.run(() => callback(...args));
 }
 
-/** Takes what a handler has returned. If that is a promise, its rejection counts as an exception of the running request. */
+/** Takes a handler's return value. If that is a promise, its rejection counts as an exception of the running request. */
 export function watchRequest(result: unknown): void {
   if (result instanceof Promise) running?.run(() => result);
 }
 
-/** Whether the request that is running has used up this turn. A long loop then goes on through `continueLater`. */
+/** Whether the running request has used up its time in this turn. A long loop must then call `continueLater`. */
 export function mustYield(): boolean {
   return running?.mustYield === true;
 }
@@ -358,23 +367,23 @@ export function continueLater(work: () => void): void {
   else running.continueLater(work);
 }
 
-/** Runs an operation on a topic's partitions. If they are many, it waits for the other such operations of the request's sender. */
+/** Runs an operation on a topic's partitions. Above `concurrentPartitionsMax` partitions, the sender's operations run serially. */
 export function onPartitions<T>(partitionsCount: number, operation: (done: Done<T>) => void, done: Done<T>): void {
-  if (running === undefined || partitionsCount <= narrowPartitionsMax) operation(done);
-  else running.runWide('partitions', operation, done);
+  if (running === undefined || partitionsCount <= concurrentPartitionsMax) operation(done);
+  else running.runSerially('partitions', operation, done);
 }
 
 let groupOperationsCount = 0;
 
 /**
- * The same for an operation on all offsets of a group, which may call `onPartitions`. Their number is not known in advance and
- * usually small, so four run at a time.
+ * Runs an operation on all offsets of a group, which may call `onPartitions`. The number of offsets is not known in advance and is
+ * usually small, so a sender may run four of these operations at a time.
  */
 export function onWholeGroup<T>(operation: () => Promise<Result<T, Failure>>): Promise<Result<T, Failure>> {
   const queue = running;
   if (queue === undefined) return operation();
   const lane = `group ${groupOperationsCount++ % 4}`;
-  return new Promise((resolve) => queue.runWide(lane, (done) => watchRequest(operation().then(done)), resolve));
+  return new Promise((resolve) => queue.runSerially(lane, (done) => watchRequest(operation().then(done)), resolve));
 }
 
 /** Runs a generator to its end, in as many turns as it takes. */
@@ -385,6 +394,8 @@ export function runInSteps<T>(steps: Generator<void, T>, done: (result: T) => vo
   else continueLater(() => runInSteps(steps, done));
 }
 
-export function tooManyElements(elementsMax: number): string {
-  return `the request has more than ${elementsMax} list items, counting every 256 bytes as one; split it, or raise request.elements.max`;
+/** The error for a request that exceeded `limit`, which is either `request.elements.max` or its sender's lower limit. */
+export function tooManyElements(limit: number, { elementsMax }: Pick<RequestSettings, 'elementsMax'>): string {
+  const setting = limit < elementsMax ? 'quota.request.element.rate' : 'request.elements.max';
+  return `the request has more than ${limit} list items, counting every 256 bytes as one; split it, or raise ${setting}`;
 }

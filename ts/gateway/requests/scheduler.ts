@@ -2,11 +2,12 @@
 //
 // Work is counted in elements: one for each item of a list, and one for every 256 bytes that are not records.
 //
-// 1. A request with more than `elementsMax` elements is rejected before they are decoded.
-// 2. Requests get about 1 ms of each turn of the event loop. The rest waits, and the senders that wait take turns. A long loop
-//    over a request's items or a response's rows gives up the thread in the same way.
-// 3. Some steps cannot be split, and take tens of milliseconds for the largest request. No ordinary client needs more than a few
-//    elements for each partition that it may see. A sender of larger requests gets `unusualPerSecond` elements per second.
+// 1. Requests get about 1 ms of each turn of the event loop. The others wait, and their senders take turns. A long loop over a
+//    request's items or a response's rows continues in a later turn.
+// 2. Some steps, such as decoding and garbage collection, cannot be split. They take time in proportion to the elements, so the
+//    elements are limited. Each request may have 1,000, plus 8 for each partition that its client may describe. Further elements are
+//    charged to the sender's `quota.request.element.rate`, and one request may use 20 s of that quota.
+// 3. Decoding stops at that limit, or at `request.elements.max` if that is lower, and the request is rejected.
 // 4. A small request can concern thousands of partitions. A sender runs one such operation at a time, with a pause after each.
 
 import { StorageFault } from '../../model/assert.js';
@@ -21,11 +22,12 @@ import { TokenBucket } from '../quotas/token-bucket.js';
 
 export interface RequestSettings {
   readonly elementsMax: number;
-  readonly unusualPerSecond: number;
+  /** `quota.request.element.rate`, in elements per second. */
+  readonly elementRate: number;
   /** Memory for requests that are delayed because their client is throttled. One client may use half of it. */
   readonly waitingSizeMax: number;
   /** Shares the throttling of clients among all data threads. If absent, this thread throttles on its own. */
-  readonly debts?: SharedTableMemory;
+  readonly elementQuotas?: SharedTableMemory;
 }
 
 export const requestOutcomes = ['too-large', 'delayed', 'overloaded', 'exception'] as const;
@@ -48,12 +50,14 @@ export interface SchedulerPorts {
   readonly onFault: (error: unknown) => void;
 }
 
-/** A request with at most this many array elements never counts against `request.unusual.elements.per.second`. */
+/** A request with at most this many elements never counts against `quota.request.element.rate`. */
 export const smallElementsMax = 1000;
 const elementsPerPartition = 8;
 const turnMs = 1;
-/** Well below the 30 s after which most clients give up on a request. */
-const debtMsMax = 10_000;
+/** Below the 30 s after which most clients give up on a request. */
+const throttleMsMax = 20_000;
+/** An idle sender may use this much of its element quota at once. A tool that describes all groups sends several large requests. */
+const burstMs = 40_000;
 const responseSizePerElement = 512;
 
 /**
@@ -75,10 +79,10 @@ export class RequestScheduler {
   readonly gathered: SenderBudget;
   /** Memory for the state of subscribed partitions. */
   readonly subscribed: SenderBudget;
-  readonly wideOperations = new SerialTasks(1024);
+  readonly serialOperations = new SerialTasks(1024);
   /** The steps that wait for a turn, by sender. The first sender is next. */
   readonly #steps = new Map<string, (() => void)[]>();
-  readonly #debts: SharedTable;
+  readonly #elementQuotas: SharedTable;
   #usedMs = 0;
   #isTurnScheduled = false;
 
@@ -88,7 +92,7 @@ export class RequestScheduler {
     this.waiting = new SenderBudget(settings.waitingSizeMax);
     this.subscribed = new SenderBudget(settings.waitingSizeMax);
     this.gathered = new SenderBudget(2 * this.responseSizeMax);
-    this.#debts = new SharedTable(settings.debts ?? createSharedTable());
+    this.#elementQuotas = new SharedTable(settings.elementQuotas ?? createSharedTable());
   }
 
   /** The largest response, apart from its records. */
@@ -105,7 +109,7 @@ export class RequestScheduler {
     return this.hasTime() && !this.#steps.has(sender);
   }
 
-  /** A lightly loaded thread takes many turns to use half the time, and schedules nothing until then. */
+  /** Records the time that a request has used. Only a new turn resets it, and none is scheduled until half of the time is used. */
   spend(durationMs: number): void {
     this.#usedMs += durationMs;
     if (this.#usedMs >= turnMs / 2) this.#scheduleTurn();
@@ -141,7 +145,7 @@ export class RequestScheduler {
     if (this.#steps.size > 0) this.#scheduleTurn();
   }
 
-  /** Reports an exception that a client's input has led to. The caller closes the connection. */
+  /** Reports an exception in a request. The caller closes the connection. */
   onException(error: unknown, client: Readonly<Record<string, unknown>>): void {
     const { log, count, onFault } = this.ports;
     if (error instanceof StorageFault) onFault(error);
@@ -151,26 +155,35 @@ export class RequestScheduler {
     (log.error ?? log.info).call(log, fields, text);
   }
 
-  /** Whether an ordinary client with this principal's permissions could need a request of this size. */
-  isUsual(principal: Principal, elementsCount: number): boolean {
+  /**
+   * How many elements of each request do not count against `quota.request.element.rate`. Administrators are exempt from it, and
+   * without security every client is an administrator.
+   */
+  exemptElementsOf(principal: Principal): number {
     const { authorizer, cluster } = this.ports;
-    if (authorizer.isEnforced && authorizer.allows(principal, actions.alterCluster)) return true;
-    let unexplained = elementsCount - smallElementsMax;
+    const { elementsMax } = this.settings;
+    if (authorizer.allows(principal, actions.alterCluster)) return elementsMax;
+    let count = smallElementsMax;
     for (const { name, partitions } of cluster.view.topics()) {
-      if (unexplained <= 0) break;
-      if (authorizer.allows(principal, actions.describeTopic(name))) unexplained -= elementsPerPartition * partitions.length;
+      if (authorizer.allows(principal, actions.describeTopic(name))) count += elementsPerPartition * partitions.length;
+      if (count >= elementsMax) return elementsMax;
     }
-    return unexplained <= 0;
+    return count;
   }
 
-  /** The token bucket that enforces `request.unusual.elements.per.second` for one sender. */
-  bucketOf(sender: string): TokenBucket {
-    const shape = { perSecond: this.settings.unusualPerSecond, burstMs: debtMsMax, debtMsMax };
-    return new TokenBucket(this.#debts, `elements of ${sender}`, shape, this.ports.clock);
+  /** How many elements a request may have beyond the exempt ones. */
+  get chargedElementsMax(): number {
+    return (this.settings.elementRate * throttleMsMax) / 1000;
+  }
+
+  /** The token bucket that enforces `quota.request.element.rate` for one sender. */
+  elementQuotaOf(sender: string): TokenBucket {
+    const shape = { perSecond: this.settings.elementRate, burstMs, debtMsMax: throttleMsMax };
+    return new TokenBucket(this.#elementQuotas, `elements of ${sender}`, shape, this.ports.clock);
   }
 }
 
-/** Memory of which one sender may hold half. */
+/** A memory budget. One sender may use at most half of it. */
 class SenderBudget {
   readonly #sizeMax: number;
   readonly #bySender = new Map<string, number>();
@@ -180,7 +193,7 @@ class SenderBudget {
     this.#sizeMax = sizeMax;
   }
 
-  /** Returns the function that gives the memory back, or `undefined` if there is not enough. */
+  /** Returns the function that releases the memory, or `undefined` if there is not enough. */
   reserve(sender: string, size: number): (() => void) | undefined {
     const ownSize = this.#bySender.get(sender) ?? 0;
     if (ownSize + size > this.#sizeMax / 2 || this.#size + size > this.#sizeMax) return undefined;

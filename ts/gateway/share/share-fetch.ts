@@ -5,6 +5,7 @@ import type { FetchedShare, ShareCall, SharedPartition, ShareFetchRequest, Share
 import { partitionKeyOf } from '../../model/share-records.js';
 import type { Deadlines } from '../deadlines.js';
 import { isLeaderFailure } from '../leader-waits.js';
+import { runningQueue } from '../requests/queue.js';
 import { Alarm } from './alarm.js';
 
 /** The partitions of a fetch that one shard leads. */
@@ -25,6 +26,10 @@ export interface ShareFetchPorts {
   ): readonly HostedPartitions[];
 }
 
+type FetchCall = Extract<ShareCall, { operation: 'acquire' | 'wait' }>;
+
+/** A shard visits every partition of a call in one step, so a call with more partitions than this waits for its client's turn. */
+const immediatePartitionsMax = 1000;
 const retryDelayMs = { min: 5, max: 200 };
 const transientErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'coordinator-not-available',
@@ -46,6 +51,7 @@ export class ShareFetch {
   readonly #done: (fetched: readonly FetchedShare[]) => void;
   readonly #timeout: Alarm;
   readonly #endMs: number;
+  readonly #requests = runningQueue();
   /** The records, and the failures of this round. */
   #fetched: FetchedShare[] = [];
   /** The shards to ask, and those that had nothing and have no wait yet. */
@@ -102,7 +108,7 @@ export class ShareFetch {
   #acquire({ host, partitions }: HostedPartitions): void {
     const { waitMs: _waitMs, ...request } = this.#request;
     this.#isAcquiring = true;
-    send<readonly FetchedShare[]>(host, { operation: 'acquire', request: { ...request, partitions } }, (response) => {
+    this.#send<readonly FetchedShare[]>(host, { operation: 'acquire', request: { ...request, partitions } }, (response) => {
       this.#isAcquiring = false;
       const fetched = response.ok ? response.value : partitions.map((partition) => ({ ...partition, result: response }));
       for (const each of fetched) {
@@ -123,7 +129,7 @@ export class ShareFetch {
     const waitMs = Math.max(0, Math.ceil(this.#endMs - this.#ports.clock.monotonicMs()));
     const round = this.#round;
     const request = { groupId, memberId, partitions: hosted.partitions, waitMs };
-    send<boolean>(hosted.host, { operation: 'wait', request }, (isReady) => {
+    this.#send<boolean>(hosted.host, { operation: 'wait', request }, (isReady) => {
       if (round !== this.#round || !this.#mayWait) return;
       if (isReady.ok && isReady.value) this.#toAsk.push(hosted);
       else this.#retryLater();
@@ -156,9 +162,11 @@ export class ShareFetch {
     this.#cancelRetry?.();
     this.#done(this.#fetched);
   }
-}
 
-/** Responds asynchronously, so that a fetch never runs inside the share partition that woke it. */
-function send<T>(host: ShareHost, call: ShareCall, done: (response: Result<T, Failure>) => void): void {
-  host.send(call, (response) => queueMicrotask(() => done(response as Result<T, Failure>)));
+  /** Responds asynchronously, so that a fetch never runs inside the share partition that woke it. */
+  #send<T>(host: ShareHost, call: FetchCall, done: (response: Result<T, Failure>) => void): void {
+    const send = () => host.send(call, (response) => queueMicrotask(() => done(response as Result<T, Failure>)));
+    if (this.#requests === undefined || call.request.partitions.length <= immediatePartitionsMax) send();
+    else this.#requests.runInTurn(send);
+  }
 }

@@ -188,17 +188,21 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     return this.#throttle?.quota.meter;
   }
 
+  get isExempt(): boolean {
+    return this.transport.isInProcess === true;
+  }
+
   decode(bytes: Uint8Array, elementsMax: number): DecodedRequest {
     const decoded = decodeClientMessage(bytes, elementsMax);
     const { elementsCount } = decoded;
     const start = () => {
-      const limit = this.#ports.scheduler.settings.elementsMax;
-      if (elementsCount > limit) this.abort({ error: 'limit-exceeded', message: tooManyElements(limit) });
+      const { settings } = this.#ports.scheduler;
+      if (elementsCount > elementsMax) this.abort({ error: 'limit-exceeded', message: tooManyElements(elementsMax, settings) });
       else if (decoded.ok) this.#onDecoded(decoded.value, bytes);
       else this.#applyVerdict(this.#session.onMalformed(decodeErrorMessages[decoded.error]));
       this.#reportSlowPathState();
     };
-    return { elementsCount, isData: this.transport.isInProcess === true, start };
+    return { elementsCount, start };
   }
 
   abort(failure: Failure): void {
