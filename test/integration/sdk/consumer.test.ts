@@ -538,19 +538,18 @@ test('consumers of one client can read the same topic independently', async () =
   expect(await take(first, 30)).toEqual(numbers(30));
   expect((await take(second, 110)).sort()).toEqual([...numbers(100), ...numbers(10)].sort());
   expect(await take(third, 10)).toEqual(numbers(10));
-  expect(server.connectionsCount).toBe(2);
+  expect(server.connectionsCount).toBe(1);
   server.dropAllConnections();
   await produce(['after']);
   expect(await take(first, 71)).toEqual([...numbers(70, 30), 'after']);
   expect(await take(second, 1)).toEqual(['after']);
   await second.close();
-  await until(() => server.connectionsCount === 1);
   expect(await take(consume({ topics: [{ topic: 't', from: { offset: 99 } }] }), 1)).toEqual(['99']);
   await client.close();
   await until(() => server.connectionsCount === 0);
 });
 
-test("assign moves to another connection when its topics conflict with another consumer's, and back", async () => {
+test("assign moves to another consumer's topic and back, on the same connection", async () => {
   const { server, produce, consume } = await setUp({ t: 1, u: 1 });
   await produce(numbers(3), 't');
   await produce(numbers(3), 'u');
@@ -560,22 +559,35 @@ test("assign moves to another connection when its topics conflict with another c
   moving.assign(['u'], { from: 'beginning' });
   expect(await take(moving, 3)).toEqual(numbers(3));
   expect(await take(other, 3)).toEqual(numbers(3));
-  expect(server.connectionsCount).toBe(2);
   moving.assign(['t'], { from: 'beginning' });
   expect(await take(moving, 3)).toEqual(numbers(3));
-  await until(() => server.connectionsCount === 1);
-  // A consumer does not conflict with its own previous assignment.
   moving.assign(['t'], { from: 'beginning' });
   expect(await take(moving, 3)).toEqual(numbers(3));
   expect(server.connectionsCount).toBe(1);
 });
 
-test('rejects more consumers of one topic than the connection limit, with advice', async () => {
-  const { consume } = await setUp();
-  const consumers = Array.from({ length: 64 }, () => consume({ topics: ['t'] }));
-  expect(() => consume({ topics: ['t'] })).toThrow('close unused consumers');
-  await Promise.all(consumers.map((consumer) => consumer.close()));
-  expect(() => consume({ topics: ['t'] })).not.toThrow();
+test('more consumers of one topic than the node allows requests in flight share one connection', async () => {
+  const { server, produce, consume } = await setUp();
+  const consumers = Array.from({ length: 90 }, () => consume({ topics: ['t'], from: 'beginning' }));
+  await produce(numbers(3));
+  for (const consumer of consumers) expect(await take(consumer, 3)).toEqual(numbers(3));
+  expect(server.connectionsCount).toBe(1);
+});
+
+test('a node without filters is refused whatever it would ignore, and a table without a filter still works', async () => {
+  const { server, client, consume } = await setUp({ t: 1, u: 1 });
+  server.features = [];
+  server.dropAllConnections();
+  await client.producer().send({ topic: 't', key: 'a', value: '1' });
+  const table = client.table('t');
+  await table.ready();
+  expect([...table.keys()]).toEqual(['a']);
+  const refused = (what: string) => ({ code: 'unsupported-version', message: expect.stringContaining(what) });
+  await expect(take(consume({ topics: ['t'] }), 1)).rejects.toMatchObject(refused('several consumers'));
+  await expect(take(consume({ topics: ['u'], filter: { keys: [] } }), 1)).rejects.toMatchObject(refused('filters'));
+  await expect(take(consume({ topics: ['u'], latestValues: true }), 1)).rejects.toMatchObject(refused('latest values'));
+  await expect(client.table('u', { filter: { keys: ['a'] } }).ready()).rejects.toMatchObject(refused('filters'));
+  await expect(client.get('t', 'a')).rejects.toMatchObject(refused('lookup'));
 });
 
 test('fails all operations when a different cluster appears at the same address', async () => {

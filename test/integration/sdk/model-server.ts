@@ -43,6 +43,7 @@ export class ModelServer {
   partitionsDefault = 3;
   isAutoCreating = true;
   isUp = true;
+  features = ['filters'];
   /** When true, all messages from the server are dropped. */
   isMute = false;
   /** Called for each entry of a produce request to decide whether to inject a fault. */
@@ -140,7 +141,7 @@ export class ModelServer {
   }
 
   welcome() {
-    return { version: 1, server: 'model', clusterId: this.clusterId, nodeId: 1, limits, nowMs: 0 };
+    return { version: 1, server: 'model', clusterId: this.clusterId, nodeId: 1, features: this.features, limits, nowMs: 0 };
   }
 
   /** The values of all records in a partition, as text and in order. */

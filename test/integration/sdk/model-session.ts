@@ -41,7 +41,7 @@ interface Subscription {
 
 const pushSizeMax = 4096;
 
-/** One connection to the model server. It responds in order and pushes records as credit allows. */
+/** One connection to the model server. It responds in order and pushes records as credit allows. It applies no filters. */
 export class ModelSession {
   readonly #server: SessionHost;
   readonly #send: (bytes: Uint8Array) => void;
@@ -79,7 +79,7 @@ export class ModelSession {
         if (topic === undefined) {
           this.send({ event: { ...base, deleted: {} } });
           this.#subscriptions.delete(subscription.id);
-          return;
+          break;
         }
         this.send({ event: { ...base, recreated: { newTopicId: topic.topicIdBytes, offset: 0 } } });
         one.topic = topic;
@@ -134,6 +134,7 @@ export class ModelSession {
         nextOffset: last.next,
         leaderEpoch: last.leaderEpoch,
         highWatermark: partition.end,
+        subscriptionId: subscription.request.tagPushes ? subscription.id : 0,
       };
       this.#send(Uint8Array.from([...pushFrame(push, size), ...selected.flatMap(({ bytes }) => [...bytes])]));
       one.offset = last.next;
@@ -227,11 +228,11 @@ export class ModelSession {
     );
     const subscription: Subscription = { id: request.subscriptionId, partitions: [], request, credit: request.credit };
     const events: Draft<ServerMessage>[] = [];
-    const others = [...this.#subscriptions.values()].flatMap(({ partitions }) => partitions);
+    const others = [...this.#subscriptions.values()].flatMap((other) => (other.request.tagPushes ? [] : other.partitions));
     const isAlreadySubscribed = others.some(
       ({ topicName, partition }) => topicName === request.topic && numbers.includes(partition),
     );
-    if (isAlreadySubscribed) return { error: wireError('invalid-request') };
+    if (isAlreadySubscribed && !request.tagPushes) return { error: wireError('invalid-request') };
     for (const number of numbers) {
       const partition = topic.partitions[number];
       if (partition === undefined) return { error: wireError('unknown-partition') };

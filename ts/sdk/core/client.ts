@@ -18,19 +18,28 @@ import {
 } from './arguments.js';
 import type { Random } from './clock.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
-import { Connection, type KnownCluster } from './connection/connection.js';
+import { Connection } from './connection/connection.js';
 import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from './connection/credentials.js';
 import { gatewayUrls } from './connection/gateway-url.js';
 import { anSslOption, checkSslOptions, type SslOptions } from './connection/ssl.js';
 import type { Dial } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
-import { ConnectionPool } from './consumer/connection-pool.js';
 import { Consumer } from './consumer/consumer.js';
 import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch.js';
+import { type GetOptions, getRecord } from './consumer/get.js';
 import type { ConsumerOptions } from './consumer/options.js';
 import { checkRangeOptions, type RangeOptions, readRange } from './consumer/range.js';
+import { Subscriptions } from './consumer/subscriptions.js';
 import type { Context } from './context.js';
-import { ConnectionError, invalidArgument, MillraceError, moreSevere, ProtocolError, toMillraceError } from './errors.js';
+import {
+  ConnectionError,
+  closedError,
+  invalidArgument,
+  MillraceError,
+  moreSevere,
+  ProtocolError,
+  toMillraceError,
+} from './errors.js';
 import { GroupConsumer } from './group/group-consumer.js';
 import { type GroupConsumerOptions, hasGroupOptions } from './group/options.js';
 import type { Observer } from './observer.js';
@@ -40,6 +49,7 @@ import type { QueueOptions } from './queue/options.js';
 import { Queue } from './queue/queue.js';
 import { RecentTopics } from './recent-topics.js';
 import type { Bytes } from './serde.js';
+import { EndLookups } from './table/ends.js';
 import type { TableKey, TableOptions } from './table/options.js';
 import { Table } from './table/table.js';
 import type { TransactionalProducerOptions } from './transaction/options.js';
@@ -117,18 +127,19 @@ const pingTimeoutMs = 30_000;
 const retryBackoff = { initialMs: 20, maxMs: 2_000 };
 
 /**
- * A client for one cluster. The producers and consumers created from it share one connection. Extra connections are opened
- * when several consumers read the same topic and, in Node, to partition leaders.
+ * A client for one cluster. The producers, consumers and tables created from it share one connection. In Node, further connections
+ * go to partition leaders.
  */
 export class Client {
   readonly admin: Admin;
   readonly #context: Context;
   readonly #requestTimeoutMs: number;
-  readonly #connectionPool: ConnectionPool;
+  readonly #endLookups: EndLookups;
   readonly #removeWakeListener: () => void;
   readonly #producers = new Set<{ close(): Promise<void>; destroy(): void }>();
   readonly #consumers = new Set<{ close(): Promise<void> }>();
   readonly #groupConsumers = new Set<{ close(): Promise<void> }>();
+  #isClosed = false;
 
   /** Internal. Use `connect` to create a client. */
   constructor(addresses: GatewayAddresses, options: ConnectOptions, runtime: Runtime) {
@@ -149,16 +160,26 @@ export class Client {
       connectTimeoutMs: attemptTimeoutMs,
       pingTimeoutMs,
     };
-    const cluster: KnownCluster = { id: undefined };
     const ConnectionType = (options.directConnections !== false && runtime.directConnection) || Connection;
-    const connect = () => new ConnectionType(settings, runtime, cluster);
-    const connection = connect();
-    this.#connectionPool = new ConnectionPool(connection, connect);
+    const connection = new ConnectionType(settings, runtime);
+    const subscriptions = new Subscriptions(connection);
     const { clock, random, observe } = runtime;
     const recentTopics = new RecentTopics(clock);
-    this.#context = { connection, clock, random, codecs, recentTopics, crc32c, observe, retryBackoff, closeTimeoutMs };
+    this.#context = {
+      connection,
+      subscriptions,
+      clock,
+      random,
+      codecs,
+      recentTopics,
+      crc32c,
+      observe,
+      retryBackoff,
+      closeTimeoutMs,
+    };
     this.admin = new Admin(this.#context, requestTimeoutMs);
-    this.#removeWakeListener = runtime.onWake(() => this.#connectionPool.wake());
+    this.#endLookups = new EndLookups(this.admin);
+    this.#removeWakeListener = runtime.onWake(() => connection.wake());
   }
 
   /** The cluster id, or undefined while disconnected. */
@@ -214,13 +235,14 @@ export class Client {
   /** Reads topics without a group. The cluster does not store this consumer's position. */
   consumer<Key = Uint8Array | null, Value = Uint8Array | null>(options: ConsumerOptions<Key, Value>): Consumer<Key, Value>;
   consumer<Key, Value>(options: ConsumerOptions<Key, Value> | GroupConsumerOptions<Key, Value>) {
+    this.#checkOpen();
     if (hasGroupOptions(options)) {
-      const ports = { context: this.#context, connectionPool: this.#connectionPool, admin: this.admin };
+      const ports = { context: this.#context, admin: this.admin };
       const member: GroupConsumer<Key, Value> = new GroupConsumer(options, ports, () => this.#groupConsumers.delete(member));
       this.#groupConsumers.add(member);
       return member;
     }
-    const consumer: Consumer<Key, Value> = new Consumer(this.#context, this.#connectionPool, options, {
+    const consumer: Consumer<Key, Value> = new Consumer(this.#context, options, {
       onClosed: () => this.#consumers.delete(consumer),
     });
     this.#consumers.add(consumer);
@@ -239,10 +261,20 @@ export class Client {
     topic: string,
     options: TableOptions<Key, Value> = {},
   ): Table<Key, Value> {
-    const ports = { context: this.#context, connectionPool: this.#connectionPool, admin: this.admin };
+    this.#checkOpen();
+    const ports = { context: this.#context, endLookups: this.#endLookups };
     const table: Table<Key, Value> = new Table(topic, options, ports, () => this.#consumers.delete(table));
     this.#consumers.add(table);
     return table;
+  }
+
+  /** Resolves with the latest committed record of a key, or with undefined if there is none or it is a tombstone. */
+  get<Key = Uint8Array, Value = Uint8Array>(
+    topic: string,
+    key: string | Uint8Array,
+    options: GetOptions<Key, Value> = {},
+  ): Promise<ConsumerRecord<Key, Value> | undefined> {
+    return getRecord(this.#context, this.#requestTimeoutMs, { topic, key }, options);
   }
 
   /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */
@@ -292,9 +324,14 @@ export class Client {
     await Promise.all(consumers);
   }
 
+  #checkOpen(): void {
+    if (this.#isClosed) throw closedError('the client');
+  }
+
   #disconnect(): void {
+    this.#isClosed = true;
     this.#removeWakeListener();
-    this.#connectionPool.close();
+    this.#context.connection.close();
   }
 }
 

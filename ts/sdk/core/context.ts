@@ -4,6 +4,7 @@ import { type Backoff, backoffMs } from './backoff.js';
 import type { Random } from './clock.js';
 import type { Codecs } from './compression/codec.js';
 import type { Connection } from './connection/connection.js';
+import type { Subscriptions } from './consumer/subscriptions.js';
 import { MillraceError, UnavailableError } from './errors.js';
 import type { Observer } from './observer.js';
 import type { RecentTopics } from './recent-topics.js';
@@ -11,6 +12,7 @@ import type { RecentTopics } from './recent-topics.js';
 /** Dependencies shared by a client's producers, consumers and admin client. */
 export interface Context {
   readonly connection: Connection;
+  readonly subscriptions: Subscriptions;
   readonly clock: Clock;
   readonly random: Random;
   readonly codecs: Codecs;

@@ -34,6 +34,8 @@ export type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from './
 export type { Consumer } from './consumer/consumer.js';
 export type { ConsumerEvent, Skip } from './consumer/events.js';
 export type { FetchOptions, FetchResult } from './consumer/fetch.js';
+export type { KeyFilter, RecordFilter } from './consumer/filter.js';
+export type { GetOptions } from './consumer/get.js';
 export type { ConsumerOptions, TopicSelection } from './consumer/options.js';
 export type { Position, Positions } from './consumer/positions.js';
 export type { RangeOptions } from './consumer/range.js';

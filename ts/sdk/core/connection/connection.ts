@@ -36,6 +36,7 @@ import {
   tickAt,
 } from './lifecycle.js';
 import { NodeCheck } from './node-check.js';
+import { NodeClock } from './node-clock.js';
 import { PendingRequests } from './pending.js';
 import { TokenRefresh } from './token-refresh.js';
 import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type Transport } from './transport.js';
@@ -54,12 +55,12 @@ export interface ConnectionRuntime {
   readonly observe: Observer;
 }
 
-/** What the connections of one client have learned. */
+/** What a connection knows about its cluster. */
 export interface KnownCluster {
   /** The id of the first cluster that the client connected to. The client's state is invalid in any other cluster. */
   id: string | undefined;
-  /** The address that was connected to last. A further connection tries it first. */
-  url?: string;
+  /** The address to try first. */
+  readonly url?: string;
 }
 
 /** Receives connection state changes and server-initiated messages. */
@@ -87,6 +88,7 @@ export type Reply<Name extends Body> =
     : never;
 
 const protocolVersion = 1;
+const filtersFeature = 'filters';
 const waitersMax = 10_000;
 
 /** Error codes that reconnecting cannot fix. */
@@ -108,6 +110,7 @@ export class Connection {
   #limits: Limits | undefined;
   readonly #cluster: KnownCluster;
   #session = 0;
+  #nodeClock = new NodeClock();
   /** The reason that the node gave for closing the current transport. */
   #goodbye: string | undefined;
   /** Set while listeners finish their work after a goodbye. */
@@ -140,6 +143,16 @@ export class Connection {
   /** The limits announced in the most recent handshake. */
   get limits(): Limits | undefined {
     return this.#limits;
+  }
+
+  /** Whether the node supports filters, latest values, tagged pushes and the lookup of a key. */
+  get hasFilters(): boolean {
+    return this.welcome?.features.includes(filtersFeature) ?? false;
+  }
+
+  /** Converts the node's time in a message that has just arrived to the local monotonic clock. 0, for no time, becomes now. */
+  localTimeOf(nodeMs: number): number {
+    return nodeMs === 0 ? this.#now() : this.#nodeClock.localTimeOf(nodeMs, this.#now());
   }
 
   /** Incremented each time the connection opens. State from an earlier session is no longer valid. */
@@ -217,6 +230,12 @@ export class Connection {
   ): Promise<Reply<Name>> {
     if (this.#closeError !== undefined) return Promise.reject(this.#closeError);
     if (this.welcome === undefined) return Promise.reject(connectionLost(this.lastFailure));
+    const feature = featureUsedBy(body);
+    // An older node would ignore the fields that it does not know, and send every record.
+    if (feature !== undefined && !this.hasFilters) {
+      const message = `node ${this.welcome.nodeId} (${this.welcome.server}) does not support ${feature}`;
+      return Promise.reject(new ProtocolError('unsupported-version', message, false, 'upgrade the node'));
+    }
     return this.#sendRequest(body, responseType, timeoutMs, onReply as ((reply: unknown) => void) | undefined) as Promise<
       Reply<Name>
     >;
@@ -380,12 +399,17 @@ export class Connection {
   }
 
   #sendPing(): void {
-    const onPong = (pong: unknown) => this.#nodeCheck?.onStatus((pong as Pong).isIsolated);
+    const requestedMs = this.#now();
+    const onPong = (pong: unknown) => {
+      this.#nodeClock.noteResponse((pong as Pong).nowMs, requestedMs, this.#now());
+      this.#nodeCheck?.onStatus((pong as Pong).isIsolated);
+    };
     this.#sendRequest({ ping: {} }, 'pong', this.#settings.pingTimeoutMs, onPong).catch(() => undefined);
   }
 
   get #hello(): Draft<Hello> {
-    return { version: protocolVersion, client: this.#settings.client, credentials: this.#settings.credentials?.current };
+    const { client, credentials } = this.#settings;
+    return { version: protocolVersion, client, features: [filtersFeature], credentials: credentials?.current };
   }
 
   #logIn(): void {
@@ -450,11 +474,12 @@ export class Connection {
       return;
     }
     this.#cluster.id = welcome.clusterId;
-    this.#cluster.url = url;
     this.#addresses.recordSuccess();
     this.#welcome = welcome;
     this.#limits = welcome.limits ?? undefined;
     this.#session++;
+    this.#nodeClock = new NodeClock();
+    this.localTimeOf(welcome.nowMs);
     this.#handleEvent({ type: 'handshake-complete', idleMsMax: welcome.limits?.idleMsMax ?? 0 });
     if (all.length > 1) this.#startNodeCheck(welcome);
     this.#startTokenRefresh(welcome);
@@ -575,6 +600,15 @@ export class Connection {
   #describeCloseCode(code: number): string {
     return code === 1006 ? `cannot reach ${this.#addresses.current}` : `closed with code ${code}`;
   }
+}
+
+/** Describes the part of the feature "filters" that a request depends on, if any. */
+function featureUsedBy(body: Draft<ClientMessage>): string | undefined {
+  if ('getRecord' in body) return 'the lookup of a key';
+  if (!('subscribe' in body)) return undefined;
+  if (body.subscribe?.filter) return 'filters';
+  if (body.subscribe?.latestValues) return 'latest values';
+  return body.subscribe?.tagPushes ? 'several consumers of one topic on a client' : undefined;
 }
 
 function extractResponse(message: ServerMessage, responseType: Body): unknown {

@@ -1,5 +1,4 @@
-import { topicIdOf } from '../../../model/ids.js';
-import type { Push, SubscriptionEvent } from '../../../wire/proto/generated/messages.js';
+import type { Push } from '../../../wire/proto/generated/messages.js';
 import type { BatchRecord } from '../../../wire/records/iterate.js';
 import { aCount, checkArgument, checkOptions, checkTopicName, partitionNumbers } from '../arguments.js';
 import { type Context, sleep } from '../context.js';
@@ -12,7 +11,7 @@ import {
   RawBatch,
   type StoredRecords,
 } from './batch.js';
-import type { ConnectionLease, ConnectionPool } from './connection-pool.js';
+import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
 import { Inbox } from './inbox.js';
 import {
   type AssignOptions,
@@ -35,8 +34,17 @@ const windowMin = 64 * 1024;
 /** The client, table or group member that created a consumer. */
 interface ConsumerOwner {
   readonly group?: GroupHooks;
+  readonly table?: TableHooks;
   onClosed?(): void;
-  onConnectionLost?(): void;
+}
+
+/** Makes a consumer read for a table. On a node that does not support latest values, it then reads every record. */
+interface TableHooks {
+  /** Called before the push moves any position. `delayMs` is how long ago the node sent it. */
+  onPushStart(push: Push, delayMs: number): void;
+  /** Called when the loop has finished with the last batch of the push. */
+  onPushEnd(push: Push): void;
+  onConnectionLost(): void;
 }
 
 /** Makes a consumer read for a group member. It starts without partitions, and the member adds and removes them. */
@@ -59,12 +67,12 @@ export interface GroupHooks {
  */
 export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #context: Context;
-  readonly #connectionPool: ConnectionPool;
-  #lease: ConnectionLease;
   readonly #settings: ConsumerSettings;
   readonly #owner: ConsumerOwner;
   readonly #inbox = new Inbox();
-  #stopListening: () => void;
+  readonly #stopListening: () => void;
+  /** The filter of the topics that do not have their own. */
+  #filter: EncodedFilter | undefined;
   #readers: TopicReader[] = [];
   /** Resolves once the subscriptions of the previous assignment have ended. */
   #previousUnsubscribed: Promise<void> = Promise.resolve();
@@ -78,14 +86,12 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #current: DecodedBatch | undefined;
   #read: () => BatchRecord | undefined = () => undefined;
 
-  constructor(context: Context, connectionPool: ConnectionPool, options: ConsumerOptions<Key, Value>, owner: ConsumerOwner) {
+  constructor(context: Context, options: ConsumerOptions<Key, Value>, owner: ConsumerOwner) {
     this.#context = context;
-    this.#connectionPool = connectionPool;
     this.#owner = owner;
     this.#settings = consumerSettings(options);
-    const { group } = owner;
-    const selections = group ? [] : selectionsOf(options.topics, options.from, options.resumeToken);
-    this.#lease = connectionPool.acquire(group ? group.topics : topicsOf(selections));
+    this.#filter = encodeFilter('consumer', options.filter);
+    const selections = owner.group ? [] : selectionsOf(options.topics, options, this.#filter);
     this.#createReaders(selections);
     this.#stopListening = this.#listen();
     const { signal } = options;
@@ -112,21 +118,35 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    */
   assign(topics: readonly (string | TopicSelection)[], options: AssignOptions = {}): void {
     checkOptions('assign', options, assignShape);
-    const selections = selectionsOf(topics, options.from, options.resumeToken);
+    const selections = selectionsOf(topics, options, this.#filter);
     if (this.#isClosed) throw closedError('the consumer');
-    const previousLease = this.#lease;
-    this.#lease = this.#connectionPool.acquire(topicsOf(selections), previousLease);
-    if (this.#lease.connection !== previousLease.connection) {
-      this.#stopListening();
-      this.#stopListening = this.#listen();
-    }
-    this.#awaitUnsubscribe(this.#closeReaders(previousLease));
+    this.#awaitUnsubscribe(this.#closeReaders());
     this.#discardBuffered();
     this.#createReaders(selections);
     const readers = this.#readers;
     this.#previousUnsubscribed.then(() => {
       for (const reader of readers) reader.start();
     });
+  }
+
+  /**
+   * Replaces the filter of one topic, or of all. Each partition continues after the last record that was returned, so the old
+   * filter applies before that position and the new one after it.
+   */
+  setFilter(filter: RecordFilter | undefined, topic?: string): void {
+    const encoded = encodeFilter('setFilter', filter);
+    if (this.#isClosed) throw closedError('the consumer');
+    if (topic === undefined) this.#filter = encoded;
+    else checkTopicName('setFilter', topic);
+    for (const reader of topic === undefined ? this.#readers : [this.#getReader(topic)]) reader.setFilter(encoded);
+  }
+
+  /**
+   * Asks the node to report how far it has read without finding a match, and to push without waiting for `intervalMs`. Otherwise
+   * positions may lag by 30 s. The node may not have seen the newest records yet, so repeat the call while you wait for an offset.
+   */
+  requestProgress(): void {
+    for (const reader of this.#readers) reader.requestProgress();
   }
 
   /** @internal Only a member of a group has `run`. This explains that to callers without a compiler. */
@@ -152,7 +172,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   #addReader(topic: string): TopicReader {
     const selection: Selection = { topic, partitions: new Map(), from: 'beginning', positions: new Map() };
-    const reader = this.#createReader(selection, this.#lease.topics?.size ?? this.#readers.length + 1);
+    const reader = this.#createReader(selection, this.#owner.group?.topics?.length ?? this.#readers.length + 1);
     this.#readers.push(reader);
     this.#previousUnsubscribed.then(() => reader.start());
     return reader;
@@ -231,7 +251,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#stopListening();
     this.#discardBuffered();
     this.#inbox.notify();
-    await this.#closeReaders(this.#lease);
+    await this.#closeReaders();
   }
 
   /**
@@ -349,6 +369,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       } else if (pushReader.isExhausted) {
         this.#pushReader = undefined;
         pushReader.release();
+        this.#owner.table?.onPushEnd(pushReader.push);
       } else {
         const current = await pushReader.next(this.#settings.onSkip, this.#prepare).catch(this.#handleReadError);
         if (current === undefined) continue;
@@ -379,8 +400,10 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       if (this.#connectionError !== undefined) throw this.#connectionError;
       if (!group && this.#readers.every(({ isFinished }) => isFinished)) return false;
       await this.#inbox.waitForItem();
-    } else if (item.kind === 'push') this.#pushReader = new PushReader(item, this.#context);
-    else if (item.onReached()) {
+    } else if (item.kind === 'push') {
+      this.#pushReader = new PushReader(item, this.#context);
+      this.#owner.table?.onPushStart(item.push, this.#context.clock.monotonicMs() - item.sentMs);
+    } else if (item.onReached()) {
       if (item.kind === 'event') this.#settings.onEvent(item.event);
       else if (group && item.error.retriable) group.onError(item.error);
       else throw item.error;
@@ -394,23 +417,19 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   #createReader(selection: Selection, topicsCount: number): TopicReader {
-    const { connection } = this.#lease;
-    const { isolation, maxBufferedBytes } = this.#settings;
+    const { isolation, maxBufferedBytes, latestValues: latest } = this.#settings;
     const window = Math.max(windowMin, Math.floor(maxBufferedBytes / topicsCount));
-    const newId = () => nextSubscriptionId(connection);
-    return new TopicReader({ ...selection, isolation }, window, { ...this.#context, connection }, this.#inbox, newId);
+    const latestValues = latest && { ...latest, isOptional: this.#owner.table !== undefined };
+    return new TopicReader({ ...selection, isolation, latestValues }, window, this.#context, this.#inbox);
   }
 
   #listen(): () => void {
-    return this.#lease.connection.listen({
+    return this.#context.connection.listen({
       onOpen: () => this.#sync(),
       onLost: () => {
         for (const reader of this.#readers) reader.handleConnectionLost();
-        this.#owner.onConnectionLost?.();
+        this.#owner.table?.onConnectionLost();
       },
-      onPush: (push) => this.#handlePush(push),
-      onEvent: (event) => this.#handleEvent(event),
-      onReroute: (id) => this.#readers.find(({ subscriptionId }) => subscriptionId === id)?.sync(),
       onEnd: (error) => {
         this.#connectionError = error;
         for (const reader of this.#readers) reader.close();
@@ -419,16 +438,9 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     });
   }
 
-  /**
-   * Closes the topic readers. The connection is released for other consumers of these topics only after the server has
-   * ended the subscriptions.
-   */
-  async #closeReaders(lease: ConnectionLease): Promise<void> {
-    try {
-      await Promise.all([this.#previousUnsubscribed, ...this.#readers.map((reader) => reader.close())]);
-    } finally {
-      this.#connectionPool.release(lease);
-    }
+  /** Resolves once the server has ended all subscriptions. */
+  async #closeReaders(): Promise<void> {
+    await Promise.all([this.#previousUnsubscribed, ...this.#readers.map((reader) => reader.close())]);
   }
 
   #findReader(topic: string): TopicReader | undefined {
@@ -446,17 +458,6 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     for (const reader of this.#readers) reader.sync();
   }
 
-  #handlePush(push: Push): void {
-    const topicId = topicIdOf(push.topicId);
-    if (topicId === undefined) return;
-    for (const reader of this.#readers) if (reader.topicIds.has(topicId)) reader.handlePush(push);
-  }
-
-  #handleEvent(event: SubscriptionEvent): void {
-    for (const reader of this.#readers) if (reader.subscriptionId === event.subscriptionId) reader.handleEvent(event);
-    this.#inbox.notify();
-  }
-
   #discardBuffered(): void {
     this.#current = undefined;
     this.#pushReader = undefined;
@@ -467,16 +468,4 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       this.#connectionError = error;
     });
   };
-}
-
-const topicsOf = (selections: readonly Selection[]) => selections.map(({ topic }) => topic);
-
-const subscriptionIds = new WeakMap<object, number>();
-const subscriptionIdMax = 2 ** 31;
-
-/** Allocates a subscription id. All subscriptions on a connection share one id space. */
-function nextSubscriptionId(connection: object): number {
-  const id = ((subscriptionIds.get(connection) ?? 0) % subscriptionIdMax) + 1;
-  subscriptionIds.set(connection, id);
-  return id;
 }

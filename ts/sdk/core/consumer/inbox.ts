@@ -5,7 +5,7 @@ import type { PartitionReader } from './partition-reader.js';
 
 /** The reader that queued an item. It is notified when pushed bytes have been consumed. */
 export interface ItemOwner {
-  consumed(size: number): void;
+  consumed(push: Push, sentMs: number): void;
 }
 
 export type InboxItem =
@@ -16,6 +16,8 @@ export type InboxItem =
       /** The partition's generation when the push arrived. A later seek makes the item stale. */
       readonly generation: number;
       readonly push: Push;
+      /** When the node sent the push, on the local monotonic clock. For a push that does not say, when it arrived. */
+      readonly sentMs: number;
       /** Records at or after this offset were truncated from the log after the push arrived. */
       limit: number;
     }

@@ -13,10 +13,12 @@ import {
   required,
   rule,
   type Shape,
+  timerMsMax,
 } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
 import { type Deserializer, deserializersOf } from '../serde.js';
 import type { ConsumerEvent, Skip } from './events.js';
+import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
 import { type IsolationOption, isolationShape } from './isolation.js';
 import { decodeToken, type Position } from './positions.js';
 import { type StartPosition, startAt } from './start.js';
@@ -27,6 +29,8 @@ export interface TopicSelection {
   readonly partitions?: readonly (number | { readonly partition: number; readonly from: StartPosition })[];
   /** Start position for partitions that do not set their own. */
   readonly from?: StartPosition;
+  /** Replaces the consumer's filter for this topic. */
+  readonly filter?: RecordFilter | undefined;
 }
 
 export interface ConsumerOptions<Key, Value> extends IsolationOption {
@@ -35,6 +39,13 @@ export interface ConsumerOptions<Key, Value> extends IsolationOption {
   readonly from?: StartPosition;
   /** A resume token from an earlier consumer. Topics that it does not cover start at `from`. */
   readonly resumeToken?: string;
+  /** The node sends only the records that match. */
+  readonly filter?: RecordFilter | undefined;
+  /**
+   * The node skips a record if a later one of the same key exists by the time it would be sent. With `intervalMs`, it pushes each
+   * partition at most that often.
+   */
+  readonly latestValues?: boolean | { readonly intervalMs?: number | undefined };
   readonly keyDeserializer?: Deserializer<Key>;
   readonly valueDeserializer?: Deserializer<Value>;
   /** Maximum bytes of unread records to buffer before the server stops pushing. Default: 4 MiB. */
@@ -56,6 +67,8 @@ export const assignShape: Shape<AssignOptions> = { from: checkedLater, resumeTok
 export const consumerShape: Shape<ConsumerOptions<unknown, unknown>> = {
   topics: required(anArray),
   ...assignShape,
+  filter: checkedLater,
+  latestValues: rule('true, false or { intervalMs }', (value) => typeof value === 'boolean' || isPlainObject(value)),
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
   maxBufferedBytes: aNumber,
@@ -65,7 +78,12 @@ export const consumerShape: Shape<ConsumerOptions<unknown, unknown>> = {
   signal: aSignal,
 };
 
-const selectionShape: Shape<TopicSelection> = { topic: required(aString), partitions: anArray, from: checkedLater };
+const selectionShape: Shape<TopicSelection> = {
+  topic: required(aString),
+  partitions: anArray,
+  from: checkedLater,
+  filter: checkedLater,
+};
 const aTopic = rule('a name or { topic, partitions, from }', (value) => typeof value === 'string' || isPlainObject(value));
 
 /** The partitions to read from one topic and their start positions, with defaults applied. */
@@ -76,12 +94,14 @@ export interface Selection {
   readonly from: StartPosition;
   /** Positions and unresolved seeks restored from the resume token. */
   readonly positions: ReadonlyMap<number, Position | StartPosition>;
+  readonly filter?: EncodedFilter | undefined;
 }
 
 export interface ConsumerSettings extends IsolationOption {
   readonly key: Deserializer<unknown>;
   readonly value: Deserializer<unknown>;
   readonly maxBufferedBytes: number;
+  readonly latestValues: { readonly intervalMs: number } | undefined;
   readonly onEvent: (event: ConsumerEvent) => void;
   readonly onSkip: ((skip: Skip) => void) | undefined;
 }
@@ -91,16 +111,25 @@ export function consumerSettings<Key, Value>(options: ConsumerOptions<Key, Value
   return {
     ...deserializersOf(options),
     maxBufferedBytes: checkRange('maxBufferedBytes', options.maxBufferedBytes ?? 4 * 1024 * 1024, 1, 2 ** 31),
+    latestValues: latestValuesOf(options.latestValues),
     onEvent: options.onEvent ?? (() => undefined),
     onSkip: options.onSkip,
     isolation: options.isolation,
   };
 }
 
+function latestValuesOf(option: ConsumerOptions<unknown, unknown>['latestValues']): ConsumerSettings['latestValues'] {
+  if (!option) return undefined;
+  if (option === true) return { intervalMs: 0 };
+  checkOptions('consumer: latestValues', option, { intervalMs: aNumber });
+  // This is the range of the field. The node has a lower limit.
+  return { intervalMs: Math.ceil(checkRange('intervalMs', option.intervalMs ?? 0, 0, timerMsMax)) };
+}
+
 export function selectionsOf(
   topics: readonly (string | TopicSelection)[],
-  from: StartPosition = 'end',
-  token?: string,
+  { from = 'end', resumeToken: token }: AssignOptions,
+  filter: EncodedFilter | undefined,
 ): readonly Selection[] {
   checkArgument('consumer', 'topics', topics, anArray);
   const vector = token === undefined ? undefined : decodeToken(token);
@@ -125,6 +154,7 @@ export function selectionsOf(
       partitions: partitions === undefined ? undefined : new Map(partitions),
       from: fallback,
       positions: vector?.get(requested.topic) ?? new Map<number, Position | StartPosition>(),
+      filter: requested.filter === undefined ? filter : encodeFilter('consumer', requested.filter),
     };
   });
 }

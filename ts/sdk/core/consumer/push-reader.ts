@@ -1,4 +1,5 @@
 import { topicIdOf } from '../../../model/ids.js';
+import type { Push } from '../../../wire/proto/generated/messages.js';
 import type { BatchHeader } from '../../../wire/records/header.js';
 import type { Context } from '../context.js';
 import { CorruptDataError } from '../errors.js';
@@ -36,6 +37,10 @@ export class PushReader {
     this.#retryFrom = this.#rest;
   }
 
+  get push(): Push {
+    return this.#item.push;
+  }
+
   /** Whether all batches have been read, or a seek has made them stale. */
   get isExhausted(): boolean {
     return this.#rest.length === 0 || this.#isStale;
@@ -43,7 +48,7 @@ export class PushReader {
 
   /** Returns the push's bytes to the server as flow-control credit. */
   release(): void {
-    this.#item.owner.consumed(this.#item.push.batches.length);
+    this.#item.owner.consumed(this.#item.push, this.#item.sentMs);
   }
 
   /**

@@ -4,8 +4,10 @@ import { backoffMs } from '../backoff.js';
 import { type Context, retryDelayMs, sleep } from '../context.js';
 import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
+import type { EncodedFilter } from './filter.js';
 import type { Inbox } from './inbox.js';
 import { type IsolationOption, wireIsolation } from './isolation.js';
+import { LatestCredit } from './latest-credit.js';
 import type { Selection } from './options.js';
 import { PartitionReader } from './partition-reader.js';
 import { PausedPartitions } from './pauses.js';
@@ -15,26 +17,34 @@ import { type StartPosition, startAt } from './start.js';
 /** How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. */
 const retryTimeoutMs = 15_000;
 
+interface ReaderSelection extends Selection, IsolationOption {
+  /** With `isOptional`, a node that does not support latest values sends every record instead. */
+  readonly latestValues: { readonly intervalMs: number; readonly isOptional: boolean } | undefined;
+}
+
 /**
- * Manages a consumer's subscription to one topic. The subscription is replaced after every reconnect, seek, pause or
- * resume. Each replacement starts at the last received positions, so no record is missed or duplicated.
+ * Manages a consumer's subscription to one topic. The subscription is replaced after every reconnect, seek, pause, resume or
+ * change of the filter. Each replacement starts at the last received positions, so no record is missed or duplicated.
  */
 export class TopicReader {
   readonly partitions = new Map<number, PartitionReader>();
-  readonly selection: Selection & IsolationOption;
+  readonly selection: ReaderSelection;
   /** Flow-control window: the maximum bytes of this topic that may be buffered unread. */
   readonly window: number;
   /** The server's limit on the credit of one subscription. */
   #creditMax = Number.POSITIVE_INFINITY;
   readonly #context: Context;
   readonly #inbox: Inbox;
-  readonly #newSubscriptionId: () => number;
   /** Resolves once every partition has a position, except for partitions with a seek pending while they are paused. */
   readonly ready: Promise<void>;
   #resolveReady: () => void = () => undefined;
-  topicIds = new Set<TopicId>();
   /** The id of the active subscription in the current session. */
   #subscriptionId: number | undefined;
+  #filter: EncodedFilter | undefined;
+  /** Whether the subscription's pushes are wanted: its response has arrived, and the filter has not changed since the request. */
+  #isReceiving = false;
+  /** Set while the active subscription is to latest values. */
+  #latestCredit: LatestCredit | undefined;
   #isSyncing = false;
   #running: Promise<void> = Promise.resolve();
   readonly #closing: Promise<void>;
@@ -56,18 +66,12 @@ export class TopicReader {
   #consumedSize = 0;
   #bufferedSize = 0;
 
-  constructor(
-    selection: Selection & IsolationOption,
-    window: number,
-    context: Context,
-    inbox: Inbox,
-    newSubscriptionId: () => number,
-  ) {
+  constructor(selection: ReaderSelection, window: number, context: Context, inbox: Inbox) {
     this.selection = selection;
     this.window = window;
     this.#context = context;
     this.#inbox = inbox;
-    this.#newSubscriptionId = newSubscriptionId;
+    this.#filter = selection.filter;
     this.ready = new Promise((resolve) => {
       this.#resolveReady = resolve;
     });
@@ -87,20 +91,13 @@ export class TopicReader {
     return this.#isDeleted || this.#isClosed;
   }
 
-  get subscriptionId(): number | undefined {
-    return this.#subscriptionId;
-  }
-
   /** Called when the connection is lost, which also ends the subscription. */
   handleConnectionLost(): void {
-    this.#subscriptionId = undefined;
+    this.#forgetSubscription();
     this.#failingSince = undefined;
   }
 
-  /**
-   * Starts subscribing. Call this only after earlier subscriptions to the topic have ended, because a connection can
-   * subscribe to a partition only once.
-   */
+  /** Starts subscribing. If the consumer's earlier subscription to the topic has ended, this one can take its untagged pushes. */
   start(): void {
     this.#isStarted = true;
     this.sync();
@@ -136,42 +133,67 @@ export class TopicReader {
     return Math.min(this.window, this.#creditMax);
   }
 
-  /** Records consumed bytes and returns them as credit once they reach a quarter of the window. */
-  consumed(size: number): void {
+  /** Records a push as read. Its bytes are returned as credit once a quarter of the window has been read. */
+  consumed(push: Push, sentMs: number): void {
+    const { length: size } = push.batches;
     this.#bufferedSize -= size;
+    if (this.#latestCredit !== undefined) {
+      const { subscriptionId } = push;
+      const delayMs = this.#context.clock.monotonicMs() - sentMs;
+      const grant = subscriptionId === this.#subscriptionId ? this.#latestCredit.use(size, delayMs) : 0;
+      if (grant === 'revoke') this.sync();
+      else if (grant > 0) this.#context.connection.post({ credit: { subscriptionId, size: grant } });
+      return;
+    }
     this.#consumedSize += size;
     if (this.#subscriptionId === undefined || this.#consumedSize * 4 < this.#effectiveWindow) return;
     const credit = { subscriptionId: this.#subscriptionId, size: this.#consumedSize };
     if (this.#context.connection.post({ credit })) this.#consumedSize = 0;
   }
 
+  /** Asks the node to push what it is holding back, and to report how far it has read without finding a match. */
+  requestProgress(): void {
+    const subscriptionId = this.#subscriptionId;
+    if (subscriptionId !== undefined) this.#context.connection.post({ credit: { subscriptionId, flush: true } });
+  }
+
+  /** Discards the buffered records, and continues after the last delivered ones with another filter. */
+  setFilter(filter: EncodedFilter | undefined): void {
+    this.#filter = filter;
+    this.#isReceiving = false;
+    for (const { partition, delivered, from } of this.partitions.values()) this.#move(partition, delivered ?? from);
+    this.sync();
+  }
+
   handlePush(push: Push): void {
+    if (!this.#isReceiving) return;
     const partition = this.partitions.get(push.partition);
     const topicId = topicIdOf(push.topicId);
     if (partition === undefined || topicId === undefined || partition.isStale || this.isFinished) return;
     const { length: size } = push.batches;
+    const sentMs = this.#context.connection.localTimeOf(push.sentAtMs);
+    this.#bufferedSize += size;
     if (partition.received !== undefined && push.nextOffset <= partition.received.offset) {
-      this.#bufferedSize += size;
-      this.consumed(size);
+      this.consumed(push, sentMs);
       return;
     }
-    this.#bufferedSize += size;
     partition.received = { topicId, offset: push.nextOffset, leaderEpoch: push.leaderEpoch };
     this.#context.observe('consumer.push', { topic: partition.topic, partition: partition.partition, size });
     const limit = Number.POSITIVE_INFINITY;
-    this.#inbox.put({ kind: 'push', owner: this, partition, generation: partition.generation, push, limit });
+    this.#inbox.put({ kind: 'push', owner: this, partition, generation: partition.generation, push, sentMs, limit });
   }
 
   handleEvent(event: SubscriptionEvent): void {
     const { topic } = this.selection;
     const { partition: number } = event;
+    if (event.subscriptionId !== this.#subscriptionId) return;
     if (event.what === 'added') {
       this.#handlePartitionAdded(number, event.added.offset, topicIdOf(event.topicId));
       return;
     }
     if (event.what === 'deleted') {
       this.#isDeleted = true;
-      this.#subscriptionId = undefined;
+      this.#forgetSubscription();
       this.#resolveReady();
       this.#queueEvent({ type: 'topic-deleted', topic, partition: number }, () => true);
       return;
@@ -184,13 +206,18 @@ export class TopicReader {
 
   /** Moves a partition, and adds it if it is not being read. */
   seek(number: number, from: StartPosition | Position): PartitionReader {
+    const partition = this.#move(number, from);
+    this.sync();
+    return partition;
+  }
+
+  #move(number: number, from: StartPosition | Position): PartitionReader {
     const partition = this.partitions.get(number) ?? new PartitionReader(this.selection.topic, number, from);
     this.partitions.set(number, partition);
     partition.generation++;
     partition.isRemoved = false;
     this.#failureCount = 0;
     partition.moveTo(from);
-    this.sync();
     return partition;
   }
 
@@ -215,7 +242,7 @@ export class TopicReader {
     this.#inbox.removeOwnedBy(this);
     // Wait for a subscribe in flight so that it can be ended too.
     await this.#running;
-    await this.#unsubscribe();
+    await this.#context.subscriptions.inTurn(() => this.#unsubscribe());
   }
 
   async #run(): Promise<void> {
@@ -224,12 +251,14 @@ export class TopicReader {
       const { welcome } = this.#context.connection;
       if (welcome === undefined || this.#isDeleted) return;
       try {
-        await this.#unsubscribe();
-        if (this.#isClosed) return;
-        // The new subscription includes the changes made meanwhile.
-        this.#needsSync = false;
-        this.#creditMax = welcome.limits?.creditMax || Number.POSITIVE_INFINITY;
-        await this.#subscribe();
+        await this.#context.subscriptions.inTurn(async () => {
+          await this.#unsubscribe();
+          if (this.#isClosed) return;
+          // The new subscription includes the changes made meanwhile.
+          this.#needsSync = false;
+          this.#creditMax = welcome.limits?.creditMax || Number.POSITIVE_INFINITY;
+          await this.#subscribe();
+        });
         this.#attempts = 0;
         this.#failingSince = undefined;
         if (this.#hasPositions && !this.#needsSync) this.#resolveReady();
@@ -247,7 +276,16 @@ export class TopicReader {
     } catch {
       // The subscription already ended, either with the connection or on the server.
     }
-    if (this.#subscriptionId === subscriptionId) this.#subscriptionId = undefined;
+    if (this.#subscriptionId === subscriptionId) this.#forgetSubscription();
+  }
+
+  #forgetSubscription(): void {
+    if (this.#subscriptionId !== undefined) this.#context.subscriptions.remove(this.#subscriptionId);
+    this.#subscriptionId = undefined;
+  }
+
+  #addTopicId(topicId: TopicId): void {
+    if (this.#subscriptionId !== undefined) this.#context.subscriptions.addTopicId(this.#subscriptionId, topicId);
   }
 
   async #subscribe(): Promise<void> {
@@ -259,27 +297,41 @@ export class TopicReader {
     );
     const isAll = this.selection.partitions === undefined && (isPositionLookup || this.#pauses.isEmpty);
     if (wanted.length === 0 && !isAll) return;
-    const subscriptionId = this.#newSubscriptionId();
+    const { connection, subscriptions } = this.#context;
+    const { topic, latestValues: latest } = this.selection;
+    const filter = this.#filter;
+    const latestValues = latest && (connection.hasFilters || !latest.isOptional) ? { intervalMs: latest.intervalMs } : undefined;
+    const { id: subscriptionId, isTagged } = subscriptions.add(topic, this, (filter ?? latestValues) !== undefined);
+    const freeSize = Math.max(1, this.#effectiveWindow - this.#bufferedSize);
+    this.#latestCredit = latestValues && new LatestCredit(this.#effectiveWindow, freeSize, subscriptions.count);
+    this.#isReceiving = false;
     this.#consumedSize = 0;
     const subscribe = {
       subscriptionId,
-      topic: this.selection.topic,
+      topic,
       partitions: wanted.map(({ partition, from, received }) => ({
         partition,
         start: received === undefined ? startAt(from) : { position: wirePosition(received) },
       })),
       start: startAt(this.#defaultStart),
-      credit: isPositionLookup ? 0 : Math.max(1, this.#effectiveWindow - this.#bufferedSize),
+      credit: isPositionLookup ? 0 : (this.#latestCredit?.initial ?? freeSize),
       includeNewPartitions: isAll,
       isolation: wireIsolation(this.selection),
+      filter,
+      latestValues,
+      tagPushes: isTagged,
     };
     const generations = new Map(wanted.map(({ partition, generation }) => [partition, generation]));
-    await this.#context.connection
-      .request({ subscribe }, 'subscribe', undefined, (reply) => this.#handleSubscribed(subscriptionId, reply, generations))
+    await connection
+      .request({ subscribe }, 'subscribe', undefined, (reply) => {
+        this.#isReceiving = filter === this.#filter;
+        this.#handleSubscribed(subscriptionId, reply, generations);
+      })
       .catch((error: unknown) => {
         // The server may have created the subscription despite the timeout, and would reject a second one. The next run
         // unsubscribes it.
         if (toMillraceError(error).code === 'timed-out') this.#subscriptionId = subscriptionId;
+        else subscriptions.remove(subscriptionId);
         throw error;
       });
     this.#needsSync ||= isPositionLookup;
@@ -301,13 +353,14 @@ export class TopicReader {
   ): void {
     const topicId = topicIdOf(bytes);
     if (topicId === undefined) {
+      this.#context.subscriptions.remove(subscriptionId);
       this.#context.connection.reset('the subscribe response has no topic id');
       return;
     }
     this.#subscriptionId = subscriptionId;
     const hadPositions = this.#hasPositions;
     this.#hasPositions = true;
-    this.topicIds.add(topicId);
+    this.#addTopicId(topicId);
     for (const { partition: number, offset } of partitions) {
       // The partition may have been added while there was no subscription.
       if (hadPositions) this.#handlePartitionAdded(number, offset, topicId);
@@ -370,7 +423,7 @@ export class TopicReader {
   #handlePartitionAdded(number: number, offset: number, topicId: TopicId | undefined): void {
     if (topicId === undefined || this.partitions.has(number)) return;
     // A new partition of a recreated topic can be announced before the recreation is, and its pushes must not be dropped.
-    this.topicIds.add(topicId);
+    this.#addTopicId(topicId);
     const partition = new PartitionReader(this.selection.topic, number, { topicId, offset, leaderEpoch: undefined });
     this.partitions.set(number, partition);
     this.#queueEvent({ type: 'partition-added', topic: this.selection.topic, partition: number, offset }, () => true);
@@ -407,7 +460,7 @@ export class TopicReader {
         const { newTopicId, offset } = event.recreated;
         const topicId = topicIdOf(newTopicId);
         if (topicId === undefined) return;
-        this.topicIds.add(topicId);
+        this.#addTopicId(topicId);
         this.#resumeAt(reader, topicId, offset, { type: 'topic-recreated', topic, partition, topicId, offset });
         return;
       }

@@ -1,13 +1,6 @@
 import type { ClientMessage, Push, SubscribeResponse, SubscriptionEvent } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
-import {
-  type Body,
-  Connection,
-  type ConnectionRuntime,
-  type ConnectionSettings,
-  type KnownCluster,
-  type Reply,
-} from '../connection/connection.js';
+import { type Body, Connection, type ConnectionRuntime, type ConnectionSettings, type Reply } from '../connection/connection.js';
 import { LeaderConnections } from './leader-connections.js';
 import { Leaders } from './leaders.js';
 import type { Channel } from './split-subscription.js';
@@ -25,8 +18,8 @@ export class DirectConnection extends Connection {
   /** This connection without the routing of subscriptions. */
   readonly #own: Channel = { request: (...args) => super.request(...args), post: (body) => super.post(body) };
 
-  constructor(settings: ConnectionSettings, runtime: ConnectionRuntime, cluster?: KnownCluster) {
-    super(settings, runtime, cluster);
+  constructor(settings: ConnectionSettings, runtime: ConnectionRuntime) {
+    super(settings, runtime);
     const { clock } = runtime;
     this.#leaders = new Leaders({
       clock,
@@ -83,7 +76,7 @@ export class DirectConnection extends Connection {
 
   override post(body: Draft<ClientMessage>): boolean {
     if (!('credit' in body && body.credit) || this.welcome === undefined) return super.post(body);
-    this.#router.addCredit(body.credit.subscriptionId, body.credit.size ?? 0);
+    this.#router.addCredit(body.credit);
     return true;
   }
 

@@ -15,6 +15,8 @@ export type Subscribe = Draft<SubscribeRequest>;
 export interface Subscriber {
   onPush(push: Push): void;
   onEvent(event: SubscriptionEvent): void;
+  /** Reports the topic's id, and its later ids if it is recreated. */
+  onTopicId(subscription: SplitSubscription, topicId: TopicId | undefined): void;
   onEnded(subscription: SplitSubscription): void;
 }
 
@@ -54,6 +56,7 @@ export function splitRequest(
 export class SplitSubscription {
   readonly id: number;
   readonly topic: string;
+  readonly isTagged: boolean;
   /** The connection on which each partition is read. Complete once the subscription has started. */
   readonly partitions = new Map<number, Channel>();
   readonly #parts = new Map<Channel, Part>();
@@ -69,6 +72,7 @@ export class SplitSubscription {
   constructor(request: Subscribe, parts: ReadonlyMap<Channel, Subscribe>, subscriber: Subscriber) {
     this.id = request.subscriptionId ?? 0;
     this.topic = request.topic ?? '';
+    this.isTagged = request.tagPushes ?? false;
     this.#subscriber = subscriber;
     for (const [channel, part] of parts)
       this.#parts.set(channel, { index: this.#parts.size, channel, request: part, response: undefined, topicIds: new Set() });
@@ -91,7 +95,7 @@ export class SplitSubscription {
       for (const part of this.#parts.values()) {
         const onPartReply = (response: SubscribeResponse) => {
           part.response = response;
-          part.topicIds.add(topicIdOf(response.topicId));
+          this.#addTopicId(part, response.topicId);
           for (const { partition } of response.partitions) this.partitions.set(partition, part.channel);
           const responses = [...this.#parts.values()].flatMap((each) => each.response ?? []);
           if (responses.length < this.#parts.size) return;
@@ -120,6 +124,10 @@ export class SplitSubscription {
     this.#grant(this.#credit.add(size));
   }
 
+  flush(): void {
+    for (const channel of this.#parts.keys()) channel.post({ credit: { subscriptionId: this.id, flush: true } });
+  }
+
   /** Returns false if the push belongs to another subscription. */
   handlePush(channel: Channel, topicId: TopicId | undefined, push: Push): boolean {
     const part = this.#parts.get(channel);
@@ -134,9 +142,9 @@ export class SplitSubscription {
   handleEvent(channel: Channel, event: SubscriptionEvent): void {
     const part = this.#parts.get(channel);
     if (part?.response === undefined) return;
-    if (event.what === 'recreated') part.topicIds.add(topicIdOf(event.recreated.newTopicId));
+    if (event.what === 'recreated') this.#addTopicId(part, event.recreated.newTopicId);
     if (event.what === 'added') {
-      part.topicIds.add(topicIdOf(event.topicId));
+      this.#addTopicId(part, event.topicId);
       this.partitions.set(event.partition, channel);
     }
     this.#deliver(() => {
@@ -161,6 +169,11 @@ export class SplitSubscription {
   abort(): Promise<void> {
     this.#isMuted = true;
     return this.end();
+  }
+
+  #addTopicId(part: Part, bytes: Uint8Array): void {
+    part.topicIds.add(topicIdOf(bytes));
+    this.#subscriber.onTopicId(this, topicIdOf(bytes));
   }
 
   #deliver(deliver: () => void): void {

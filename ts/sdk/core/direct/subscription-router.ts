@@ -1,9 +1,10 @@
-import { topicIdOf } from '../../../model/ids.js';
+import { type TopicId, topicIdOf } from '../../../model/ids.js';
 import type { Clock } from '../../../model/ports.js';
-import type { Push, SubscribeResponse, SubscriptionEvent } from '../../../wire/proto/generated/messages.js';
+import type { Credit, Push, SubscribeResponse, SubscriptionEvent } from '../../../wire/proto/generated/messages.js';
+import type { Draft } from '../../../wire/proto/messages.js';
 import { type Channel, SplitSubscription, type Subscribe, type Subscriber, splitRequest } from './split-subscription.js';
 
-export interface RouterPorts extends Omit<Subscriber, 'onEnded'> {
+export interface RouterPorts extends Pick<Subscriber, 'onPush' | 'onEvent'> {
   readonly clock: Clock;
   /** The client's own connection, whose node serves every partition. */
   readonly own: Channel;
@@ -21,16 +22,24 @@ const fallbackMs = 5_000;
 /**
  * Places subscriptions on the connections to their partitions' leaders. A partition never moves within a subscription. The consumer
  * replaces the subscription instead and resumes at its positions, as it does after a reconnect.
+ *
+ * A subscription to latest values stays on the client's own connection, because its credit and lag are measured on one link.
  */
 export class SubscriptionRouter {
   readonly #ports: RouterPorts;
   readonly #subscriber: Subscriber;
   /** Each subscription, with the time before which it is not rerouted while all its connections are open. */
   readonly #subscriptions = new Map<SplitSubscription, number>();
+  readonly #byId = new Map<number | undefined, SplitSubscription>();
+  readonly #untagged = new Map<TopicId | undefined, SplitSubscription>();
 
   constructor(ports: RouterPorts) {
     this.#ports = ports;
-    this.#subscriber = { ...ports, onEnded: (subscription) => this.#subscriptions.delete(subscription) };
+    this.#subscriber = {
+      ...ports,
+      onTopicId: (subscription, topicId) => subscription.isTagged || this.#untagged.set(topicId, subscription),
+      onEnded: (subscription) => this.#remove(subscription),
+    };
   }
 
   async subscribe(
@@ -40,23 +49,26 @@ export class SubscriptionRouter {
   ): Promise<SubscribeResponse> {
     const { own, clock, channelFor } = this.#ports;
     const { topic = '' } = request;
-    // A connection can subscribe to a partition only once.
-    for (const earlier of [...this.#subscriptions.keys()]) if (earlier.topic === topic && earlier.isEnding) await earlier.end();
+    // A connection can have only one untagged subscription to a partition.
+    for (const earlier of request.tagPushes ? [] : [...this.#subscriptions.keys()])
+      if (earlier.topic === topic && earlier.isEnding) await earlier.end();
     const start = async (parts: ReadonlyMap<Channel, Subscribe>, keepMs: number) => {
       const subscription = new SplitSubscription(request, parts, this.#subscriber);
       this.#subscriptions.set(subscription, clock.monotonicMs() + keepMs);
+      this.#byId.set(subscription.id, subscription);
       try {
         const response = await subscription.start(timeoutMs, onReply);
         this.#check(subscription);
         return response;
       } catch (error) {
         // On its own connection, the consumer unsubscribes by itself if the request may have taken effect.
-        if (isWhole(parts)) this.#subscriptions.delete(subscription);
+        if (isWhole(parts)) this.#remove(subscription);
         else await subscription.abort();
         throw error;
       }
     };
     const isWhole = (parts: ReadonlyMap<Channel, Subscribe>) => parts.size === 1 && parts.has(own);
+    if (request.latestValues) return start(new Map([[own, request]]), Number.POSITIVE_INFINITY);
     const parts = splitRequest(request, own, (partition) => channelFor(topic, partition));
     // Whatever went wrong with the parts, the consumer sees only what its own node makes of the whole request.
     return isWhole(parts) ? start(parts, 0) : start(parts, 0).catch(() => start(new Map([[own, request]]), fallbackMs));
@@ -64,25 +76,25 @@ export class SubscriptionRouter {
 
   /** Returns undefined if the subscription is unknown. */
   unsubscribe(id: number | undefined): Promise<void> | undefined {
-    return this.#find(id)?.end();
+    return this.#byId.get(id)?.end();
   }
 
-  addCredit(id: number | undefined, size: number): void {
-    this.#find(id)?.addCredit(size);
+  addCredit({ subscriptionId, size = 0, flush }: Draft<Credit>): void {
+    const subscription = this.#byId.get(subscriptionId);
+    subscription?.addCredit(size);
+    if (flush) subscription?.flush();
   }
 
   handlePush(channel: Channel, push: Push): void {
     const topicId = topicIdOf(push.topicId);
-    for (const subscription of this.#subscriptions.keys()) {
-      if (!subscription.handlePush(channel, topicId, push)) continue;
-      this.#ports.noteLeaderEpoch(subscription.topic, push.partition, push.leaderEpoch);
-      this.#check(subscription, [push.partition]);
-      return;
-    }
+    const subscription = push.subscriptionId === 0 ? this.#untagged.get(topicId) : this.#byId.get(push.subscriptionId);
+    if (!subscription?.handlePush(channel, topicId, push)) return;
+    this.#ports.noteLeaderEpoch(subscription.topic, push.partition, push.leaderEpoch);
+    this.#check(subscription, [push.partition]);
   }
 
   handleEvent(channel: Channel, event: SubscriptionEvent): void {
-    this.#find(event.subscriptionId)?.handleEvent(channel, event);
+    this.#byId.get(event.subscriptionId)?.handleEvent(channel, event);
   }
 
   /** Called when a lookup of some partition may give another connection than before. */
@@ -100,21 +112,23 @@ export class SubscriptionRouter {
     }
   }
 
-  #find(id: number | undefined): SplitSubscription | undefined {
-    for (const subscription of this.#subscriptions.keys()) if (subscription.id === id) return subscription;
-    return undefined;
+  #remove(subscription: SplitSubscription): void {
+    this.#subscriptions.delete(subscription);
+    if (this.#byId.get(subscription.id) === subscription) this.#byId.delete(subscription.id);
+    if (subscription.isTagged) return;
+    for (const [topicId, holder] of this.#untagged) if (holder === subscription) this.#untagged.delete(topicId);
   }
 
   /** Reroutes a subscription if one of the partitions is not read on the best connection. */
   #check(subscription: SplitSubscription, partitions: Iterable<number> = subscription.partitions.keys()): void {
     const { clock, channelFor, isConnecting, onReroute } = this.#ports;
-    if (!subscription.isActive) return;
+    const keepUntilMs = this.#subscriptions.get(subscription) ?? 0;
+    if (!subscription.isActive || keepUntilMs === Number.POSITIVE_INFINITY) return;
     let isMisplaced = false;
     // Look up all partitions, because that also starts the connections to their leaders.
     for (const partition of partitions)
       if (channelFor(subscription.topic, partition) !== subscription.partitions.get(partition)) isMisplaced = true;
     // Waiting for the connections that are being opened saves a replacement for each of them.
-    if (isMisplaced && !isConnecting() && clock.monotonicMs() >= (this.#subscriptions.get(subscription) ?? 0))
-      onReroute(subscription.id);
+    if (isMisplaced && !isConnecting() && clock.monotonicMs() >= keepUntilMs) onReroute(subscription.id);
   }
 }

@@ -2,7 +2,6 @@ import type { Admin } from '../admin.js';
 import { aCount, checkArgument, checkOptions, checkRange, checkTopicName, partitionNumbers } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';
 import type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from '../consumer/batch.js';
-import type { ConnectionPool } from '../consumer/connection-pool.js';
 import { Consumer } from '../consumer/consumer.js';
 import { consumerSettings } from '../consumer/options.js';
 import type { PartitionReader } from '../consumer/partition-reader.js';
@@ -34,7 +33,6 @@ export interface PartitionLag extends TopicPartition {
 
 interface GroupPorts {
   readonly context: Context;
-  readonly connectionPool: ConnectionPool;
   readonly admin: Admin;
 }
 
@@ -65,7 +63,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #failure: { readonly error: unknown } | undefined;
 
   /** Internal. Use `Client.consumer`. */
-  constructor(options: GroupConsumerOptions<Key, Value>, { context, connectionPool, admin }: GroupPorts, onClosed: () => void) {
+  constructor(options: GroupConsumerOptions<Key, Value>, { context, admin }: GroupPorts, onClosed: () => void) {
     const [settings, reading] = splitGroupOptions(options);
     const onFailed = (error: unknown) => this.#fail(error);
     const onError = (error: unknown) => invokeCallback(settings.onError, toMillraceError(error));
@@ -74,7 +72,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#maxBufferedBytes = consumerSettings(reading).maxBufferedBytes;
     this.#offsets = new OffsetLookup(context, admin, settings.group, { isolation: options.isolation });
     this.#deliveries = new Deliveries({ context, checkLease: () => this.#membership.current?.member.checkLease(), onFailed });
-    this.#consumer = new Consumer(context, connectionPool, reading, {
+    this.#consumer = new Consumer(context, reading, {
       group: {
         topics: settings.pattern === '' ? settings.topics : undefined,
         admit: (batch) => this.#admit(batch),

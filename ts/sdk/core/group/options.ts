@@ -51,7 +51,7 @@ interface GroupOptions {
 
 export interface GroupConsumerOptions<Key, Value>
   extends GroupOptions,
-    Omit<ConsumerOptions<Key, Value>, 'topics' | 'from' | 'resumeToken'> {}
+    Omit<ConsumerOptions<Key, Value>, 'topics' | 'from' | 'resumeToken' | 'filter' | 'latestValues'> {}
 
 export interface RunOptions<Key, Value> {
   /**
@@ -104,6 +104,11 @@ export function hasGroupOptions<Key, Value>(options: object): options is GroupCo
 export function splitGroupOptions<Key, Value>(
   options: GroupConsumerOptions<Key, Value>,
 ): readonly [GroupSettings, ConsumerOptions<Key, Value>] {
+  for (const name of ['filter', 'latestValues']) {
+    if (Reflect.get(options, name) === undefined) continue;
+    const reason = 'the group would commit past the records that this member skips, and no other member would get them';
+    throw invalidArgument(`consumer: ${name} cannot be combined with group, because ${reason}`);
+  }
   const { resumeToken: _, ...shared } = consumerShape;
   checkOptions('consumer', options, {
     ...shared,

@@ -1,10 +1,16 @@
-import { aFunction, aSignal, type Shape } from '../arguments.js';
+import { aFunction, aNumber, aSignal, checkedLater, type Shape } from '../arguments.js';
+import { encodeFilter, type KeyFilter } from '../consumer/filter.js';
+import { invalidArgument } from '../errors.js';
 import type { Deserializer } from '../serde.js';
 
 /** Keys are compared like those of a Map, so they cannot be objects. */
 export type TableKey = string | number | bigint | boolean;
 
 export interface TableOptions<Key extends TableKey, Value> {
+  /** The table holds only these keys, and the node sends no others. */
+  readonly filter?: KeyFilter | undefined;
+  /** The node pushes each partition's changes at most this often, and only the latest value of each key. Default: 0. */
+  readonly intervalMs?: number | undefined;
   /** Default: `text.deserialize`. Records without a key are ignored. */
   readonly keyDeserializer?: Deserializer<Key | null>;
   /** By default, values are bytes. It is not called for tombstones. */
@@ -14,7 +20,17 @@ export interface TableOptions<Key extends TableKey, Value> {
 }
 
 export const tableShape: Shape<TableOptions<TableKey, unknown>> = {
+  filter: checkedLater,
+  intervalMs: aNumber,
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
   signal: aSignal,
 };
+
+/** Checks a table's filter, and returns a copy that the application cannot change. */
+export function copyKeyFilter(method: string, filter: KeyFilter | undefined): KeyFilter | undefined {
+  const { keys, headers = [] } = encodeFilter(method, filter) ?? {};
+  if (headers.length === 0) return keys ? { keys: keys.keys, keyPrefixes: keys.prefixes } : undefined;
+  const reason = 'a row whose next record or tombstone lacks them would never be updated or removed';
+  throw invalidArgument(`${method}: a table cannot filter by headers, because ${reason}; filter by key, or use a consumer`);
+}

@@ -1,16 +1,32 @@
-import type { Admin } from '../admin.js';
+import type { Push } from '../../../wire/proto/generated/messages.js';
+import { backoffMs } from '../backoff.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
-import type { ConnectionPool } from '../consumer/connection-pool.js';
 import { Consumer } from '../consumer/consumer.js';
 import type { ConsumerEvent } from '../consumer/events.js';
+import type { KeyFilter } from '../consumer/filter.js';
 import { type Context, sleep } from '../context.js';
 import { MillraceError, UnknownTopicError } from '../errors.js';
 import { type Deserializers, prepareOnly } from '../serde.js';
+import type { EndLookups } from './ends.js';
+import { Lag } from './lag.js';
 
 export interface ScanPorts {
   readonly context: Context;
-  readonly connectionPool: ConnectionPool;
-  readonly admin: Admin;
+  readonly endLookups: EndLookups;
+}
+
+export interface ScanOptions extends Deserializers {
+  readonly filter: KeyFilter | undefined;
+  readonly intervalMs: number | undefined;
+}
+
+/** A check that is waiting for its offsets. */
+interface PendingCheck {
+  readonly startedMs: number;
+  readonly startedMonotonicMs: number;
+  readonly topicId: string;
+  /** The partitions that have not reached their offsets yet. */
+  readonly ends: Map<number, number>;
 }
 
 export interface ScanListener {
@@ -18,6 +34,8 @@ export interface ScanListener {
   onCheckStarted(): void;
   /** Everything that was readable at the last `onCheckStarted` has been read. */
   onCaughtUp(): void;
+  /** `lag.isBehind` has become true. The scan runs checks until it is false again. */
+  onBehind(): void;
   onConnectionLost(): void;
   /** The records read so far may no longer add up to the topic's contents. The scan has stopped. */
   onInvalid(): void;
@@ -42,14 +60,18 @@ const invalidatingEvents: readonly ConsumerEvent['type'][] = [
 ];
 
 /**
- * Reads a topic's committed records from the beginning, and reports when it has caught up or may have missed a tombstone.
+ * Reads a topic's latest committed values from the beginning, and reports when it has caught up or may have missed a tombstone.
  *
- * A check looks up the last stable offsets and waits until they are reached. A tombstone beyond them is committed after the check
+ * A check looks up the last stable offsets and waits until they are reached by pushes that are not behind. (A push that is behind
+ * may have passed over a record whose successor is still to come.)
+ *
+ * A tombstone beyond them is committed after the check
  * began, so compaction keeps it until at least `delete.retention.ms` after that. No tombstone is missed, therefore, if each check
  * completes within that time of the start of the one before. Checks run after a reconnect, and also periodically, because a
  * suspended process or a partition without a leader stops the records without breaking the connection.
  */
 export class TopicScan {
+  readonly lag: Lag;
   readonly #topic: string;
   readonly #ports: ScanPorts;
   readonly #listener: ScanListener;
@@ -59,32 +81,39 @@ export class TopicScan {
   /** Whether `check` was called after the current check began. */
   #needsAnotherCheck = false;
   #isLookingUp = false;
-  /** The check that is waiting for its offsets, with the partitions that have not reached them yet. */
-  #pending: { readonly startedMs: number; readonly topicId: string; readonly ends: Map<number, number> } | undefined;
+  #pending: PendingCheck | undefined;
   /** When the last completed check began, or else the scan. This is wall-clock time, which keeps running during a suspend. */
   #verifiedMs: number;
   #hasCaughtUp = false;
   #wasDisconnected = false;
   #retentionMs = Number.POSITIVE_INFINITY;
   #cancelTimer: () => void = () => undefined;
+  #cancelProgressTimer: () => void = () => undefined;
 
-  constructor(topic: string, ports: ScanPorts, { key, value }: Deserializers, listener: ScanListener) {
+  constructor(topic: string, ports: ScanPorts, { key, value, filter, intervalMs }: ScanOptions, listener: ScanListener) {
     this.#topic = topic;
     this.#ports = ports;
     this.#listener = listener;
+    this.lag = new Lag(ports.context.clock);
     this.#verifiedMs = ports.context.clock.wallMs();
     this.#consumer = new Consumer(
       ports.context,
-      ports.connectionPool,
       {
         topics: [topic],
         from: 'beginning',
+        filter,
+        latestValues: { intervalMs },
         keyDeserializer: prepareOnly(key.prepare),
         valueDeserializer: prepareOnly(value.prepare),
         onEvent: (event) => this.#handleEvent(event),
-        onSkip: () => this.#advance(),
       },
-      { onConnectionLost: () => this.#handleConnectionLost() },
+      {
+        table: {
+          onPushStart: (push, delayMs) => this.#handlePushStart(push, delayMs),
+          onPushEnd: (push) => this.#handlePushEnd(push),
+          onConnectionLost: () => this.#handleConnectionLost(),
+        },
+      },
     );
     void this.#read();
     this.check();
@@ -99,48 +128,67 @@ export class TopicScan {
 
   close(): Promise<void> {
     this.#isClosed = true;
-    this.#pending = undefined;
+    this.#endCheck();
     this.#cancelTimer();
     return this.#consumer.close();
   }
 
   async #lookUpEnds(): Promise<void> {
-    const { admin, context } = this.#ports;
+    const { endLookups, context } = this.#ports;
     this.#isLookingUp = true;
     // Calls in the same task share a check.
     await Promise.resolve();
     while (!this.#isClosed && this.#pending === undefined) {
       const [disconnectsCount, startedMs] = [this.#disconnectsCount, context.clock.wallMs()];
+      const startedMonotonicMs = context.clock.monotonicMs();
       this.#needsAnotherCheck = false;
       this.#listener.onCheckStarted();
       try {
-        const [{ topicId, configs }, ends] = await Promise.all([
-          admin.describeTopic(this.#topic),
-          admin.listOffsets(this.#topic, 'end'),
-        ]);
-        for (const { error } of ends) if (error !== undefined) throw error;
+        const { topicId, retentionMs, offsets } = await endLookups.lookUp(this.#topic);
         await this.#consumer.ready();
-        // A position moves a few microtasks before its records reach the listener. Between tasks the two agree.
-        await sleep(context.clock, 0);
-        const retentionMs = configs.find(({ name }) => name === 'delete.retention.ms')?.value;
-        this.#retentionMs = Number(retentionMs ?? Number.POSITIVE_INFINITY);
+        this.#retentionMs = retentionMs;
         if (disconnectsCount === this.#disconnectsCount && !this.#isClosed)
-          this.#pending = { startedMs, topicId, ends: new Map(ends.map(({ partition, offset }) => [partition, offset])) };
+          this.#pending = { startedMs, startedMonotonicMs, topicId, ends: new Map(offsets) };
       } catch (error) {
         await this.#pauseOrFail(error);
       }
     }
     this.#isLookingUp = false;
+    const pending = this.#pending;
+    this.#advance();
+    if (pending !== undefined && pending === this.#pending) this.#requestProgress(0);
+  }
+
+  /** The node reports only as far as it has read itself, so the request is repeated until the check completes. */
+  #requestProgress(attempt: number): void {
+    const { clock, retryBackoff, random } = this.#ports.context;
+    this.#consumer.requestProgress();
+    this.#cancelProgressTimer = clock.after(backoffMs(retryBackoff, attempt, random), () => this.#requestProgress(attempt + 1));
+  }
+
+  #endCheck(): void {
+    this.#pending = undefined;
+    this.#cancelProgressTimer();
+  }
+
+  #handlePushStart({ partition }: Push, delayMs: number): void {
+    const wasBehind = this.lag.isBehind;
+    this.lag.handlePushStart(partition, delayMs);
+    if (wasBehind || !this.lag.isBehind) return;
+    this.check();
+    this.#listener.onBehind();
+  }
+
+  #handlePushEnd({ partition, isBehind }: Push): void {
+    if (!isBehind) this.lag.handlePartitionComplete(partition);
     this.#advance();
   }
 
   async #read(): Promise<void> {
     while (!this.#isClosed) {
       try {
-        for await (const { records } of this.#consumer.batches()) {
+        for await (const { records } of this.#consumer.batches())
           for (const record of records) if (!this.#isClosed) this.#listener.onRecord(record);
-          this.#advance();
-        }
         return;
       } catch (error) {
         await this.#pauseOrFail(error);
@@ -157,15 +205,18 @@ export class TopicScan {
   /** Completes the pending check if every partition has reached its offset. */
   #advance(): void {
     if (this.#pending === undefined) return;
-    const { ends, topicId, startedMs } = this.#pending;
+    const { ends, topicId, startedMs, startedMonotonicMs } = this.#pending;
     for (const [partition, end] of ends) {
       const position = this.#consumer.position(this.#topic, partition);
       if (position === undefined) return;
-      if (position.topicId !== topicId) this.#listener.onInvalid();
-      if (position.topicId !== topicId || position.offset < end) return;
-      ends.delete(partition);
+      if (position.topicId !== topicId) {
+        this.#listener.onInvalid();
+        return;
+      }
+      if (position.offset >= end && this.lag.isComplete(partition)) ends.delete(partition);
+      else return;
     }
-    this.#pending = undefined;
+    this.#endCheck();
     const { clock } = this.#ports.context;
     const connectedMs = Math.max(this.#retentionMs, connectedRetentionMsMin);
     // A first pass that is merely slow is accepted, because a second one would be no faster.
@@ -178,7 +229,9 @@ export class TopicScan {
     this.#verifiedMs = this.#hasCaughtUp ? startedMs : Math.max(startedMs, clock.wallMs() - connectedMs / 3);
     this.#hasCaughtUp = true;
     this.#wasDisconnected = false;
-    this.#cancelTimer = clock.after(Math.min(connectedMs / 3, checkIntervalMsMax), () => this.check());
+    this.lag.handleCaughtUp(startedMonotonicMs);
+    const nextCheckMs = this.lag.isBehind ? retryMs : Math.min(connectedMs / 3, checkIntervalMsMax);
+    this.#cancelTimer = clock.after(nextCheckMs, () => this.check());
     if (this.#needsAnotherCheck) this.check();
     this.#listener.onCaughtUp();
   }
@@ -186,7 +239,7 @@ export class TopicScan {
   #handleConnectionLost(): void {
     this.#wasDisconnected = true;
     this.#disconnectsCount++;
-    this.#pending = undefined;
+    this.#endCheck();
     this.check();
     this.#listener.onConnectionLost();
   }

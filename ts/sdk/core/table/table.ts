@@ -1,15 +1,16 @@
 import { aFunction, checkArgument, checkOptions, checkTopicName, oneOf } from '../arguments.js';
 import { invokeCallback, throwUncaught } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
+import type { KeyFilter } from '../consumer/filter.js';
 import { closedError, invalidArgument } from '../errors.js';
 import { type Deserializer, type RecordPart, text } from '../serde.js';
 import { changesBetween, type Entries, supersedes, type TableChange } from './entries.js';
-import { type TableKey, type TableOptions, tableShape } from './options.js';
+import { copyKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
 import { type ScanPorts, TopicScan } from './scan.js';
 
 /**
- * A table is `loading`, and empty, until it has caught up for the first time. It is `stale` while it reconnects or rebuilds, and
- * keeps its contents meanwhile.
+ * A table is `loading`, and empty, until it has caught up for the first time. It is `stale` while it reconnects, rebuilds, loads
+ * the keys of a new filter or is more than 2 s behind, and keeps its contents meanwhile.
  */
 export type TableStatus = 'loading' | 'live' | 'stale' | 'closed';
 
@@ -33,6 +34,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   readonly #ports: ScanPorts;
   readonly #key: Deserializer<Key | null>;
   readonly #value: Deserializer<Value>;
+  readonly #intervalMs: number | undefined;
   readonly #onClosed: () => void;
   readonly #listeners: { readonly [Name in keyof TableEvents<Key, Value>]: Set<(event: TableEvents<Key, Value>[Name]) => void> } =
     {
@@ -44,7 +46,10 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   /** The entries of a scan that has not caught up yet. They include tombstones, which may hide a record of another partition. */
   #building: Entries<Key, Value> | undefined;
   #scan: TopicScan | undefined;
+  #filter: KeyFilter | undefined;
   #status: TableStatus = 'loading';
+  /** While the table is reconnecting or rebuilding: the monotonic time at which its contents were last current. */
+  #interruptedMs: number | undefined;
   #closeError: unknown;
   /** Whether any record has had a key. Undefined until there is a record. */
   #hasKeys: boolean | undefined;
@@ -60,6 +65,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     this.#ports = ports;
     this.#key = options.keyDeserializer ?? (text.deserialize as Deserializer<Key | null>);
     this.#value = options.valueDeserializer ?? (copyBytes as Deserializer<Value>);
+    this.#filter = copyKeyFilter('table', options.filter);
+    this.#intervalMs = options.intervalMs;
     const { signal } = options;
     const close = () => void this.close();
     this.#onClosed = () => {
@@ -73,6 +80,16 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   get status(): TableStatus {
     return this.#status;
+  }
+
+  /**
+   * About how far the contents are behind the topic, not counting `intervalMs` and the link's own latency. It is 0 while the table
+   * is loading or closed, and if the topic is quiet.
+   */
+  get lagMs(): number {
+    if (this.#status === 'loading' || this.#status === 'closed') return 0;
+    const nowMs = this.#ports.context.clock.monotonicMs();
+    return Math.round(Math.max(this.#scan?.lag.ms ?? 0, nowMs - (this.#interruptedMs ?? nowMs)));
   }
 
   get size(): number {
@@ -109,6 +126,20 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     return new Promise((resolve, reject) => this.#waiters.push({ resolve, reject }));
   }
 
+  /**
+   * Changes which keys the table holds. It keeps its contents and is `stale` until it has loaded the new selection, and then reports
+   * the rows that came, changed and left. Await `ready()` for that moment. An equal filter has no effect.
+   */
+  setFilter(filter: KeyFilter | undefined): void {
+    const copy = copyKeyFilter('setFilter', filter);
+    if (this.#status === 'closed') throw this.#closeError;
+    if (JSON.stringify(copy) === JSON.stringify(this.#filter)) return;
+    this.#filter = copy;
+    void this.#scan?.close();
+    this.#startScan();
+    this.#markInterrupted();
+  }
+
   /** Adds a listener, and returns a function that removes it. */
   on<Name extends keyof TableEvents<Key, Value>>(
     name: Name,
@@ -140,14 +171,15 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     this.#scan = new TopicScan(
       this.topic,
       this.#ports,
-      { key: this.#key, value: this.#value },
+      { key: this.#key, value: this.#value, filter: this.#filter, intervalMs: this.#intervalMs },
       {
         onRecord: (record) => this.#apply(record),
         onCheckStarted: () => {
           this.#coveredCount = this.#waiters.length;
         },
         onCaughtUp: () => this.#handleCaughtUp(),
-        onConnectionLost: () => this.#markStale(),
+        onBehind: () => this.#markStale(),
+        onConnectionLost: () => this.#markInterrupted(),
         onInvalid: () => void this.#rebuild().catch((error: unknown) => this.#fail(error)),
         onFailed: (error) => this.#fail(error),
       },
@@ -155,11 +187,12 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   async #rebuild(): Promise<void> {
-    const closing = this.#scan?.close();
-    this.#markStale();
-    // Once the old subscription has ended, the new one can use the same connection.
+    const scan = this.#scan;
+    const closing = scan?.close();
+    this.#markInterrupted();
+    // A node without tagged pushes allows the new subscription only once the old one has ended.
     await closing;
-    if (this.#status !== 'closed') this.#startScan();
+    if (this.#status !== 'closed' && this.#scan === scan) this.#startScan();
   }
 
   #apply(record: ConsumerRecord): void {
@@ -195,7 +228,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       this.#fail(invalidArgument(`table: no record of topic '${this.topic}' has a key; read it with a consumer instead`));
       return;
     }
-    const [before, built] = [this.#entries, this.#building];
+    const [before, built, scan] = [this.#entries, this.#building, this.#scan];
+    this.#interruptedMs = undefined;
     const waiters = this.#waiters.splice(0, this.#coveredCount);
     if (built !== undefined) {
       for (const [key, { value }] of built) if (value === undefined) built.delete(key);
@@ -203,8 +237,14 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       this.#building = undefined;
       if (this.#listeners.change.size > 0) for (const change of changesBetween(before, built)) this.#emit('change', change);
     }
-    this.#setStatus('live');
+    // A listener may have changed the filter.
+    this.#setStatus(scan !== this.#scan || scan?.lag.isBehind ? 'stale' : 'live');
     for (const { resolve } of waiters) resolve();
+  }
+
+  #markInterrupted(): void {
+    this.#interruptedMs ??= this.#ports.context.clock.monotonicMs() - this.lagMs;
+    this.#markStale();
   }
 
   #markStale(): void {

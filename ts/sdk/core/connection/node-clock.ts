@@ -1,0 +1,22 @@
+/**
+ * Converts a node's timestamps to the local monotonic clock, so that neither wall clock needs to be right. The fastest message so
+ * far counts as not delayed, so a delay leaves out the link's own latency. Each session starts a new estimate.
+ */
+export class NodeClock {
+  /** The local monotonic time at which the fastest message arrived, minus the node's time in it. */
+  #offsetMs = Number.POSITIVE_INFINITY;
+
+  /** `nodeMs` is the node's time in a message that arrives at `nowMs`. */
+  localTimeOf(nodeMs: number, nowMs: number): number {
+    this.#offsetMs = Math.min(this.#offsetMs, nowMs - nodeMs);
+    return nodeMs + this.#offsetMs;
+  }
+
+  /**
+   * Corrects the estimate if the clocks have drifted apart, or the node's was set back. A response was not sent before its
+   * request, however long it then waited behind other messages.
+   */
+  noteResponse(nodeMs: number, requestedMs: number, nowMs: number): void {
+    this.#offsetMs = Math.min(Math.max(this.#offsetMs, requestedMs - nodeMs), nowMs - nodeMs);
+  }
+}
