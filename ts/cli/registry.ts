@@ -21,6 +21,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'produce', load: () => import('./commands/produce.js') },
   { commandName: 'consume', load: () => import('./commands/consume.js') },
   { commandName: 'table', load: () => import('./commands/table.js') },
+  { commandName: 'get', load: () => import('./commands/get.js') },
   { commandName: 'group list', load: () => import('./commands/group-list.js') },
   { commandName: 'group describe', load: () => import('./commands/group-describe.js') },
   { commandName: 'group alter', load: () => import('./commands/group-alter.js') },

@@ -183,6 +183,18 @@ test('reads compressed records, loading each codec on demand', async () => {
   }
 });
 
+test('key= terms are evaluated on the node, which sends no other records', async () => {
+  await createTopic(page, 'keyed');
+  await waitUntilLive(page);
+  await page.getByRole('searchbox', { name: 'Filter records' }).fill('key=ann key=user:*');
+  const producer = client.producer();
+  for (const key of ['ann', 'anna', 'ben', 'user:1']) await producer.send({ topic: 'keyed', key, value: `of ${key}` });
+  await producer.close();
+  await jumpTo(page, 'Beginning');
+  await rowOf(page, 'of user:1').waitFor();
+  await page.getByText('Showing 2 of 2 matching, 2 received').waitFor();
+});
+
 test('the filter applies to both existing and new records', async () => {
   await createTopic(page, 'filtered');
   await waitUntilLive(page);

@@ -22,6 +22,7 @@ const withNode = [
   'produce',
   'consume',
   'table',
+  'get',
   'group alter',
   'group reset',
   'group list',

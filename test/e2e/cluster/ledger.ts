@@ -15,7 +15,8 @@ export class Ledger {
   readonly #name: string;
   readonly #producer: TransactionalProducer;
   readonly #table: Table<string, string | null>;
-  readonly #changes: (string | null | undefined)[] = [];
+  /** What a live consumer received from partition 0. The table may skip a value that has been replaced. */
+  readonly #changes: (string | null)[] = [];
   #count = 0;
 
   /** `name` is the topic, the group and the transactional id. */
@@ -31,7 +32,13 @@ export class Ledger {
     this.#name = name;
     this.#producer = client.producer({ transactionalId: name });
     this.#table = client.table(name, { valueDeserializer: text.deserialize });
-    this.#table.on('change', ({ key, value }) => key === '0' && this.#changes.push(value));
+    void this.#follow();
+  }
+
+  async #follow(): Promise<void> {
+    const topics = [{ topic: this.#name, partitions: [0] }];
+    for await (const { value } of this.#client.consumer({ topics, from: 'beginning', valueDeserializer: text.deserialize }))
+      this.#changes.push(value);
   }
 
   /** Must commit. `beforeCommit` runs when the records are stored. With it, no offsets are sent, so that the commit follows at once. */
@@ -53,7 +60,7 @@ export class Ledger {
     const expected = Array.from({ length: this.#count }, (_, index) => String(index + 1));
     expect((await this.#client.admin.fetchOffsets(topic)).get(topic)?.get(0)?.offset).toBe(this.#count);
     await expect.poll(() => [...this.#table.values()], { timeout: 20_000 }).toEqual(partitions.map(() => String(this.#count)));
-    expect(this.#changes).toEqual(expected);
+    await expect.poll(() => this.#changes, { timeout: 20_000 }).toEqual(expected);
     for (const partition of partitions) {
       const values = [];
       for await (const { value } of this.#client.read({ topic, partition, valueDeserializer: text.deserialize }))

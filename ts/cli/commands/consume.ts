@@ -1,13 +1,15 @@
 import type { ExitReason } from '../../model/exit-codes.js';
-import type { Client, ConsumerEvent, Isolation, TopicDescription } from '../../sdk/node/index.js';
+import type { Client, ConsumerEvent, Isolation, RecordFilter, TopicDescription } from '../../sdk/node/index.js';
 import { Inspector } from '../../sdk/registry/inspector.js';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
+import { parseRecord } from '../client/pairs.js';
 import { Progress } from '../client/progress.js';
 import { checkedPartition, existingTopic } from '../client/topics.js';
 import { defineCommand, type Invocation, type Terminal } from '../command.js';
 import { watchBucket } from '../consume/bucket-watch.js';
 import { ConsumeTracker } from '../consume/consume-tracker.js';
+import { keyFilterOptions, parseKeyFilter } from '../consume/filter-options.js';
 import { type From, isLast, offsetRanges, parseFrom } from '../consume/from.js';
 import { Output } from '../consume/output.js';
 import { Printer } from '../consume/printer.js';
@@ -24,6 +26,8 @@ const options = {
     help: 'where to start: beginning (or earliest), end (or latest: new records only), an offset, -N (the last N records of each partition), or a time as @MILLISECONDS or @ISO8601',
   },
   partition: { kind: 'count', short: 'p', value: 'N', help: 'read only this partition (default: all)' },
+  ...keyFilterOptions,
+  header: { kind: 'list', value: 'NAME=VALUE', help: 'print only the records that have this header, and every other one given' },
   max: { kind: 'count', short: 'n', value: 'N', help: 'exit after N records' },
   'idle-exit': { kind: 'text', value: 'SECONDS', help: 'exit once caught up and no record has arrived for this long' },
   isolation: {
@@ -53,6 +57,7 @@ interface ConsumeSettings {
   readonly from: From;
   readonly partition: number | undefined;
   readonly group: string | undefined;
+  readonly filter: RecordFilter | undefined;
   readonly max: number;
   readonly idleMs: number | undefined;
   readonly isolation: Isolation;
@@ -83,7 +88,13 @@ function parseSettings(flags: Options): ConsumeSettings {
     throw new UsageError('--partition cannot be combined with --group, because the group assigns the partitions');
   if (group !== undefined && isLast(from))
     throw new UsageError(`--from ${flags.from} cannot be combined with --group; to move a group, use millrace group reset`);
-  return { from, partition, group, max, idleMs: parseIdleMs(flags['idle-exit']), isolation, json };
+  const keys = parseKeyFilter(flags);
+  const filter = flags.header.length === 0 ? keys : { ...keys, headers: parseRecord('header', flags.header) };
+  if (group !== undefined && filter !== undefined)
+    throw new UsageError(
+      '--key, --key-prefix and --header cannot be combined with --group, because the group would commit past the other records',
+    );
+  return { from, partition, group, filter, max, idleMs: parseIdleMs(flags['idle-exit']), isolation, json };
 }
 
 function parseIdleMs(text: string | undefined): number | undefined {
@@ -95,7 +106,7 @@ function parseIdleMs(text: string | undefined): number | undefined {
 
 async function consume(client: Client, name: string, settings: ConsumeSettings, terminal: Terminal): Promise<ExitReason> {
   const topic = await existingTopic(client, name);
-  const { from, partition, group, max, isolation } = settings;
+  const { from, partition, group, filter, max, isolation } = settings;
   const chosen = partition === undefined ? [] : [checkedPartition(topic, partition)];
   if (max === 0) return 'done';
   const total = terminal.isStderrTty && !terminal.isStdoutTty ? await expectedRecordCount(client, topic, settings) : undefined;
@@ -108,9 +119,12 @@ async function consume(client: Client, name: string, settings: ConsumeSettings, 
     isolation,
     signal: tracker.signal,
     onEvent: (event: ConsumerEvent) => events.print(event),
+    onSkip: () => tracker.noteProgress(),
   };
   const source: Source =
-    group === undefined ? plainSource(client, reading, chosen, starts) : groupSource(client, reading, group, terminal);
+    group === undefined
+      ? plainSource(client, { ...reading, filter }, chosen, starts)
+      : groupSource(client, reading, group, terminal);
   // The loop below throws the same error.
   source.ready.then(
     () => tracker.startIdleTimer(),
@@ -141,15 +155,15 @@ async function consume(client: Client, name: string, settings: ConsumeSettings, 
 
 /**
  * The expected record count for the progress bar: `--max`, or the records between the start position and the current end.
- * Undefined if there are none, or if a group decides what is read.
+ * Undefined if there are none, or if a group or a filter decides what is read.
  */
 async function expectedRecordCount(
   client: Client,
   topic: TopicDescription,
-  { from, partition, group, max, isolation }: ConsumeSettings,
+  { from, partition, group, filter, max, isolation }: ConsumeSettings,
 ): Promise<number | undefined> {
   if (max < Number.POSITIVE_INFINITY) return max;
-  if (group !== undefined) return undefined;
+  if (group !== undefined || filter !== undefined) return undefined;
   const ranges = await offsetRanges(client, topic.name, from, partition === undefined ? [] : [partition], isolation);
   const total = ranges.reduce((sum, { start, end }) => sum + Math.max(0, end - start), 0);
   return total > 0 ? total : undefined;

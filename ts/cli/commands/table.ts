@@ -3,6 +3,7 @@ import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { existingTopic } from '../client/topics.js';
 import { defineCommand, type Terminal } from '../command.js';
+import { keyFilterOptions, parseKeyFilter } from '../consume/filter-options.js';
 import { jsonNullableBytes } from '../consume/json-lines.js';
 import { Output } from '../consume/output.js';
 
@@ -16,15 +17,17 @@ export const command = defineCommand({
   positionals: [{ name: 'TOPIC', help: 'topic name' }],
   options: {
     json: { kind: 'flag', short: 'j', help: 'print one JSON object per key, instead of the key, a tab and the value' },
+    ...keyFilterOptions,
     ...clientOptions,
   },
   run({ options, positionals: [topic = ''] }, terminal) {
     return withClient(options, terminal, async (client) => {
       await existingTopic(client, topic);
-      const table = client.table<string>(topic, { keyDeserializer });
+      const filter = parseKeyFilter(options);
+      const table = client.table<string>(topic, { keyDeserializer, filter });
       await table.ready();
       await table.close();
-      if (table.size === 0) terminal.error(`millrace: no key of ${topic} has a value\n`);
+      if (table.size === 0) terminal.error(`millrace: no ${filter ? 'selected ' : ''}key of ${topic} has a value\n`);
       await print(table, options.json, terminal);
       return 'done';
     });

@@ -21,6 +21,7 @@ export class ConsumeTracker {
   readonly #startedAt = performance.now();
   #count = 0;
   #lastActivityAt = performance.now();
+  #lastProgressAt = 0;
   #timer: NodeJS.Timeout | undefined;
   #isPaused = false;
   #isIncomplete = false;
@@ -75,6 +76,11 @@ export class ConsumeTracker {
     this.#lastActivityAt = performance.now();
   }
 
+  /** A position has moved without a record. The read is still idle, but a long search for a match has not stalled. */
+  noteProgress(): void {
+    this.#lastProgressAt = performance.now();
+  }
+
   snapshot(total: number | undefined): ProgressSnapshot {
     const part = total === undefined ? undefined : this.#count / total;
     return { count: this.#count, elapsedMs: performance.now() - this.#startedAt, part };
@@ -104,7 +110,7 @@ export class ConsumeTracker {
     const isCaughtUp = await this.#isCaughtUp().catch(() => undefined);
     if (this.#abort.signal.aborted) return;
     if (this.#lastActivityAt !== lastActivityAt) return this.#scheduleIdleCheck();
-    const waitedMs = performance.now() - lastActivityAt - (this.#idleMs ?? 0);
+    const waitedMs = performance.now() - Math.max(lastActivityAt + (this.#idleMs ?? 0), this.#lastProgressAt);
     if (isCaughtUp === false && waitedMs < stallTimeoutMs) {
       this.#timer = setTimeout(() => void this.#checkCaughtUp(), recheckIntervalMs);
       return;

@@ -1,20 +1,16 @@
-import { nullLength, type RecordScan } from '../../sdk/node/index.js';
+import type { BatchRecord } from '../../wire/records/iterate.js';
 import type { Decoded } from './decoding.js';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
+type PrintedRecord = Omit<BatchRecord, 'offset'> & { readonly offset: number };
+
 /** Formats a record as one line of JSON. ts/cli/produce/json-record.ts parses the same format. */
-export function jsonLine(
-  topic: string,
-  partition: number,
-  scan: RecordScan,
-  headers: readonly JsonHeader[],
-  decoded?: Decoded,
-): string {
-  const { bytes, offset, timestamp } = scan;
+export function jsonLine(topic: string, partition: number, record: PrintedRecord, decoded?: Decoded): string {
+  const { offset, timestamp, headers } = record;
   const prefix = `{"topic":${JSON.stringify(topic)},"partition":${partition},"offset":${offset},"timestamp":${timestamp}`;
-  const key = jsonBytes(bytes, scan.keyFrom, scan.keyEnd);
-  const value = jsonBytes(bytes, scan.valueFrom, scan.valueEnd);
+  const key = jsonNullableBytes(record.key);
+  const value = jsonNullableBytes(record.value);
   return `${prefix},"key":${key},"value":${value},"headers":${jsonHeaders(headers)}${decoded ? decodedFields(decoded) : ''}}\n`;
 }
 
@@ -24,19 +20,13 @@ function decodedFields({ key, value }: Decoded): string {
   return value ? `${keyFields},"valueSchemaId":${JSON.stringify(value.id)},"decodedValue":${value.json}` : keyFields;
 }
 
-interface JsonHeader {
-  readonly name: Uint8Array;
-  readonly value: Uint8Array | null;
-}
-
 /** Formats bytes as a JSON string if they are valid UTF-8, otherwise as `{"base64": …}`. Absent bytes become null. */
-function jsonBytes(bytes: Uint8Array, from: number, end: number): string {
-  if (end === nullLength) return 'null';
-  const part = bytes.subarray(from, end);
+export function jsonNullableBytes(bytes: Uint8Array | null): string {
+  if (bytes === null) return 'null';
   try {
-    return JSON.stringify(utf8.decode(part));
+    return JSON.stringify(utf8.decode(bytes));
   } catch {
-    return `{"base64":"${Buffer.from(part).toString('base64')}"}`;
+    return `{"base64":"${Buffer.from(bytes).toString('base64')}"}`;
   }
 }
 
@@ -44,15 +34,11 @@ function jsonBytes(bytes: Uint8Array, from: number, end: number): string {
  * Formats headers as a JSON object. Uses an array if an object would lose information: duplicate names, non-UTF-8 names, or
  * integer names, which objects reorder.
  */
-function jsonHeaders(headers: readonly JsonHeader[]): string {
+function jsonHeaders(headers: BatchRecord['headers']): string {
   if (headers.length === 0) return '{}';
   const rows = headers.map(({ name, value }) => ({ name: jsonNullableBytes(name), value: jsonNullableBytes(value) }));
   const fitsObject =
     new Set(rows.map(({ name }) => name)).size === rows.length && rows.every(({ name }) => /^"(?!\d+"$)/.test(name));
   if (fitsObject) return `{${rows.map(({ name, value }) => `${name}:${value}`).join(',')}}`;
   return `[${rows.map(({ name, value }) => `{"name":${name},"value":${value}}`).join(',')}]`;
-}
-
-export function jsonNullableBytes(bytes: Uint8Array | null): string {
-  return bytes === null ? 'null' : jsonBytes(bytes, 0, bytes.length);
 }

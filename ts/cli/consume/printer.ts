@@ -1,5 +1,6 @@
-import { type RawBatch, type RecordScan, readHeaders } from '../../sdk/node/index.js';
+import type { RawBatch, RecordScan } from '../../sdk/node/index.js';
 import type { Inspector } from '../../sdk/registry/inspector.js';
+import { recordAt } from '../../wire/records/iterate.js';
 import { type Decoded, decodeFrames, framesOf } from './decoding.js';
 import { jsonLine } from './json-lines.js';
 import type { Output } from './output.js';
@@ -33,7 +34,7 @@ export class Printer {
   }
 
   #printRecord({ topic, partition }: RawBatch, scan: RecordScan, decoded: Decoded | undefined): void {
-    if (this.#json) this.#output.text(jsonLine(topic, partition, scan, readHeaders(scan), decoded));
+    if (this.#json) this.#output.text(jsonLine(topic, partition, recordAt(scan), decoded));
     else if (decoded?.value !== undefined) this.#output.text(`${decoded.value.json}\n`);
     // A null value prints as an empty line. Use `--json` to distinguish it from an empty value.
     else this.#output.line(scan.bytes, scan.valueFrom, Math.max(scan.valueFrom, scan.valueEnd));

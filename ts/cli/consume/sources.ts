@@ -1,4 +1,4 @@
-import type { Client, ConsumerEvent, Isolation, StartPosition } from '../../sdk/node/index.js';
+import type { Client, ConsumerEvent, Isolation, ListedOffset, RecordFilter, StartPosition } from '../../sdk/node/index.js';
 import type { Terminal } from '../command.js';
 import type { ConsumeTracker } from './consume-tracker.js';
 import type { OffsetRange } from './from.js';
@@ -21,6 +21,7 @@ interface Reading {
   readonly isolation: Isolation;
   readonly signal: AbortSignal;
   readonly onEvent: (event: ConsumerEvent) => void;
+  readonly onSkip: () => void;
 }
 
 const maxBufferedBytes = 8 << 20;
@@ -28,7 +29,7 @@ const maxBufferedBytes = 8 << 20;
 /** Reads `partitions`, or all if there are none. `starts` overrides the start position. */
 export function plainSource(
   client: Client,
-  { topic, ...options }: Reading,
+  { topic, ...options }: Reading & { readonly filter: RecordFilter | undefined },
   partitions: readonly number[],
   starts: readonly OffsetRange[],
 ): Source {
@@ -39,15 +40,20 @@ export function plainSource(
   });
   // Seeking instead of listing the partitions keeps those that are added later in the subscription.
   for (const { partition, start } of starts) consumer.seek(topic, partition, { offset: start });
+  /** The ends when the topic was first found idle. With a filter, they keep moving as long as other records are written. */
+  let idleEnds: readonly ListedOffset[] | undefined;
   return {
     ready: consumer.ready(),
     offsetOf: (partition) => consumer.position(topic, partition)?.offset,
     async isAtEnd() {
+      if (options.filter !== undefined) consumer.requestProgress();
       const ends = await client.admin.listOffsets(topic, 'end', partitions, { isolation: options.isolation });
-      return ends.every((end) => (consumer.position(topic, end.partition)?.offset ?? end.offset) >= end.offset);
+      if (options.filter !== undefined && ends.every(({ error }) => error === undefined)) idleEnds ??= ends;
+      return (idleEnds ?? ends).every((end) => (consumer.position(topic, end.partition)?.offset ?? end.offset) >= end.offset);
     },
     async printAll(printer, tracker, output) {
       for await (const batch of consumer.rawBatches()) {
+        idleEnds = undefined;
         tracker.addRecords(await printer.print(batch, tracker.remaining));
         if (tracker.remaining === 0) return;
         output.flushSoon();

@@ -117,7 +117,9 @@ export class Tail {
 
   /** Applies a filter to the current rows and to future records. Records that an earlier filter excluded are not restored. */
   setFilter(query: string): void {
+    const previousKeys = JSON.stringify(this.#filter.keys);
     this.#filter = parseFilter(query, this.decoder.textOf);
+    if (JSON.stringify(this.#filter.keys) !== previousKeys) this.#consumer?.setFilter(this.#filter.keys);
     const received = this.rows.count;
     this.rows.retain((row) => this.#passesFilter(row));
     this.#pendingCounts = { ...noCounts, received, matched: this.rows.count, shown: this.rows.count };
@@ -158,6 +160,7 @@ export class Tail {
     const partitions = places.partitions ?? (partition === undefined ? undefined : [partition]);
     const consumer = this.#client.consumer({
       topics: [{ topic: this.topic, from: places.from, ...(partitions === undefined ? {} : { partitions }) }],
+      filter: this.#filter.keys,
       maxBufferedBytes: bufferSizeMax,
       onEvent: (event) => this.#handleEvent(generation, event),
       onSkip: (skip) => this.#handleSkip(generation, skip),

@@ -1,7 +1,11 @@
+import type { KeyFilter } from '../../sdk/browser/index.js';
 import type { SourceRecord } from './row.js';
 
 // The record filter. A record matches if it contains every term, ignoring case. "two words" is one term, -word excludes
 // records, and key:word, value:word and header:word search only that field.
+//
+// key=exact and key=prefix* compare the key's bytes, and a record needs to match only one of them. The node evaluates these too,
+// so that it does not send the other records.
 
 type SearchField = 'key' | 'value' | 'header' | 'any';
 
@@ -14,9 +18,12 @@ interface Term {
 
 export interface Filter {
   readonly isEmpty: boolean;
+  /** The part of the filter that the node can evaluate. */
+  readonly keys: KeyFilter | undefined;
   matches(record: Pick<SourceRecord, 'key' | 'value' | 'headers'>): boolean;
 }
 
+const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** Returns the text of a key or value that is encoded with a schema, and otherwise undefined. */
@@ -24,20 +31,45 @@ type DecodedText = (record: Pick<SourceRecord, 'key' | 'value' | 'headers'>, par
 
 export function parseFilter(query: string, decodedText: DecodedText = () => undefined): Filter {
   const terms = parseTerms(query);
-  if (terms.length === 0) return { isEmpty: true, matches: () => true };
+  const keys = parseKeys(query);
+  if (terms.length === 0 && keys === undefined) return { isEmpty: true, keys, matches: () => true };
   return {
     isEmpty: false,
+    keys,
     matches: (record) => {
+      if (keys !== undefined && !hasKey(keys, record.key)) return false;
       const texts = new RecordText(record, decodedText);
       return terms.every(({ place, text, isExcluded }) => texts.includes(place, text) !== isExcluded);
     },
   };
 }
 
+const termPattern = /key=(?:"([^"]*)"?|(\S*))|(-?)(?:(key|value|header):)?(?:"([^"]*)"?|(\S+))/gi;
+
+interface Keys {
+  readonly keys: Uint8Array[];
+  readonly keyPrefixes: Uint8Array[];
+}
+
+/** In quotes, a final * is part of the key. */
+function parseKeys(query: string): Keys | undefined {
+  const { keys, keyPrefixes }: Keys = { keys: [], keyPrefixes: [] };
+  for (const [, quoted, bare] of query.matchAll(termPattern)) {
+    if (bare?.endsWith('*')) keyPrefixes.push(encoder.encode(bare.slice(0, -1)));
+    else if (quoted || bare) keys.push(encoder.encode(quoted ?? bare));
+  }
+  return keys.length + keyPrefixes.length === 0 ? undefined : { keys, keyPrefixes };
+}
+
+function hasKey({ keys, keyPrefixes }: Keys, key: Uint8Array | null): boolean {
+  if (key === null) return false;
+  const isPrefix = (bytes: Uint8Array) => bytes.every((byte, index) => key[index] === byte);
+  return keyPrefixes.some(isPrefix) || keys.some((bytes) => bytes.length === key.length && isPrefix(bytes));
+}
+
 export function parseTerms(query: string): readonly Term[] {
   const terms: Term[] = [];
-  for (const match of query.matchAll(/(-?)(?:(key|value|header):)?(?:"([^"]*)"?|(\S+))/gi)) {
-    const [, minus, place, quoted, bare] = match;
+  for (const [, , , minus, place, quoted, bare] of query.matchAll(termPattern)) {
     const text = (quoted ?? bare ?? '').toLowerCase();
     if (text === '') continue;
     terms.push({ place: (place?.toLowerCase() as SearchField | undefined) ?? 'any', text, isExcluded: minus === '-' });

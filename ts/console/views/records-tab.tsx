@@ -44,8 +44,10 @@ export function RecordsTab({ client, watch }: { readonly client: Client; readonl
           ref={field}
           type="search"
           aria-label="Filter records"
-          title={'All terms must match. Examples: "two words", -exclude, key:word, value:word, header:name=value'}
-          placeholder="Filter: words, -exclude, key:word"
+          title={
+            'All terms must match. Examples: "two words", -exclude, key:word, value:word, header:name=value. The node evaluates key=exact and key=prefix*.'
+          }
+          placeholder="Filter: words, -exclude, key=prefix*"
           value={filter.value}
           onInput={(event) => {
             filter.value = event.currentTarget.value;

@@ -1,0 +1,117 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { type Client, connect, type Table, type TableStatus } from '../../../ts/sdk/node/index.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { killAll, startNode } from '../../support/node-process.mjs';
+import { startSlowLink } from '../../support/slow-link.js';
+
+let gateway: string;
+let writer: Client;
+
+removeDirectoriesAfterwards();
+beforeAll(async () => {
+  ({ gateway } = await startNode(await newDirectory()));
+  writer = await connect(gateway);
+});
+afterAll(async () => {
+  await writer.close();
+  await killAll();
+});
+
+const patience = { timeout: 30_000 };
+const keysCount = 200;
+const valueDeserializer = (bytes: Uint8Array | null) => Number(new TextDecoder().decode(bytes ?? undefined));
+
+async function setUp(topic: string, partitions: number) {
+  await writer.admin.createTopic(topic, { partitions, configs: { durability: 'buffered' } });
+  const link = await startSlowLink(gateway);
+  const reader = await connect(link.address);
+  onTestFinished(() => reader.destroy().then(link.close));
+  const producer = writer.producer();
+  let count = 0;
+  /** Writes the next updates, which go round the keys. Each value is its update's number, and each record takes about 110 bytes. */
+  const write = (updatesCount: number) =>
+    Promise.all(
+      Array.from({ length: updatesCount }, () =>
+        producer.send({ topic, key: `${count % keysCount}`, value: `${count++}`.padStart(98) }),
+      ),
+    );
+  /** Writes at most 1,000 updates per second. Returns the most updates written since a value that a table showed was replaced. */
+  const run = async (updatesCount: number, tables: readonly Table<string, number>[]) => {
+    let behindMax = 0;
+    const [startMs, first] = [performance.now(), count];
+    while (count < first + updatesCount) {
+      await Promise.all([write(20), sleep(startMs + count - first - performance.now())]);
+      for (const table of tables) for (const value of table.values()) behindMax = Math.max(behindMax, count - value - keysCount);
+    }
+    return behindMax;
+  };
+  await write(keysCount);
+  return { link, reader, write, run };
+}
+
+function statusesOf(table: Table<string, number>): readonly TableStatus[] {
+  const statuses: TableStatus[] = [];
+  table.on('status', (status) => statuses.push(status));
+  return statuses;
+}
+
+// The link carries 450 of the 1,000 updates per second. Without conflation, the tables would end 4,400 updates behind.
+test.each([
+  ['one table of one partition', 1, 1],
+  ['one table of twelve partitions', 12, 1],
+  ['five tables', 1, 5],
+])('on a link of 400 kbit/s, staleness stays bounded for %s', async (_, partitions, tablesCount) => {
+  const topic = `slow-${partitions}-${tablesCount}`;
+  const { link, reader, run } = await setUp(topic, partitions);
+  link.bytesPerSecond = 50_000;
+  const tables = Array.from({ length: tablesCount }, (_, index) => {
+    const keys = Array.from({ length: keysCount / tablesCount }, (_, each) => `${each * tablesCount + index}`);
+    return reader.table(topic, { valueDeserializer, filter: { keys } });
+  });
+  const statuses = tables.map(statusesOf);
+  expect(await run(8_000, tables)).toBeLessThan(1_600);
+  expect(statuses).toEqual(tables.map(() => ['live']));
+});
+
+test('when a fast link becomes slow, the credit that it had is taken back', async () => {
+  const { link, reader, run } = await setUp('slowing', 1);
+  const table = reader.table('slowing', { valueDeserializer });
+  await run(3_000, [table]);
+  link.bytesPerSecond = 50_000;
+  expect(await run(8_000, [table])).toBeLessThan(2_500);
+});
+
+test.each([
+  ['stays busy', 4_000],
+  ['has become quiet', 0],
+])('after a freeze, a table is stale with its lag, and then live again if its topic %s', async (_, laterCount) => {
+  const topic = `frozen-${laterCount}`;
+  const { link, reader, run, write } = await setUp(topic, 3);
+  const table = reader.table(topic, { valueDeserializer });
+  await table.ready();
+  const statuses = statusesOf(table);
+  const lagsMs: number[] = [];
+  table.on('status', () => lagsMs.push(table.lagMs));
+  link.bytesPerSecond = 0;
+  await write(10);
+  await sleep(3_000);
+  link.bytesPerSecond = Number.POSITIVE_INFINITY;
+  await run(laterCount, [table]);
+  await expect.poll(() => statuses, patience).toEqual(['stale', 'live']);
+  expect(lagsMs.map((lagMs) => lagMs > 2_000)).toEqual([true, false]);
+  await expect.poll(() => table.lagMs, patience).toBe(0);
+});
+
+test('2,000 tables on one connection load, and are all live again after it was lost', async () => {
+  const { link, reader, write } = await setUp('many', 1);
+  const tables = Array.from({ length: 2_000 }, (_, index) =>
+    reader.table('many', { valueDeserializer, filter: { keys: [`${index % keysCount}`] } }),
+  );
+  await Promise.all(tables.map((table) => table.ready()));
+  link.dropConnections();
+  await write(keysCount);
+  const isCurrent = (table: Table<string, number>) => table.status === 'live' && Math.min(...table.values()) >= keysCount;
+  await expect.poll(() => tables.every((table) => table.size === 1 && isCurrent(table)), patience).toBe(true);
+  expect(link.connectionsCount).toBe(2);
+});

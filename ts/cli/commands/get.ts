@@ -1,0 +1,56 @@
+import type { ConsumerRecord } from '../../sdk/node/index.js';
+import { readFrame } from '../../sdk/registry/framing.js';
+import { Inspector } from '../../sdk/registry/inspector.js';
+import { clientOptions } from '../client/bootstrap.js';
+import { withClient } from '../client/client-session.js';
+import { existingTopic } from '../client/topics.js';
+import { defineCommand } from '../command.js';
+import { decodeFrames } from '../consume/decoding.js';
+import { jsonLine } from '../consume/json-lines.js';
+import { Output } from '../consume/output.js';
+import { registryOf } from '../schema/session.js';
+
+export const command = defineCommand({
+  summary: 'Print the latest committed value of one key of a topic',
+  example: `echo '{"key":"ann","value":"42"}' | millrace produce scores --json && millrace get scores ann`,
+  positionals: [
+    { name: 'TOPIC', help: 'topic name' },
+    { name: 'KEY', help: 'the key, as text' },
+  ],
+  options: {
+    json: { kind: 'flag', short: 'j', help: 'print the whole record as JSON, as millrace consume --json does' },
+    raw: { kind: 'flag', help: 'do not decode a value that carries a schema ID' },
+    ...clientOptions,
+  },
+  run({ options, positionals: [topic = '', key = ''] }, terminal) {
+    return withClient(options, terminal, async (client, addresses) => {
+      await existingTopic(client, topic);
+      const record = await client.get(topic, key);
+      if (record === undefined) {
+        terminal.error(`millrace: key '${key}' of ${topic} has no value; it was never written, or has been deleted\n`);
+        return 'failed';
+      }
+      const warn = (problem: string) => terminal.error(`millrace: warning: ${problem}\n`);
+      const output = new Output(terminal);
+      await print(record, options.json, options.raw ? undefined : new Inspector(registryOf(addresses), warn), output);
+      output.flush();
+      await output.backpressure();
+      return 'done';
+    });
+  },
+});
+
+async function print(
+  record: ConsumerRecord<Uint8Array, Uint8Array>,
+  isJson: boolean,
+  inspector: Inspector | undefined,
+  output: Output,
+) {
+  const { topic, partition, value } = record;
+  const decoded =
+    inspector && (await decodeFrames(inspector, { key: undefined, value: readFrame(value, record.headers, 'value') }));
+  const headers = record.headers.map((header) => ({ ...header, name: Buffer.from(header.name) }));
+  if (isJson) output.text(jsonLine(topic, partition, { ...record, headers }, decoded));
+  else if (decoded?.value !== undefined) output.text(`${decoded.value.json}\n`);
+  else output.line(value, 0, value.length);
+}
