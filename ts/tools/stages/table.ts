@@ -91,6 +91,7 @@ const mainClients: readonly Stage[] = [
 const otherClients: readonly Stage[] = [
   conformanceStage('kafka-platformatic', ['platformatic'], 'kcat'),
   conformanceStage('compaction', ['compaction', 'imports'], 'kcat'),
+  conformanceStage('live-data', ['live-data'], 'kcat'),
   conformanceStage('kafka-authentication', ['authentication'], 'jvm'),
   conformanceStage('login-java', ['login-java', 'login-kafkajs'], 'jvm'),
   conformanceStage('login-librdkafka', ['login-librdkafka'], 'python311'),
