@@ -26,7 +26,11 @@ interface Filter {
 }
 
 const keyFilters: readonly Filter[] = [{}, { keys: ['u1/3', 'u2/7', 'never'] }, { keys: ['u0/1'], keyPrefixes: ['u3/', 'u4/1'] }];
-const filters: readonly Filter[] = [...keyFilters.slice(1), { headers: { side: 'buy' } }, { keyPrefixes: ['u1/'], headers: { side: 'sell' } }];
+const filters: readonly Filter[] = [
+  ...keyFilters.slice(1),
+  { headers: { side: 'buy' } },
+  { keyPrefixes: ['u1/'], headers: { side: 'sell' } },
+];
 
 function matches({ keys, keyPrefixes, headers }: Filter, { key, headers: stored = [] }: KcatRecord): boolean {
   const hasKey = keys?.includes(key ?? '') || keyPrefixes?.some((prefix) => key?.startsWith(prefix));
@@ -166,9 +170,12 @@ test('filters, tables and lookups agree with an unfiltered Kafka consumer under 
     await expect.poll(() => reader.lines.length, patience).toBeGreaterThanOrEqual(expected.length);
     await reader.stop();
     const byPartition = reader.lines.toSorted((a, b) => a.charCodeAt(0) - b.charCodeAt(0));
-    expect(byPartition).toEqual(expected.map(({ partition, offset, key, payload, ts }) => lineOf(partition, offset, key, payload, ts)).sort());
+    expect(byPartition).toEqual(
+      expected.map(({ partition, offset, key, payload, ts }) => lineOf(partition, offset, key, payload, ts)).sort(),
+    );
   }
-  const latestOf = (records: readonly KcatRecord[]) => new Map(records.toSorted((a, b) => a.ts - b.ts).map(({ key, payload }) => [key, payload]));
+  const latestOf = (records: readonly KcatRecord[]) =>
+    new Map(records.toSorted((a, b) => a.ts - b.ts).map(({ key, payload }) => [key, payload]));
   for (const { filter, table } of tables) {
     await table.ready();
     const latest = latestOf(logs[table.topic as keyof typeof logs].filter((record) => matches(filter, record)));
