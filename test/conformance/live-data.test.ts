@@ -147,7 +147,7 @@ test('filters, tables and lookups agree with an unfiltered Kafka consumer under 
   })();
   for (const nodeId of cluster.nodeIds) {
     openTables();
-    if (nodeId === 3) for (const topic of ['events', 'state']) await first.admin.addPartitions(topic, 5);
+    if (nodeId === 3) for (const topic of ['events', 'state']) await first.admin.createPartitions(topic, 5);
     await sleep(1000);
     await cluster.node(nodeId).kill('SIGKILL');
     await sleep(2000);

@@ -61,6 +61,19 @@ test('a REST lookup finds the latest record in any partition, and answers 404 fo
   expect((await get('lookup/latest')).status).toBe(400);
 });
 
+test('a key that a table has deleted does not come back when an older record arrives from another partition', async () => {
+  await client.admin.createTopic('moved', { partitions: 2 });
+  const table = client.table('moved');
+  await table.ready();
+  const producer = client.producer();
+  await producer.send({ topic: 'moved', partition: 1, key: 'k', value: null, timestamp: 2 });
+  await producer.send({ topic: 'moved', partition: 1, key: 'marker', value: 'v' });
+  await expect.poll(() => table.has('marker'), { timeout: 30_000 }).toBe(true);
+  await producer.send({ topic: 'moved', partition: 0, key: 'k', value: 'older', timestamp: 1 });
+  await table.ready();
+  expect([...table.keys()]).toEqual(['marker']);
+});
+
 /** A record with the key `x` whose timestamp is too large for a JavaScript number. */
 function farFutureRecord(): Buffer {
   const body = Buffer.from([0, ...Buffer.alloc(8, 0xfe), 0x7f, 0, 2, 0x78, 2, 0x76, 0]);

@@ -4,7 +4,7 @@ import type { ConsumerRecord } from '../consumer/batch.js';
 import type { KeyFilter } from '../consumer/filter.js';
 import { closedError, invalidArgument } from '../errors.js';
 import { type Deserializer, type RecordPart, text } from '../serde.js';
-import { changesBetween, type Entries, supersedes, type TableChange } from './entries.js';
+import { changesBetween, type Entries, supersedes, type TableChange, type TableEntry } from './entries.js';
 import { copyKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
 import { type ScanPorts, TopicScan } from './scan.js';
 
@@ -25,6 +25,9 @@ export interface TableEvents<Key, Value> {
   readonly error: unknown;
 }
 
+/** A table forgets its tombstones by running a check whenever it has collected this many. */
+const tombstonesPerCheck = 10_000;
+
 /** A view on a batch would keep the whole batch in memory. */
 const copyBytes: Deserializer<unknown> = (bytes) => bytes && new Uint8Array(bytes);
 
@@ -43,8 +46,14 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       error: new Set(),
     };
   #entries: Entries<Key, Value> = new Map();
-  /** The entries of a scan that has not caught up yet. They include tombstones, which may hide a record of another partition. */
+  /** The entries of a scan that has not caught up yet. */
   #building: Entries<Key, Value> | undefined;
+  /**
+   * Recent tombstones, each with the number of the check during which it arrived. An older record of the key may still arrive from
+   * another partition, until a later check has completed.
+   */
+  readonly #tombstones = new Map<Key, TableEntry<Value> & { readonly checkNumber: number }>();
+  #checkNumber = 0;
   #scan: TopicScan | undefined;
   #filter: KeyFilter | undefined;
   #status: TableStatus = 'loading';
@@ -168,6 +177,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   #startScan(): void {
     this.#building = new Map();
+    this.#tombstones.clear();
     this.#scan = new TopicScan(
       this.topic,
       this.#ports,
@@ -176,6 +186,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
         onRecord: (record) => this.#apply(record),
         onCheckStarted: () => {
           this.#coveredCount = this.#waiters.length;
+          this.#checkNumber++;
         },
         onCaughtUp: () => this.#handleCaughtUp(),
         onBehind: () => this.#markStale(),
@@ -208,9 +219,15 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     const known = entries.get(key);
     // A value that cannot be decoded deletes its key, as a table that starts after compaction would not have the key either.
     const entry = { value: this.#decode(record, 'value', this.#value), partition, offset, timestamp };
-    if (!supersedes(entry, known)) return;
-    if (entry.value !== undefined || entries === this.#building) entries.set(key, entry);
-    else if (!entries.delete(key)) return;
+    if (!supersedes(entry, known ?? this.#tombstones.get(key))) return;
+    if (entry.value === undefined) {
+      this.#tombstones.set(key, { ...entry, checkNumber: this.#checkNumber });
+      if (this.#tombstones.size % tombstonesPerCheck === 0) this.#scan?.check();
+      if (!entries.delete(key)) return;
+    } else {
+      this.#tombstones.delete(key);
+      entries.set(key, entry);
+    }
     if (entries === this.#entries) this.#emit('change', { key, value: entry.value, previous: known?.value });
   }
 
@@ -231,8 +248,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     const [before, built, scan] = [this.#entries, this.#building, this.#scan];
     this.#interruptedMs = undefined;
     const waiters = this.#waiters.splice(0, this.#coveredCount);
+    for (const [key, { checkNumber }] of this.#tombstones) if (checkNumber < this.#checkNumber) this.#tombstones.delete(key);
     if (built !== undefined) {
-      for (const [key, { value }] of built) if (value === undefined) built.delete(key);
       this.#entries = built;
       this.#building = undefined;
       if (this.#listeners.change.size > 0) for (const change of changesBetween(before, built)) this.#emit('change', change);
