@@ -1,5 +1,8 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import type { Access } from '../../../ts/gateway/authorization/access.js';
+import { lookUpKey } from '../../../ts/gateway/subscriptions/lookup.js';
+import { ok } from '../../../ts/model/result.js';
 import { FilterHarness, type Wanted, type Written } from './filter-harness.js';
 
 const aKey = fc.constantFrom('a', 'a1', 'a12', 'b', 'b1', 'é', '');
@@ -163,4 +166,19 @@ test('a damaged batch is reported to the subscribers and is not sent with a new 
   await harness.settle();
   expect(subscriber.received).toEqual([]);
   expect(subscriber.events).toMatchObject([{ kind: 'failed', failure: { error: 'corrupt-log' } }]);
+});
+
+test('a lookup finds a record whose tail has not arrived yet, and leaves nothing charged to the send budget', async () => {
+  const harness = new FilterHarness();
+  harness.subscribe({ intervalMs: 0 });
+  await harness.settle();
+  harness.write([{ key: 'k' }]);
+  const tails = harness.shard.pending.splice(0);
+  const access = { checkFiltered: (_, filter) => ok(filter) } as Access;
+  const found = new Promise((resolve) => lookUpKey(harness.subscriptions, { topic: 't', key: 'k', access }, resolve));
+  await harness.settle();
+  harness.shard.pending.push(...tails);
+  await harness.settle();
+  expect(await found).toMatchObject({ value: { partition: 0 } });
+  expect(harness.sendBudget.used).toBe(0);
 });

@@ -107,8 +107,9 @@ class Lookup implements SubscriptionOwner, Deadline {
       },
       (result) => {
         if (!result.ok) return this.#finish(result);
-        for (const { partition, offset, lastStable } of result.value.partitions)
-          if (offset < lastStable) this.#unread.add(partition);
+        // The response's offsets may come from the last tail. A reader's are from the leader, and include every acknowledged write.
+        for (const { partition, next, startEnd } of this.#subscription?.readers ?? [])
+          if (next < startEnd) this.#unread.add(partition);
         if (this.#unread.size === 0) this.#finish(ok(undefined));
       },
     );
@@ -116,6 +117,8 @@ class Lookup implements SubscriptionOwner, Deadline {
 
   push(_: Subscription, { routed, batches, isBehind }: Push): void {
     const { partition } = routed.route;
+    // Nothing goes to the socket, so the bytes that were granted for this push are free again.
+    this.ports.sendBudget.refresh(this.flow);
     if (this.#done === undefined) return;
     // A large value is held until the other partitions have been read.
     const release = batches.size > 4096 ? this.#queue?.reserveResult(batches.size) : undefined;
