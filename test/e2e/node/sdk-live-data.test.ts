@@ -204,6 +204,6 @@ test('millrace consume, table and get select by key, and --idle-exit ends while 
   ]).finally(() => clearInterval(writing));
   expect([idle, byHeader, table, value]).toEqual(['1\n2\n4\n', '4\n5\n', 'a\t4\n', '4\n']);
   expect(jsonLinesOf(record)).toMatchObject([{ offset: 3, key: 'a', value: '4', headers: { region: 'eu' } }]);
-  expect(deleted).toMatchObject({ status: 1, stdout: '', stderr: expect.stringContaining('has no value') });
+  expect(deleted).toMatchObject({ status: 5, stdout: '', stderr: expect.stringContaining('has no value') });
   expect(inGroup).toMatchObject({ status: 2, stderr: expect.stringContaining('cannot be combined with --group') });
 });

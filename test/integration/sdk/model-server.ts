@@ -44,6 +44,8 @@ export class ModelServer {
   isAutoCreating = true;
   isUp = true;
   features = ['filters'];
+  /** 0 stands for no time. */
+  nowMs = () => 0;
   /** When true, all messages from the server are dropped. */
   isMute = false;
   /** Called for each entry of a produce request to decide whether to inject a fault. */
@@ -141,7 +143,15 @@ export class ModelServer {
   }
 
   welcome() {
-    return { version: 1, server: 'model', clusterId: this.clusterId, nodeId: 1, features: this.features, limits, nowMs: 0 };
+    return {
+      version: 1,
+      server: 'model',
+      clusterId: this.clusterId,
+      nodeId: 1,
+      features: this.features,
+      limits,
+      nowMs: this.nowMs(),
+    };
   }
 
   /** The values of all records in a partition, as text and in order. */

@@ -19,6 +19,7 @@ import type { ModelPartition, ModelTopic } from './model-log.js';
 export interface SessionHost {
   readonly topics: ReadonlyMap<string, ModelTopic>;
   welcome(): Draft<Welcome>;
+  nowMs(): number;
   allocate(): number;
   faultOf(topic: string, partition: number): { readonly error: ErrorName; readonly isStored: boolean } | undefined;
   pushSoon(): void;
@@ -135,6 +136,7 @@ export class ModelSession {
         leaderEpoch: last.leaderEpoch,
         highWatermark: partition.end,
         subscriptionId: subscription.request.tagPushes ? subscription.id : 0,
+        ...(subscription.request.latestValues && { sentAtMs: this.#server.nowMs(), isBehind: partition.isBehind }),
       };
       this.#send(Uint8Array.from([...pushFrame(push, size), ...selected.flatMap(({ bytes }) => [...bytes])]));
       one.offset = last.next;

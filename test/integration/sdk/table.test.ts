@@ -16,13 +16,15 @@ async function setUp(partitions = 1) {
   const server = new ModelServer();
   server.create('t', partitions).configs.push({ name: 'delete.retention.ms', value: String(hourMs) });
   let skippedMs = 0;
+  const time = { monotonicMs: 0 };
   const periodic = new Set<() => void>();
   const after = (delayMs: number, callback: () => void) => {
     if (delayMs < 300_000) return systemClock.after(delayMs, callback);
     periodic.add(callback);
     return () => void periodic.delete(callback);
   };
-  const { client } = await connectToModel(server, {}, { ...systemClock, after, wallMs: () => Date.now() + skippedMs });
+  const clock = { after, wallMs: () => Date.now() + skippedMs, monotonicMs: () => performance.now() + time.monotonicMs };
+  const { client } = await connectToModel(server, {}, clock);
   const partition = (index = 0) => server.topic('t').partitions[index] as ModelPartition;
   const append = (key: string | null, value: string | null, more: Partial<KeptRecord> = {}, to = partition()) => {
     storeBatch(to, [to.end, to.end + 1], [{ offset: to.end, key, value, ...more }]);
@@ -42,7 +44,7 @@ async function setUp(partitions = 1) {
   const runPeriodicCheck = () => {
     for (const callback of [...periodic]) callback();
   };
-  return { server, client, partition, append, open, skip, runPeriodicCheck };
+  return { server, client, partition, append, open, skip, time, runPeriodicCheck };
 }
 
 /** Missing records, a gap, a batch with a delete horizon, a marker, and last an empty batch that still names a codec. */
@@ -122,6 +124,49 @@ test('each of many overlapping ready calls resolves with the write before it', a
     await setImmediate();
   }
   expect(results).not.toContain(false);
+});
+
+test('pushes that stay behind do not resolve ready, and make the table stale until one reaches the end', async () => {
+  const { client, partition, append, open, time } = await setUp();
+  const { table, statuses } = open();
+  await table.ready();
+  partition().isBehind = true;
+  append('a', '1');
+  let isReady = false;
+  const ready = table.ready().then(() => {
+    isReady = true;
+  });
+  await until(() => table.has('a'));
+  for (let count = 0; count < 5; count++) await client.admin.ping();
+  time.monotonicMs += 3_000;
+  append('b', '2');
+  await until(() => table.has('b'));
+  expect([isReady, table.status, table.lagMs >= 3_000]).toEqual([false, 'stale', true]);
+  partition().isBehind = false;
+  append('c', '3');
+  await ready;
+  await until(() => table.status === 'live');
+  expect(statuses).toEqual(['live', 'stale', 'live']);
+});
+
+test('a table becomes stale when a push is late, but not when its next node has another clock', async () => {
+  const { server, append, open } = await setUp();
+  const { table, statuses } = open();
+  const writeAt = async (key: string, offsetMs: number) => {
+    server.nowMs = () => Date.now() + offsetMs;
+    append(key, 'v');
+    await until(() => table.has(key));
+    return table.status;
+  };
+  await table.ready();
+  expect(await writeAt('first node', hourMs)).toBe('live');
+  server.nowMs = () => Date.now() - hourMs;
+  server.dropAllConnections();
+  await until(() => statuses.length === 3);
+  expect(await writeAt('second node', -hourMs)).toBe('live');
+  expect(await writeAt('late', -hourMs - 5_000)).toBe('stale');
+  await until(() => table.status === 'live');
+  expect(table.lagMs).toBe(0);
 });
 
 test('after partitions are added, the later record of a key wins in whichever order the partitions arrive', async () => {

@@ -11,7 +11,7 @@ import { Output } from '../consume/output.js';
 import { registryOf } from '../schema/session.js';
 
 export const command = defineCommand({
-  summary: 'Print the latest committed value of one key of a topic',
+  summary: 'Print the latest committed value of one key of a topic; exits with 5 if it has none',
   example: `echo '{"key":"ann","value":"42"}' | millrace produce scores --json && millrace get scores ann`,
   positionals: [
     { name: 'TOPIC', help: 'topic name' },
@@ -28,7 +28,7 @@ export const command = defineCommand({
       const record = await client.get(topic, key);
       if (record === undefined) {
         terminal.error(`millrace: key '${key}' of ${topic} has no value; it was never written, or has been deleted\n`);
-        return 'failed';
+        return 'notFound';
       }
       const warn = (problem: string) => terminal.error(`millrace: warning: ${problem}\n`);
       const output = new Output(terminal);

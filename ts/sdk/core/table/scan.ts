@@ -1,5 +1,4 @@
 import type { Push } from '../../../wire/proto/generated/messages.js';
-import { backoffMs } from '../backoff.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
 import type { ConsumerEvent } from '../consumer/events.js';
@@ -156,14 +155,22 @@ export class TopicScan {
     this.#isLookingUp = false;
     const pending = this.#pending;
     this.#advance();
-    if (pending !== undefined && pending === this.#pending) this.#requestProgress(0);
+    if (pending === undefined || pending !== this.#pending) return;
+    // A subscription that has just started reports its progress unasked while it catches up.
+    if (this.#hasCaughtUp && !this.#wasDisconnected) this.#consumer.requestProgress();
+    this.#repeatProgressRequest(Math.min(context.clock.monotonicMs() - pending.startedMonotonicMs, retryMs) + 2);
   }
 
-  /** The node reports only as far as it has read itself, so the request is repeated until the check completes. */
-  #requestProgress(attempt: number): void {
-    const { clock, retryBackoff, random } = this.#ports.context;
-    this.#consumer.requestProgress();
-    this.#cancelProgressTimer = clock.after(backoffMs(retryBackoff, attempt, random), () => this.#requestProgress(attempt + 1));
+  /**
+   * The node reports only as far as it has read itself, so the request is repeated until the check completes. The first delay is
+   * the duration of the lookup, so that tables do not flood a node that is slow to respond.
+   */
+  #repeatProgressRequest(delayMs: number): void {
+    const { clock, retryBackoff } = this.#ports.context;
+    this.#cancelProgressTimer = clock.after(delayMs, () => {
+      this.#consumer.requestProgress();
+      this.#repeatProgressRequest(Math.min(2 * delayMs, retryBackoff.maxMs));
+    });
   }
 
   #endCheck(): void {
