@@ -17,7 +17,8 @@ export function loginOperations(
   const authenticator = new NodeAuthenticator(settings, { ...ports, hashing });
   return {
     authenticator,
-    users: new Users(settings.passwordLengthMin, {
+    users: new Users(settings, {
+      clock: ports.clock,
       security: cluster.view.security,
       commands,
       hashing,

@@ -17,6 +17,7 @@ import type { FindSchemaUses } from './schema-ids.js';
 import type { NodeScrubStatus } from './scrub.js';
 import type { Acl, AclFilter } from './security/acl.js';
 import type { QuotaChange } from './security/quotas.js';
+import type { SubjectRevocation } from './security/revocations.js';
 import type { SecurityView } from './security/tables.js';
 import type { InitialUser, UserChange } from './security/users.js';
 import type { ReplicaShards, ShardMove } from './shard-moves.js';
@@ -538,6 +539,7 @@ export interface ClusterCommands {
   storeInitialUsers(users: readonly InitialUser[]): Promise<Result<void, Failure>>;
   /** Creates the key that signs tokens. Replacing it revokes all of them. */
   createTokenKey(replacesExisting: boolean): Promise<Result<void, Failure>>;
+  revokeSubject(revocation: SubjectRevocation): Promise<Result<void, Failure>>;
   /** Creates all of the ACLs or none. */
   createAcls(acls: readonly Acl[]): Promise<Result<void, Failure>>;
   /** Returns the deleted ACLs of each filter. */
@@ -589,6 +591,8 @@ export interface ConnectionUsage {
   readonly protocol: 'kafka' | 'websocket';
   /** Such as `User:alice`. Absent until the client has logged in. */
   readonly principal?: string | undefined;
+  /** The subject of the client's token, if it has one. */
+  readonly subject?: string | undefined;
   /** The name that the client reported, if any. */
   readonly client?: string | undefined;
   /** Bytes received from the client. `sent` counts the bytes sent to it. */

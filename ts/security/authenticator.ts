@@ -17,7 +17,7 @@ import type {
 } from '../model/security/login.js';
 import type { Principal } from '../model/security/principal.js';
 import { type PrincipalMapping, parsePrincipalMapping } from '../model/security/principal-mapping.js';
-import { principalNameError, type ScramMechanism } from '../model/security/users.js';
+import { certificateNameLengthMax, principalNameError, type ScramMechanism } from '../model/security/users.js';
 import { createFailureMemory, FailureLimiter } from './failure-limiter.js';
 import type { FairQueue } from './fair-queue.js';
 import { KeySet, readKeySet } from './key-set.js';
@@ -46,9 +46,6 @@ export interface AuthenticatorPorts extends Pick<TokensPorts, 'cluster'> {
   readonly log: DebugLog;
   readonly count: LoginCounts;
 }
-
-/** Certificate subjects are longer than the names of stored users. */
-const subjectLengthMax = 1024;
 
 /**
  * A client that logs in with every request is audited once per interval. It is audited again sooner if more than
@@ -81,9 +78,13 @@ export class NodeAuthenticator implements Authenticator {
     this.#auditedLogins = new LogDeduplicator(clock, perRequestLoginsMax, perRequestAuditMs);
     const limiter = new FailureLimiter(failureMemory, settings.failuresPerMinuteMax, clock);
     this.#passwords = new Passwords(cluster.view.security, limiter, hashing);
-    this.#tokens = new Tokens({ cluster, clock, provider: provider && { ...provider, keys: keySetOf(provider, ports) } });
+    this.#tokens = new Tokens(settings.tokenLifetimeMsMax, {
+      cluster,
+      clock,
+      provider: provider && { ...provider, keys: keySetOf(provider, ports) },
+    });
     this.#sessions = new Sessions(cluster.view.security, clock, count.sessionEnded);
-    this.#issuer = new TokenIssuer(settings.tokenLifetimeMsMax, { ...ports, tokens: this.#tokens, sessions: this.#sessions });
+    this.#issuer = new TokenIssuer(settings, { ...ports, tokens: this.#tokens, sessions: this.#sessions });
   }
 
   password(client: LoginClient, name: string, password: string): Promise<LoginResult> {
@@ -115,11 +116,11 @@ export class NodeAuthenticator implements Authenticator {
 
   certificate(client: LoginClient, { subject, expiresAtMs }: ClientCertificate): LoginResult {
     const name = this.#nameOfSubject(subject);
-    if (name === undefined || principalNameError(name, subjectLengthMax) !== undefined)
+    if (name === undefined || principalNameError(name, certificateNameLengthMax) !== undefined)
       return this.#conclude(
         client,
         'certificate',
-        invalid(`ssl.principal.mapping.rules gives no valid username for ${subject.slice(0, subjectLengthMax)}`),
+        invalid(`ssl.principal.mapping.rules gives no valid username for ${subject.slice(0, certificateNameLengthMax)}`),
       );
     const principal = { name: `User:${name}`, host: client.host, expiresAtMs };
     return this.#conclude(client, 'certificate', ok({ principal, mechanism: 'certificate' }));
@@ -154,33 +155,37 @@ export class NodeAuthenticator implements Authenticator {
   #conclude(client: LoginClient, mechanism: LoginMechanism, attempt: Attempt<Login>): LoginResult {
     if (!attempt.ok) return this.#reject(client, mechanism, attempt.error);
     const ended = this.#sessions.endReason(attempt.value);
-    if (ended !== undefined) return this.#conclude(client, mechanism, invalid(sessionEndMessages[ended]));
+    const { principal, user } = attempt.value;
+    const { name, subject, expiresAtMs } = principal;
+    const holder = subject === undefined ? {} : { name: name.slice('User:'.length), subject };
+    if (ended !== undefined) return this.#conclude(client, mechanism, invalid(sessionEndMessages[ended], holder));
     const { protocol, host, relay, isPerRequest, expectedNames = [] } = client;
     if (protocol === 'kafka' && attempt.value.isGatewayOnly) return this.#conclude(client, mechanism, invalid(gatewayOnly));
-    if (expectedNames.some((name) => name !== attempt.value.principal.name))
+    if (expectedNames.some((each) => each !== attempt.value.principal.name))
       return this.#conclude(
         client,
         mechanism,
         invalid('the credentials belong to another user than the earlier login or the authorization ID'),
       );
-    const { principal, user } = attempt.value;
     if (isPerRequest !== true) this.#ports.count.login(mechanism, 'succeeded');
     // The key includes the user's ID, which changes with the password, and the expiry time, which distinguishes tokens and
     // certificates.
-    else if (
-      !this.#auditedLogins.isNew([host, relay?.origin, mechanism, user?.id, principal.expiresAtMs, principal.name].join(), '')
-    )
+    else if (!this.#auditedLogins.isNew([host, relay?.origin, mechanism, user?.id, expiresAtMs, name, subject].join(), ''))
       return attempt;
-    this.#ports.audit.record({ type: 'login', protocol, mechanism, host, principal: principal.name, via: relay?.via });
+    this.#ports.audit.record({ type: 'login', protocol, mechanism, host, principal: name, subject, via: relay?.via });
     return attempt;
   }
 
-  #reject({ protocol, host, relay }: LoginClient, mechanism: LoginMechanism, { failure, reason, name }: Rejection): LoginResult {
+  #reject(
+    { protocol, host, relay }: LoginClient,
+    mechanism: LoginMechanism,
+    { failure, reason, name, subject }: Rejection,
+  ): LoginResult {
     const { count, audit, log } = this.#ports;
     const principal = name === undefined ? undefined : `User:${name}`;
     count.login(mechanism, outcomeOf(failure));
-    audit.record({ type: 'login', protocol, mechanism, host, principal, via: relay?.via, failure: reason });
-    log.info({ client: host, protocol, mechanism, principal, reason }, 'login failed');
+    audit.record({ type: 'login', protocol, mechanism, host, principal, subject, via: relay?.via, failure: reason });
+    log.info({ client: host, protocol, mechanism, principal, subject, reason }, 'login failed');
     return failed(failure);
   }
 }

@@ -9,13 +9,15 @@ export interface Rejection {
   readonly reason: string;
   /** The claimed user, but only if it exists: an unknown name may be a password typed into the wrong field. */
   readonly name?: string | undefined;
+  /** The subject of a genuine token that has ended. */
+  readonly subject?: string | undefined;
 }
 
 export type Attempt<T> = Result<T, Rejection>;
 
 /** Rejects the credentials for a reason that the client may know. */
-export function invalid(reason: string): Attempt<never> {
-  return failed({ failure: { error: 'authentication-failed', message: `Authentication failed: ${reason}` }, reason });
+export function invalid(reason: string, holder: Pick<Rejection, 'name' | 'subject'> = {}): Attempt<never> {
+  return failed({ failure: { error: 'authentication-failed', message: `Authentication failed: ${reason}` }, reason, ...holder });
 }
 
 /** The credentials could not be checked, and the client should try again. */

@@ -2,6 +2,7 @@ import type { Failure } from '../model/errors.js';
 import type { SystemClock } from '../model/ports.js';
 import type { Login } from '../model/security/login.js';
 import type { Principal } from '../model/security/principal.js';
+import { revocationKey, revokedAtMs } from '../model/security/revocations.js';
 import type { SecurityChange, SecurityView } from '../model/security/tables.js';
 import { findUser, secretNames } from '../model/security/users.js';
 import { tokenKeyIdOf } from './tokens.js';
@@ -44,12 +45,14 @@ export class Sessions {
   }
 
   /** Returns `undefined` while the login is valid. */
-  endReason({ principal, user, tokenKeyId }: Login): SessionEndReason | undefined {
+  endReason({ principal, user, tokenKeyId, issuedAfterMs = 0 }: Login): SessionEndReason | undefined {
     const { tables } = this.#security;
     if (principal.expiresAtMs !== undefined && this.#msUntil(principal.expiresAtMs) <= 0) return 'expired';
     const id = user && findUser(tables, user.name)?.id;
     if (id !== user?.id) return id === undefined ? 'user-deleted' : 'password-changed';
-    // Revoking tokens replaces the cluster's signing key, so a token that names another key is revoked.
+    const { name, subject } = principal;
+    if (subject !== undefined && revokedAtMs(tables, name, subject) > issuedAfterMs) return 'token-revoked';
+    // Revoking all tokens replaces the cluster's signing key, so a token that names another key is revoked.
     return tokenKeyId !== undefined && tokenKeyId !== tokenKeyIdOf(tables) ? 'token-revoked' : undefined;
   }
 
@@ -71,16 +74,23 @@ export class Sessions {
    * change of one's own password would look like a failure. Further changes do not prolong the wait once it has begun.
    */
   deferEnd(principal: Principal, change: Promise<unknown>): void {
-    this.#ownChanges.set(principal, change);
+    // A change that fails must not keep the session open.
+    this.#ownChanges.set(
+      principal,
+      change.catch(() => undefined),
+    );
   }
 
   #onChange(changes: readonly SecurityChange[]): void {
     const names = new Set(changes.filter(({ table }) => table === 'users').map(({ key }) => key));
     const hasNewKey = changes.some(({ table, key }) => table === 'secrets' && key === secretNames.tokenKey);
-    if (names.size === 0 && !hasNewKey) return;
+    const revoked = new Set(changes.filter(({ table }) => table === 'revocations').map(({ key }) => key));
+    if (names.size === 0 && !hasNewKey && revoked.size === 0) return;
     for (const session of [...this.#sessions]) {
-      const { user, tokenKeyId } = session.login;
-      if ((user !== undefined && names.has(user.name)) || (hasNewKey && tokenKeyId !== undefined)) this.#review(session);
+      const { principal, user, tokenKeyId } = session.login;
+      const isRevoked = principal.subject !== undefined && revoked.has(revocationKey(principal.name, principal.subject));
+      if (isRevoked || (user !== undefined && names.has(user.name)) || (hasNewKey && tokenKeyId !== undefined))
+        this.#review(session);
     }
   }
 

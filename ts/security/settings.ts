@@ -9,6 +9,8 @@ export interface ProviderSettings {
   readonly issuer: string;
   readonly audiences: readonly string[];
   readonly nameClaim: string;
+  /** The claim with the token's subject and scope. If it is set, every token must have it. */
+  readonly limitsClaim?: string | undefined;
   readonly clockSkewSeconds: number;
 }
 
@@ -68,6 +70,7 @@ function providerOf(config: BrokerConfig): ProviderSettings | undefined {
     issuer,
     audiences: namesIn(config['sasl.oauthbearer.expected.audience']),
     nameClaim: config['sasl.oauthbearer.sub.claim.name'],
+    limitsClaim: config['sasl.oauthbearer.limits.claim.name'],
     clockSkewSeconds: config['sasl.oauthbearer.clock.skew.seconds'],
   };
 }

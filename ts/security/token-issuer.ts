@@ -7,11 +7,18 @@ import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { IssuedToken, Login, TokenRequest } from '../model/security/login.js';
 import { parseTokenLimits } from '../model/security/token-limits.js';
 import { type Sessions, sessionEndMessages } from './sessions.js';
+import type { LoginSettings } from './settings.js';
 import { hasSubjectOrKeys, type Tokens } from './tokens.js';
 
 const lifetimeMsDefault = 15 * 60_000;
 /** A token must fit in a request before the login. One with 100 entries and names of 20 characters does. */
 const issuedLengthMax = 16 * 1024;
+/** A visitor's token must also work over REST. The head of a request may have 8 KiB, and a browser adds other headers. */
+const visitorLengthMax = 6 * 1024;
+/** The part of a request before the login that is left for its other fields. */
+const loginOverhead = 512;
+
+type IssuerSettings = Pick<LoginSettings, 'tokenLifetimeMsMax' | 'requestSizeMax'>;
 
 export interface TokenIssuerPorts {
   readonly tokens: Tokens;
@@ -26,11 +33,11 @@ const invalidRequest = (message: string) => failed<Failure>({ error: 'invalid-re
 
 /** Decides which tokens a login may get. A token never outlives the login that issued it, so tokens cannot renew themselves. */
 export class TokenIssuer {
-  readonly #lifetimeMsMax: number;
+  readonly #settings: IssuerSettings;
   readonly #ports: TokenIssuerPorts;
 
-  constructor(lifetimeMsMax: number, ports: TokenIssuerPorts) {
-    this.#lifetimeMsMax = lifetimeMsMax;
+  constructor(settings: IssuerSettings, ports: TokenIssuerPorts) {
+    this.#settings = settings;
     this.#ports = ports;
   }
 
@@ -69,7 +76,7 @@ export class TokenIssuer {
     const unsupported = hasSubjectOrKeys(limits.value) ? checkFeature(cluster.view, 'a token with a subject or keys') : undefined;
     if (unsupported !== undefined) return failed(unsupported);
     // JWTs count whole seconds.
-    const requestedEnd = Math.ceil((clock.rawWallMs() + Math.min(lifetimeMs, this.#lifetimeMsMax)) / 1000);
+    const requestedEnd = Math.ceil((clock.rawWallMs() + Math.min(lifetimeMs, this.#settings.tokenLifetimeMsMax)) / 1000);
     const end = Math.min(requestedEnd, Math.floor(expiresAtMs / 1000));
     let token = await tokens.sign(login, end, { ...limits.value, allowKafka });
     if (token === undefined) {
@@ -78,9 +85,13 @@ export class TokenIssuer {
       token = await tokens.sign(login, end, { ...limits.value, allowKafka });
     }
     if (token === undefined) return failed({ error: 'timed-out', message: 'the token key has not reached this node yet' });
-    if (token.length > issuedLengthMax)
+    const lengthMax = Math.min(
+      hasSubjectOrKeys(limits.value) ? visitorLengthMax : issuedLengthMax,
+      this.#settings.requestSizeMax - loginOverhead,
+    );
+    if (token.length > lengthMax)
       return invalidRequest(
-        `the token would have ${token.length} characters, and at most ${issuedLengthMax} are allowed; use key prefixes or prefixed patterns`,
+        `the token would have ${token.length} characters, and at most ${lengthMax} fit in a login; use key prefixes or prefixed patterns`,
       );
     return ok({ token, expiresAtMs: end * 1000 });
   }

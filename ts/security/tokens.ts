@@ -2,21 +2,26 @@
 //
 //   header typ      algorithm    key                        claims
 //   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope), kafka
-//   millrace2+jwt   HS256        the same                   the same, with keys in limits, and holder (the subject)
-//   anything else   public key   the provider's key set     iss, aud, exp and the claim with the name
+//   millrace2+jwt   HS256        the same                   the same, with keys in limits, holder (the subject) and rev
+//   anything else   public key   the provider's key set     iss, aud, exp, and the claims with the name and the limits
 //
 // A release that does not know subjects and keys would ignore them. It rejects the second type, which such tokens therefore have.
+//
+// `rev` is the time of the subject's latest revocation that the issuing node knew. Comparing it instead of `iat` needs no clocks, so
+// a token from before a revocation always ends, and one from right after it works.
 //
 // jose is loaded on first use, so a node without tokens does not pay for it at startup.
 
 import { createHash } from 'node:crypto';
 import type { CryptoKey, JWSHeaderParameters, JWTPayload, JWTVerifyOptions } from 'jose';
 import type { ClusterView, SystemClock } from '../model/ports.js';
-import { ok } from '../model/result.js';
+import { failed, ok, type Result } from '../model/result.js';
+import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { Login, TokenRequest } from '../model/security/login.js';
 import { isKeyLimited } from '../model/security/principal.js';
+import { revokedAtMs } from '../model/security/revocations.js';
 import type { SecurityTables } from '../model/security/tables.js';
-import { parseTokenLimits, type TokenLimits } from '../model/security/token-limits.js';
+import { hasOnly, parseTokenLimits, type TokenLimits, tokenLimitFields } from '../model/security/token-limits.js';
 import { principalNameError, secretNames } from '../model/security/users.js';
 import { networkOf } from './failure-limiter.js';
 import { FairQueue } from './fair-queue.js';
@@ -40,6 +45,8 @@ const expired = invalid('the token has expired; get a new one');
 const issuedAheadMsMax = 300_000;
 const issuedAhead = invalid("the token was issued in the future; check the nodes' clocks, and get a new one");
 
+const livesTooLong = invalid('a token with a subject needs an iat claim, and a lifetime of at most token.max.lifetime.ms');
+
 export function tokenKeyIdOf({ secrets }: SecurityTables): string | undefined {
   const key = secrets.get(secretNames.tokenKey);
   return key && createHash('sha256').update(key).digest('base64').slice(0, 12);
@@ -56,10 +63,12 @@ export interface TokensPorts {
 }
 
 export class Tokens {
+  readonly #lifetimeMsMax: number;
   readonly #ports: TokensPorts;
   readonly #queue = new FairQueue(2, 256);
 
-  constructor(ports: TokensPorts) {
+  constructor(lifetimeMsMax: number, ports: TokensPorts) {
+    this.#lifetimeMsMax = lifetimeMsMax;
     this.#ports = ports;
   }
 
@@ -88,6 +97,7 @@ export class Tokens {
       uid: user?.id,
       limits: scope,
       holder: subject,
+      rev: subject && revokedAtMs(this.#ports.cluster.view.security.tables, principal.name, subject),
       kafka: allowKafka || undefined,
     })
       .setProtectedHeader({ typ: hasSubjectOrKeys({ subject, scope }) ? own.secondTyp : own.typ, alg: own.alg })
@@ -99,7 +109,7 @@ export class Tokens {
     if (key === undefined) return invalid(signatureIsWrong);
     const claims = await this.#claimsOf(host, token, key, { algorithms: [own.alg], issuer: this.#issuer() });
     if (!claims.ok) return claims;
-    const { sub: name, uid, limits, holder, kafka, iat = 0, expiresAtMs } = claims.value;
+    const { sub: name, uid, limits, holder, rev, kafka, iat = 0, expiresAtMs } = claims.value;
     if (iat * 1000 > this.#ports.clock.rawWallMs() + issuedAheadMsMax) return issuedAhead;
     const parsed = parseTokenLimits({
       ...(limits !== undefined && { scope: limits }),
@@ -108,6 +118,7 @@ export class Tokens {
     // A later release may issue limits that this one cannot read. Ignoring them would lift them.
     if (typeof name !== 'string' || !parsed.ok) return invalid('the token has invalid claims');
     const { subject, scope } = parsed.value;
+    if (subject !== undefined && this.#outlivesRevocations(iat, expiresAtMs)) return livesTooLong;
     const user = uid === undefined ? undefined : { name, id: String(uid) };
     const isGatewayOnly = (scope !== undefined && kafka !== true) || undefined;
     return ok({
@@ -115,6 +126,7 @@ export class Tokens {
       mechanism: 'token',
       user,
       tokenKeyId,
+      issuedAfterMs: typeof rev === 'number' ? rev : undefined,
       isGatewayOnly,
     });
   }
@@ -126,7 +138,7 @@ export class Tokens {
     const key = await provider.keys.find(header);
     if (key === 'unavailable') return unavailable("the identity provider's keys could not be loaded");
     if (key === 'unknown') return invalid("the identity provider has no key that fits the token's kid and alg");
-    const { issuer, audiences, clockSkewSeconds: clockTolerance, nameClaim } = provider;
+    const { issuer, audiences, clockSkewSeconds: clockTolerance, nameClaim, limitsClaim } = provider;
     const claims = await this.#claimsOf(host, token, key, {
       algorithms: providerAlgorithms,
       issuer,
@@ -134,10 +146,29 @@ export class Tokens {
       clockTolerance,
     });
     if (!claims.ok) return claims;
-    const { [nameClaim]: name, expiresAtMs } = claims.value;
+    const { [nameClaim]: name, iat = 0, expiresAtMs } = claims.value;
     if (typeof name !== 'string' || principalNameError(name) !== undefined)
       return invalid(`the token's ${nameClaim} claim is not a valid username`);
-    return ok({ principal: { name: `User:${name}`, host, expiresAtMs }, mechanism: 'token' });
+    const principal = { name: `User:${name}`, host, expiresAtMs };
+    if (limitsClaim === undefined || claims.value[limitsClaim] === 'unlimited') return ok({ principal, mechanism: 'token' });
+    const limits = limitsInClaim(claims.value[limitsClaim]);
+    if (!limits.ok) return invalid(`the token's ${limitsClaim} claim is missing or invalid: ${limits.error}`);
+    const { subject, scope, allowKafka } = limits.value;
+    // The provider's clock may be ahead by the tolerance, so its tokens count as that much older.
+    const issuedAfterMs = (iat - clockTolerance) * 1000;
+    if (subject !== undefined && issuedAfterMs > this.#ports.clock.rawWallMs()) return issuedAhead;
+    if (subject !== undefined && this.#outlivesRevocations(iat, expiresAtMs)) return livesTooLong;
+    return ok({
+      principal: { ...principal, subject, scope },
+      mechanism: 'token',
+      issuedAfterMs,
+      isGatewayOnly: !allowKafka || undefined,
+    });
+  }
+
+  /** A revocation is kept only for the longest lifetime. Rounding `iat` and `exp` to seconds can add two. */
+  #outlivesRevocations(iat: number, expiresAtMs: number): boolean {
+    return expiresAtMs - iat * 1000 > this.#lifetimeMsMax + 2000;
   }
 
   async #claimsOf(
@@ -167,6 +198,28 @@ export class Tokens {
 
   #issuer(): string {
     return `millrace:${this.#ports.cluster.view.clusterId}`;
+  }
+}
+
+/** Some providers can put only text in a claim, so it may also be the object's JSON. */
+function limitsInClaim(claim: unknown): Result<TokenLimits & { readonly allowKafka: boolean }, string> {
+  const known = [...tokenLimitFields, 'allowKafka'];
+  const fields = typeof claim === 'string' ? parseJson(claim) : claim;
+  if (!hasOnly(fields, known)) return failed(`it must be "unlimited", or an object with some of ${known.join(', ')}`);
+  const { allowKafka = false } = fields;
+  if (typeof allowKafka !== 'boolean') return failed('allowKafka must be true or false');
+  const limits = parseTokenLimits(fields);
+  if (!limits.ok) return limits;
+  const { scope } = limits.value;
+  const problem = scope === undefined ? 'it needs readTopics, writeTopics or scope' : keyLimitsProblem(scope);
+  return problem === undefined ? ok({ ...limits.value, allowKafka }) : failed(problem);
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
   }
 }
 

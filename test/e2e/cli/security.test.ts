@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -54,7 +54,8 @@ test('the example in the --help of each user, acl and token command runs success
     const { example } = (await load()).command;
     expect(await run(example.replace('millrace ', '').replace('alice.password', file))).not.toBe('');
   }
-  // For a later test, so that it need not wait. The examples have just revoked all earlier tokens.
+  // For a later test, so that it need not wait.
+  expect(await run('token revoke --all')).toBe('revoked all tokens\n');
   shortLivedToken = await run('token create --lifetime 1');
   expect(await run('user list --tsv')).toBe('admin\tSCRAM-SHA-256,SCRAM-SHA-512\n');
   expect(await run('acl list --tsv')).toBe('User:alice\tallow\tread\tgroup\tliteral\tshipping\t*\n');
@@ -88,6 +89,16 @@ test('a token from a file or the environment is used instead of the user, and li
   expect(await run('topic list')).toContain('orders');
   await expect(run('cluster log-level')).rejects.toThrow('not authorized');
   expect(await run('cluster log-level --user admin')).toMatch(/^\w+\n$/);
+});
+
+test('a token for a subject has the keys of its options, and works until the subject is revoked', async () => {
+  const file = fileWith('token', await run('token create --subject ann --write-topic orders^=ann/ --write-topic orders=a=b'));
+  const scope = JSON.parse(Buffer.from(readFileSync(file, 'utf8').split('.')[1] ?? '', 'base64url').toString()).limits;
+  expect(scope).toMatchObject([{ operation: 'write', keyPrefixes: ['ann/'] }, { keys: ['a=b'] }]);
+  expect(await run(`topic list --token-file ${file}`)).toContain('orders');
+  await expect(run('token revoke --all --subject ann')).rejects.toThrow('either --subject');
+  expect(await run('token revoke --subject ann')).toBe('revoked the tokens that User:admin issued for ann\n');
+  await expect(run(`topic list --token-file ${file}`)).rejects.toThrow('revoked');
 });
 
 test('missing and wrong credentials say what to do, without showing a secret', async () => {

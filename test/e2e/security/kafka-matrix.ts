@@ -1,11 +1,13 @@
 import { beforeAll, expect, test } from 'vitest';
 import type { Acl, ResourceType } from '../../../ts/model/security/acl.js';
 import { listOffsets } from '../../../ts/wire/kafka/schema/02-list-offsets.js';
+import { connectWith } from '../../support/kafka/sasl.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
-import { aclOf, denialsIn, setAcls } from '../../support/security/kafka-acls.js';
+import { aclOf, denialsIn, keyLimitedScope, recordsNeedOf, setAcls } from '../../support/security/kafka-acls.js';
 import { type KafkaCase, kafkaCases, type Resources } from '../../support/security/kafka-cases.js';
 import { createResources } from '../../support/security/kafka-resources.js';
 import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
+import { tokenFor, userAuth } from '../../support/security/web-clients.js';
 
 // Sends every version of every Kafka API as an anonymous, an unauthorized and an authorized client.
 
@@ -32,17 +34,20 @@ export function testKafkaMatrix(options: readonly string[]): void {
   let admin: KafkaSocket;
   let alice: KafkaSocket;
   let anonymous: KafkaSocket;
+  let keyLimited: KafkaSocket;
   let resources: Resources;
   let cases: readonly KafkaCase[];
 
   beforeAll(async () => {
     const small = ['--offsets-topic-num-partitions', '2', '--transaction-state-log-num-partitions', '2'];
-    const { kafka, listeners } = await startSecuredNode([...options, ...small]);
+    const { kafka, listeners, url } = await startSecuredNode([...options, ...small]);
     [admin, alice, anonymous] = await Promise.all([
       connectAs(kafka, 'admin'),
       connectAs(kafka, 'alice'),
       KafkaSocket.open(listeners[1] ?? ''),
     ]);
+    const { token } = await tokenFor(url, userAuth('admin'), { subject: 'ann', scope: keyLimitedScope, allowKafka: true });
+    keyLimited = await connectWith(kafka, { mechanism: 'OAUTHBEARER', secret: token });
     resources = await createResources(admin, '');
     cases = kafkaCases(resources);
   });
@@ -87,6 +92,19 @@ export function testKafkaMatrix(options: readonly string[]): void {
         await setAcls(admin, [...allowed, ...denied]);
         for (const version of each.versions) expectDenied(each, need, version, await each.send(alice, version));
       }
+    }
+    expect(await state()).toEqual(before);
+  });
+
+  test("a super user's token that is limited to a key is denied every request for other records, and changes nothing", async () => {
+    const before = await state();
+    // These add no record: the first adds partitions to a transaction, and the second allocates a producer ID.
+    for (const each of cases.filter(({ api }) => !['AddPartitionsToTxn', 'InitProducerId'].includes(api.name))) {
+      const need = recordsNeedOf(each.needs);
+      if (need === undefined) continue;
+      // The token may describe the topic, so its name and ID are no secret.
+      const { secret: _, ...visible } = each;
+      for (const version of each.versions) expectDenied(visible, need, version, await each.send(keyLimited, version));
     }
     expect(await state()).toEqual(before);
   });

@@ -5,7 +5,7 @@ import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import type { Client } from '../../support/gateway/client.js';
 import type { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
-import { aclOf, setAcls } from '../../support/security/kafka-acls.js';
+import { aclOf, keyLimitedScope, recordsNeedOf, setAcls } from '../../support/security/kafka-acls.js';
 import type { Resources } from '../../support/security/kafka-cases.js';
 import { createResources } from '../../support/security/kafka-resources.js';
 import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
@@ -126,6 +126,17 @@ describe.each([
         await setAcls(admin, [...allowed, ...denied]);
         expectDenied(each, need, await send(alice, each));
       }
+    }
+    expect(await state()).toEqual(before);
+  });
+
+  test("a super user's token that is limited to a key is denied every request for other records, and changes nothing", async () => {
+    const before = await state();
+    const sender = await senderWith(await tokenFor(node.url, adminToken, { subject: 'ann', scope: keyLimitedScope }));
+    // A write to a missing topic creates it before its keys are checked, because this token may create topics.
+    for (const each of cases.filter(({ needs }) => !needs.some(({ operation }) => operation === 'create'))) {
+      const need = recordsNeedOf(each.needs);
+      if (need !== undefined) expectDenied(each, need, await send(sender, each));
     }
     expect(await state()).toEqual(before);
   });

@@ -1,12 +1,19 @@
+import { setImmediate } from 'node:timers/promises';
 import { decodeProtectedHeader } from 'jose';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { auditRecord } from '../../../ts/gateway/audit/audit-record.js';
 import { Access } from '../../../ts/gateway/authorization/access.js';
 import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.js';
+import { RequestScheduler, type SchedulerPorts, senderOf } from '../../../ts/gateway/requests/scheduler.js';
+import { defaultSettings } from '../../../ts/gateway/settings.js';
 import { type KeyList, matchAll, parseFilter } from '../../../ts/model/record-filter.js';
 import { actions } from '../../../ts/model/security/actions.js';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
+import { revocationKey, revocationsMax } from '../../../ts/model/security/revocations.js';
 import { parseTokenLimits } from '../../../ts/model/security/token-limits.js';
-import { client, errorIn, LoginFixture, origin, valueIn } from './login-fixture.js';
+import { admin, client, errorIn, LoginFixture, origin, valueIn } from './login-fixture.js';
+
+const browser = { ...client, protocol: 'websocket' } as const;
 
 async function issue(fixture: LoginFixture, fields: Record<string, unknown>) {
   const limits = parseTokenLimits(fields);
@@ -18,7 +25,7 @@ async function issue(fixture: LoginFixture, fields: Record<string, unknown>) {
 async function accessWith(fields: Record<string, unknown>): Promise<Access> {
   const fixture = await LoginFixture.withAlice();
   const { token } = valueIn(await issue(fixture, fields));
-  const { principal } = valueIn(await fixture.authenticator.token({ ...client, protocol: 'websocket' }, token));
+  const { principal } = valueIn(await fixture.authenticator.token(browser, token));
   const settings = { superUsers: ['User:alice'], allowsEveryoneWithoutAcl: false };
   const authorizer = new AclAuthorizer(settings, { security: fixture.view.security, onDenied: () => undefined });
   return new Access({ authorizer, audit: noAuditLog }, { ...origin, principal });
@@ -90,8 +97,8 @@ test('a token that is too large to log in with is not issued', async () => {
     readTopics: [{ topic: 'orders', keys: Array.from({ length }, (_, index) => String(index).padEnd(size)) }],
   });
   expect(await issue(fixture, withKeys(1001, 1))).toMatchObject({ error: { message: expect.stringContaining('limit of 1000') } });
-  expect(await issue(fixture, withKeys(200, 100))).toMatchObject({
-    error: { message: expect.stringContaining('at most 16384') },
+  expect(await issue(fixture, withKeys(50, 100))).toMatchObject({
+    error: { message: expect.stringContaining('at most 6144') },
   });
 });
 
@@ -104,4 +111,75 @@ test('tokens with a subject or keys have a type that older nodes reject, and wai
   fixture.view.metadataVersion = 5;
   for (const fields of newer) expect(errorIn(await issue(fixture, fields))).toBe('unsupported-version');
   expect(await typeOf({ readTopics: ['orders'] })).toBe('millrace+jwt');
+});
+
+test('a revocation ends the earlier tokens of its subject and none of the later ones, whatever the clocks say', async () => {
+  const fixture = await LoginFixture.withAlice();
+  const newToken = async () => valueIn(await issue(fixture, { subject: 'ann', readTopics: [] })).token;
+  const use = (token: string) => fixture.authenticator.token(browser, token);
+  // The first revocation is in the same millisecond as the token, and the second is on a node whose clock is behind.
+  for (const behindMs of [0, 60_000]) {
+    const earlier = await newToken();
+    valueIn(await use(earlier));
+    fixture.clock.behindMs = behindMs;
+    valueIn(await fixture.users.revokeSubject(admin, 'User:alice', 'ann'));
+    expect(await use(earlier)).toMatchObject({ error: { message: expect.stringContaining('revoked') } });
+    valueIn(await use(await newToken()));
+  }
+  const records = fixture.audited.map((event) => JSON.parse(auditRecord({ time: '', node: 1, id: '' }, event)));
+  const login = { type: 'login', principal: 'User:alice', subject: 'ann' };
+  expect(records).toContainEqual(expect.objectContaining({ ...login, error: 'the token was revoked' }));
+  expect(records.at(-1)).toMatchObject(login);
+  expect(records).toContainEqual(expect.objectContaining({ details: { principal: 'User:alice', subject: 'ann' } }));
+});
+
+test('revocations are limited, and are deleted once their tokens have expired', async () => {
+  const fixture = await LoginFixture.withAlice();
+  const revoke = (subject: string) => fixture.users.revokeSubject(admin, 'User:alice', subject);
+  valueIn(await revoke('ann'));
+  const [stored = ''] = fixture.image.security.revocations.values();
+  const revocations = new Map(
+    Array.from({ length: revocationsMax }, (_, index) => [revocationKey('User:alice', `${index}`), stored]),
+  );
+  fixture.image = { ...fixture.image, security: { ...fixture.image.security, revocations } };
+  fixture.clock.advance(86_400_000);
+  expect(errorIn(await revoke('bob'))).toBe('policy-violation');
+  valueIn(await revoke('0'));
+  fixture.clock.advance(86_400_000);
+  valueIn(await revoke('bob'));
+  expect(fixture.image.security.revocations.size).toBeLessThan(revocationsMax);
+  expect(fixture.image.security.revocations.has(revocationKey('User:alice', '0'))).toBe(true);
+});
+
+test('a token that would outlive its revocation is rejected, as after token.max.lifetime.ms was lowered', async () => {
+  const fixture = await LoginFixture.withAlice();
+  const { token } = valueIn(await issue(fixture, { subject: 'ann', readTopics: [] }));
+  const { authenticator } = fixture.newThread({ tokenLifetimeMsMax: 60_000 });
+  expect(errorIn(await authenticator.token(browser, token))).toBe('authentication-failed');
+});
+
+test('one subject cannot take the request memory of the others, nor all of them together that of their user', () => {
+  const { subscribed } = new RequestScheduler({ ...defaultSettings.requests, waitingSizeMax: 1600 }, {} as SchedulerPorts);
+  const user = { name: 'User:alice', host: '10.0.0.1' };
+  const reserve = (subject: string, size: number) => subscribed.reserve(senderOf({ ...user, scope: [], subject }), size);
+  const release = reserve('ann', 100);
+  expect(reserve('ann', 1)).toBeUndefined();
+  expect([...'1234567'].filter((subject) => reserve(subject, 100))).toHaveLength(7);
+  expect(reserve('bob', 1)).toBeUndefined();
+  expect(subscribed.reserve(senderOf(user), 800)).toBeDefined();
+  release?.();
+  expect(reserve('bob', 100)).toBeDefined();
+});
+
+test('a session ends even if the change that deferred its end fails with an exception', async () => {
+  const fixture = await LoginFixture.withAlice();
+  const login = valueIn(await fixture.authenticator.password(client, 'alice', 'secret'));
+  const onEnd = vi.fn();
+  fixture.authenticator.watch(login, onEnd);
+  const { alterUsers } = fixture.commands;
+  fixture.commands.alterUsers = (changes) => alterUsers(changes).then(() => Promise.reject(new Error('lost')));
+  await expect(fixture.users.delete({ ...origin, principal: login.principal }, 'alice')).rejects.toThrow('lost');
+  await setImmediate();
+  fixture.clock.advance(1000);
+  expect(onEnd).toHaveBeenCalledOnce();
 });

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'vitest';
 import type { Decision } from '../../../ts/cluster/commands/decision.js';
+import { revokeSubject } from '../../../ts/cluster/commands/revocations.js';
 import { alterUsers, createTokenKey, storeInitialUsers } from '../../../ts/cluster/commands/users.js';
 import { emptyImage, type Image } from '../../../ts/cluster/metadata/image.js';
 import { reduce } from '../../../ts/cluster/metadata/reducer.js';
@@ -35,7 +36,8 @@ export class LoginFixture {
   readonly audited: AuditEvent[] = [];
   readonly logged: object[] = [];
   readonly counted: string[] = [];
-  readonly commands: Pick<ClusterCommands, 'alterUsers' | 'storeInitialUsers' | 'createTokenKey'> = {
+  readonly commands: Pick<ClusterCommands, 'alterUsers' | 'storeInitialUsers' | 'createTokenKey' | 'revokeSubject'> = {
+    revokeSubject: async (revocation) => this.#commit(revokeSubject(this.image, revocation)),
     // As in a node, the change applies only after the call has returned.
     alterUsers: (changes) => Promise.resolve().then(() => this.#commit(alterUsers(this.image, { changes, fresh: fresh() }))),
     storeInitialUsers: async (users) => this.#commit(storeInitialUsers(this.image, { users, fresh: fresh() })),

@@ -21,7 +21,7 @@ function newNode(values: QuotaValues) {
     security.apply([{ table: 'quotas', key: quotaKey({ user: null }), value: JSON.stringify(next) }]);
   set(values);
   /** Each connection is on a thread of its own. */
-  const connect = (user = 'ann') => {
+  const connect = (user = 'ann', subject?: string) => {
     const enforcer = new QuotaEnforcer({ windowMs: 1000, windowsCount: 2, memory }, { security, clock, count });
     const allowances = { read: 0, write: 0 };
     const quota = new ConnectionQuota(enforcer, (access, size) => {
@@ -29,10 +29,10 @@ function newNode(values: QuotaValues) {
       allowances[access] = size;
       return left;
     });
-    return { quota, allowances, isAdmitted: quota.identify({ name: `User:${user}`, host: '192.0.2.1' }, 'app') };
+    return { quota, allowances, isAdmitted: quota.identify({ name: `User:${user}`, host: '192.0.2.1', subject }, 'app') };
   };
-  const kafka = (user?: string) => {
-    const [connection, socket] = [connect(user), { isMuted: false }];
+  const kafka = (user?: string, subject?: string) => {
+    const [connection, socket] = [connect(user, subject), { isMuted: false }];
     const setMuted = (isMuted: boolean) => void Object.assign(socket, { isMuted });
     return { ...connection, socket, throttle: new KafkaThrottle(connection.quota, { clock, count, setMuted }) };
   };
@@ -53,6 +53,20 @@ function newNode(values: QuotaValues) {
   };
   return { clock, set, connect, kafka, webSocket, budget };
 }
+
+test("each subject has a quota of the size of its user's, which only its own connections share", () => {
+  const { kafka } = newNode({ producer_byte_rate: 1000 });
+  const clients = [
+    kafka('ann', 'bob'),
+    kafka('ann', 'bob'),
+    kafka('ann', 'cat'),
+    kafka('dan', 'bob'),
+    kafka('ann'),
+    kafka('bob'),
+  ];
+  clients[0]?.throttle.onRequest(produceKey, 3000);
+  expect(clients.map(({ throttle }) => throttle.throttleMs(produceKey))).toEqual([2000, 2000, 0, 0, 0, 0]);
+});
 
 test("a Kafka connection is muted until its user's debt is paid, whichever thread caused it", () => {
   const { clock, kafka } = newNode({ producer_byte_rate: 1000 });

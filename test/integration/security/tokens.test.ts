@@ -243,6 +243,44 @@ describe('tokens of an identity provider', () => {
     expect(valueIn(await use(sign({ client_id: 'billing', nbf: now + 30 }))).principal.name).toBe('User:billing');
   });
 
+  const visitor = { subject: 'ann', readTopics: [{ topic: 'orders', keyPrefixes: ['ann/'] }], allowKafka: true };
+
+  test('take a subject and limits from the configured claim, which may be JSON text', async () => {
+    const { use } = trusting({ limitsClaim: 'millrace' });
+    for (const millrace of [visitor, JSON.stringify(visitor)])
+      expect(valueIn(await use(sign({ iat: now, millrace }))).principal).toMatchObject({
+        name: 'User:erin',
+        subject: 'ann',
+        scope: [{ resourceName: 'orders', operation: 'read', keys: [], keyPrefixes: ['ann/'] }],
+      });
+    expect(valueIn(await use(sign({ millrace: 'unlimited' }))).principal.scope).toBeUndefined();
+  });
+
+  test.each<[string, object]>([
+    ['no claim', { millrace: undefined }],
+    ['an empty claim', { millrace: {} }],
+    ['other text', { millrace: 'ann/' }],
+    ['a list', { millrace: [visitor] }],
+    ['a misspelled field', { millrace: { ...visitor, subjekt: 'ann' } }],
+    ['a topic without its keys', { millrace: { ...visitor, readTopics: [{ topic: 'orders' }] } }],
+    ['too many keys', { millrace: { ...visitor, readTopics: [{ topic: 'orders', keys: Array(1001).fill('a') }] } }],
+    ['limits on a Kafka listener, without allowKafka', { millrace: { ...visitor, allowKafka: undefined } }],
+    ['a subject and no iat', { iat: undefined }],
+    ['a subject and an iat in the future', { iat: now + 31 }],
+    ['a subject and a longer lifetime than its revocation', { exp: now + 90_000 }],
+  ])('are rejected if a claim with limits is configured and they have %s', async (_, changes) => {
+    const { use } = trusting({ limitsClaim: 'millrace' });
+    expect(errorIn(await use(sign({ iat: now, millrace: visitor, ...changes })))).toBe('authentication-failed');
+  });
+
+  test('end when their subject is revoked, unless they were issued later than the clock skew after that', async () => {
+    const { use, users, clock } = trusting({ limitsClaim: 'millrace' });
+    valueIn(await users.revokeSubject(admin, 'User:erin', 'ann'));
+    clock.advance(60_000);
+    expect(errorIn(await use(sign({ iat: now + 29, millrace: visitor })))).toBe('authentication-failed');
+    valueIn(await use(sign({ iat: now + 31, millrace: visitor })));
+  });
+
   const publicPem = pairs.RS256.publicKey.export({ type: 'spki', format: 'pem' });
   test.each<[string, () => string | Promise<string>, string]>([
     ['an expiry within the clock skew', () => sign({ exp: now - 1 }), 'expired'],

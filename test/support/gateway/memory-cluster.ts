@@ -228,6 +228,10 @@ export class MemoryCluster implements ClusterCommands, ClusterWatch {
     return failed<Failure>({ error: 'unsupported-version' });
   }
 
+  async revokeSubject() {
+    return failed<Failure>({ error: 'unsupported-version' });
+  }
+
   async createAcls(acls: readonly Acl[]): Promise<Result<void, Failure>> {
     this.security.apply(acls.map((acl) => ({ table: 'acls', key: aclKey(acl), value: '' })));
     return ok(undefined);

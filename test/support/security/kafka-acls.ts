@@ -1,5 +1,6 @@
 import { aclFields } from '../../../ts/gateway/kafka/apis/acl-codes.js';
-import type { Acl, AclOperation, ResourceType } from '../../../ts/model/security/acl.js';
+import { type Acl, type AclOperation, aclOperations, type ResourceType, resourceTypes } from '../../../ts/model/security/acl.js';
+import type { ScopeEntry } from '../../../ts/model/security/principal.js';
 import { createAcls } from '../../../ts/wire/kafka/schema/30-create-acls.js';
 import { deleteAcls } from '../../../ts/wire/kafka/schema/31-delete-acls.js';
 import type { KafkaSocket } from '../kafka/socket.js';
@@ -22,6 +23,20 @@ export function aclOf(
     permission: 'allow',
     ...changes,
   };
+}
+
+/** A scope that permits everything, except that it may read and write only the topics' records with one key. */
+export const keyLimitedScope: readonly ScopeEntry[] = resourceTypes.flatMap((resourceType) => {
+  const resources = { resourceType, patternType: 'literal', resourceName: '*' } as const;
+  if (resourceType !== 'topic') return [{ ...resources, operation: 'all' }];
+  return aclOperations
+    .filter((operation) => operation !== 'all')
+    .map((operation): ScopeEntry => ({ ...resources, operation, ...(/^(read|write)$/.test(operation) && { keys: ['own'] }) }));
+});
+
+/** The permission of a request that `keyLimitedScope` limits, if it has one. */
+export function recordsNeedOf(needs: readonly Acl[]): Acl | undefined {
+  return needs.find(({ resourceType, operation }) => resourceType === 'topic' && /^(read|write)$/.test(operation));
 }
 
 export function creationOf(acl: Acl) {

@@ -52,6 +52,9 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
     needing({ ping: {} }),
     needing({ refreshLogin: { token: 'invalid' } }),
     needing({ issueToken: {} }),
+    needing({ issueToken: { subject: 'ann', scope: {} } }, onCluster('create-tokens')),
+    needing({ revokeSubject: { subject: 'ann' } }, onCluster('create-tokens')),
+    needing({ revokeSubject: { subject: 'ann', user: 'bob' } }, onCluster('alter')),
     needing({ produce: { entries: entriesFor(topic) } }, write),
     needing({ produce: { entries: entriesFor(topic), transactionalId } }, transact, write),
     needing({ produce: { entries: entriesFor(written) } }, onTopic(written, 'write'), onTopic(written, 'create')),
@@ -158,6 +161,9 @@ export function httpCases(resources: Resources): readonly WebCase[] {
   return [
     ...publicRoutes.map((request) => needing(request)),
     posting('POST /api/v1/tokens', {}),
+    posting('POST /api/v1/tokens', { subject: 'ann', scope: [] }, onCluster('create-tokens')),
+    posting('POST /api/v1/tokens/revocations', { subject: 'ann' }, onCluster('create-tokens')),
+    posting('POST /api/v1/tokens/revocations', { subject: 'ann', user: 'bob' }, onCluster('alter')),
     posting('POST /api/v1/connect/workers/tickets', { request: '' }, aclOf('topic', 'workers-control', 'write')),
     ...['key', 'logins', 'checks', 'changes'].map((step) =>
       posting(`POST /api/v1/connect/workers/${step}`, {}, aclOf('topic', 'workers-control', 'alter')),

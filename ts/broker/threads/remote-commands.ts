@@ -27,6 +27,7 @@ export class RemoteCommands implements ClusterCommands, NodeCommands {
   alterUsers: ClusterCommands['alterUsers'] = (...args) => this.#call('alterUsers', args);
   storeInitialUsers: ClusterCommands['storeInitialUsers'] = (...args) => this.#call('storeInitialUsers', args);
   createTokenKey: ClusterCommands['createTokenKey'] = (...args) => this.#call('createTokenKey', args);
+  revokeSubject: ClusterCommands['revokeSubject'] = (...args) => this.#call('revokeSubject', args);
   createAcls: ClusterCommands['createAcls'] = (...args) => this.#call('createAcls', args);
   deleteAcls: ClusterCommands['deleteAcls'] = (...args) => this.#call('deleteAcls', args);
   alterQuotas: ClusterCommands['alterQuotas'] = (...args) => this.#call('alterQuotas', args);

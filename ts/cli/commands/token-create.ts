@@ -1,12 +1,26 @@
+import type { TopicLimit } from '../../model/security/token-limits.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { defineCommand } from '../command.js';
 
+/** Reads TOPIC, TOPIC=KEY or TOPIC^=PREFIX. A topic's name contains neither = nor ^. */
+function topicLimitOf(text: string): TopicLimit {
+  const [, topic = '', operator, key = ''] = /^(.*?)(\^?=)(.*)$/s.exec(text) ?? [];
+  if (operator === undefined) return text;
+  return operator === '=' ? { topic, keys: [key] } : { topic, keyPrefixes: [key] };
+}
+
 export const command = defineCommand({
   summary: 'Print a short-lived token for the user that logs in; it can never do more than that user',
-  example: 'millrace token create --read-topic orders --lifetime 600',
+  example: 'millrace token create --subject ann --read-topic prices --read-topic orders^=ann/ --lifetime 600',
   options: {
-    'read-topic': { kind: 'list', value: 'NAME', help: 'limit the token to reading this topic' },
+    subject: { kind: 'text', value: 'NAME', help: "name a limited token's holder, which gets its own quotas and can be revoked" },
+    'read-topic': {
+      kind: 'list',
+      value: 'NAME',
+      help: 'limit the token to reading this topic; NAME=KEY allows one key, and NAME^=PREFIX a key prefix',
+    },
+    'write-topic': { kind: 'list', value: 'NAME', help: 'like --read-topic, for writing' },
     'allow-kafka': {
       kind: 'flag',
       help: 'let Kafka clients log in with a limited token, which otherwise works only on the gateway',
@@ -23,12 +37,14 @@ export const command = defineCommand({
     ...clientOptions,
   },
   run({ options }, terminal) {
-    const readTopics = options['read-topic'];
+    const { subject } = options;
+    const [readTopics, writeTopics] = [options['read-topic'].map(topicLimitOf), options['write-topic'].map(topicLimitOf)];
     return withClient(options, terminal, async ({ admin }) => {
       const issued = await admin.issueToken({
         lifetimeMs: options.lifetime * 1000,
         allowKafka: options['allow-kafka'],
-        ...(readTopics.length > 0 && { readTopics }),
+        ...(subject !== undefined && { subject }),
+        ...(readTopics.length + writeTopics.length > 0 && { readTopics, writeTopics }),
       });
       terminal.out(`${options.json ? JSON.stringify(issued) : issued.token}\n`);
       return 'done';

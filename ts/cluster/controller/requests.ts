@@ -35,6 +35,7 @@ import { startRebalance, stopRebalance } from '../commands/rebalance.js';
 import { registerNode } from '../commands/register-node.js';
 import { discardDamaged, handOverDamaged } from '../commands/repair-replica.js';
 import { changeReplicationFactor } from '../commands/replication-factor.js';
+import { revokeSubject } from '../commands/revocations.js';
 import { setDiskFull } from '../commands/set-disk-full.js';
 import { alterTopicDefaults } from '../commands/topic-defaults.js';
 import { alterUsers, createTokenKey, storeInitialUsers } from '../commands/users.js';
@@ -181,6 +182,8 @@ const decisions = {
     storeInitialUsers,
   ),
   createTokenKey: once({ replacesExisting: isBoolean, fresh: isFresh }, createTokenKey),
+  // A second copy would revoke the tokens that were issued in between.
+  revokeSubject: once({ name: isText, subject: isText, atMs: isCount, untilMs: isCount }, revokeSubject),
   // A second copy could restore an ACL that was deleted in between.
   createAcls: once({ acls: listOf(isRecord) }, createAcls),
   deleteAcls: once({ filters: listOf(isRecord) }, deleteAcls),

@@ -8,6 +8,7 @@ import type { ReassignmentRequest, ReassignmentResult, ReplicationFactorChange }
 import { failed, ok, type Result } from '../../model/result.js';
 import type { Acl, AclFilter } from '../../model/security/acl.js';
 import type { QuotaChange } from '../../model/security/quotas.js';
+import type { SubjectRevocation } from '../../model/security/revocations.js';
 import type { InitialUser, UserChange } from '../../model/security/users.js';
 import type { ShardMove } from '../../model/shard-moves.js';
 import type { Balancing } from '../balance/balancing.js';
@@ -140,6 +141,10 @@ export class AdminCommands implements ClusterCommands {
 
   createTokenKey(replacesExisting: boolean): Promise<Result<void, Failure>> {
     return this.#run('createTokenKey', { replacesExisting, fresh: this.#freshValues() });
+  }
+
+  revokeSubject(revocation: SubjectRevocation): Promise<Result<void, Failure>> {
+    return this.#run('revokeSubject', revocation);
   }
 
   async createAcls(acls: readonly Acl[]): Promise<Result<void, Failure>> {

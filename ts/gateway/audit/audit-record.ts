@@ -41,8 +41,8 @@ export function droppedRecord(stamp: AuditStamp, count: number): string {
 
 function fieldsOf(event: AuditEvent): object {
   if (event.type === 'login') {
-    const { principal, host, protocol, mechanism, via, failure } = event;
-    return { principal, host, protocol, mechanism, via, error: failure };
+    const { principal, subject, host, protocol, mechanism, via, failure } = event;
+    return { principal, subject, host, protocol, mechanism, via, error: failure };
   }
   const requester = requesterFields(event.requester);
   if (event.type === 'denial') {
@@ -55,8 +55,8 @@ function fieldsOf(event: AuditEvent): object {
   return Object.assign(requester, { change, details: kept, error });
 }
 
-function requesterFields({ principal: { name, host, scope }, protocol, request, clientId, via }: Requester): object {
-  return { principal: name, host, isScoped: scope && true, protocol, request, clientId: clientId ?? undefined, via };
+function requesterFields({ principal: { name, subject, host, scope }, protocol, request, clientId, via }: Requester): object {
+  return { principal: name, subject, host, isScoped: scope && true, protocol, request, clientId: clientId ?? undefined, via };
 }
 
 function shortened(_key: string, value: unknown): unknown {

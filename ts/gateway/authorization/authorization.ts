@@ -28,7 +28,15 @@ export function createAuthorization(settings: AuthorizationSettings | undefined,
       ports.countDenied(resourceType);
       audit.record({ type: 'denial', requester, action });
       const resourceName = action.resourceName?.slice(0, loggedLengthMax);
-      const fields = { principal: principal.name, host: principal.host, request, operation, resourceType, resourceName };
+      const fields = {
+        principal: principal.name,
+        subject: principal.subject,
+        host: principal.host,
+        request,
+        operation,
+        resourceType,
+        resourceName,
+      };
       log.debug(fields, 'request denied; millrace acl explain shows why');
     },
   });

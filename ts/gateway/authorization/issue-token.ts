@@ -1,6 +1,8 @@
 import type { Failure } from '../../model/errors.js';
 import { failed, type Result } from '../../model/result.js';
+import { actions } from '../../model/security/actions.js';
 import type { Authenticator, IssuedToken, TokenRequest } from '../../model/security/login.js';
+import type { Users } from '../operations/users.js';
 import type { Access } from './access.js';
 import type { Caller } from './caller.js';
 
@@ -12,6 +14,21 @@ export async function issueToken(
   request: TokenRequest,
 ): Promise<Result<IssuedToken, Failure>> {
   if (!access.isEnforced) return failed({ error: 'security-disabled' });
+  const denial = request.subject === undefined ? undefined : access.check(actions.manageSubjects);
+  if (denial !== undefined) return failed({ ...denial, message: `${denial.message}, to issue a token with a subject` });
   if (login === undefined) return failed({ error: 'authentication-failed', message: 'log in before issuing a token' });
   return authenticator.issueToken(login, access.requester, request);
+}
+
+/** Revokes the tokens of one subject. `user` is their issuer, by default the caller's own user. */
+export async function revokeSubject(
+  users: Users,
+  access: Access,
+  { subject, user }: { readonly subject: string; readonly user: string | undefined },
+): Promise<Result<void, Failure>> {
+  if (!access.isEnforced) return failed({ error: 'security-disabled' });
+  const { requester } = access;
+  const name = user === undefined ? requester.principal.name : `User:${user}`;
+  const denial = access.check(name === requester.principal.name ? actions.manageSubjects : actions.alterCluster);
+  return denial === undefined ? users.revokeSubject(requester, name, subject) : failed(denial);
 }

@@ -16,9 +16,9 @@ export function checkAutoCreation(access: Access, view: ClusterView, topic: stri
   return view.autoCreateTopics && view.topic(topic) === undefined ? access.check(actions.createTopic(topic)) : undefined;
 }
 
-/** Checks a write that creates its topic if that is missing. */
+/** Checks a write that creates its topic if that is missing. The caller must also apply `keyCheckOf`. */
 export function checkProduce(access: Access, view: ClusterView, topic: string): Failure | undefined {
-  return access.check(actions.produce(topic)) ?? checkAutoCreation(access, view, topic);
+  return access.check(actions.produceKeys(topic)) ?? checkAutoCreation(access, view, topic);
 }
 
 /** Aborting by ID fences the producer, which in Kafka is done by initializing another with the same ID. */

@@ -9,6 +9,7 @@ const connection = {
     address: { type: 'string' },
     protocol: { enum: ['kafka', 'websocket'] },
     principal: { type: 'string' },
+    subject: { type: 'string' },
     client: { type: 'string' },
     received: number,
     sent: number,

@@ -1,8 +1,8 @@
 import { isIsolated } from '../../model/cluster-status.js';
 import { aclOperations, patternTypes, resourceTypes } from '../../model/security/acl.js';
 import { parseTokenLimits, tokenLimitFields } from '../../model/security/token-limits.js';
-import { issueToken } from '../authorization/issue-token.js';
-import { isFlag, isNonNegativeInteger, jsonBody, unknownField } from './body.js';
+import { issueToken, revokeSubject } from '../authorization/issue-token.js';
+import { checkedBody, isFlag, isNonNegativeInteger, isText, jsonBody, optional, unknownField } from './body.js';
 import { badRequest, failure, json } from './responses.js';
 import type { Route } from './route.js';
 import { arrayOf, integer, objectOf, string } from './schemas.js';
@@ -64,7 +64,7 @@ const createToken: Route = {
   path: '/api/v1/tokens',
   isForApplications: true,
   summary: "Issue a token for the caller's own principal. It can never do more than that principal",
-  access: () => [],
+  access: 'per-resource',
   body: {
     'application/json': objectOf({
       lifetimeMs: {
@@ -94,4 +94,28 @@ const createToken: Route = {
   },
 };
 
-export const loginRoutes: readonly Route[] = [getIdentity, createToken];
+const createRevocation: Route = {
+  method: 'POST',
+  path: '/api/v1/tokens/revocations',
+  isForApplications: true,
+  summary: 'Revoke the tokens that one subject has now, and end the connections that use them',
+  access: 'per-resource',
+  body: {
+    'application/json': {
+      ...objectOf({
+        subject: string,
+        user: { ...string, description: "The user that issued the tokens. By default the caller's" },
+      }),
+      required: ['subject'],
+    },
+  },
+  replies: { 200: { description: 'The tokens are revoked. Tokens that are issued later work', schema: objectOf({}) } },
+  handle: async ({ operations, access }, request) => {
+    const body = checkedBody(request, { subject: isText, user: optional(isText) });
+    if (!body.ok) return badRequest(body.error);
+    const result = await revokeSubject(operations.users, access, body.value);
+    return result.ok ? json(200, {}) : failure(result.error);
+  },
+};
+
+export const loginRoutes: readonly Route[] = [getIdentity, createToken, createRevocation];

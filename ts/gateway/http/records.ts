@@ -4,6 +4,7 @@ import { parseFilter, type RecordFilter } from '../../model/record-filter.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { actions } from '../../model/security/actions.js';
 import { concatBytes } from '../../wire/concat.js';
+import { checkRecordKeys } from '../authorization/key-limited-writes.js';
 import { checkAutoCreation } from '../authorization/web-rules.js';
 import { offsetsOf } from '../isolation.js';
 import type { ListedOffsets } from '../operations/list-offsets.js';
@@ -40,7 +41,7 @@ export const produceRecords: Route = {
   isForApplications: true,
   quota: 'producer_byte_rate',
   summary: 'Produce records: a JSON array of records, or a binary body as the value of a single record',
-  access: ({ topic = '' }) => [actions.produce(topic)],
+  access: ({ topic = '' }) => [actions.produceKeys(topic)],
   parameters: [
     topicParameter,
     { name: 'partition', in: 'query', description: 'Partition for records that do not specify one', type: 'integer' },
@@ -67,6 +68,8 @@ export const produceRecords: Route = {
     if (acks === undefined) return badRequest(`acks must be one of ${acksNames.join(', ')}`);
     const records = parseRecords(context, request);
     if (!records.ok) return badRequest(records.error);
+    const denial = checkRecordKeys(context.access, topic, records.value);
+    if (denial !== undefined) return failure(denial);
     const partitions = await partitionCountOf(context, topic);
     if (!partitions.ok) return failure(partitions.error);
     return store(context, { topic, acks, records: records.value, partitions: partitions.value });

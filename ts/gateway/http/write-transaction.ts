@@ -2,6 +2,7 @@ import type { Failure } from '../../model/errors.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { actions } from '../../model/security/actions.js';
 import type { TransactionalProducer } from '../../model/transactions.js';
+import { checkRecordKeys } from '../authorization/key-limited-writes.js';
 import { askCoordinator } from '../operations/transaction-admin.js';
 import { isFields, jsonBody, unknownField } from './body.js';
 import type { HttpRequest } from './message.js';
@@ -55,7 +56,8 @@ export const writeTransaction: Route = {
     const write = parseWrite(context, request);
     if (!write.ok) return badRequest(write.error);
     const { transactionalId, topics } = write.value;
-    const denial = context.access.checkAll([actions.transact(transactionalId), ...[...topics.keys()].map(actions.produce)]);
+    let denial = context.access.checkAll([actions.transact(transactionalId), ...[...topics.keys()].map(actions.produceKeys)]);
+    for (const [topic, { records }] of topics) denial ??= checkRecordKeys(context.access, topic, records);
     if (denial !== undefined) return failure(denial);
     const results = await transact(context, write.value);
     return results.ok ? json(200, { results: results.value }) : failure(results.error);

@@ -174,7 +174,13 @@ export class KafkaServer implements NetEvents, TrafficSource {
   busiest(): readonly ConnectionUsage[] {
     return this.#ports.net.heaviest(busiestMax).map(({ connection, ...use }) => {
       const identity = this.#connections.get(connection)?.context.identity;
-      return { ...use, protocol: 'kafka', principal: identity?.principal?.name, client: identity?.clientId };
+      return {
+        ...use,
+        protocol: 'kafka',
+        principal: identity?.principal?.name,
+        subject: identity?.principal?.subject,
+        client: identity?.clientId,
+      };
     });
   }
 
@@ -412,7 +418,10 @@ export class KafkaServer implements NetEvents, TrafficSource {
 
   #logClose(connection: KafkaConnection | undefined, reason: string): void {
     const { clientHost: client, identity } = connection?.context ?? {};
-    this.#ports.log.info({ client, principal: identity?.principal?.name, reason }, 'Kafka connection closed');
+    this.#ports.log.info(
+      { client, principal: identity?.principal?.name, subject: identity?.principal?.subject, reason },
+      'Kafka connection closed',
+    );
   }
 
   /**

@@ -24,7 +24,7 @@ import { recompressed } from './recompressed.js';
 import type { SchemaValidator } from './schema-validator.js';
 import type { SequenceCheck } from './sequence-guard.js';
 import { validateTimestamp } from './timestamps.js';
-import { ExpansionBudget, validateRecords } from './topic-record-rules.js';
+import { ExpansionBudget, type KeyCheck, validateRecords } from './topic-record-rules.js';
 import type { VerificationQueues } from './verification-queues.js';
 
 export type Acks = 'all' | 'leader' | 'none';
@@ -39,6 +39,8 @@ export interface ProduceEntry {
    * sending more.
    */
   readonly sequenceCheck?: SequenceCheck | undefined;
+  /** Set if the client may write only some keys of the topic. */
+  readonly keyCheck?: KeyCheck | undefined;
 }
 
 export interface ProduceRequest {
@@ -272,7 +274,7 @@ class PendingProduce implements Deadline {
       this.#complete(index, found);
       return;
     }
-    const rejection = this.#validate(found.value, batch);
+    const rejection = this.#validate(found.value, batch, this.#request.entries[index]?.keyCheck);
     if (rejection !== undefined) {
       this.#complete(index, failed(rejection));
       return;
@@ -347,7 +349,7 @@ class PendingProduce implements Deadline {
     return batch.length > topic.batchSizeMax ? tooLarge(batch, topic.name, topic.batchSizeMax) : undefined;
   }
 
-  #validate(routed: RoutedPartition, batch: Uint8Array): Failure | undefined {
+  #validate(routed: RoutedPartition, batch: Uint8Array, keyCheck: KeyCheck | undefined): Failure | undefined {
     const { topic, route } = routed;
     const { asImport } = this.#request;
     const modeError = asImport === undefined ? checkWritable(routed) : checkImportable(routed, asImport);
@@ -361,6 +363,7 @@ class PendingProduce implements Deadline {
     if (this.#request.minDurability === 'fsync' && topic.durability !== 'fsync') return durabilityUnavailable;
     const { clock, recordWork } = this.#operation;
     return (
+      (keyCheck && this.#expansion.checkKeys(batch, topic, recordWork, keyCheck)) ??
       validateTimestamp(batch, topic.rules, clock) ??
       this.#expansion.admit(batch, topic, recordWork) ??
       validateRecords(batch, topic.rules, clock, recordWork)

@@ -1,10 +1,11 @@
 import type { Failure, FoundRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
 import type { ProduceRules } from '../../model/produce-rules.js';
-import { compressionIdOf } from '../../wire/records/header.js';
+import { failed, ok, type Result } from '../../model/result.js';
+import { BatchHeader, compressionIdOf, recordsOf } from '../../wire/records/header.js';
 import { isIntact } from './intact-batch.js';
 
-// Record-level validation on the produce path. Only topics whose configs require it pay the cost, and the batch is never
-// modified.
+// Record-level validation on the produce path. Only topics whose configs require it, and tokens that are limited to keys, pay the
+// cost. The batch is never modified.
 
 /**
  * A batch may decompress to this multiple of its size without counting against the budget. The store's `FREE_RATIO` is the same.
@@ -12,6 +13,9 @@ import { isIntact } from './intact-batch.js';
 const freeRatio = 16;
 const batchExpansionMin = 1 << 20;
 const requestExpansionMax = 8 << 20;
+
+/** Returns an error unless the client may write every record of a batch. `records` are decompressed. */
+export type KeyCheck = (header: BatchHeader, records: Uint8Array) => Failure | undefined;
 
 /**
  * Limits what the batches of one produce request may expand to, on topics whose rules make the gateway decompress them.
@@ -21,22 +25,49 @@ export class ExpansionBudget {
   #spent = 0;
 
   /** Returns an error if the batch's records must not be read. */
-  admit(batch: Uint8Array, { name, rules, batchSizeMax }: TopicRoute, work: RecordProcessor): Failure | undefined {
+  admit(batch: Uint8Array, topic: TopicRoute, work: RecordProcessor): Failure | undefined {
     const codec = compressionIdOf(batch);
-    if (codec === 0 || !readsRecords(rules, codec)) return undefined;
-    if (this.#spent >= requestExpansionMax) return requestExpandsTooMuch;
-    const freeSize = batch.length * freeRatio;
+    if (codec === 0 || !readsRecords(topic.rules, codec)) return undefined;
+    const cost = this.#charge(batch, topic, work, batch.length * freeRatio);
+    return cost.ok ? undefined : cost.error;
+  }
+
+  /**
+   * Applies a key check. JavaScript reads the records, so all of their cost counts against the budget. Unlike the other rules,
+   * this leaves no unreadable batch to the log, which might accept it.
+   */
+  checkKeys(batch: Uint8Array, topic: TopicRoute, work: RecordProcessor, check: KeyCheck): Failure | undefined {
+    const header = BatchHeader.parse(batch);
+    if (!header.ok || header.value.size !== batch.length) return unreadableBatch;
+    const cost = this.#charge(batch, topic, work, 0);
+    if (!cost.ok) return cost.error;
+    if (compressionIdOf(batch) === 0) return check(header.value, recordsOf(batch, header.value));
+    // The cost includes the decompressed size.
+    const records = work.decompressInto(batch, Buffer.allocUnsafe(cost.value));
+    return records.ok && records.value !== undefined ? check(header.value, records.value) : unreadableBatch;
+  }
+
+  /** Returns the cost of reading the batch's records, and charges what exceeds `freeCost`. */
+  #charge(
+    batch: Uint8Array,
+    { name, batchSizeMax }: TopicRoute,
+    work: RecordProcessor,
+    freeCost: number,
+  ): Result<number, Failure> {
+    if (this.#spent >= requestExpansionMax) return failed(requestExpandsTooMuch);
     const uncompressedSizeMax = Math.max(batchSizeMax, batchExpansionMin);
-    const sizeMax = Math.min(freeSize + uncompressedSizeMax, 64 << 20);
+    const sizeMax = Math.min(batch.length * freeRatio + uncompressedSizeMax, 64 << 20);
     // Allow as many records and headers as would fit in an uncompressed batch, where a header takes at least two bytes.
     const elementsMax = Math.floor(uncompressedSizeMax / 2);
     const cost = work.scanCost(batch, sizeMax, elementsMax);
-    this.#spent += cost === undefined ? requestExpansionMax : Math.max(0, cost - freeSize);
-    if (cost !== undefined) return undefined;
+    this.#spent += cost === undefined ? requestExpansionMax : Math.max(0, cost - freeCost);
+    if (cost !== undefined) return ok(cost);
     const message = `a batch of ${batch.length} bytes for ${name} may decompress to at most ${sizeMax} bytes, and hold at most ${elementsMax} records and headers; send smaller batches, or raise max.message.bytes`;
-    return { error: 'batch-too-large', message };
+    return failed({ error: 'batch-too-large', message });
   }
 }
+
+const unreadableBatch: Failure = { error: 'invalid-batch', message: 'the batch is malformed, so its keys cannot be checked' };
 
 const requestExpandsTooMuch: Failure = {
   error: 'overloaded',

@@ -1,9 +1,11 @@
 import type { ExportedUser } from '../../model/backup.js';
-import type { ClusterCommands, Failure } from '../../model/ports.js';
+import type { ClusterCommands, Failure, SystemClock } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
 import type { SecurityView } from '../../model/security/tables.js';
+import { subjectProblem } from '../../model/security/token-limits.js';
 import {
+  certificateNameLengthMax,
   findUser,
   principalNameError,
   scramMechanisms,
@@ -15,15 +17,22 @@ import { networkOf } from '../../security/failure-limiter.js';
 import type { FairQueue } from '../../security/fair-queue.js';
 import { deriveCredentials, passwordError } from '../../security/scram-keys.js';
 import type { Sessions } from '../../security/sessions.js';
+import type { LoginSettings } from '../../security/settings.js';
 
 export interface UsersPorts {
   readonly security: SecurityView;
-  readonly commands: Pick<ClusterCommands, 'alterUsers' | 'createTokenKey'>;
+  readonly commands: Pick<ClusterCommands, 'alterUsers' | 'createTokenKey' | 'revokeSubject'>;
+  readonly clock: Pick<SystemClock, 'rawWallMs'>;
   /** The thread's queue for PBKDF2. */
   readonly hashing: FairQueue;
   readonly audit: AuditLog;
   readonly sessions: Pick<Sessions, 'deferEnd'>;
 }
+
+type UsersSettings = Pick<LoginSettings, 'passwordLengthMin' | 'tokenLifetimeMsMax'>;
+
+/** A revocation outlasts the tokens by this time, because the clocks of nodes and of an identity provider may differ. */
+const revocationMarginMs = 3_600_000;
 
 type Done = Result<void, Failure>;
 
@@ -34,11 +43,11 @@ const auditNames = { create: 'create-user', replace: 'alter-user', merge: 'alter
  * `actions.describeCluster` to read, and `actions.alterCluster` to change.
  */
 export class Users {
-  readonly #passwordLengthMin: number;
+  readonly #settings: UsersSettings;
   readonly #ports: UsersPorts;
 
-  constructor(passwordLengthMin: number, ports: UsersPorts) {
-    this.#passwordLengthMin = passwordLengthMin;
+  constructor(settings: UsersSettings, ports: UsersPorts) {
+    this.#settings = settings;
     this.#ports = ports;
   }
 
@@ -85,6 +94,17 @@ export class Users {
     return result;
   }
 
+  /** Ends the tokens that the principal `name` has issued for a subject so far, and the sessions that use them. */
+  async revokeSubject(requester: Requester, name: string, subject: string): Promise<Done> {
+    const message = subjectProblem(subject) ?? principalNameError(name.slice('User:'.length), certificateNameLengthMax);
+    if (message !== undefined) return failed({ error: 'invalid-request', message });
+    const atMs = Math.ceil(this.#ports.clock.rawWallMs());
+    const untilMs = atMs + this.#settings.tokenLifetimeMsMax + revocationMarginMs;
+    const result = await this.#ports.commands.revokeSubject({ name, subject, atMs, untilMs });
+    this.#audit(requester, 'revoke-subject', { principal: name, subject }, result);
+    return result;
+  }
+
   /** Applies changes whose keys the client has derived. Returns a result for each. */
   async alter(requester: Requester, changes: readonly UserChange[]): Promise<readonly Done[]> {
     const results: Done[] = [];
@@ -112,8 +132,9 @@ export class Users {
 
   /** Only new passwords have a minimum, so raising it locks no user out. */
   #lengthError(password: string): string | undefined {
-    if ([...password].length >= this.#passwordLengthMin) return undefined;
-    return `A password must have at least ${this.#passwordLengthMin} characters (password-length-min); choose a longer one`;
+    const { passwordLengthMin } = this.#settings;
+    if ([...password].length >= passwordLengthMin) return undefined;
+    return `A password must have at least ${passwordLengthMin} characters (password-length-min); choose a longer one`;
   }
 
   async #alterOne(requester: Requester, change: UserChange): Promise<Done> {

@@ -49,6 +49,13 @@ export interface ConnectionCount {
 
 export const noLimits: ClientLimits = { signature: '{}', meter: undefined, connections: undefined };
 
+/** Gives a subject quotas of the same sizes as its user's, which it shares with neither that user nor other subjects. */
+function ofSubject(quotas: AppliedQuotas, user: string, subject: string): AppliedQuotas {
+  return Object.fromEntries(
+    Object.entries(quotas).map(([name, each]) => [name, { ...each, group: { ...each.group, user, subject } }]),
+  );
+}
+
 /** Finds the quotas of clients on one data thread. As in Kafka, each node enforces them separately. */
 export class QuotaEnforcer {
   readonly count: QuotaCounts;
@@ -83,7 +90,8 @@ export class QuotaEnforcer {
   limitsOf(principal: Principal, clientId: string, current = noLimits): ClientLimits {
     if (!this.isActive) return noLimits;
     const user = principal.name.slice(principal.name.indexOf(':') + 1);
-    const applied = { ...this.#defaultsOf(principal, user), ...quotasOfClient(this.#table, user, clientId) };
+    const ofUser = { ...this.#defaultsOf(principal, user), ...quotasOfClient(this.#table, user, clientId) };
+    const applied = principal.subject === undefined ? ofUser : ofSubject(ofUser, user, principal.subject);
     const signature = JSON.stringify(applied);
     if (signature === current.signature) return current;
     const buckets = rateQuotas.flatMap((name) => (applied[name] ? [[name, this.#bucketOf(name, applied[name])]] : []));
@@ -94,11 +102,11 @@ export class QuotaEnforcer {
 
   /**
    * Returns the node's default quotas for a principal. Unrelated clients share the principal of an anonymous client or a scoped
-   * token, so these get one request-time bucket per address. With a single bucket, one of them could throttle all the others.
+   * token without a subject, so these get one request-time bucket per address. With a single bucket, one of them could throttle all the others.
    */
-  #defaultsOf({ name, host, scope }: Principal, user: string): AppliedQuotas {
+  #defaultsOf({ name, host, scope, subject }: Principal, user: string): AppliedQuotas {
     const { defaults, superUsers } = this.#settings;
-    const isStranger = scope !== undefined || name === anonymousName;
+    const isStranger = (scope !== undefined && subject === undefined) || name === anonymousName;
     if (defaults === undefined || (scope === undefined && superUsers?.includes(name))) return {};
     const { request_percentage: percentage, max_connections: countMax } = defaults;
     const group = isStranger ? { user, ip: networkOf(host) } : { user };

@@ -62,10 +62,11 @@ const responseSizePerElement = 512;
 
 /**
  * Returns the sender: the key under which clients are scheduled and throttled together. A user's scoped tokens have another
- * key than the user, so their holders cannot delay that user.
+ * key than the user, so their holders cannot delay that user. Each subject has its own, after a line break, which no name contains.
  */
-export function senderOf({ name, host, scope }: Principal): string {
+export function senderOf({ name, host, scope, subject }: Principal): string {
   if (name === anonymousName) return networkOf(host);
+  if (subject !== undefined) return `tokens of ${name}\n${subject}`;
   return scope === undefined ? name : `tokens of ${name}`;
 }
 
@@ -195,14 +196,20 @@ class SenderBudget {
 
   /** Returns the function that releases the memory, or `undefined` if there is not enough. */
   reserve(sender: string, size: number): (() => void) | undefined {
-    const ownSize = this.#bySender.get(sender) ?? 0;
-    if (ownSize + size > this.#sizeMax / 2 || this.#size + size > this.#sizeMax) return undefined;
-    this.#add(sender, size);
-    return () => this.#add(sender, -size);
+    // A subject may use a sixteenth, within the half that all tokens of its user share.
+    const [shared = sender] = sender.split('\n', 1);
+    const fits = (key: string, share: number) => (this.#bySender.get(key) ?? 0) + size <= this.#sizeMax * share;
+    if (!fits(shared, 1 / 2) || (shared !== sender && !fits(sender, 1 / 16)) || this.#size + size > this.#sizeMax)
+      return undefined;
+    const add = (change: number) => {
+      this.#size += change;
+      for (const key of new Set([shared, sender])) this.#add(key, change);
+    };
+    add(size);
+    return () => add(-size);
   }
 
   #add(sender: string, size: number): void {
-    this.#size += size;
     const ownSize = (this.#bySender.get(sender) ?? 0) + size;
     if (ownSize > 0) this.#bySender.set(sender, ownSize);
     else this.#bySender.delete(sender);

@@ -136,6 +136,10 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     ports.subscriptions.sendBudget.open(this.flow);
   }
 
+  get subject(): string | undefined {
+    return this.principal.subject;
+  }
+
   get principalName(): string | undefined {
     return this.#session.isOpen ? this.identity.caller.principal.name : undefined;
   }
@@ -206,9 +210,12 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   abort(failure: Failure): void {
-    const { host: address, name: principal } = this.principal;
+    const { host: address, name: principal, subject } = this.principal;
     if (!this.#session.isClosing)
-      this.#ports.log.info({ address, principal, reason: failure.message ?? failure.error }, 'WebSocket connection closed');
+      this.#ports.log.info(
+        { address, principal, subject, reason: failure.message ?? failure.error },
+        'WebSocket connection closed',
+      );
     this.#applyVerdict(this.#session.onAborted(failure));
   }
 

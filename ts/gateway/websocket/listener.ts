@@ -66,6 +66,8 @@ export interface SocketEvents {
   readonly client?: string | undefined;
   /** Such as `User:alice`. Absent until Hello has been accepted. */
   readonly principalName?: string | undefined;
+  /** The subject of the client's token, if it has one. */
+  readonly subject?: string | undefined;
   /** See `RequestQueue.submit` for how long `bytes` stays valid. */
   onMessage(bytes: Uint8Array, isBinary: boolean, buffer?: ReceiveBuffer): void;
   /** Calls back once the messages so far have been handled. */

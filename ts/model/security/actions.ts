@@ -38,11 +38,10 @@ const describeAny = (resourceType: ResourceType): Action => ({
  * actions from here. A request that touches several resources needs an action for each.
  */
 export const actions = {
-  /** Also needed to add the topic's partitions to a transaction. */
   produce: on('topic', 'write'),
   /** Fetching, subscribing, acquiring and acknowledging. Also needed to commit, reset or delete offsets of the topic. */
   consume: on('topic', 'read'),
-  /** Writing on a path that checks every record's key against `Access.writableKeys`. */
+  /** Writing on a path that checks every record's key against `Access.writableKeys`, and adding partitions to a transaction. */
   produceKeys: (name: string): Action => ({ ...on('topic', 'write')(name), checksKeys: true }),
   /** Reading on a path that applies the filter from `Access.checkFiltered`. */
   consumeKeys: (name: string): Action => ({ ...on('topic', 'read')(name), checksKeys: true }),
@@ -100,6 +99,8 @@ export const actions = {
   /** Node settings, topic defaults, the log level and quotas. */
   describeClusterConfigs: onCluster('describe-configs'),
   alterClusterConfigs: onCluster('alter-configs'),
+  /** Issuing and revoking the tokens of one's own subjects. Each subject has its own quotas, so a user could otherwise multiply its own. */
+  manageSubjects: onCluster('create-tokens'),
   /** What only brokers do in Apache Kafka. */
   actAsBroker: onCluster('cluster-action'),
 } as const;

@@ -24,6 +24,8 @@ interface LoginEvent {
   readonly host: string;
   /** The principal's name. After a failure it is the claimed name, if there was one. */
   readonly principal: string | undefined;
+  /** The subject of the token, if it is genuine and has one. */
+  readonly subject?: string | undefined;
   readonly via?: Requester['via'];
   /** Why the attempt failed. Absent if it succeeded. */
   readonly failure?: string | undefined;

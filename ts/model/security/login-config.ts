@@ -95,6 +95,11 @@ export const loginSettings = {
     default: 'sub',
     help: "The claim that holds the user name in the identity provider's tokens. Users must not be able to choose its value.",
   },
+  'sasl.oauthbearer.limits.claim.name': {
+    kind: 'text',
+    value: 'NAME',
+    help: 'The claim that limits the identity provider\'s tokens: an object with subject, readTopics, writeTopics, scope or allowKafka, or "unlimited". If this is set, a token without a valid claim is rejected.',
+  },
   'sasl.oauthbearer.clock.skew.seconds': {
     kind: 'count',
     value: 'N',
@@ -109,7 +114,7 @@ export const loginSettings = {
     default: 86_400_000,
     min: 1_000,
     max: 31_536_000_000,
-    help: 'Maximum lifetime of the tokens that this node issues.',
+    help: 'Maximum lifetime of the tokens that this node issues, and of the tokens with a subject that it accepts. A revoked subject is remembered for this long, so give every node the same value.',
   },
   'ssl.principal.mapping.rules': {
     kind: 'text',

@@ -3,7 +3,7 @@
 //   users     user name            a `User` as JSON
 //   secrets   token-key            the key that signs this cluster's tokens, in base64
 //             decoy-key            the key that derives SCRAM salts for users that do not exist, in base64
-//             voucher-key          the key that signs the vouchers of Connect workers, in base64
+//             voucher-key          the key that signs the vouchers of Connect workers and the producer IDs of key-limited tokens, in base64
 //             initial-user:ID      the name of an initial user that has been stored once
 
 import type { Failure } from '../errors.js';
@@ -92,6 +92,8 @@ export function encodeUser({ id, firstId, credentials }: User): string {
 }
 
 const nameLengthMax = 255;
+/** Certificate subjects are longer than the names of stored users. */
+export const certificateNameLengthMax = 1024;
 
 /** Returns an error message unless `User:NAME` can be the principal of a login. It does not repeat the name. */
 export function principalNameError(name: string, lengthMax = nameLengthMax): string | undefined {

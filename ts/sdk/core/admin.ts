@@ -398,6 +398,16 @@ export class Admin {
     await this.#change({ revokeTokens: {} }, 'revokeTokens');
   }
 
+  /**
+   * Ends the tokens that a subject has now, and their connections on every node. Tokens that are issued later work. `user` is the
+   * user that issued them, by default this client's own.
+   */
+  async revokeSubject(subject: string, options: { readonly user?: string } = {}): Promise<void> {
+    checkArgument('revokeSubject', 'the subject', subject, aString);
+    checkOptions('revokeSubject', options, { user: aString });
+    await this.#change({ revokeSubject: { subject, user: options.user } }, 'revokeSubject');
+  }
+
   /** Lists the users that log in with a password, ordered by name. User names have no `User:` prefix. */
   async listUsers(): Promise<readonly UserDescription[]> {
     const { users } = await this.#query((ms) => this.#context.connection.call({ listUsers: {} }, 'listUsers', ms));

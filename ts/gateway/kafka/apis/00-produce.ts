@@ -7,6 +7,7 @@ import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/fie
 import { produce } from '../../../wire/kafka/schema/00-produce.js';
 import { compressionOf } from '../../../wire/records/header.js';
 import { layout, magic } from '../../../wire/records/layout.js';
+import { keyCheckOf } from '../../authorization/key-limited-writes.js';
 import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../../operations/produce.js';
 import type { ProducerSequenceGuard } from '../../operations/sequence-guard.js';
 import type { Listener } from '../brokers.js';
@@ -147,7 +148,7 @@ function planOf({ operations, sequenceGuard, access }: RequestContext, { topicDa
   const slots = topicData.map(({ name, topicId, partitionData }) => {
     const isById = version >= topicIdsFrom;
     const topic = resolveTopicName(operations.routing, { name, topicId, isById });
-    const denial = transactionDenial ?? (topic.ok ? access.check(actions.produce(topic.value)) : undefined);
+    const denial = transactionDenial ?? (topic.ok ? access.check(actions.produceKeys(topic.value)) : undefined);
     if (denial !== undefined) return partitionData.map(() => reject(denial));
     const sequenceCheck = (index: number, batch: Uint8Array, leaderEpoch?: number, isStillLeader?: () => boolean) =>
       sequenceGuard.checkFor(guardKey({ name, topicId }, index), batch, leaderEpoch, isStillLeader);
@@ -157,6 +158,7 @@ function planOf({ operations, sequenceGuard, access }: RequestContext, { topicDa
         return reject(topic.error);
       });
     }
+    const keyCheck = keyCheckOf(operations, access, topic.value);
     return partitionData.map(({ index, records }) => {
       if (!isFirst(topic.value, index)) return reject(duplicatePartition);
       if (version < zstdSince && isZstd(records)) return reject(zstdUnsupported);
@@ -171,7 +173,7 @@ function planOf({ operations, sequenceGuard, access }: RequestContext, { topicDa
         return reject(notLeader);
       }
       isReplicated ||= route !== undefined && route.replicas.length > 1;
-      return entries.push({ topic: topic.value, partition: index, batch, sequenceCheck: check }) - 1;
+      return entries.push({ topic: topic.value, partition: index, batch, sequenceCheck: check, keyCheck }) - 1;
     });
   });
   const mapResults = (results: readonly ProduceResult[]) => (topic: number, index: number, at: number) => {

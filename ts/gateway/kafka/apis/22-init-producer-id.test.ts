@@ -14,8 +14,9 @@ test.each<readonly [ErrorName, keyof typeof kafkaErrors]>([
   ['storage-failed', 'KAFKA_STORAGE_ERROR'],
 ])('a producer id allocation that fails with %s returns %s', async (error, name) => {
   const commands = { allocateProducer: () => Promise.resolve(failed({ error })) };
+  const context = { operations: { commands }, access: { requester: { principal: {} } } };
   const response = await new Promise((resolve) => {
-    initProducerIdHandler.handle({ operations: { commands } } as unknown as RequestContext, request, resolve, 4);
+    initProducerIdHandler.handle(context as unknown as RequestContext, request, resolve, 4);
   });
   expect(response).toEqual({ errorCode: kafkaErrors[name].code, producerId: -1, producerEpoch: -1 });
 });

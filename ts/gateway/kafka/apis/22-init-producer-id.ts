@@ -1,13 +1,14 @@
 import { type Failure, retryOf } from '../../../model/errors.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { initProducerId } from '../../../wire/kafka/schema/22-init-producer-id.js';
+import { allocateProducerFor } from '../../authorization/key-limited-writes.js';
 import { apiHandler, codeOf } from './handler.js';
 import { transactionCodeOf } from './transaction-codes.js';
 
 const none = -1;
 const fencedFrom = 4;
 
-export const initProducerIdHandler = apiHandler(initProducerId, ({ operations }, request, respond, version) => {
+export const initProducerIdHandler = apiHandler(initProducerId, ({ operations, access }, request, respond, version) => {
   const { transactionalId, transactionTimeoutMs: timeoutMs, producerId, producerEpoch } = request;
   const reject = (errorCode: number) => respond({ errorCode, producerId: none, producerEpoch: none });
   if ((producerId === none) !== (producerEpoch === none)) return reject(kafkaErrors.INVALID_REQUEST.code);
@@ -19,7 +20,7 @@ export const initProducerIdHandler = apiHandler(initProducerId, ({ operations },
     });
   }
   // An idempotent producer that sends its previous id and epoch still gets a new id. The old one does not need to be fenced.
-  return operations.commands.allocateProducer().then((result) => {
+  return allocateProducerFor(operations, access.requester.principal).then((result) => {
     if (result.ok) respond({ errorCode: 0, ...result.value });
     else reject(errorCodeOf(result.error));
   });

@@ -19,7 +19,7 @@ export const addPartitionsToTxnHandler = apiHandler(addPartitionsToTxn, ({ opera
         resultsByPartition: partitions.map((index) => ({ partitionIndex: index, partitionErrorCode: codeFor(name, index) })),
       })),
     });
-  const denied = new Set(topics.map(({ name }) => name).filter((name) => access.check(actions.produce(name)) !== undefined));
+  const denied = new Set(topics.map(({ name }) => name).filter((name) => access.check(actions.produceKeys(name)) !== undefined));
   const rejectionOf = (topic: string, partition: number) => {
     if (denied.has(topic)) return kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code;
     if (topic === transactionsTopic || topic === auditTopic) return kafkaErrors.INVALID_TOPIC_EXCEPTION.code;

@@ -41,8 +41,9 @@ const toCommit = ({ groupId, offsets }: BodyOf<'commitOffsets'>) => [
 export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Name>> } = {
   ping: 'own-state',
   refreshLogin: 'own-state',
-  // A token can never do more than its issuer.
-  issueToken: 'own-state',
+  // A token can never do more than its issuer, so only a subject needs a permission.
+  issueToken: 'per-resource',
+  revokeSubject: 'per-resource',
 
   produce: 'per-resource',
   allocateProducer: () => [actions.allocateProducer],
@@ -117,7 +118,7 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
  * create and trim their own topics, and manage their own groups and transactions.
  */
 export const applicationRequests: ReadonlySet<RequestName> = new Set<RequestName>([
-  ...(['ping', 'refreshLogin', 'issueToken'] as const),
+  ...(['ping', 'refreshLogin', 'issueToken', 'revokeSubject'] as const),
   ...(['produce', 'allocateProducer', 'subscribe', 'unsubscribe', 'credit', 'fetch', 'getRecord', 'listOffsets'] as const),
   ...(['metadata', 'describeTopic', 'createTopic', 'addPartitions', 'deleteRecords'] as const),
   ...(['initTransactions', 'sendOffsets', 'endTransaction', 'listTransactions', 'abortTransaction'] as const),

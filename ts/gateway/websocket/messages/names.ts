@@ -55,6 +55,7 @@ const names: { readonly [Name in RequestName]: Name } = {
   setUserPassword: 'setUserPassword',
   deleteUser: 'deleteUser',
   revokeTokens: 'revokeTokens',
+  revokeSubject: 'revokeSubject',
   createAcls: 'createAcls',
   listAcls: 'listAcls',
   deleteAcls: 'deleteAcls',

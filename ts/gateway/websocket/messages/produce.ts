@@ -6,8 +6,9 @@ import { acksNameOf, durabilities, durabilityNameOf } from '../../../wire/proto/
 import type { ProduceRequest, ProduceResult as WireResult } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import type { Access } from '../../authorization/access.js';
+import { keyCheckOf } from '../../authorization/key-limited-writes.js';
 import { checkProduce } from '../../authorization/web-rules.js';
-import type { StoredBatch } from '../../operations/produce.js';
+import type { ProduceEntry, StoredBatch } from '../../operations/produce.js';
 import { wireError } from './failure.js';
 import type { MessageContext, MessageHandler } from './handler.js';
 
@@ -37,8 +38,9 @@ export const produce: MessageHandler<'produce'> = (context, requestId, body, acc
   }
   const timeoutMs = Math.min(body.timeoutMs || timeoutMsDefault, timeoutMsMax);
   const minDurability = durability === 'none' ? undefined : durability;
-  const denials = access.isEnforced ? authorize(context, access, body) : undefined;
-  const entries = denials === undefined ? body.entries : body.entries.filter((_, index) => denials[index] === undefined);
+  const { entries, denials } = access.isEnforced
+    ? authorize(context, access, body)
+    : { entries: body.entries, denials: undefined };
   const request = { acks, timeoutMs, minDurability, createsTopics: true, forwards: true, entries };
   const transaction = { transactionalId, transactionVersion: 2 } as const;
   context.operations.produce.start(transactionalId === '' ? request : { ...request, transaction }, (results) => {
@@ -48,12 +50,12 @@ export const produce: MessageHandler<'produce'> = (context, requestId, body, acc
   });
 };
 
-/** Returns the denial of each entry, checking each topic once. Later writes to the allowed topics may take the fast path. */
+/** Returns the allowed entries and the denial of each entry, checking each topic once. Later writes to the allowed topics may take the fast path. */
 function authorize(
   { operations, grants }: MessageContext,
   access: Access,
   { transactionalId, entries }: ProduceRequest,
-): readonly (Failure | undefined)[] {
+): { readonly entries: readonly ProduceEntry[]; readonly denials: readonly (Failure | undefined)[] } {
   const { view } = operations.routing;
   const topics = [...new Set(entries.map(({ topic }) => topic))];
   const ofTransaction = transactionalId === '' ? undefined : access.check(actions.transact(transactionalId));
@@ -65,7 +67,12 @@ function authorize(
     );
   const denials = entries.map(({ topic }) => byTopic.get(topic));
   for (const denial of denials) if (denial !== undefined) operations.produce.count.rejected(denial.error);
-  return denials;
+  const keyChecks = new Map(topics.map((topic) => [topic, keyCheckOf(operations, access, topic)]));
+  const allowed = entries.filter((_, index) => denials[index] === undefined);
+  return {
+    entries: allowed.map(({ topic, partition, batch }) => ({ topic, partition, batch, keyCheck: keyChecks.get(topic) })),
+    denials,
+  };
 }
 
 /** The result for one batch as reported to the client, which omits the next offset. */

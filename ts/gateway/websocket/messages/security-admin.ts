@@ -3,6 +3,7 @@ import type { Result } from '../../../model/result.js';
 import { type AccessQuestion, type AclFilter, aclFields, type NewAcl } from '../../../model/security/acl.js';
 import type { AclFields, ServerMessage } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
+import { revokeSubject as revokeSubjectOperation } from '../../authorization/issue-token.js';
 import * as requests from '../../operations/acl-requests.js';
 import type { MessageContext, MessageHandler } from './handler.js';
 
@@ -22,6 +23,11 @@ export const deleteUser: MessageHandler<'deleteUser'> = async (context, requestI
 
 export const revokeTokens: MessageHandler<'revokeTokens'> = async (context, requestId, _, { requester }) =>
   settle(context, requestId, await context.operations.users.revokeTokens(requester), () => ({ revokeTokens: {} }));
+
+export const revokeSubject: MessageHandler<'revokeSubject'> = async (context, requestId, { subject, user }, access) => {
+  const result = await revokeSubjectOperation(context.operations.users, access, { subject, user: user ?? undefined });
+  settle(context, requestId, result, () => ({ revokeSubject: {} }));
+};
 
 export const createAcls: MessageHandler<'createAcls'> = async (context, requestId, body, access) => {
   const result = await requests.createAcls(context.operations.acls, access, body.acls.map(fieldsOf) as readonly NewAcl[]);

@@ -42,6 +42,7 @@ import {
   explainAccess,
   listAcls,
   listUsers,
+  revokeSubject,
   revokeTokens,
   setUserPassword,
 } from './security-admin.js';
@@ -100,6 +101,7 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   createUser,
   setUserPassword,
   deleteUser,
+  revokeSubject,
   revokeTokens,
   createAcls,
   listAcls,

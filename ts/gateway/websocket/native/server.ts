@@ -268,7 +268,14 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     return this.#net.heaviest(busiestMax).map(({ connection, ...use }) => {
       const { events, transport } = this.#sockets.get(connection) ?? {};
       const address = transport?.isForwarded ? transport.host : use.address;
-      return { ...use, address, protocol: 'websocket', principal: events?.principalName, client: events?.client };
+      return {
+        ...use,
+        address,
+        protocol: 'websocket',
+        principal: events?.principalName,
+        subject: events?.subject,
+        client: events?.client,
+      };
     });
   }
 

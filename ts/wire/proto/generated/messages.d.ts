@@ -160,6 +160,7 @@ export declare const millrace: {
     readonly UserPasswordRequest: Codec<UserPasswordRequest>;
     readonly DeleteUserRequest: Codec<DeleteUserRequest>;
     readonly RevokeTokensRequest: Codec<RevokeTokensRequest>;
+    readonly RevokeSubjectRequest: Codec<RevokeSubjectRequest>;
     readonly SecurityChangeResponse: Codec<SecurityChangeResponse>;
     readonly AclFields: Codec<AclFields>;
     readonly CreateAclsRequest: Codec<CreateAclsRequest>;
@@ -253,6 +254,7 @@ export type ClientMessage = {
   | { readonly body: 'listAcls'; readonly listAcls: AclFields }
   | { readonly body: 'deleteAcls'; readonly deleteAcls: AclFields }
   | { readonly body: 'explainAccess'; readonly explainAccess: ExplainAccessRequest }
+  | { readonly body: 'revokeSubject'; readonly revokeSubject: RevokeSubjectRequest }
   | { readonly body?: undefined }
 );
 
@@ -322,6 +324,7 @@ export type ServerMessage = {
   | { readonly body: 'listAcls'; readonly listAcls: AclsResponse }
   | { readonly body: 'deleteAcls'; readonly deleteAcls: AclsResponse }
   | { readonly body: 'explainAccess'; readonly explainAccess: ExplainAccessResponse }
+  | { readonly body: 'revokeSubject'; readonly revokeSubject: SecurityChangeResponse }
   | { readonly body?: undefined }
 );
 
@@ -1233,7 +1236,7 @@ export interface IssueTokenRequest {
   readonly scope: TokenScope | null;
   /** A token with a scope works only on the gateway, unless this also lets it log in on Kafka listeners. */
   readonly allowKafka: boolean;
-  /** Names the token's holder, in 1 to 255 characters. Quotas, audit events and revocation then apply to that subject. It needs a scope. */
+  /** Names the token's holder, in 1 to 255 characters. Quotas, audit events and revocation then apply to that subject. It needs a scope, and the create-tokens permission on the cluster. */
   readonly subject: string | null;
 }
 
@@ -1412,6 +1415,13 @@ export interface DeleteUserRequest {
 
 /** Ends every token that this cluster has issued, and the connections that use them. */
 export interface RevokeTokensRequest {}
+
+/** Ends the tokens that one subject has now, and the connections that use them. Tokens that are issued later work. */
+export interface RevokeSubjectRequest {
+  readonly subject: string;
+  /** The user that issued the tokens, without "User:". If absent, the connection's own. */
+  readonly user: string | null;
+}
 
 export interface SecurityChangeResponse {}
 

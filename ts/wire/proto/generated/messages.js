@@ -81,6 +81,7 @@ export const millrace = $root.millrace = (() => {
             ClientMessage.prototype.listAcls = null;
             ClientMessage.prototype.deleteAcls = null;
             ClientMessage.prototype.explainAccess = null;
+            ClientMessage.prototype.revokeSubject = null;
 
             $Object.defineProperty(ClientMessage.prototype, "body", {
                 get: function () { return this.$body; },
@@ -212,6 +213,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.AclFields.encode(message.deleteAcls, writer.uint32(778).fork(), _depth + 1).ldelim();
                 if (message.explainAccess != null && $Object.hasOwnProperty.call(message, "explainAccess"))
                     $root.millrace.v1.ExplainAccessRequest.encode(message.explainAccess, writer.uint32(786).fork(), _depth + 1).ldelim();
+                if (message.revokeSubject != null && $Object.hasOwnProperty.call(message, "revokeSubject"))
+                    $root.millrace.v1.RevokeSubjectRequest.encode(message.revokeSubject, writer.uint32(794).fork(), _depth + 1).ldelim();
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -646,6 +649,13 @@ export const millrace = $root.millrace = (() => {
                             message.body = "explainAccess";
                             continue;
                         }
+                    case 99: {
+                            if (wireType !== 2)
+                                break;
+                            message.revokeSubject = $root.millrace.v1.RevokeSubjectRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.revokeSubject);
+                            message.body = "revokeSubject";
+                            continue;
+                        }
                     }
                     reader.skipType(wireType, _depth, tag);
                     if (!reader.discardUnknown) {
@@ -738,6 +748,7 @@ export const millrace = $root.millrace = (() => {
             ServerMessage.prototype.listAcls = null;
             ServerMessage.prototype.deleteAcls = null;
             ServerMessage.prototype.explainAccess = null;
+            ServerMessage.prototype.revokeSubject = null;
 
             $Object.defineProperty(ServerMessage.prototype, "body", {
                 get: function () { return this.$body; },
@@ -881,6 +892,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.AclsResponse.encode(message.deleteAcls, writer.uint32(778).fork(), _depth + 1).ldelim();
                 if (message.explainAccess != null && $Object.hasOwnProperty.call(message, "explainAccess"))
                     $root.millrace.v1.ExplainAccessResponse.encode(message.explainAccess, writer.uint32(786).fork(), _depth + 1).ldelim();
+                if (message.revokeSubject != null && $Object.hasOwnProperty.call(message, "revokeSubject"))
+                    $root.millrace.v1.SecurityChangeResponse.encode(message.revokeSubject, writer.uint32(794).fork(), _depth + 1).ldelim();
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -1355,6 +1368,13 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.explainAccess = $root.millrace.v1.ExplainAccessResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.explainAccess);
                             message.body = "explainAccess";
+                            continue;
+                        }
+                    case 99: {
+                            if (wireType !== 2)
+                                break;
+                            message.revokeSubject = $root.millrace.v1.SecurityChangeResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.revokeSubject);
+                            message.body = "revokeSubject";
                             continue;
                         }
                     }
@@ -17171,6 +17191,108 @@ export const millrace = $root.millrace = (() => {
             };
 
             return RevokeTokensRequest;
+        })();
+
+        v1.RevokeSubjectRequest = (function() {
+
+            const RevokeSubjectRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            RevokeSubjectRequest.prototype.subject = "";
+            RevokeSubjectRequest.prototype.user = null;
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(RevokeSubjectRequest.prototype, "_user", {
+                get: function () { return this.$_user; },
+                set: function (member) {
+                    if (this.$_user !== $undefined && this.$_user !== member)
+                        delete this[this.$_user];
+                    this.$_user = member;
+                }
+            });
+
+            RevokeSubjectRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.subject != null && $Object.hasOwnProperty.call(message, "subject") && message.subject !== "")
+                    writer.uint32(10).string(message.subject);
+                if (message.user != null && $Object.hasOwnProperty.call(message, "user"))
+                    writer.uint32(18).string(message.user);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            RevokeSubjectRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.RevokeSubjectRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.subject = value;
+                            else
+                                delete message.subject;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            message.user = reader.stringVerify();
+                            message._user = "user";
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return RevokeSubjectRequest;
         })();
 
         v1.SecurityChangeResponse = (function() {

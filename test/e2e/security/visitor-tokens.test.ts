@@ -1,0 +1,214 @@
+import { gzipSync } from 'node:zlib';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { type Client, connect, type TokenOptions } from '../../../ts/sdk/node/index.js';
+import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
+import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
+import { BatchWriter, type ProducerSequence, stampBatch } from '../../../ts/wire/records/batch-writer.js';
+import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { layout } from '../../../ts/wire/records/layout.js';
+import { ProcessCluster } from '../../support/cluster-process.mjs';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { eventually } from '../../support/kafka/cluster.js';
+import { connectWith } from '../../support/kafka/sasl.js';
+import { killAll } from '../../support/node-process.mjs';
+import { errorsIn } from '../../support/security/kafka-acls.js';
+import { securityOptions } from '../../support/security/secured-node.js';
+import { errorNamesIn, logIn, rest, type StaticAuth, userAuth } from '../../support/security/web-clients.js';
+
+// The backend `alice` gives tokens to its visitors, on two nodes with two shards each. The tests run in order.
+
+let cluster: ProcessCluster;
+let root: Client;
+let backend: Client;
+const gatewayOf = (nodeId: number) => cluster.addressesOf(nodeId).gateway;
+const urlOf = (nodeId: number) => `http://${gatewayOf(nodeId)}`;
+const statusAs = async (auth: StaticAuth, nodeId: number) => (await rest(urlOf(nodeId), auth, 'GET /api/v1/topics')).status;
+const compressions = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
+const denied = 'topic-authorization-failed';
+
+removeDirectoriesAfterwards();
+afterAll(async () => {
+  await Promise.all([root, backend].map((each) => each.close()));
+  await killAll();
+});
+beforeAll(async () => {
+  const options = [...(await securityOptions()), '--connection-failed-authentication-delay-ms', '0'];
+  const small = ['--transaction-state-log-num-partitions', '1'];
+  const optionsOf = (nodeId: number) => ['--kafka', `SASL_PLAINTEXT://${cluster.addressesOf(nodeId).kafka}`];
+  const settings = { size: 2, votersCount: 1, options: [...options, ...small], optionsOf };
+  cluster = await ProcessCluster.plan(await newDirectory(), settings);
+  await Promise.all([1, 2].map((nodeId) => cluster.start(nodeId)));
+  root = await connect(urlOf(2), { auth: userAuth('admin') });
+  const principal = 'User:alice';
+  await root.admin.createAcls([
+    { principal, resourceType: 'topic', resourceName: '*', operation: 'all' },
+    { principal, resourceType: 'transactional-id', resourceName: '*', operation: 'all' },
+    { principal, resourceType: 'cluster', operation: 'create-tokens' },
+  ]);
+  backend = await connect(urlOf(1), { auth: userAuth('alice') });
+});
+
+/** A token that may write the keys that start with the subject's name and a slash. */
+async function tokenOf(subject: string, topic = 'orders', options: TokenOptions = {}) {
+  const writeTopics = [{ topic, keyPrefixes: [`${subject}/`] }];
+  const { token } = await backend.admin.issueToken({ subject, writeTopics, allowKafka: true, ...options });
+  // The first token creates the signing key, which must reach both nodes.
+  await eventually(async () => expect(await statusAs({ token }, 2)).toBe(200));
+  return { token };
+}
+
+async function sdkWith(auth: StaticAuth): Promise<Client> {
+  const client = await connect(urlOf(1), { auth });
+  onTestFinished(() => client.destroy());
+  return client;
+}
+
+/** Creates a topic with one partition, and returns its leader. */
+async function createTopic(name: string): Promise<number> {
+  await root.admin.createTopic(name, { partitions: 1, replicationFactor: 1 });
+  for (const nodeId of [1, 2])
+    await eventually(async () =>
+      expect((await rest(urlOf(nodeId), userAuth('alice'), `GET /api/v1/topics/${name}/partitions/0/records`)).status).toBe(200),
+    );
+  return (await root.admin.describeTopic(name)).partitions[0]?.leaderId ?? 0;
+}
+
+async function keysIn(topic: string): Promise<readonly unknown[]> {
+  const { body } = await rest(urlOf(1), userAuth('alice'), `GET /api/v1/topics/${topic}/partitions/0/records?offset=0`);
+  return (body as { records: { key: { text: string } }[] }).records.map(({ key }) => key.text);
+}
+
+function batchOf(keys: readonly (string | null)[], options: { gzip?: true; producer?: ProducerSequence; size?: number } = {}) {
+  const writer = new BatchWriter();
+  for (const key of keys) writer.append(Date.now(), key === null ? null : Buffer.from(key), Buffer.alloc(options.size ?? 1));
+  const batch = options.gzip ? writer.finish('gzip', gzipSync(writer.records())) : writer.finish();
+  stampBatch(batch, crc32c, options.producer);
+  return batch;
+}
+
+test("the SDK's producer writes its keys with every codec, and continues after a record is denied", async () => {
+  await createTopic('sdk');
+  const client = await sdkWith(await tokenOf('ann', 'sdk'));
+  for (const compression of compressions) {
+    const producer = client.producer({ compression });
+    const send = (key: string | null, value: string | null = 'x'.repeat(1000)) => producer.send({ topic: 'sdk', key, value });
+    await send('ann/1');
+    await expect(send('bob/1')).rejects.toMatchObject({ code: denied, message: expect.stringContaining('"bob/1"') });
+    await expect(send('bob/1', null)).rejects.toMatchObject({ code: denied });
+    await expect(send(null)).rejects.toThrow('a record without a key');
+    await send('ann/2', null);
+  }
+  expect(await keysIn('sdk')).toEqual(compressions.flatMap(() => ['ann/1', 'ann/2']));
+});
+
+test('a batch with another key is rejected over WebSocket, Kafka and REST, also after allowed ones', async () => {
+  const leader = await createTopic('raw');
+  const auth = await tokenOf('ann', 'raw');
+  const kafka = await connectWith(cluster.addressesOf(leader).kafka, { mechanism: 'OAUTHBEARER', secret: auth.token });
+  const sockets = await Promise.all([1, 2].map((nodeId) => logIn(gatewayOf(nodeId), auth)));
+  const topicData = (records: Uint8Array) => [{ name: 'raw', partitionData: [{ index: 0, records }] }];
+  const senders = [
+    async (batch: Uint8Array) =>
+      errorsIn(await kafka.request(produce, 12, { acks: -1, timeoutMs: 10_000, topicData: topicData(batch) })),
+    ...sockets.map(
+      (socket) => async (batch: Uint8Array) =>
+        errorNamesIn(await socket.request({ produce: { entries: [{ topic: 'raw', partition: 0, batch }] } })),
+    ),
+  ];
+  const undercounted = batchOf(['ann/1', 'bob/1']);
+  new DataView(undercounted.buffer, undercounted.byteOffset).setInt32(layout.recordsCount, 1);
+  stampBatch(undercounted, crc32c);
+  const rejected = [
+    [batchOf(['ann/1', 'bob/1']), /^topic.authorization.failed$/i],
+    [batchOf(['ann/1', 'ann'], { gzip: true }), /^topic.authorization.failed$/i],
+    [batchOf([null]), /^topic.authorization.failed$/i],
+    [Buffer.concat([batchOf(['ann/1']), batchOf(['bob/1'])]), /^invalid.(batch|record)$/i],
+    [undercounted, /^invalid.(batch|record)$/i],
+    [batchOf(['ann/1'], { gzip: true, size: 8 << 20 }), /too.large$/i],
+  ] as const;
+  for (const send of senders) {
+    // An unlimited client would have the fast path after the first of these.
+    for (const batch of [batchOf(['ann/1']), batchOf(['ann/1'], { gzip: true })]) expect(await send(batch)).toEqual([]);
+    for (const [batch, error] of rejected) expect(await send(batch)).toEqual([expect.stringMatching(error)]);
+  }
+  const post = (query: string, json: object) => rest(urlOf(2), auth, `POST /api/v1/topics/raw/records${query}`, json);
+  expect((await post('', { records: [{ key: 'ann/1' }, { key: 'bob/1' }] })).status).toBe(403);
+  expect((await post('?key=ann/1', { records: [{ value: 'x' }] })).status).toBe(403);
+  expect((await post('', { records: [{ key: 'ann/1' }] })).status).toBe(200);
+  expect(await keysIn('raw')).toEqual(Array(7).fill('ann/1'));
+  const { producerId } = await kafka.request(initProducerId, 4, { transactionalId: null, transactionTimeoutMs: 0 });
+  expect(await senders[0]?.(batchOf(['ann/1'], { producer: { producerId, producerEpoch: 0, baseSequence: 0 } }))).toEqual([]);
+});
+
+test("a visitor cannot use the producer ID of another visitor or of the backend, which would drop that producer's records", async () => {
+  await createTopic('ids');
+  const [ann, ...others] = await Promise.all(
+    [await tokenOf('ann', 'ids'), await tokenOf('bob', 'ids'), userAuth('alice')].map((auth) => logIn(gatewayOf(1), auth)),
+  );
+  for (const other of others) {
+    const reply = await other.request({ allocateProducer: {} });
+    const producerId = reply.body === 'allocateProducer' ? reply.allocateProducer.producerId : expect.fail();
+    const producer = { producerId, producerEpoch: 0, baseSequence: 0 };
+    const request = (key: string) => ({ produce: { entries: [{ topic: 'ids', batch: batchOf([key], { producer }) }] } });
+    expect(errorNamesIn(await ann?.request(request('ann/1')))).toEqual(['unknown-producer']);
+    expect(errorNamesIn(await other.request(request('bob/1')))).toEqual([]);
+  }
+  expect(await keysIn('ids')).toEqual(['bob/1', 'bob/1']);
+});
+
+test('a transaction writes only the keys of the token, with the SDK and over REST', async () => {
+  await createTopic('paid');
+  const scope = [{ resourceType: 'transactional-id', patternType: 'literal', resourceName: 'ann', operation: 'write' }] as const;
+  const auth = await tokenOf('ann', 'paid', { scope });
+  const producer = (await sdkWith(auth)).producer({ transactionalId: 'ann' });
+  const write = (key: string) => producer.transaction((transaction) => transaction.send({ topic: 'paid', key, value: 'x' }));
+  await expect(write('bob/1')).rejects.toThrow('"bob/1"');
+  await write('ann/1');
+  const post = (key: string) =>
+    rest(urlOf(2), auth, 'POST /api/v1/transactions', { transactionalId: 'ann', records: [{ topic: 'paid', key }] });
+  expect([(await post('bob/2')).status, (await post('ann/2')).status]).toEqual([403, 200]);
+  expect(await keysIn('paid')).toEqual(['ann/1', 'ann/2']);
+});
+
+test('the largest token for a subject logs in over REST', async () => {
+  const withKeys = (length: number) => ({ readTopics: [{ topic: 'orders', keys: Array(length).fill('k'.repeat(97)) }] });
+  await expect(tokenOf('ann', 'orders', withKeys(44))).rejects.toThrow('at most 6144 fit in a login');
+  expect((await tokenOf('ann', 'orders', withKeys(40))).token.length).toBeGreaterThan(5900);
+});
+
+test('a visitor that uses up max_connections locks out neither other visitors nor the backend', async () => {
+  const [cat, dan] = [await tokenOf('cat'), await tokenOf('dan')];
+  await root.admin.setQuotas({ user: 'alice' }, { max_connections: 2 });
+  const reasonOf = async (auth: StaticAuth) => (await logIn(gatewayOf(2), auth)).closed?.reason;
+  expect([await reasonOf(cat), await reasonOf(cat)]).toEqual([undefined, undefined]);
+  await eventually(async () => expect(await reasonOf(await tokenOf('cat'))).toBe('quota-exceeded'));
+  expect([await reasonOf(dan), await reasonOf(userAuth('alice'))]).toEqual([undefined, undefined]);
+  await root.admin.setQuotas({ user: 'alice' }, { max_connections: null });
+});
+
+test("a connection cannot change its subject, and a subject's token issues no other", async () => {
+  const limits = { writeTopics: ['orders'] };
+  const eve = await tokenOf('eve', '', limits);
+  expect((await rest(urlOf(1), eve, 'POST /api/v1/tokens', { subject: 'fay', ...limits })).status).toBe(403);
+  const socket = await logIn(gatewayOf(1), eve);
+  void socket.request({ refreshLogin: await tokenOf('fay', '', limits) });
+  await socket.until(() => socket.closed !== undefined);
+  expect(socket.closed?.reason).toBe('session-ended');
+});
+
+test("revoking a subject ends its connections on every node and lasts through a restart, and no one else's", async () => {
+  const [gus, hal] = [await tokenOf('gus'), await tokenOf('hal')];
+  const namesake = { token: (await root.admin.issueToken({ subject: 'gus', readTopics: [] })).token };
+  const open = (auth: StaticAuth) => Promise.all([1, 1, 2, 2].map((nodeId) => logIn(gatewayOf(nodeId), auth)));
+  const [ended, kept] = [await open(gus), [...(await open(hal)), ...(await open(namesake))]];
+  await backend.admin.revokeSubject('gus');
+  for (const socket of ended) await socket.until(() => socket.closed?.reason === 'session-ended');
+  for (const socket of kept) expect((await socket.request({ ping: {} })).body).toBe('pong');
+  const renewed = await tokenOf('gus');
+  const revocation = { subject: 'hal', user: 'alice' };
+  expect((await rest(urlOf(2), userAuth('admin'), 'POST /api/v1/tokens/revocations', revocation)).status).toBe(200);
+  await Promise.all([1, 2].map((nodeId) => cluster.node(nodeId).kill('SIGKILL')));
+  await Promise.all([1, 2].map((nodeId) => cluster.start(nodeId)));
+  for (const nodeId of [1, 2])
+    expect(await Promise.all([gus, hal, renewed, namesake].map((auth) => statusAs(auth, nodeId)))).toEqual([401, 401, 200, 200]);
+});

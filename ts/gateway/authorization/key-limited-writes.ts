@@ -1,0 +1,102 @@
+// Checks the writes of a token that is limited to some keys of a topic.
+//
+// Checking the keys does not suffice. A batch with another client's producer ID could fence that producer, or use up its sequence
+// numbers so that its next batches are dropped as duplicates. Such a token therefore gets producer IDs that only it can use:
+//
+//   bit 52        1, so that the ID is none of those that the cluster gives to other producers
+//   bits 32..51   an HMAC of the low bits and the token's holder, which every node can verify without any state
+//   bits 0..31    the low bits of an ordinary producer ID, which make it unique
+
+import { createHmac } from 'node:crypto';
+import type { Failure } from '../../model/errors.js';
+import type { ClusterCommands } from '../../model/ports.js';
+import { type ByteString, byteString, hasKey, type KeySet } from '../../model/record-filter.js';
+import { failed, ok } from '../../model/result.js';
+import { isKeyLimited, type Principal } from '../../model/security/principal.js';
+import type { SecurityView } from '../../model/security/tables.js';
+import { secretNames } from '../../model/security/users.js';
+import type { BatchHeader } from '../../wire/records/header.js';
+import { absent, RecordScan } from '../../wire/records/scan.js';
+import type { KeyCheck } from '../operations/topic-record-rules.js';
+import type { Access } from './access.js';
+
+interface Ports {
+  readonly commands: Pick<ClusterCommands, 'allocateProducer' | 'createTokenKey'>;
+  readonly routing: { readonly view: { readonly security: SecurityView } };
+}
+
+/** Of the cluster's secrets, this one is never replaced. */
+const secretOf = ({ routing }: Ports) => routing.view.security.tables.secrets.get(secretNames.voucherKey);
+
+const secretIsMissing: Failure = {
+  error: 'overloaded',
+  message: 'the key that signs producer IDs has not reached this node yet',
+};
+const foreignProducer: Failure = {
+  error: 'unknown-producer',
+  message: 'a token that is limited to keys can use only the producer IDs that were allocated for its subject',
+};
+
+function signedId(secret: string, { name, subject, scope }: Principal, id: number): number {
+  const low = id % 2 ** 32;
+  const hmac = createHmac('sha256', Buffer.from(secret, 'base64')).update(
+    `producer ${low} ${JSON.stringify([name, subject ?? scope])}`,
+  );
+  return 2 ** 52 + (hmac.digest().readUInt32BE() >>> 12) * 2 ** 32 + low;
+}
+
+/** Allocates the ID of an idempotent producer without a transactional ID. */
+export async function allocateProducerFor(ports: Ports, principal: Principal): ReturnType<ClusterCommands['allocateProducer']> {
+  const allocated = await ports.commands.allocateProducer();
+  if (!allocated.ok || !principal.scope?.some((entry) => entry.operation === 'write' && isKeyLimited(entry))) return allocated;
+  const created = secretOf(ports) === undefined ? await ports.commands.createTokenKey(false) : undefined;
+  if (created?.ok === false) return created;
+  const secret = secretOf(ports);
+  if (secret === undefined) return failed(secretIsMissing);
+  return ok({ ...allocated.value, producerId: signedId(secret, principal, allocated.value.producerId) });
+}
+
+/** Every path that `actions.produceKeys` has allowed must apply this to its batches. `undefined` if any key may be written. */
+export function keyCheckOf(ports: Ports, access: Access, topic: string): KeyCheck | undefined {
+  const allowed = access.writableKeys(topic);
+  if (allowed === undefined) return undefined;
+  return (header, records) => checkKeys(access, topic, allowed, header, records) ?? checkProducer(ports, access, header);
+}
+
+function checkKeys(
+  access: Access,
+  topic: string,
+  allowed: KeySet,
+  header: BatchHeader,
+  records: Uint8Array,
+): Failure | undefined {
+  const scan = new RecordScan(header, records);
+  const bytes = Buffer.from(records.buffer, records.byteOffset, records.length);
+  for (let recordIndex = 0; scan.next(); recordIndex++) {
+    const key = scan.keyEnd === absent ? null : (bytes.toString('latin1', scan.keyFrom, scan.keyEnd) as ByteString);
+    if (!hasKey(allowed, key)) return { ...access.denyKey('write', topic, key), recordIndex };
+  }
+  return scan.problem && { error: 'invalid-batch', message: `the records cannot be read: ${scan.problem}` };
+}
+
+/** The coordinator verifies that a transactional batch has the producer ID of the request's transactional ID. */
+function checkProducer(ports: Ports, { requester }: Access, header: BatchHeader): Failure | undefined {
+  if (!header.hasProducer || header.isTransactional) return undefined;
+  const secret = secretOf(ports);
+  if (secret === undefined) return secretIsMissing;
+  return BigInt(signedId(secret, requester.principal, Number(header.producerId))) === header.producerId
+    ? undefined
+    : foreignProducer;
+}
+
+/** Like `keyCheckOf`, for the records of a REST request, whose batches the node builds. */
+export function checkRecordKeys(
+  access: Access,
+  topic: string,
+  records: readonly { readonly record: { readonly key?: Uint8Array | null | undefined } }[],
+): Failure | undefined {
+  const allowed = access.writableKeys(topic);
+  if (allowed === undefined) return undefined;
+  const outside = records.map(({ record: { key } }) => (key ? byteString(key) : null)).find((key) => !hasKey(allowed, key));
+  return outside === undefined ? undefined : access.denyKey('write', topic, outside);
+}
