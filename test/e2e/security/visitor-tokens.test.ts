@@ -73,8 +73,8 @@ async function createTopic(name: string): Promise<number> {
   return (await root.admin.describeTopic(name)).partitions[0]?.leaderId ?? 0;
 }
 
-async function keysIn(topic: string): Promise<readonly unknown[]> {
-  const { body } = await rest(urlOf(1), userAuth('alice'), `GET /api/v1/topics/${topic}/partitions/0/records?offset=0`);
+async function keysIn(topic: string, auth: StaticAuth = userAuth('alice')): Promise<readonly unknown[]> {
+  const { body } = await rest(urlOf(1), auth, `GET /api/v1/topics/${topic}/partitions/0/records`);
   return (body as { records: { key: { text: string } }[] }).records.map(({ key }) => key.text);
 }
 
@@ -170,6 +170,38 @@ test('a transaction writes only the keys of the token, with the SDK and over RES
   expect(await keysIn('paid')).toEqual(['ann/1', 'ann/2']);
 });
 
+test('reads that name no keys get only those of the token, stored and live, on every node', async () => {
+  await createTopic('reads');
+  const producer = backend.producer();
+  const write = (round: string) =>
+    Promise.all(
+      [`bob/${round}`, null, `ann/${round}`].map((key) => producer.send({ topic: 'reads', key, value: key ?? 'no key' })),
+    );
+  await write('stored');
+  const readerOf = (keyPrefixes: string[]) => tokenOf('ann', 'reads', { readTopics: [{ topic: 'reads', keyPrefixes }] });
+  const [ann, none] = [await readerOf(['ann/']), await readerOf([])];
+  const sockets = [];
+  for (const nodeId of [1, 2]) {
+    for (const options of [{}, { tagPushes: true }, { latestValues: {} }]) {
+      const socket = await logIn(gatewayOf(nodeId), ann);
+      const subscribe = { subscriptionId: 1, topic: 'reads', start: { beginning: {} }, credit: 1 << 20, ...options };
+      expect(errorNamesIn(await socket.request({ subscribe }))).toEqual([]);
+      sockets.push(socket);
+    }
+  }
+  await write('live');
+  for (const socket of sockets) {
+    const pushed = () => socket.messages.map((each) => (each.body === 'push' ? Buffer.from(each.push.batches) : '')).join();
+    await socket.until(() => pushed().includes('ann/live'));
+    expect(pushed()).toContain('ann/stored');
+    expect(pushed()).not.toMatch(/bob|no key/);
+  }
+  expect(await keysIn('reads', ann)).toEqual(['ann/stored', 'ann/live']);
+  expect(await keysIn('reads', none)).toEqual([]);
+  const lookUp = async (key: string) => (await rest(urlOf(2), ann, `GET /api/v1/topics/reads/latest?key=${key}`)).status;
+  expect([await lookUp('ann/live'), await lookUp('bob/live'), await lookUp('bob/missing')]).toEqual([200, 403, 403]);
+});
+
 test('the largest token for a subject logs in over REST', async () => {
   const withKeys = (length: number) => ({ readTopics: [{ topic: 'orders', keys: Array(length).fill('k'.repeat(97)) }] });
   await expect(tokenOf('ann', 'orders', withKeys(44))).rejects.toThrow('at most 6144 fit in a login');
@@ -196,7 +228,7 @@ test("a connection cannot change its subject, and a subject's token issues no ot
   expect(socket.closed?.reason).toBe('session-ended');
 });
 
-test("revoking a subject ends its connections on every node and lasts through a restart, and no one else's", async () => {
+test('revoking a subject ends its connections on every node and lasts through a restart, and affects no other subject', async () => {
   const [gus, hal] = [await tokenOf('gus'), await tokenOf('hal')];
   const namesake = { token: (await root.admin.issueToken({ subject: 'gus', readTopics: [] })).token };
   const open = (auth: StaticAuth) => Promise.all([1, 1, 2, 2].map((nodeId) => logIn(gatewayOf(nodeId), auth)));

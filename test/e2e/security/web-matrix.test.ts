@@ -106,7 +106,8 @@ describe.each([
       types.map((type) => aclOf(type, type === 'cluster' ? 'kafka-cluster' : '*', 'all', other)),
     );
     await setAcls(admin, [unrelated, ...others]);
-    const senders = [alice, await senderWith(), await senderWith(await tokenFor(node.url, adminToken, { scope: [unrelated] }))];
+    const scope = [{ resourceType: 'group', patternType: 'literal', resourceName: 'unrelated', operation: 'read' }];
+    const senders = [alice, await senderWith(), await senderWith(await tokenFor(node.url, adminToken, { scope }))];
     for (const each of cases) {
       const [need] = each.needs;
       if (need !== undefined) for (const sender of senders) expectDenied(each, need, await send(sender, each));
@@ -136,7 +137,11 @@ describe.each([
     // A write to a missing topic creates it before its keys are checked, because this token may create topics.
     for (const each of cases.filter(({ needs }) => !needs.some(({ operation }) => operation === 'create'))) {
       const need = recordsNeedOf(each.needs);
-      if (need !== undefined) expectDenied(each, need, await send(sender, each));
+      if (need === undefined) continue;
+      const response = await send(sender, each);
+      // visitor-tokens.test.ts checks the records that these get.
+      if (each.isNarrowedToKeys) expect(errorNamesIn(response), titleOf(each)).toEqual([]);
+      else expectDenied(each, need, response);
     }
     expect(await state()).toEqual(before);
   });

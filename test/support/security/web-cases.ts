@@ -17,6 +17,8 @@ export interface WebCase {
   readonly lists?: string;
   /** Set if `needs` does not suffice, because no ACL can allow the request. */
   readonly isForSuperUsers?: true;
+  /** Set if a token that is limited to keys gets its own records, and no error. */
+  readonly isNarrowedToKeys?: true;
 }
 
 const onTopic = (name: string, operation: AclOperation) => aclOf('topic', name, operation);
@@ -44,6 +46,7 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
   const describeTransaction = aclOf('transactional-id', transactionalId, 'describe');
   const entriesFor = (name: string) => [{ topic: name, partition: 0, batch: batchWith('a') }];
   const offsets = [{ topic, partition: 0, position: { offset: 1 } }];
+  const key = Buffer.from('other');
   const producer = { producerId: 1 << 30 };
   const member = { groupId: consumerGroup, memberId: 'member' };
   const worker = { groupId: shareGroup, memberId: 'worker' };
@@ -59,7 +62,9 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
     needing({ produce: { entries: entriesFor(topic), transactionalId } }, transact, write),
     needing({ produce: { entries: entriesFor(written) } }, onTopic(written, 'write'), onTopic(written, 'create')),
     needing({ allocateProducer: {} }, onCluster('idempotent-write')),
-    needing({ subscribe: { subscriptionId: 1, topic } }, read),
+    { ...needing({ subscribe: { subscriptionId: 1, topic } }, read), isNarrowedToKeys: true },
+    needing({ subscribe: { subscriptionId: 2, topic, filter: { keys: { keys: [key] } } } }, read),
+    needing({ getRecord: { topic, key } }, read),
     needing({ unsubscribe: { subscriptionId: 1 } }),
     needing({ fetch: { topic } }, read),
     needing({ listOffsets: { topic } }, describe),
@@ -218,7 +223,9 @@ export function httpCases(resources: Resources): readonly WebCase[] {
     needing(`DELETE /api/v1/topics/${doomedTopics[0].name}`, onTopic(doomedTopics[0].name, 'delete')),
     posting(`POST ${path}/records`, { records }, write),
     posting(`POST /api/v1/topics/${created}/records`, { records }, onTopic(created, 'write'), onTopic(created, 'create')),
-    needing(`GET ${path}/partitions/0/records`, read),
+    { ...needing(`GET ${path}/partitions/0/records`, read), isNarrowedToKeys: true },
+    needing(`GET ${path}/partitions/0/records?keyPrefix=o`, read),
+    needing(`GET ${path}/latest?key=other`, read),
     posting('POST /api/v1/transactions', { transactionalId, records: [{ topic }] }, transact, write),
     listing('GET /api/v1/transactions?idle=true', transactionalId, describeTransaction),
     needing(`GET /api/v1/transactions/${transactionalId}`, describeTransaction),

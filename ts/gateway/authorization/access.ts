@@ -61,7 +61,7 @@ export class Access {
    * key-limited token if it names none itself.
    */
   checkFiltered(topic: string, filter: RecordFilter): Result<RecordFilter, Failure> {
-    const denial = this.check(actions.consumeKeys(topic));
+    const denial = this.check({ ...actions.consumeKeys(topic), isNamedByClient: true });
     if (denial !== undefined) return failed(denial);
     const allowed = allowedKeys(this.requester.principal.scope, 'read', topic);
     if (allowed === undefined) return ok(filter);

@@ -42,10 +42,16 @@ export class AclAuthorizer implements Authorizer {
   check(requester: Requester, action: Action): Failure | undefined {
     if (this.allows(requester.principal, action)) return undefined;
     this.#ports.onDenied(requester, action);
-    return {
-      error: denialErrors[action.resourceType],
-      message: `not authorized: ${describeDenial(requester.principal, action)}`,
-    };
+    const { principal } = requester;
+    // A client that named a topic by its ID must not learn the name of one that is hidden from it.
+    const {
+      resourceType,
+      resourceName = '',
+      isNamedByClient = resourceType === 'group' || resourceType === 'transactional-id',
+    } = action;
+    const isShown = isNamedByClient || (resourceType === 'topic' && this.allows(principal, actions.describeTopic(resourceName)));
+    const reason = describeDenial(principal, { ...action, isNamedByClient: isShown && action.resourceName !== undefined });
+    return { error: denialErrors[resourceType], message: `not authorized: ${reason}` };
   }
 
   topicViewOf(principal: Principal): TopicView | undefined {
@@ -101,13 +107,17 @@ function describeDenial({ name, scope }: Principal, action: Action): string {
     action.operation === 'read'
       ? 'read its keys without a group or a queue, with a subscription, a table or a lookup in the SDK, or over REST'
       : 'it can only produce records with its keys';
-  return `the token is limited to some keys of the topic '${action.resourceName?.slice(0, shownNameLengthMax)}', and this request needs all of them; ${instead}`;
+  return `the token is limited to some keys of ${describeResource(action)}, and this request needs all of them; ${instead}`;
 }
 
-/** Leaves out the resource's name by default, because a client that named a topic by its ID may not know it. */
-function describePermission({ operation, resourceType, resourceName, isNamedByClient, alternative }: Action): string {
+function describeResource({ resourceType, resourceName, isNamedByClient }: Action): string {
   const name = isNamedByClient === true ? ` '${resourceName?.slice(0, shownNameLengthMax)}'` : '';
-  const permission = `the ${operation} permission on ${resourceName === undefined ? 'a' : 'the'} ${resourceType}${name}`;
+  return `${resourceName === undefined ? 'a' : 'the'} ${resourceType}${name}`;
+}
+
+function describePermission(action: Action): string {
+  const { operation, alternative } = action;
+  const permission = `the ${operation} permission on ${describeResource(action)}`;
   return alternative === undefined ? permission : `${permission}, or ${describePermission(alternative)}`;
 }
 

@@ -18,7 +18,7 @@ export function checkAutoCreation(access: Access, view: ClusterView, topic: stri
 
 /** Checks a write that creates its topic if that is missing. The caller must also apply `keyCheckOf`. */
 export function checkProduce(access: Access, view: ClusterView, topic: string): Failure | undefined {
-  return access.check(actions.produceKeys(topic)) ?? checkAutoCreation(access, view, topic);
+  return access.check({ ...actions.produceKeys(topic), isNamedByClient: true }) ?? checkAutoCreation(access, view, topic);
 }
 
 /** Aborting by ID fences the producer, which in Kafka is done by initializing another with the same ID. */
